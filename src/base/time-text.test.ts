@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { parsePointInTime } from './time-text.js'
 
 const msOf = (text: string): number | undefined => {
@@ -95,7 +96,7 @@ t.test('names an ambiguity, and forms that work', async (t) => {
   ] as const) {
     const time = parsePointInTime(text)
     const error = time.ok ? '' : time.error
-    t.match(error, cause)
+    matches(t, error, cause)
     t.equal(new Set(error.match(/2026-\S+T17:00:00\S+/g)?.flatMap((form) => msOf(form) ?? [])).size, forms, error)
   }
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { joinHostPort } from './host-port.js'
 import { seededRandom } from '#support/base.js'
 import { authorityOf, losesTls, memberAddress, parseEndpoint } from './url.js'
@@ -30,7 +31,8 @@ t.test('converts URLs of members to addresses', async (t) => {
   }
   t.equal(authorityOf(memberAddress('http://[fe80::1%25eth0]:2380')), '[fe80::1]:2380')
   t.equal(authorityOf(memberAddress('unix:/run/e.sock')), 'localhost')
-  for (const url of ['', 'ftp://a:1', 'http://a', 'a:1', 'http://::1:1']) t.throws(() => memberAddress(url), url)
+  for (const url of ['', 'ftp://a:1', 'http://a', 'a:1', 'http://::1:1'])
+    throws(t, () => memberAddress(url), { message: `not a member's URL: ${url}` })
 })
 
 t.test('parses endpoints with and without a scheme', async (t) => {

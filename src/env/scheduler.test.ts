@@ -1,5 +1,6 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { CONNECT_MS, type Priority, REQUEST_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.js'
 
 const STEP_MS = 0.125
@@ -180,8 +181,8 @@ t.test('an error reaches the caller at first, later the owner or the promise, an
   tasks.run(failing(5), () => t.fail())
   const settled = Promise.allSettled([tasks.runAsync(failing(5)), tasks.runAsync(steps('fine', 9, 3))])
   await clock.settle()
-  t.match(await settled, [{ status: 'rejected' }, { status: 'fulfilled', value: 'fine' }])
-  t.match(failures, [{ message: 'broken' }])
+  matches(t, await settled, [{ status: 'rejected' }, { status: 'fulfilled', value: 'fine' }])
+  matches(t, failures, [{ message: 'broken' }])
   await t.rejects(tasks.runAsync(failing(0)), /broken/)
 
   scheduler.queue('request').add(failing(0))

@@ -4,6 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { temporaryDirectory } from '#support/host.js'
+import { throws } from '#support/match.js'
 import { readOperatorFile, readOperatorFileNow } from './operator-file.js'
 
 /** Runs `change` just before the next call of a function of Node.js. */
@@ -42,5 +43,5 @@ t.test('a file that grows while it is open is read to its end, within the limit'
     return String(readOperatorFileNow(path, bytesMax))
   }
   t.equal(read(12), 'old and more')
-  t.throws(() => read(20), { code: 'EFBIG' })
+  throws(t, () => read(20), { code: 'EFBIG' })
 })

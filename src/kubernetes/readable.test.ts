@@ -7,6 +7,7 @@ import t from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
 import { seededRandom } from '#support/base.js'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'
+import { containing, matches } from '#support/match.js'
 import { putVarint } from '../base/index.js'
 import { SCHEMAS } from './generated/schemas.js'
 import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from './index.js'
@@ -52,7 +53,7 @@ t.test('values of a real API server read as kubectl prints them', async (t) => {
     t.strictSame([format, `${text}\n`], ['kubernetes', yaml], key)
     const { kind, metadata } = parse(yaml) as { kind: string; metadata: Record<string, string> }
     const { name, uid, namespace = '' } = metadata
-    t.has(readMetadata(value), { kind, name, uid, namespace, isDeleting: false })
+    matches(t, readMetadata(value), { kind, name, uid, namespace, isDeleting: false })
     t.match(readMetadata(value)?.manager, /^kube/)
     t.equal(await textOf(compressed(value)), await textOf(value), 'compressed')
   }
@@ -61,8 +62,8 @@ t.test('values of a real API server read as kubectl prints them', async (t) => {
 t.test('metadata is the same in protobuf and JSON, and missing in other values', async (t) => {
   const expected = { isDeleting: true, finalizers: ['f'], ownerReferences: [{ uid: 'u', kind: 'K', name: 'n' }] }
   const owner = field(13, field(1, 'K'), field(3, 'n'), field(4, 'u'))
-  t.has(readMetadata(stored('v1', 'Pod', field(1, field(9, integer(1, 5)), owner, field(14, 'f')))), expected)
-  t.has(readMetadata(json({ metadata: { ...expected, deletionTimestamp: '2026-01-01T00:00:00Z' } })), expected)
+  matches(t, readMetadata(stored('v1', 'Pod', field(1, field(9, integer(1, 5)), owner, field(14, 'f')))), expected)
+  matches(t, readMetadata(json({ metadata: { ...expected, deletionTimestamp: '2026-01-01T00:00:00Z' } })), expected)
   for (const other of ['', 'k8s\0', 'k8s\0\x0a\x7f', '{', '{"kind":"A","apiVersion":"v1"}', 'k8s:enc:x'])
     t.equal(readMetadata(Buffer.from(other)), undefined, JSON.stringify(other))
 })
@@ -102,14 +103,14 @@ t.test('unknown fields and kinds show by number', async (t) => {
       `"90": 7\n"91":\n  "1":\n  - x\n  - "y"\n"92": /w==\napiVersion: v1\nkind: ${kind}\nmetadata:\n  name: a`,
     )
   }
-  t.match(await textOf(stored('v1', 'ConfigMap', integer(2, 1))), '"2": 1', 'a field of another type')
+  t.match(await textOf(stored('v1', 'ConfigMap', integer(2, 1))), /"2": 1\n/, 'a field of another type')
 })
 
 t.test('unions, numbers and string lists take their JSON form', async (t) => {
   const double = Buffer.concat([varint(9 * 8 + 1), Buffer.from(Float64Array.of(0.5).buffer)])
   const schema = [double, field(8, field(1, '[1]')), field(24, field(1, field(5, 'string'))), field(30, integer(1, 0))]
   const version = field(7, field(4, field(1, ...schema)))
-  t.has(parse(await textOf(stored('apiextensions.k8s.io/v1', 'CustomResourceDefinition', field(2, version)))), {
+  matches(t, parse(await textOf(stored('apiextensions.k8s.io/v1', 'CustomResourceDefinition', field(2, version)))), {
     spec: {
       versions: [
         {
@@ -123,7 +124,7 @@ t.test('unions, numbers and string lists take their JSON form', async (t) => {
   const extra = field(6, field(1, 'scopes'), field(2, field(1, 'a')))
   t.match(
     await textOf(stored('certificates.k8s.io/v1', 'CertificateSigningRequest', field(2, extra))),
-    'scopes:\n    - a',
+    containing('scopes:\n    - a\n'),
   )
 })
 
@@ -163,7 +164,7 @@ t.test('of a Secret, only harmless fields are shown, wherever else a copy is', a
   const shown = { name: 'db', uid: 'u', finalizers: ['f'], ownerReferences: [{ kind: 'K', controller: true }] }
   const secret = { apiVersion: 'v1', kind: 'Secret', type: 'Opaque', data: { password: 'hunter2' } }
   const mask = /^\(masked \w{8}\)$/
-  t.match(parse(await textOf(json({ ...secret, metadata: { ...shown, labels, annotations } }))), {
+  matches(t, parse(await textOf(json({ ...secret, metadata: { ...shown, labels, annotations } }))), {
     ...secret,
     data: { password: mask },
     metadata: {

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'
+import { matches } from '#support/match.js'
 import type { Key } from '../base/index.js'
 import { Directory, directoriesOf, storedObjectOf } from './storage-keys.js'
 import { readTies } from './ties.js'
@@ -68,7 +69,7 @@ const keyIn = (root: string, directory: string, namespace: string) =>
 
 t.test('splits the keys of objects', async (t) => {
   for (const [root, directory, namespace, value, definition] of PLACES)
-    t.hasStrict(storedObjectOf(keyIn(root, directory, namespace), value), { root, directory, namespace, definition })
+    matches(t, storedObjectOf(keyIn(root, directory, namespace), value), { root, directory, namespace, definition })
 })
 
 t.test('an object under another key is no stored object', async (t) => {

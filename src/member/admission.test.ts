@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { type Steps, finish } from '../core/mvcc/index.js'
 import type { Status } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
@@ -55,7 +56,7 @@ t.test('a lasting refusal is reported until it ends, and a shortage hurries the 
   t.same([seen, raised()], [{ hurried: 0, why: undefined }, []])
   facts.hasAlarm = true
   admission.tick()
-  t.match([seen, raised()], [{ hurried: 1, why: /disarm/ }, ['quorate_admission_refusing{reason="quota"} 1']])
+  matches(t, [seen, raised()], [{ hurried: 1, why: /disarm/ }, ['quorate_admission_refusing{reason="quota"} 1']])
   Object.assign(facts, { hasAlarm: false, isIndexShort: true })
   space.isShort = true
   admission.tick()

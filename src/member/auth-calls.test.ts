@@ -16,6 +16,7 @@ import { AuthCalls } from './auth-calls.js'
 import type { ReadWaiter } from './api.js'
 import { type ReleaseFeature, ReleaseSupport } from './cluster/release-support.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const make = <T extends object>(type: new () => T, fields: Partial<T>): T => Object.assign(new type(), fields)
 
@@ -235,17 +236,17 @@ t.test('passwords are hashed before they reach the log', async (t) => {
   })
   const hash = Buffer.from('hash of secret').toString('base64')
   await submit(added({ name: 'x', password: 'secret', hashedPassword: 'from the client' }))
-  t.match(proposals.pop()!.authUserAdd, { password: '', hashedPassword: hash })
+  matches(t, proposals.pop()!.authUserAdd, { password: '', hashedPassword: hash })
   await submit(added({ name: 'x', password: 'secret', options: { noPassword: true } }))
-  t.match(proposals.pop()!.authUserAdd, { password: '', hashedPassword: '' })
+  matches(t, proposals.pop()!.authUserAdd, { password: '', hashedPassword: '' })
   t.equal(await submit(added({ name: 'x', password: 'long' })), errors.requestTooLarge.message)
   const changed = (fields: Partial<etcdserverpb.AuthUserChangePasswordRequest>) => ({
     authUserChangePassword: make(etcdserverpb.AuthUserChangePasswordRequest, fields),
   })
   await submit(changed({ name: 'x', password: 'secret' }))
-  t.match(proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: hash })
+  matches(t, proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: hash })
   await submit(changed({ name: 'x', hashedPassword: 'as sent' }))
-  t.match(proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: 'as sent' })
+  matches(t, proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: 'as sent' })
 })
 
 t.test('with etcd members, a token names the index before its entry', async (t) => {

@@ -4,6 +4,7 @@ import { ANONYMOUS, type LabelledMetrics, noMetrics } from '../env/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { Reads } from './reads.js'
 
@@ -63,7 +64,7 @@ t.test("a range returns the store's revision, or the reason for its refusal", as
   ] as const) {
     const waiter = told()
     readsOf(store, metrics).range(range('k', '\0', revision), ANONYMOUS, waiter)
-    if (expected === undefined) t.match(waiter.answers, [{ header: { revision: 6 }, count: revision === 4 ? 3 : 5 }])
+    if (expected === undefined) matches(t, waiter.answers, [{ header: { revision: 6 }, count: revision === 4 ? 3 : 5 }])
     else t.same(waiter.answers, [expected])
   }
   t.same(seen, ['true', 'true', 'true', 'false', 'false'])
@@ -76,7 +77,7 @@ t.test('a read-only transaction evaluates its compares and sets headers and revi
     readsOf(store).txn(txn, ANONYMOUS, waiter)
     return waiter.answers
   }
-  t.match(read(txnOf(range('k0'), range('k', '\0', 3))), [
+  matches(t, read(txnOf(range('k0'), range('k', '\0', 3))), [
     {
       header: { revision: 6 },
       succeeded: true,
@@ -86,13 +87,13 @@ t.test('a read-only transaction evaluates its compares and sets headers and revi
       ],
     },
   ])
-  t.match(read(txnOf()), [{ header: { revision: 6 }, succeeded: true, responses: { length: 0 } }])
-  t.match(read(txnOf(range('k0', '', -1))), [{ responses: [{ responseRange: { count: 1 } }] }])
+  matches(t, read(txnOf()), [{ header: { revision: 6 }, succeeded: true, responses: [] }])
+  matches(t, read(txnOf(range('k0', '', -1))), [{ responses: [{ responseRange: { count: 1 } }] }])
   t.same(read(txnOf(range('k0', '', -5))), [errors.compacted.message])
   t.same(read(txnOf(range('k0', '', 9), range('k0', '', -5))), [errors.futureRevision.message], 'the first decides')
   const guarded = txnOf(range('k0'))
   guarded.compare = [Object.assign(new etcdserverpb.Compare(), { key: Buffer.from('no'), version: 1 })]
-  t.match(read(guarded), [{ succeeded: false, responses: { length: 0 } }])
+  matches(t, read(guarded), [{ succeeded: false, responses: [] }])
 })
 
 t.test('no write or compaction comes between the ranges of a transaction, however long they take', async (t) => {

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { BadListenUrl, addressText, bindChoices, listenSpecOf, listenSpecs } from './address.js'
 
 t.test('converts URLs to addresses', async (t) => {
@@ -21,7 +22,7 @@ t.test('converts URLs to addresses', async (t) => {
 
 t.test('refuses hosts that cannot be bound', async (t) => {
   for (const url of ['http://foo.bar:2379', 'http://:2379', 'http://1.2.3:1', 'http://1.2.3.999:1', 'http://[zz]:1']) {
-    t.throws(() => listenSpecOf(url), new BadListenUrl(`expected IP in URL for binding (${url})`), url)
+    throws(t, () => listenSpecOf(url), new BadListenUrl(`expected IP in URL for binding (${url})`), url)
   }
   for (const url of ['ftp://127.0.0.1:1', '127.0.0.1:1', '', 'http//x'])
     t.throws(() => listenSpecOf(url), BadListenUrl, url)

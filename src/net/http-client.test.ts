@@ -6,6 +6,7 @@ import { FAR_MS } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
 import { getFromMember, httpGet } from './http-client.js'
 import { lacks } from '#support/host/platform.js'
+import { matches, rejects } from '#support/match.js'
 
 t.test('gets an endpoint of a member behind a socket file', { skip: lacks.socketFiles }, async (t) => {
   const directory = temporaryDirectory(t)
@@ -14,8 +15,8 @@ t.test('gets an endpoint of a member behind a socket file', { skip: lacks.socket
   const path = join(directory, 'e.sock:1')
   await new Promise<void>((resolve) => server.listen(path, resolve))
   t.teardown(() => void server.close())
-  t.match(await getFromMember(`unix://${path}`, '/members', FAR_MS), { status: 200, body: 'e.sock /members' })
-  await t.rejects(getFromMember(`unix://${path}.gone`, '/members', FAR_MS), { code: 'ENOENT' })
+  matches(t, await getFromMember(`unix://${path}`, '/members', FAR_MS), { status: 200, body: 'e.sock /members' })
+  await rejects(t, getFromMember(`unix://${path}.gone`, '/members', FAR_MS), { code: 'ENOENT' })
 })
 
 t.test('limits the time and the size of a whole response', async (t) => {
@@ -25,6 +26,6 @@ t.test('limits the time and the size of a whole response', async (t) => {
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   t.equal((await httpGet(new URL('/a?b', origin), FAR_MS, { bytesMax: 4 })).body.toString(), '/a?b')
   await t.rejects(httpGet(new URL('/a?bc', origin), FAR_MS, { bytesMax: 4 }), /more than 4 bytes/)
-  await t.rejects(httpGet(new URL('/stuck', origin), 50, {}), { message: 'no response within 50 ms' })
-  await t.rejects(getFromMember(origin, '/stuck', 50), { message: 'i/o timeout' })
+  await rejects(t, httpGet(new URL('/stuck', origin), 50, {}), { message: 'no response within 50 ms' })
+  await rejects(t, getFromMember(origin, '/stuck', 50), { message: 'i/o timeout' })
 })

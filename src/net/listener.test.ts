@@ -16,6 +16,7 @@ import { createGrpcServer } from './grpc/index.js'
 import { HandClock } from '#support/env.js'
 import { chat, echoService, exchange, grpcOptions, realClock, say, serve } from '#support/net.js'
 import { lacks } from '#support/host/platform.js'
+import { rejects } from '#support/match.js'
 
 const get = (options: http.RequestOptions): Promise<string> =>
   new Promise((resolve, reject) => {
@@ -298,7 +299,7 @@ t.test('unix sockets: refuses a path that the system would cut', { skip: lacks.s
   t.same(readdirSync(directory), [longest.slice(directory.length + 1)])
   await port.close(1000)
   const path = `${longest}s`
-  await t.rejects(bare([`unix://${path}`]).open(), {
+  await rejects(t, bare([`unix://${path}`]).open(), {
     message: `listen unix ${path}: bind: invalid argument`,
     code: 'EINVAL',
   })

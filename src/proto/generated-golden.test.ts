@@ -1,6 +1,7 @@
 // Bytes written by etcd, and rules for records that etcd's readers rely on.
 import { crc32c } from '@node-rs/crc32'
 import t, { type Test } from 'tap'
+import { matches, throws } from '#support/match.js'
 import { clusterId, index, leaseId, memberId, term } from '../base/index.js'
 import {
   authpb,
@@ -25,7 +26,7 @@ const roundTrip = <T>(t: Test, codec: WireCodec<T>, bytes: Uint8Array): T => {
 
 t.test('the first records of a log of etcd 3.4.23', async (t) => {
   const crc = roundTrip(t, walpb.RecordCodec, fromHex('0804 1000'))
-  t.match({ ...crc }, { type: 4, crc: 0 })
+  matches(t, { ...crc }, { type: 4, crc: 0 })
 
   const first = roundTrip(
     t,
@@ -41,11 +42,11 @@ t.test('the first records of a log of etcd 3.4.23', async (t) => {
   const second = roundTrip(t, walpb.RecordCodec, fromHex('0805 108a82d9a00e 1a04 08001000'))
   t.equal(second.crc, crc32c(second.data, first.crc), 'the crc runs on')
   const snapshot = roundTrip(t, walpb.SnapshotCodec, second.data)
-  t.match({ ...snapshot }, { index: 0, term: 0, confState: undefined })
+  matches(t, { ...snapshot }, { index: 0, term: 0, confState: undefined })
 
   const third = walpb.RecordCodec.decode(fromHex(`0802 10ac9282f901 1a66 0801 1001 1801 225e ${'7b'.repeat(94)}`))
   const entry = roundTrip(t, raftpb.EntryCodec, third.data)
-  t.match({ ...entry }, { type: raftpb.EntryType.EntryConfChange, term: 1, index: 1 })
+  matches(t, { ...entry }, { type: raftpb.EntryType.EntryConfChange, term: 1, index: 1 })
   t.equal(entry.data.length, 94)
 })
 
@@ -92,7 +93,7 @@ t.test('writes lists of member ids unpacked, and reads both forms', async (t) =>
 
 t.test('stores a put of b="1" at revision 4 like etcd', async (t) => {
   const pair = roundTrip(t, mvccpb.KeyValueCodec, fromHex('0a0162 1004 1804 2001 2a0131'))
-  t.match({ ...pair }, { createRevision: 4, modRevision: 4, version: 1, lease: 0n })
+  matches(t, { ...pair }, { createRevision: 4, modRevision: 4, version: 1, lease: 0n })
   t.equal(hex(pair.key) + hex(pair.value), '6231')
   roundTrip(t, mvccpb.KeyValueCodec, fromHex('0a0162'))
 })
@@ -172,7 +173,7 @@ t.test('skips a known field of another wire type like an unknown one', async (t)
   t.equal(hex(op.requestPut?.key ?? new Uint8Array(0)), '62')
   // Invalid wire types and unfinished groups stay malformed.
   for (const bytes of ['0c', '0e', '0f', '0901', '0b', '0b14', '1a02 01']) {
-    t.throws(() => etcdserverpb.PutRequestCodec.decode(fromHex(bytes)), {
+    throws(t, () => etcdserverpb.PutRequestCodec.decode(fromHex(bytes)), {
       message: 'proto: cannot parse invalid wire-format data',
       name: 'MalformedMessage',
     })

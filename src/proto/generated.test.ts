@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { loadSync } from '@grpc/proto-loader'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import {
   type LogConfState,
   type LogEntry,
@@ -85,7 +86,7 @@ t.test('method tables of env/ are built from descriptors, with the types of thei
       }),
     ],
   }
-  t.match(service.methods, [
+  matches(t, service.methods, [
     { kind: 'unary', name: 'Range', request: etcdserverpb.RangeRequestCodec },
     { kind: 'server_stream', name: 'RangeStream', response: etcdserverpb.RangeStreamResponseCodec },
   ])
@@ -106,9 +107,9 @@ t.test('@grpc/proto-loader loads the published .proto files', async (t) => {
     'health/health.proto',
   ]
   const definition = loadSync(files, { includeDirs: [join(repositoryRoot, 'proto')] })
-  t.match(definition['etcdserverpb.KV'], {
+  matches(t, definition['etcdserverpb.KV'], {
     Range: { path: '/etcdserverpb.KV/Range' },
     RangeStream: { path: '/etcdserverpb.KV/RangeStream', responseStream: true },
   })
-  t.match(definition['grpc.health.v1.Health'], { Check: { path: '/grpc.health.v1.Health/Check' } })
+  matches(t, definition['grpc.health.v1.Health'], { Check: { path: '/grpc.health.v1.Health/Check' } })
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { hexId, memberId } from '../base/index.js'
 import {
   computeClusterId,
@@ -29,7 +30,7 @@ t.test('member JSON keeps 64-bit ids and the field order of etcd', async (t) => 
     encodeMemberJson(odd),
     '{"id":5,"peerURLs":["http://a?x=\\u003c\\u0026\\u003e"],"isLearner":true,"name":"\\"id\\":7"}',
   )
-  t.match(decodeMemberJson(encodeMemberJson(odd)), odd)
+  matches(t, decodeMemberJson(encodeMemberJson(odd)), odd)
 })
 
 t.test('refuses invalid member JSON', async (t) => {

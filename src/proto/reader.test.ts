@@ -1,4 +1,5 @@
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { MalformedMessage } from './malformed.js'
 import { DEPTH_MAX, Reader } from './reader.js'
 import { fromHex, hex } from '#support/proto.js'
@@ -166,7 +167,7 @@ t.test('refuses strings that are not UTF-8', async (t) => {
     t.equal(string(hex(Buffer.concat([Buffer.of(utf8.length), utf8]))), text)
   }
   for (const bytes of ['0180', '01ff', '02c080', '03eda080', '04f4908080', '0361c328', '02e282']) {
-    t.throws(() => string(bytes), new MalformedMessage('proto: field a.B.c contains invalid UTF-8'), bytes)
+    throws(t, () => string(bytes), new MalformedMessage('proto: field a.B.c contains invalid UTF-8'), bytes)
   }
 })
 

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { roomCheck, waitingRoomFor } from './client-room.js'
 import { MemoryBudget } from './memory/memory-budget.js'
@@ -17,5 +18,5 @@ t.test('the ledger bounds waiting calls before connections, and each kind of ref
   t.ok(room.heldBytes > 40_000 * WAITING_CALL_BYTES && room.heldBytes < GIB / 2, `${room.heldBytes} bytes`)
   t.same([room.hasRoom(), roomCheck(env, 'watchers')(), roomCheck(env, 'connections')()], [false, false, true])
   t.ok(waitingRoomFor(env, 'logins').hasRoom(), 'an operator can still log in')
-  t.match(env.metrics.render().match(/^quorate_limit_refused_total.*/gm), [/"reads".* 2$/, /"watchers".* 1$/])
+  matches(t, env.metrics.render().match(/^quorate_limit_refused_total.*/gm), [/"reads".* 2$/, /"watchers".* 1$/])
 })

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { HandClock } from '#support/env.js'
+import { containing } from '#support/match.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { LoggedEventHistory } from './event-history.js'
 
@@ -53,7 +54,8 @@ t.test('reports a renamed step and task under both released names, and logs them
     { since: time, task: 'find a place in a cluster', why, isAlias: true },
     { since: time, task: 'bootstrap or join a cluster', why },
   ])
-  for (const { step } of steps) t.match(metrics.render(), `quorate_autopilot_steps_total{step="${step}"} 1\n`)
+  for (const { step } of steps)
+    t.match(metrics.render(), containing(`quorate_autopilot_steps_total{step="${step}"} 1\n`))
   t.equal(lines.length, 2)
 })
 

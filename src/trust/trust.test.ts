@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { delimiter } from 'node:path'
 import { type TLSSocket, rootCertificates } from 'node:tls'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { hostRefusal } from './names.js'
 import { SentChains } from './sent-chains.js'
@@ -84,7 +85,7 @@ t.test('a refused chain is read again ever more rarely, and a mended one is admi
   const runtime = new LeakingRuntime(Infinity)
   const verdicts = new Set<string>()
   for (let i = 0; i < 100; i++, runtime.nowMs += 1000) verdicts.add(runtime.verdict('a', 'twin'))
-  t.match([...verdicts], [/unknown authority$/])
+  matches(t, [...verdicts], [/unknown authority$/])
   t.equal(runtime.wholeReads, 7)
   t.equal(runtime.verdict('a', 'middle'), 'admitted', 'at once with another intermediate')
   runtime.cas = casOf('other')

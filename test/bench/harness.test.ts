@@ -2,6 +2,7 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 
@@ -15,12 +16,13 @@ async function bench(...args: string[]): Promise<{ code: number | null; stdout: 
 await t.test('lists every benchmark that the manual names', async (t) => {
   const { stdout } = await bench('list')
   const page = readFileSync(join(repositoryRoot, 'docs/bench.md'), 'utf8')
-  for (const name of new Set(page.match(/(?<=npm run bench -- )(?!list)[a-z][a-z-]*/g))) t.match(stdout, `  ${name} `)
-  t.match(await bench('none'), { code: 1, stderr: 'there is no benchmark "none"' })
+  for (const name of new Set(page.match(/(?<=npm run bench -- )(?!list)[a-z][a-z-]*/g)))
+    t.match(stdout, containing(`  ${name} `))
+  matches(t, await bench('none'), { code: 1, stderr: /there is no benchmark "none"/ })
 })
 
 await t.test('flags without a name go to the simple loads', async (t) => {
-  t.match(await bench('--list', '--only', 'txn-put'), { code: 0, stdout: /^txn-put, 1000 clients.*\n$/ })
+  matches(t, await bench('--list', '--only', 'txn-put'), { code: 0, stdout: /^txn-put, 1000 clients.*\n$/ })
 })
 
 await t.test('repeats only the runs that failed or are missing', async (t) => {
@@ -29,15 +31,15 @@ await t.test('repeats only the runs that failed or are missing', async (t) => {
     `${JSON.stringify({ title: `${rate} calls/s`, round: 0, contender: 'quorate', ...outcome })}\n`
   writeFileSync(record, line(200, { figures: { us: 777 } }) + line(2000, { error: 'killed' }))
   const result = await bench('sampling', '--brief', '--record', record)
-  t.match(result, { code: 0, stdout: /200 calls\/s +\| 777 / })
+  matches(t, result, { code: 0, stdout: /200 calls\/s +\| 777 / })
   t.same(result.stderr.match(/\d+(?= calls)/g), ['2000', '15000', '50000'])
 })
 
 await t.test('all prints the runs that its directory has', async (t) => {
   const directory = workbench.directory()
   const args = ['all', '--brief', '--only=replicas', '--record', directory]
-  t.match(await bench(...args), { code: 0 })
+  matches(t, await bench(...args), { code: 0 })
   const record = join(directory, readdirSync(directory)[0]!)
   writeFileSync(record, readFileSync(record, 'utf8').replace('plain learners', 'a recorded row'))
-  t.match(await bench(...args), { code: 0, stdout: 'a recorded row' })
+  matches(t, await bench(...args), { code: 0, stdout: /a recorded row/ })
 })

@@ -7,6 +7,7 @@ import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, openNewest } from '#src/member/snapshot/stores.js'
 import { restoreMember } from '#src/server/import/index.js'
@@ -135,7 +136,7 @@ for (const walDir of [undefined, '/log/m1']) {
     await whole.prepare(bytes)
     await whole.restore()
     const expected = await whole.start()
-    t.match(expected, { hadLog: true, applied: FOUNDERS })
+    matches(t, expected, { hadLog: true, applied: FOUNDERS })
     t.ok(expected.rows.length > REVISIONS)
     const problems: string[] = []
     const found = { nothing: 0, whole: 0 }

@@ -1,6 +1,7 @@
 // A removed member exits with a code that makes supervisors restart it, and then joins by itself.
 // test/sim/joining.test.ts has the scenarios that need no process.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
 import type { MemberListResponse } from '../support/messages.js'
 import { waitFor } from '../support/wait.js'
@@ -42,7 +43,7 @@ t.test('a removed member that finds no peer at startup rejoins at the next start
   await waitFor('its old data', () => third.log.includes('serving peer traffic'), { timeoutMs: 60_000 })
   for (const member of [first, second]) launch(cluster, member)
   // So that supervisors start it again.
-  t.match(await third.exited, { code: 1 })
+  matches(t, await third.exited, { code: 1 })
   t.match(third.log, /removed from its cluster before it served; the next start joins it anew/)
   launch(cluster, third)
   await settled(first, ['m1', 'm2', 'm3'])

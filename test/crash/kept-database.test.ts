@@ -7,6 +7,7 @@ import type { FileSystem } from '#src/env/index.js'
 import { leaveDatabase } from '#src/member/index.js'
 import { LOG_BYTES } from '#src/server/import/kept-database.js'
 import { planPlainFile } from '#src/storage/index.js'
+import { matches, rejects } from '#support/match.js'
 import { DATABASE, Disk, INTERVAL_MS, KEPT_FREE_BYTES, KeepingMember, PLACES, settled } from './kept-member.js'
 
 /** Returns a member whose file has three entries. */
@@ -47,7 +48,7 @@ t.test('a restart reads the log from its checkpoint, and keeps what etcd needs',
   await disk.crash()
   disk.freeBytes = 0
   const member = await KeepingMember.start(disk)
-  t.match(member.recovered, { isCheckpoint: true, snapshot: { index: 23 }, entries: { length: 2 } })
+  matches(t, member.recovered, { isCheckpoint: true, snapshot: { index: 23 }, entries: { length: 2 } })
   await member.snapshotLog()
   t.same([await disk.indexOf(), await disk.etcdProblem()], [3, undefined])
   disk.freeBytes = Infinity
@@ -97,7 +98,7 @@ t.test('a write checks the free space before and while it runs, and reports path
     const write = { fs, planFile: planPlainFile, freeBytes: async () => free.shift()!, reserveBytes: 700 }
     const message =
       /^\/snap\/db needs 178\d{5} bytes, and 700 bytes must stay free for the log, but the disk has \d+ bytes/
-    await t.rejects(leaveDatabase(write, '/snap', rows), message)
+    await rejects(t, leaveDatabase(write, '/snap', rows), message)
     t.equal(written === 0, isAtStart)
   }
 })

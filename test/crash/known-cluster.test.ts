@@ -7,6 +7,7 @@ import { type ClusterId, type MemberId, NO_MEMBER, hexId } from '#src/base/index
 import { seededRandom } from '#support/base.js'
 import { loadConfig } from '#src/server/config/index.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { computeClusterId, computeMemberId } from '#src/proto/index.js'
 import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'
 import { type Bootstrap, clusterIdOf } from '#src/server/bootstrap/formation/decide.js'
@@ -104,7 +105,7 @@ t.test(
     await known.adopt(OWN)
     await known.keep()
     const before = fs.operations
-    t.match(await readSeenCluster(fs, DIR, 'changed'), { clusterId: '9' })
+    matches(t, await readSeenCluster(fs, DIR, 'changed'), { clusterId: '9' })
     t.equal(fs.operations, before, 'reading changes nothing')
     t.same([await seenBy(fs, 'changed'), await seenBy(fs, 'changed')], ['9', '9'])
     t.equal(await seenBy(fs, 'anew'), undefined)
@@ -123,7 +124,7 @@ t.test('the cluster and its token are read from the files of an earlier release'
   const { known, lines } = start(fs, 'changed')
   await known.adopt({ ...OWN, clusterId })
   t.same(known.tokenReport, { flag: 'changed', proven: 'prod' })
-  t.match(lines, [{ level: 'warn', fields: { 'cluster-token': 'prod' } }])
+  matches(t, lines, [{ level: 'warn', fields: { 'cluster-token': 'prod' } }])
 
   const ids = { clusterId, oldId: OWN.memberId, newId: NO_MEMBER }
   await writeRecord(fs, DIR, {

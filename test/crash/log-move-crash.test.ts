@@ -9,6 +9,7 @@ import { silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
 import { quickClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
@@ -106,7 +107,7 @@ t.test('a directory with another log is not modified', async (t) => {
   await machine.fs.rename(USUAL.walDir, `${USUAL.walDir}.moving`)
   const other = await createWal(machine.fs, CHOSEN, USUAL.snapDir, IDS, WAL_OPTIONS)
   await other.close()
-  await t.rejects(machine.start(CHOSEN), { name: 'ImportRefused', message: /holds another log/ })
+  await rejects(t, machine.start(CHOSEN), { name: 'ImportRefused', message: /holds another log/ })
   t.ok(await hasWal(machine.fs, `${USUAL.walDir}.moving`))
   t.equal(machine.fs.locks, 0)
 })

@@ -3,6 +3,7 @@
 // Runs: computing
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { rejects } from '#support/match.js'
 import { type FileHandle, type Random, moveFile, replaceFile } from '#src/env/index.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -70,7 +71,7 @@ for (const [name, content] of Object.entries(CONTENTS)) {
     // The first operation removes the earlier temporary file, and the last one syncs the directory.
     for (let failAt = 2; failAt <= whole.operations; failAt++) {
       const fs = await diskWith(OLD, random, { failAt })
-      await t.rejects(replaceFile(fs, PATH, content), { code: 'EIO' })
+      await rejects(t, replaceFile(fs, PATH, content), { code: 'EIO' })
       const state = failAt === whole.operations ? 'new' : 'old'
       t.same([await stateOf(fs), await fs.list(DIR), fs.openHandles], [state, ['file'], 0])
     }

@@ -9,6 +9,7 @@ import { sealedFileSystem } from '#src/storage/encryption/index.js'
 import { testKey } from '#support/storage/encryption.js'
 import { IDS, WAL_OPTIONS } from '#support/server/import.js'
 import { deleteRange, key } from '#support/core/mvcc.js'
+import { matches, rejects } from '#support/match.js'
 import { createWal, writeWhole } from '#src/storage/index.js'
 import { MEMBER, STORE, SpaceMachine } from './space-machine.js'
 
@@ -105,7 +106,7 @@ t.test(
     await machine.compact()
     await limit(machine, 20_000)
     const message = /^not enough disk space in \/member\/store: the next step needs \d+ bytes, and \d+ are free$/
-    await t.rejects(machine.defragment(), { message })
+    await rejects(t, machine.defragment(), { message })
     await machine.write(2, 1500, 100)
     await machine.crash()
     await (await machine.open()).check()
@@ -132,7 +133,7 @@ t.test(
       (error: unknown) => (failure = error),
     )
     while (failure === undefined) await machine.clock.advance(1000)
-    t.match(failure, { message: /a snapshot that is being read holds the dead records/ })
+    matches(t, failure, { message: /a snapshot that is being read holds the dead records/ })
     t.ok(before.equals(await rowsOf()))
     await view.close()
     await machine.defragment()

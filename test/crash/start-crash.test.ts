@@ -9,6 +9,7 @@ import { type ServerConfig, loadConfig } from '#src/server/config/index.js'
 import { keyFileText, testKey } from '#support/storage/encryption.js'
 import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
 import { HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 import { processMemory } from '#src/host/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
@@ -254,7 +255,7 @@ t.test('a step without enough space names the path and the bytes, and changes no
     const error = {
       message: /^the step "[a-z ]+" needs about 1\.\d MB in \/(data\/member|log), which has 1\.0 kB free$/,
     }
-    await t.rejects(machine.start(scene.flags), { message: 'not enough disk space', fields: { error } }, name)
+    await rejects(t, machine.start(scene.flags), { message: 'not enough disk space', fields: { error } }, name)
     t.same(await filesOf(machine.fs), before)
   }
 })

@@ -8,6 +8,7 @@ import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#sup
 import { type Backend, type BackendRow, type RowSource, silentLogger, StoreFileCorrupt } from '#src/env/index.js'
 import { HandClock } from '#support/env.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { matches, rejects, throws } from '#support/match.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { PIECE_BYTES } from '#src/storage/values/value-file.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'
@@ -508,13 +509,13 @@ t.test(
       for await (const _ of store.hints!());
       t.same(machine.damages, [])
       if (i % 3 === 0) await machine.pass(10)
-      else if (i % 3 === 1) await t.rejects(stateOf(store), message)
-      else t.throws(() => Array.from({ length: 60 }, (_, key) => store.get('key', Buffer.of(0, key))), message)
-      t.match(machine.damages.splice(0).join(), message)
-      await t.rejects(store.write(machine.batch()), message)
+      else if (i % 3 === 1) await rejects(t, stateOf(store), message)
+      else throws(t, () => Array.from({ length: 60 }, (_, key) => store.get('key', Buffer.of(0, key))), message)
+      matches(t, machine.damages.splice(0).join(), message)
+      await rejects(t, store.write(machine.batch()), message)
       await store.close()
       if (i % 2 === 0) await machine.fs.remove(path.replace('.val', '.idx'))
-      await t.rejects(machine.open(), message)
+      await rejects(t, machine.open(), message)
       mend()
       await (await machine.open()).close()
     }
@@ -528,9 +529,9 @@ t.test('refuses a store with a short or missing value file, and one of a later f
   machine.fs.replace(path, machine.fs.content(path).subarray(0, -1))
   await t.rejects(machine.open(), StoreFileCorrupt)
   await machine.fs.remove(path)
-  await t.rejects(machine.open(), new StoreFileCorrupt(path, 'missing'))
+  await rejects(t, machine.open(), new StoreFileCorrupt(path, 'missing'))
   await machine.catalogue.write([{ bucket: 'key', key: VERSION_KEY, value: Buffer.of(3) }])
-  await t.rejects(machine.open(), { name: 'Error', message: /format 3 of a later release/ })
+  await rejects(t, machine.open(), { name: 'Error', message: /format 3 of a later release/ })
 })
 
 t.test('upgrades a store of format 1 through a crash or an error at any step', async (t) => {

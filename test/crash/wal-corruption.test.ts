@@ -4,6 +4,7 @@
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { silentLogger, type LogEntry } from '#src/env/index.js'
 import { createWal, openWal, readWal, WalCorrupt, type WalOptions } from '#src/storage/index.js'
 import { paddingOf, readLengthWord, RecordType, RecordView } from '#src/storage/wal/frame.js'
@@ -320,5 +321,5 @@ t.test('the log of a restored member never substitutes for a lost store', async 
   await wal.saveSnapshot({ ...first, confState, data: Buffer.from('{}') })
   await wal.close()
   const recovered = await readWal(fs, DIR, SNAP, options(2000), index(0)).catch((error: unknown) => error)
-  t.match(recovered, { snapshot: first, entries: { length: 0 } }, 'the restored keys are in no entry')
+  matches(t, recovered, { snapshot: first, entries: [] }, 'the restored keys are in no entry')
 })

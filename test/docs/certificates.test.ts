@@ -81,7 +81,7 @@ t.test('certificates change', { skip: missingMachines('etcdctl', 'curl', 'userad
     await admin(create.replace('m3=10.0.0.3', 'm3=10.0.0.33'))
     await restart(m1)
     await m1.run('until grep -q \'"waiting"\' /var/log/etcd.log; do sleep 0.2; done')
-    t.match(await admin(`quorate cert create m3=10.0.0.3\n${COPY}`), 'Copy the files of m1, m2, m3 to their machines')
+    t.match(await admin(`quorate cert create m3=10.0.0.3\n${COPY}`), /Copy the files of m1, m2, m3 to their machines/)
     for (const machine of machines) await restart(machine)
     t.equal((await members()).length, 3)
   })

@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
+import { matches, throws } from '#support/match.js'
 import { readOptions } from '../stress/chaos/options.js'
 import { repositoryRoot } from '../support/repository.js'
 import { example, examples, examplesOf, pages } from './examples.js'
@@ -64,19 +65,26 @@ t.test('docs/internals/testing.md has valid flags and faults in each command; th
     t.equal(command, 'npm run chaos')
     return readOptions(flags.split(' ').filter((word) => word !== ''))
   })
-  t.match(options, [
+  matches(t, options, [
     { faults: ['all'], rounds: 10 },
     { rounds: 3 },
     { subject: 'etcd', members: 5 },
     { etcd: ['3.7', '3.7'], faults: ['mixed'] },
     'list',
   ])
-  for (const wrong of ['--fault=none', '--rounds=x', '--members=0', '--server=zk', '--plant=x', '--nothing']) {
-    t.throws(() => readOptions([wrong]), wrong)
+  for (const [wrong, error] of [
+    ['--fault=none', /^no fault none;/],
+    ['--rounds=x', /^--rounds and --seed take/],
+    ['--members=0', /^--members takes/],
+    ['--server=zk', /^--server takes/],
+    ['--plant=x', /^no mistake x$/],
+    ['--nothing', /^Unknown option/],
+  ] as const) {
+    throws(t, () => readOptions([wrong]), error, wrong)
   }
 })
 
 t.test('docs/operating/containers.md: the patch converts the manifest to that of static-pod.yaml', async (t) => {
   const patch = parse(example('docs/operating/containers.md', 'spec:')) as object
-  t.match(parse(read('deploy/kubernetes/static-pod.yaml')), patch)
+  matches(t, parse(read('deploy/kubernetes/static-pod.yaml')), patch)
 })

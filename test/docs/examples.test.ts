@@ -1,6 +1,7 @@
 // Runs the examples of README.md and docs/getting-started.md, routine tasks on the cluster that they start, and the
 // systemd service of docs/operating/containers.md.
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
@@ -70,7 +71,7 @@ t.test(
     const before = await machine.run(data)
     await machine.begin(`cd ${repositoryRoot}\n${backup}`)
     await machine.run(`until quorate backup restore --from ${repositoryRoot}/backups --output a.db; do sleep 0.5; done`)
-    t.match(await machine.run('quorate snapshot status a.db -w json'), '"revision":2')
+    t.match(await machine.run('quorate snapshot status a.db -w json'), /"revision":2,/)
     t.equal(await machine.run(data), before)
   },
 )
@@ -93,7 +94,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   const exported = Object.fromEntries(
     [...printed.matchAll(/^(ETCDCTL_\w+)=(.*)$/gm)].map(([, name, value]) => [name!, value!]),
   )
-  t.match(exported, { ETCDCTL_ENDPOINTS: /,/, ETCDCTL_USER: /^root:/ })
+  matches(t, exported, { ETCDCTL_ENDPOINTS: /,/, ETCDCTL_USER: /^root:/ })
   const moved = '--listen-peer-urls http://127.0.0.1:22390 --initial-advertise-peer-urls http://127.0.0.1:22390'
   const clients = '--listen-client-urls http://127.0.0.1:22379 --advertise-client-urls http://127.0.0.1:22379'
   await machine.run('kill $(cat /run/b.pid)\nwhile kill -s 0 $(cat /run/b.pid) 2>/dev/null; do sleep 0.1; done')

@@ -1,6 +1,7 @@
 // Runs the operating pages on three machines, in the order of a cluster's life: from etcd to quorate, three members
 // from a snapshot, monitoring by Prometheus, a replaced member, and back to etcd.
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { findTool, missing } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
@@ -52,7 +53,7 @@ t.test(
     await endFirst()
     const endImported = await m1.begin(compaction.replace('etcd', 'quorate'), { ETCD_DATA_DIR: '/var/lib/etcd' })
     await m1.run(`${HEALTHY}\netcdctl put by-quorate x\netcdctl snapshot save backup.db`)
-    t.match(await m1.run(`etcdctl endpoint hashkv --cluster --rev=${revision}`), `, ${hashOfEtcd}\n`)
+    t.match(await m1.run(`etcdctl endpoint hashkv --cluster --rev=${revision}`), containing(`, ${hashOfEtcd}\n`))
     await endImported()
     const endAgain = await m1.begin(toOldEtcd)
     await m1.run(HEALTHY)
@@ -85,7 +86,7 @@ t.test(
     const settings = Object.fromEntries(
       [...printed.matchAll(/^(ETCD_\w+)="(.*)"$/gm)].map(([, name, value]) => [name!, value!]),
     )
-    t.match(settings, { ETCD_NAME: 'm2', ETCD_INITIAL_CLUSTER_STATE: 'existing' })
+    matches(t, settings, { ETCD_NAME: 'm2', ETCD_INITIAL_CLUSTER_STATE: 'existing' })
     // The name is given by a flag.
     delete settings['ETCD_NAME']
     ends[1] = await m2.begin(`quorate --data-dir /var/lib/etcd ${flags(1, 'https')}`, settings)

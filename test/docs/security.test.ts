@@ -58,9 +58,9 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'use
     const asShop = exports.replaceAll('pki/root.', 'pki/shop.')
     t.equal(await m1.run(`${asShop}etcdctl put /app/a b`), 'OK\n')
     for (const command of ['put /other b', 'defrag', 'user list']) {
-      t.match(await m1.run(`${asShop}etcdctl ${command} || true`), 'permission denied', command)
+      t.match(await m1.run(`${asShop}etcdctl ${command} || true`), /permission denied/, command)
     }
-    t.match(await m1.run(`${asShop}etcdctl member list`), ', m3, ')
+    t.match(await m1.run(`${asShop}etcdctl member list`), /, m3, /)
     t.equal(await status('shop', `${CLIENT_PORT}/v3/auth/status`, '{}'), 400, 'not in the JSON gateway')
   })
 

@@ -1,5 +1,6 @@
 // Follows "A disk for member/snap" of docs/operating/migration.md on real file systems, in a cluster with etcd.
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { HEALTHY, Machine, missingMachines } from './machine.js'
@@ -48,7 +49,7 @@ mkdir -p ${DATA}/member; ${make}
 etcd ${flagsOf(2)} >log2 2>&1 &
 etcd ${flagsOf(3)} >log3 2>&1 &
 ${start('etcd')}\n${write('before')}\n${STOP}`)
-    t.match(await machine.run(`quorate verify --plan ${FLAGS}`), `Warning: ${WARNING}`)
+    t.match(await machine.run(`quorate verify --plan ${FLAGS}`), containing(`Warning: ${WARNING}`))
     if (imports) {
       // Without a kept database the import moves that file from one disk to the other.
       const log = await machine.run(`${start('quorate', '--quorate-etcd-database=0s')}\n${STOP}\ncat log`)

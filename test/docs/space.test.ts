@@ -60,11 +60,11 @@ const metric = (machine: Machine, name: string): Promise<number> =>
   lastNumber(machine, `curl -s 127.0.0.1:2379/metrics | grep -F '${name} '`)
 
 async function recover(t: Test, machine: Machine, transactions: number): Promise<void> {
-  t.match(await machine.run('etcdctl put a b || true'), 'database space exceeded')
+  t.match(await machine.run('etcdctl put a b || true'), /database space exceeded/)
   const live = await keysBelow(machine, '/live/')
   t.ok(live >= 6 * transactions, 'all acknowledged keys are there')
-  t.match(await machine.run(procedure), 'alarm:NOSPACE')
-  t.match(await machine.run(`etcdctl put a b\n${HEALTHY}`), 'OK')
+  t.match(await machine.run(procedure), /alarm:NOSPACE/)
+  t.match(await machine.run(`etcdctl put a b\n${HEALTHY}`), /^OK$/m)
   t.same([await keysBelow(machine, '/live/'), await keysBelow(machine, '/old/')], [live, 0])
 }
 
@@ -113,7 +113,7 @@ t.test('when another program fills the disk of --wal-dir', { skip }, async (t) =
   await machine.run(`${KILL}\n${fill('log')}\n${startWith(flags)}`)
   t.ok((await metric(machine, 'quorate_disk_free_bytes{directory="log"}')) < 4 * MIB)
   t.ok((await metric(machine, 'quorate_disk_free_bytes{directory="data"}')) > 4 * MIB)
-  t.match(await machine.run('etcdctl put a b || true'), 'database space exceeded')
+  t.match(await machine.run('etcdctl put a b || true'), /database space exceeded/)
   await machine.run('rm /mnt/log/other')
   t.match(await machine.run(`${procedure}etcdctl put a b`), /OK\n$/)
   t.equal(await keysBelow(machine, '/live/'), 6 * transactions)

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
 
@@ -132,15 +133,15 @@ t.test('measures a module of the bundle in a child with a reduced environment', 
 t.test('measures a script of the bundle that has a code cache, in a child that is killed', async (t) => {
   const env = { XDG_CACHE_HOME: root }
   execFileSync(process.execPath, ['run.js', 'script', '1'], { cwd: root, env })
-  t.match(coverage('SIGKILL=1'), { gaps: /^10-13, 18, 25$/, stdout: 'ended by SIGKILL' })
+  matches(t, coverage('SIGKILL=1'), { gaps: /^10-13, 18, 25$/, stdout: /ended by SIGKILL/ })
 })
 
 t.test('measures a child that raises its stop signal again, as a server does', async (t) => {
-  t.match(coverage('SIGTERM=1'), { gaps: /^10-13, 18, 25$/, stdout: 'ended by SIGTERM' })
+  matches(t, coverage('SIGTERM=1'), { gaps: /^10-13, 18, 25$/, stdout: /ended by SIGTERM/ })
 })
 
 t.test('adds up processes and runs, and forgets the lines of a file that has changed', async (t) => {
-  t.match(coverage('dist=1', 'module=-1', 'fail'), { status: 3, gaps: /^18, 25$/ })
+  matches(t, coverage('dist=1', 'module=-1', 'fail'), { status: 3, gaps: /^18, 25$/ })
   t.equal(coverage('--add', 'dist=2').gaps, '25')
   appendFileSync(join(root, 'src/sample.ts'), '\n')
   t.match(coverage('--add').stdout, /no test loaded:\n +9 {2}src\/sample\.ts\n/)

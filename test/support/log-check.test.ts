@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { LogCheck, expectOutput } from './log-check.js'
 import { PACKAGE, PROGRAM } from './program.js'
 import { Workbench } from './workbench.js'
@@ -48,5 +49,5 @@ t.test('a test file that only starts a member fails on its warning', async (t) =
       await workbench.close()
     })`,
   )
-  t.match(spawnSync(process.execPath, [file], { encoding: 'utf8' }), { status: 1, stderr: /^not ok - .*planted/m })
+  matches(t, spawnSync(process.execPath, [file], { encoding: 'utf8' }), { status: 1, stderr: /^not ok - .*planted/m })
 })

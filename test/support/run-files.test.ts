@@ -5,6 +5,7 @@ import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
 
@@ -85,7 +86,7 @@ t.test('files that share a process', async (t) => {
   for (const [name, [lines, passed, failed, expected]] of Object.entries(FILES)) {
     const { counts, output } = await runner.run(fileOf(name, lines), { isShared: true })
     t.same(counts, { passed, failed, skipped: 0 }, `a file ${name}: ${output}`)
-    t.match(output, expected)
+    matches(t, output, expected)
   }
   const last = await runner.run(fileOf('after all of them', GOOD), { isShared: true })
   t.same(last.counts, { passed: 1, failed: 0, skipped: 0 })
@@ -97,7 +98,7 @@ t.test('an uncaught error fails a file that has a process of its own', async (t)
     const lines = `t.test('waits', async (t) => { t.pass(); ${fault}; await new Promise((end) => setTimeout(end, 50)) })`
     const { counts, output } = await runner.run(fileOf('uncaught', lines), { isShared: false })
     t.ok(counts.failed > 0, fault)
-    t.match(output, 'stray')
+    t.match(output, /stray/)
   }
 })
 

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches, throws } from '#support/match.js'
 import { GrpcClient } from './grpc-client.js'
 import type { RangeResponse } from './messages.js'
 import { freePort } from './ports.js'
@@ -20,7 +21,7 @@ t.test('starts, calls, kills and restarts a real server', { skip: missing('etcd'
   const before = await client.call<RangeResponse>('KV/Range', { key: Buffer.from('k') })
   t.equal(before.kvs[0]?.value.toString(), 'v')
   const refused = await client.attempt('KV/Put', { key: Buffer.alloc(0) })
-  t.match(refused, { ok: false, failure: { code: 3, details: 'etcdserver: key is not provided' } })
+  matches(t, refused, { ok: false, failure: { code: 3, details: 'etcdserver: key is not provided' } })
   t.equal((await etcdctl(server.endpoint, ['get', 'k', '--print-value-only'])).stdout, 'v\n')
   const session = workbench.own(new EtcdctlSession(server.endpoint, ['watch', '-i']))
   session.say('watch k --rev 1')
@@ -32,5 +33,5 @@ t.test('starts, calls, kills and restarts a real server', { skip: missing('etcd'
   t.equal(after.kvs[0]?.value.toString(), 'v')
   const { pid } = server
   await workbench.close()
-  t.throws(() => process.kill(pid, 0), 'the process is gone')
+  throws(t, () => process.kill(pid, 0), { code: 'ESRCH' }, 'the process is gone')
 })

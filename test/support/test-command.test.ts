@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync
 import { getPriority } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
 
@@ -103,7 +104,7 @@ t.test("files that only compute run on the executable's Node.js, unless the pack
 t.test('SEED chooses other seeds, and is part of the command that replays a failure', async (t) => {
   const { stdout, seedsOf } = run({ 'sim/a': FAILS }, { SEED: '77' })
   t.same(seedsOf('sim/a'), ['77'])
-  t.match(stdout, 'failed: SEED=77 node scripts/test.mjs dist-test/test/sim/a.test.js\n')
+  t.match(stdout, containing('failed: SEED=77 node scripts/test.mjs dist-test/test/sim/a.test.js\n'))
 })
 
 t.test(
@@ -172,8 +173,8 @@ t.test('--forbid-skips fails for a missing tool and a skipped test; --without le
   t.same(verdict(run(files, withoutTools)), [0, '1 passed, 0 failed, 2 skipped'])
   const strict = run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips'])
   t.same(verdict(strict), [1, '1 passed, 2 failed'])
-  t.match(strict.stdout, 'FAILED, skipped 1: h2spec is missing (scripts/h2spec.sh gets it)\n')
-  t.match(strict.stdout, 'FAILED, skipped 1: chromium is missing\n')
+  t.match(strict.stdout, containing('FAILED, skipped 1: h2spec is missing (scripts/h2spec.sh gets it)\n'))
+  t.match(strict.stdout, /FAILED, skipped 1: chromium is missing\n/)
   t.same(verdict(run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips', '--without=ui,compat'])), [
     0,
     '1 passed, 0 failed',

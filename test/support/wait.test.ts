@@ -1,4 +1,5 @@
 import t from 'tap'
+import { rejects } from '#support/match.js'
 import { waitFor } from './wait.js'
 
 const HOUR_MS = 3_600_000
@@ -11,5 +12,5 @@ t.test('a wait outlasts a step of the wall clock, as after a suspension of the m
 
 t.test('a wait that times out names what it lacks', async (t) => {
   const waiting = waitFor('leader', () => false, { timeoutMs: 20, detail: () => 'in term 2' })
-  await t.rejects(waiting, { message: 'no leader within 20 ms in term 2' })
+  await rejects(t, waiting, { message: 'no leader within 20 ms in term 2' })
 })

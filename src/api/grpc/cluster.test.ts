@@ -7,6 +7,7 @@ import { clusterService } from './cluster.js'
 import { maintenanceService } from './maintenance.js'
 import { peerQueryService } from './peer-queries.js'
 import { FakeMember, UnaryProbe, make } from '#support/api/grpc.js'
+import { matches } from '#support/match.js'
 
 const { MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest } =
   etcdserverpb
@@ -58,7 +59,7 @@ t.test('MemberAdd checks, trims and sorts URLs', async (t) => {
   t.same(member.cluster.calls, [])
   const { answer } = await add([' http://b:1 ', 'unix://sock:1', 'HTTP://a:1'], true)
   t.same(member.cluster.calls, ['add http://a:1,http://b:1,unix://sock:1 true'])
-  t.match(answer, { header, member: { id: 2n, isLearner: true }, members: [{ id: 2n }, { id: 9n }] })
+  matches(t, answer, { header, member: { id: 2n, isLearner: true }, members: [{ id: 2n }, { id: 9n }] })
   member.cluster.refusal = errors.notEnoughStarted
   t.equal((await add(['http://a:1'])).status, errors.notEnoughStarted)
 })
@@ -78,7 +79,7 @@ t.test('passes on MemberRemove, MemberUpdate and MemberPromote', async (t) => {
   for (const [name, request, call] of requests) {
     const { answer } = await ask(name, request)
     t.equal(member.cluster.calls.at(-1), call)
-    t.match(answer, { header, members: [{ id: 2n }, { id: 9n }] })
+    matches(t, answer, { header, members: [{ id: 2n }, { id: 9n }] })
     member.cluster.refusal = errors.memberNotFound
     t.equal((await ask(name, request)).status, errors.memberNotFound)
     member.cluster.refusal = undefined
@@ -102,47 +103,47 @@ t.test('answers the queries of other members', async (t) => {
   const { QueryCode, HashKVRequest, LeaseRenewRequest, LeaseTimeToLiveRequest, PromoteMemberRequest, VersionRequest } =
     quoratepeer
   const ok = { code: QueryCode.OK, grpcCode: 0, error: '' }
-  t.match((await ask('Version', new VersionRequest())).answer, { status: ok, server: '3.7.1', cluster: '3.7.0' })
+  matches(t, (await ask('Version', new VersionRequest())).answer, { status: ok, server: '3.7.1', cluster: '3.7.0' })
   member.clusterVersion = undefined
-  t.match((await ask('Version', new VersionRequest())).answer, { cluster: '' })
+  matches(t, (await ask('Version', new VersionRequest())).answer, { cluster: '' })
 
   member.leases.ttl = 12
-  t.match((await ask('LeaseRenew', new LeaseRenewRequest())).answer, { status: ok, ttl: 12 })
+  matches(t, (await ask('LeaseRenew', new LeaseRenewRequest())).answer, { status: ok, ttl: 12 })
   member.leases.ttl = undefined
   const renewal = await ask('LeaseRenew', new LeaseRenewRequest())
   member.leases.renewals[0]!.waiter.onFailed(errors.notPrimaryLessor)
-  t.match(renewal.answer, { status: { code: QueryCode.NOT_LEADER, grpcCode: 2, error: 'not a primary lessor' } })
+  matches(t, renewal.answer, { status: { code: QueryCode.NOT_LEADER, grpcCode: 2, error: 'not a primary lessor' } })
 
   member.leases.left = { ttl: 3, grantedTtl: 10, keys: ['k' as never] }
-  t.match((await ask('LeaseTimeToLive', make(LeaseTimeToLiveRequest, { keys: true }))).answer, {
+  matches(t, (await ask('LeaseTimeToLive', make(LeaseTimeToLiveRequest, { keys: true }))).answer, {
     status: ok,
     ttl: 3,
     grantedTtl: 10,
     keys: [{ length: 1 }],
   })
   member.leases.failure = errors.timeoutWaitAppliedIndex
-  t.match((await ask('LeaseTimeToLive', new LeaseTimeToLiveRequest())).answer, {
+  matches(t, (await ask('LeaseTimeToLive', new LeaseTimeToLiveRequest())).answer, {
     status: { code: QueryCode.APPLY_TIMEOUT },
   })
 
   const promote = make(PromoteMemberRequest, { id: id(5n) })
-  t.match((await ask('PromoteMember', promote)).answer, { status: ok, members: [{ id: 9n }, { id: 2n }] })
+  matches(t, (await ask('PromoteMember', promote)).answer, { status: ok, members: [{ id: 9n }, { id: 2n }] })
   t.same(member.cluster.calls, ['promote here 5'], 'never forwarded')
   member.cluster.refusal = errors.memberNotFound
-  t.match((await ask('PromoteMember', promote)).answer, { status: { code: QueryCode.NOT_FOUND } })
+  matches(t, (await ask('PromoteMember', promote)).answer, { status: { code: QueryCode.NOT_FOUND } })
   member.cluster.refusal = errors.learnerNotReady
-  t.match((await ask('PromoteMember', promote)).answer, {
+  matches(t, (await ask('PromoteMember', promote)).answer, {
     status: { code: QueryCode.REFUSED, grpcCode: 9, error: errors.learnerNotReady.message },
   })
 
-  t.match((await ask('HashKV', new HashKVRequest())).answer, {
+  matches(t, (await ask('HashKV', new HashKVRequest())).answer, {
     status: ok,
     hash: 7,
     compactRevision: -1,
     hashRevision: 3,
     revision: 9,
   })
-  t.match((await ask('HashKV', make(HashKVRequest, { revision: 1000 }))).answer, {
+  matches(t, (await ask('HashKV', make(HashKVRequest, { revision: 1000 }))).answer, {
     status: { code: QueryCode.REFUSED, error: errors.futureRevision.message },
   })
 })
@@ -152,7 +153,7 @@ t.test('Downgrade runs each action, and returns the cluster version or a refusal
   const downgrade = (action: number, version = '') =>
     ask<etcdserverpb.DowngradeResponse>('Downgrade', make(etcdserverpb.DowngradeRequest, { action, version }))
   const { answer } = await downgrade(0, '3.6')
-  t.match(answer, { header: { clusterId: 0xdefn, memberId: 0xabcn, raftTerm: 4, revision: 1 }, version: '3.7' })
+  matches(t, answer, { header: { clusterId: 0xdefn, memberId: 0xabcn, raftTerm: 4, revision: 1 }, version: '3.7' })
   await downgrade(1, '3.6.1')
   await downgrade(2)
   t.same(member.cluster.calls, ['validate 3.6', 'enable 3.6.1', 'cancel'])

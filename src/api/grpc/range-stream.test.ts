@@ -4,6 +4,7 @@ import { errors, etcdserverpb, mvccpb } from '../../proto/index.js'
 import { RangeChunks, RangeStream, nextChunkKeys } from './range-stream.js'
 import { FakeMember, StreamProbe, bytes, make } from '#support/api/grpc.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const { RangeRequest } = etcdserverpb
 
@@ -73,8 +74,8 @@ t.test('sends 25 small pairs in chunks of growing size', async (t) => {
   t.equal(call.ended, true)
   t.equal(call.status, undefined)
   const [first, last] = received(call)
-  t.match(first, { header: undefined, more: false, count: 0 })
-  t.match(last, { more: false, count: 25 })
+  matches(t, first, { header: undefined, more: false, count: 0 })
+  matches(t, last, { more: false, count: 25 })
   t.same(last!.header, member.header(26))
 })
 
@@ -111,7 +112,7 @@ t.test('all messages together equal the response of Range', async (t) => {
 t.test('sends a single message for a negative limit, and for count only', async (t) => {
   t.equal(start(filled(50), all({ limit: -1 })).call.sent.length, 1)
   const { call } = start(filled(50), all({ countOnly: true }))
-  t.match(received(call), [{ kvs: { length: 0 }, count: 50 }])
+  matches(t, received(call), [{ kvs: [], count: 50 }])
   t.equal(start(new FakeMember(), all()).call.sent.length, 1, 'and so does nothing at all')
 })
 
@@ -124,13 +125,13 @@ t.test('does not show writes between chunks', async (t) => {
   const result = merged(call)
   t.equal(result.kvs.length, 25)
   t.notOk(keysOf(result.kvs).includes('k0020a'))
-  t.match(result, { count: 25, header: { revision: 26 } })
+  matches(t, result, { count: 25, header: { revision: 26 } })
 })
 
 t.test('responds to an older revision with the current one in the header', async (t) => {
   const { call, clock } = start(filled(25), all({ revision: 20 }))
   await clock.settle()
-  t.match(merged(call), { count: 19, header: { revision: 26 } })
+  matches(t, merged(call), { count: 19, header: { revision: 26 } })
 })
 
 t.test('a compaction beyond the revision ends the stream after partial data', async (t) => {
@@ -247,7 +248,7 @@ t.test('another order than by key is read at once, and sent as the client accept
   stream.onDrain()
   await clock.settle()
   t.same(member.reads, [request], 'a compaction cannot come between')
-  t.match(merged(call), { kvs: { length: 150 }, count: 200, more: true, header: { revision: 201 } })
+  matches(t, merged(call), { kvs: { length: 150 }, count: 200, more: true, header: { revision: 201 } })
   t.ok(call.sent.length > 5 && call.ended)
 
   const left = start(filled(200, 30), request, 1)

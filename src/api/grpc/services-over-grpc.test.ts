@@ -14,6 +14,7 @@ import { HealthState } from './health.js'
 import { RequestGate } from './request-gate.js'
 import { createServices } from './services.js'
 import { FakeMember, bytes, make } from '#support/api/grpc.js'
+import { matches } from '#support/match.js'
 
 const { KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
 const { HealthService } = healthpb
@@ -131,9 +132,9 @@ t.test('writes and reads', async (t) => {
   member.put('k', 'v')
   const header = make(etcdserverpb.ResponseHeader, { revision: member.revision })
   member.apply({ response: make(etcdserverpb.PutResponse, { header }) })
-  t.match(await put, { header: { clusterId: 0xdefn, memberId: 0xabcn, revision: 2, raftTerm: 4 } })
+  matches(t, await put, { header: { clusterId: 0xdefn, memberId: 0xabcn, revision: 2, raftTerm: 4 } })
   const range = await unary(KVService, KVService.methods.range, make(etcdserverpb.RangeRequest, { key: bytes('k') }))
-  t.match(range, { count: 1, header: { revision: 2 } })
+  matches(t, range, { count: 1, header: { revision: 2 } })
 })
 
 t.test('returns errors with code and text', async (t) => {
@@ -217,13 +218,13 @@ t.test('a watch stream handles requests, responses, half-close and loss of the l
   const watch = member.watches[0]!
   t.equal(watch.requests[0]!.createRequest!.watchId, -7n)
   watch.sink.send(make(etcdserverpb.WatchResponse, { header: member.header(), watchId: -7n, created: true }))
-  t.match(await created, { created: true, watchId: -7n, header: { revision: 1 } })
+  matches(t, await created, { created: true, watchId: -7n, header: { revision: 1 } })
   stream.end()
   const event = next<etcdserverpb.WatchResponse>(stream)
   // The server reads this call after the half-close.
   await unary(HealthService, HealthService.methods.check, new healthpb.HealthCheckRequest())
   watch.sink.send(make(etcdserverpb.WatchResponse, { watchId: -7n, events: [bytes('\x08\x01')] }))
-  t.match(await event, { watchId: -7n, events: [{ length: 2 }] }, 'events go on after the half-close')
+  matches(t, await event, { watchId: -7n, events: [{ length: 2 }] }, 'events go on after the half-close')
   t.equal(gate.watchedCount, 1)
   const status = statusOf(stream)
   member.loseLeader()
@@ -271,8 +272,8 @@ t.test('returns status and health', async (t) => {
   const { unary, close } = await setUp()
   t.teardown(close)
   const status = await unary(MaintenanceService, MaintenanceService.methods.status, new etcdserverpb.StatusRequest())
-  t.match(status, { version: '3.7.1', leader: 0xabcn, dbSizeQuota: 2147483648 })
-  t.match(await unary(HealthService, HealthService.methods.check, new healthpb.HealthCheckRequest()), { status: 1 })
+  matches(t, status, { version: '3.7.1', leader: 0xabcn, dbSizeQuota: 2147483648 })
+  matches(t, await unary(HealthService, HealthService.methods.check, new healthpb.HealthCheckRequest()), { status: 1 })
   t.equal(
     await unary(HealthService, HealthService.methods.check, make(healthpb.HealthCheckRequest, { service: 'x' })),
     '5 unknown service',

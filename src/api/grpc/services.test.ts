@@ -8,6 +8,7 @@ import { HealthState } from './health.js'
 import { createServices } from './services.js'
 import { FakeMember, StreamProbe, UnaryProbe, bytes, make } from '#support/api/grpc.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const { AlarmType, RangeRequest, PutRequest, TxnRequest, RequestOp, LeaseKeepAliveRequest, WatchRequest } = etcdserverpb
 
@@ -122,7 +123,7 @@ t.test('KV.Range validates, waits for the read barrier, responds', async (t) => 
   const range = (fields: Partial<etcdserverpb.RangeRequest>) =>
     unary<etcdserverpb.RangeResponse>('etcdserverpb.KV/Range', make(RangeRequest, fields))
   t.equal(range({}).status, errors.emptyKey)
-  t.match(range({ key }).answer, { header: header(2), count: 1, more: false })
+  matches(t, range({ key }).answer, { header: header(2), count: 1, more: false })
   t.equal(range({ key, revision: 9 }).status, errors.futureRevision)
 
   member.barriers = []
@@ -131,7 +132,7 @@ t.test('KV.Range validates, waits for the read barrier, responds', async (t) => 
   t.equal(range({ key, serializable: true }).answer?.count, 1, 'serializable reads wait for nothing')
   member.put('k2', 'v')
   member.barriers.shift()!.onReady()
-  t.match(waiting.answer, { header: header(3) }, 'the header is of the time of reading')
+  matches(t, waiting.answer, { header: header(3) }, 'the header is of the time of reading')
 
   const left = range({ key })
   left.canceled = true
@@ -160,10 +161,10 @@ t.test('KV.Put checks the free space, validates, proposes', async (t) => {
   t.equal(member.proposals.length, 0)
 
   const done = put({ key })
-  t.match(member.proposals[0]!.request, { put: { key } })
+  matches(t, member.proposals[0]!.request, { put: { key } })
   const response = make(etcdserverpb.PutResponse, { header: make(etcdserverpb.ResponseHeader, { revision: 7 }) })
   member.apply({ response })
-  t.match(done.answer, { header: header(7) })
+  matches(t, done.answer, { header: header(7) })
   const refused = put({ key })
   member.apply({ status: errors.leaseNotFound })
   t.equal(refused.status, errors.leaseNotFound)
@@ -179,7 +180,7 @@ t.test('KV.DeleteRange needs no free space', async (t) => {
   t.equal(unary(path, new etcdserverpb.DeleteRangeRequest()).status, errors.emptyKey)
   const call = unary<etcdserverpb.DeleteRangeResponse>(path, make(etcdserverpb.DeleteRangeRequest, { key }))
   member.apply({ response: make(etcdserverpb.DeleteRangeResponse, { deleted: 3 }) })
-  t.match(call.answer, { deleted: 3 })
+  matches(t, call.answer, { deleted: 3 })
 })
 
 t.test('KV.Txn proposes only transactions that write', async (t) => {
@@ -190,20 +191,20 @@ t.test('KV.Txn proposes only transactions that write', async (t) => {
   const put = make(RequestOp, { requestPut: make(PutRequest, { key }) })
   member.barriers = []
 
-  t.match(txn([]).answer, { header: header(1) }, 'compares alone run on local state')
-  t.match(txn([get(true)]).answer, { succeeded: true })
+  matches(t, txn([]).answer, { header: header(1) }, 'compares alone run on local state')
+  matches(t, txn([get(true)]).answer, { succeeded: true })
   const waiting = txn([get(false), get(true)])
   t.equal(waiting.answer, undefined)
   member.barriers.shift()!.onReady()
-  t.match(waiting.answer, { succeeded: true })
+  matches(t, waiting.answer, { succeeded: true })
   t.equal(member.readTxns, 3)
 
   const writing = txn([get(false), put])
-  t.match(member.proposals[0]!.request, { txn: { success: [{}, {}] } })
+  matches(t, member.proposals[0]!.request, { txn: { success: [{}, {}] } })
   member.apply({
     response: make(etcdserverpb.TxnResponse, { header: make(etcdserverpb.ResponseHeader, { revision: 5 }) }),
   })
-  t.match(writing.answer, { header: header(5) })
+  matches(t, writing.answer, { header: header(5) })
   txn([make(RequestOp, { requestTxn: new TxnRequest() })])
   t.equal(member.proposals.length, 1, 'nesting makes it a write')
 
@@ -227,7 +228,7 @@ t.test('KV.Compact with `physical` waits for the removal, refused or not', async
 
   const quick = compact(false)
   member.apply({ response: response(), swept: sweep() })
-  t.match(quick.answer, { header: header(9) })
+  matches(t, quick.answer, { header: header(9) })
 
   const slow = compact(true)
   member.apply({ response: response(), swept: sweep() })
@@ -235,7 +236,7 @@ t.test('KV.Compact with `physical` waits for the removal, refused or not', async
   t.equal(slow.answer, undefined)
   finish()
   await settled()
-  t.match(slow.answer, { header: header(9) })
+  matches(t, slow.answer, { header: header(9) })
 
   const refused = compact(true)
   member.apply({ status: errors.compacted, swept: sweep() })
@@ -291,7 +292,7 @@ t.test('Lease.LeaseGrant and LeaseRevoke propose', async (t) => {
   member.hasRoom = false
   t.equal(grant({}).status, errors.noSpace)
   const revoked = unary('etcdserverpb.Lease/LeaseRevoke', new etcdserverpb.LeaseRevokeRequest())
-  t.match(member.proposals[2]!.request, { leaseRevoke: { id: 0n } })
+  matches(t, member.proposals[2]!.request, { leaseRevoke: { id: 0n } })
   member.proposals[2]!.waiter.onFailed(errors.stopped)
   t.equal(revoked.status, errors.stopped)
 })
@@ -311,8 +312,8 @@ t.test('Lease.LeaseKeepAlive starts renewals on arrival, and responds in order',
   member.leases.renewals[1]!.waiter.onResult(0)
   t.same(call.sent, [], 'the second response waits for the first')
   member.leases.renewals[0]!.waiter.onResult(10)
-  t.match(call.sent, [{ id: 1n, ttl: 10, header: header(1) }], 'the header is from before the renewal')
-  t.match(call.sent[1], { id: 2n, ttl: 0, header: header(2) }, 'no such lease is no failure')
+  matches(t, call.sent[0], { id: 1n, ttl: 10, header: header(1) }, 'the header is from before the renewal')
+  matches(t, call.sent[1], { id: 2n, ttl: 0, header: header(2) }, 'no such lease is no failure')
   handler.onHalfClose()
   t.equal(call.ended, false, 'what was asked is answered first')
   member.leases.renewals[2]!.waiter.onResult(7)
@@ -386,19 +387,22 @@ t.test('Lease.LeaseTimeToLive and LeaseLeases return TTLs, keys and ids', async 
   member.leases.left = { ttl: 3, grantedTtl: 10, keys: [Buffer.from(key).toString('latin1') as never] }
   const ask = (fields: Partial<etcdserverpb.LeaseTimeToLiveRequest>) =>
     unary<etcdserverpb.LeaseTimeToLiveResponse>(path, make(etcdserverpb.LeaseTimeToLiveRequest, fields))
-  t.match(ask({ id: 4n as LeaseId, keys: true }).answer, {
+  matches(t, ask({ id: 4n as LeaseId, keys: true }).answer, {
     header: header(1),
     id: 4n,
     ttl: 3,
     grantedTtl: 10,
     keys: [key],
   })
-  t.match(ask({ id: 4n as LeaseId }).answer, { keys: { length: 0 } })
+  matches(t, ask({ id: 4n as LeaseId }).answer, { keys: [] })
   member.leases.left = { ttl: -1, grantedTtl: 0, keys: [] }
-  t.match(ask({ id: 9n as LeaseId }).answer, { id: 9n, ttl: -1, grantedTtl: 0 }, 'unknown is no failure')
+  matches(t, ask({ id: 9n as LeaseId }).answer, { id: 9n, ttl: -1, grantedTtl: 0 }, 'unknown is no failure')
   member.leases.failure = errors.leaderChanged
   t.equal(ask({}).status, errors.leaderChanged)
-  t.match(unary('etcdserverpb.Lease/LeaseLeases', {}).answer, { header: header(1), leases: [{ id: 9n }, { id: -1n }] })
+  matches(t, unary('etcdserverpb.Lease/LeaseLeases', {}).answer, {
+    header: header(1),
+    leases: [{ id: 9n }, { id: -1n }],
+  })
 })
 
 t.test('Cluster.MemberList sorts as unsigned, and waits for the read barrier only on request', async (t) => {
@@ -408,7 +412,7 @@ t.test('Cluster.MemberList sorts as unsigned, and waits for the read barrier onl
       'etcdserverpb.Cluster/MemberList',
       make(etcdserverpb.MemberListRequest, { linearizable }),
     )
-  t.match(list(true).answer, { header: header(0), members: [{ id: 1n }, { id: 5n }, { id: 2n ** 64n - 1n }] })
+  matches(t, list(true).answer, { header: header(0), members: [{ id: 1n }, { id: 5n }, { id: 2n ** 64n - 1n }] })
   member.barrierFailure = errors.timeout
   t.equal(list(true).status, errors.timeout)
   t.equal(list(false).answer?.members.length, 3)
@@ -417,7 +421,7 @@ t.test('Cluster.MemberList sorts as unsigned, and waits for the read barrier onl
 t.test('Maintenance.Status returns the state of the member', async (t) => {
   const { member, unary } = setUp()
   const status = () => unary<etcdserverpb.StatusResponse>('etcdserverpb.Maintenance/Status', {}).answer
-  t.match(status(), {
+  matches(t, status(), {
     header: header(1),
     version: '3.7.1',
     dbSize: 20480,
@@ -426,7 +430,7 @@ t.test('Maintenance.Status returns the state of the member', async (t) => {
     raftIndex: 12,
     raftAppliedIndex: 11,
     raftTerm: 4,
-    errors: { length: 0 },
+    errors: [],
     isLearner: false,
     storageVersion: '3.7.0',
     dbSizeQuota: 2147483648,
@@ -441,7 +445,7 @@ t.test('Maintenance.Status returns the state of the member', async (t) => {
   member.loseLeader()
   const bad = status()
   t.ok((bad?.dbSize ?? 0) > 0, 'etcdctl divides by it')
-  t.match(bad, {
+  matches(t, bad, {
     leader: 0n,
     dbSizeQuota: -1,
     errors: ['etcdserver: no leader', 'memberID:10276657743932975437 alarm:NOSPACE'],
@@ -461,14 +465,14 @@ t.test('Maintenance handles alarms, hashes and defragmentation', async (t) => {
   const future = unary('etcdserverpb.Maintenance/HashKV', make(etcdserverpb.HashKVRequest, { revision: 99 }))
   const defragment = unary('etcdserverpb.Maintenance/Defragment', {})
   await settled()
-  t.match(hash.answer, { header: header(1), hash: 42 })
-  t.match(hashKv.answer, { header: header(9), hash: 7, compactRevision: -1, hashRevision: 3 })
+  matches(t, hash.answer, { header: header(1), hash: 42 })
+  matches(t, hashKv.answer, { header: header(9), hash: 7, compactRevision: -1, hashRevision: 3 })
   t.equal(future.status, errors.futureRevision)
-  t.match(defragment.answer, { header: undefined })
+  matches(t, defragment.answer, { header: undefined })
   member.defragmentFailure = new Error('no space left')
   const failed = unary('etcdserverpb.Maintenance/Defragment', {})
   await settled()
-  t.match(failed.status, { code: 2, message: 'no space left' })
+  matches(t, failed.status, { code: 2, message: 'no space left' })
 })
 
 t.test('Health only has the state of the server as a whole', async (t) => {
@@ -476,8 +480,8 @@ t.test('Health only has the state of the server as a whole', async (t) => {
   const check = (service: string) =>
     unary<healthpb.HealthCheckResponse>('grpc.health.v1.Health/Check', make(healthpb.HealthCheckRequest, { service }))
   t.equal(check('').answer?.status, 1)
-  t.match(check('etcdserverpb.KV').status, { code: 5, message: 'unknown service' })
-  t.match(unary('grpc.health.v1.Health/List', {}).answer, { statuses: [{ key: '', value: { status: 1 } }] })
+  matches(t, check('etcdserverpb.KV').status, { code: 5, message: 'unknown service' })
+  matches(t, unary('grpc.health.v1.Health/List', {}).answer, { statuses: [{ key: '', value: { status: 1 } }] })
 
   const { call, handler } = stream<healthpb.HealthCheckResponse>('grpc.health.v1.Health/Watch')
   handler.onMessage(new healthpb.HealthCheckRequest())

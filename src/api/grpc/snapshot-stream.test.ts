@@ -4,6 +4,7 @@ import { ClientSnapshotEnded } from '../../member/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { FakeMember, StreamProbe, bytes } from '#support/api/grpc.js'
+import { matches } from '#support/match.js'
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
@@ -61,5 +62,5 @@ t.test('returns errors of the catalogue unchanged, others by their text', async 
   const broken = start([new Error('disk on fire')])
   await settled()
   t.equal(refused.call.status, errors.leaderChanged)
-  t.match(broken.call.status, { code: 2, message: 'disk on fire' })
+  matches(t, broken.call.status, { code: 2, message: 'disk on fire' })
 })

@@ -6,6 +6,7 @@ import type { HealthSource } from './health.js'
 import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.js'
 import { type Respond, notFound } from './respond.js'
 import { serve } from '#support/api/http.js'
+import { containing, matches } from '#support/match.js'
 
 class FakeHealth implements HealthSource {
   active: string[] = []
@@ -87,7 +88,7 @@ t.test('serves the endpoints of the client port', async (t) => {
   ]
   for (const [path, status, type, body] of pages) {
     const answer = await ask('GET', path)
-    t.match(answer, { status, body, headers: { ...CORS, 'content-type': type } }, path)
+    matches(t, answer, { status, body, headers: { ...CORS, 'content-type': type } }, path)
     t.equal(answer.headers['content-length'], String(Buffer.byteLength(body)))
   }
   const absolute = await ask('GET', 'http://any/version')
@@ -125,7 +126,8 @@ t.test('responds to unknown paths with 404 in plain text', async (t) => {
   ]
   for (const path of missing) {
     const answer = await ask('GET', path)
-    t.match(
+    matches(
+      t,
       answer,
       {
         status: 404,
@@ -147,14 +149,14 @@ t.test('redirects paths that are not clean', async (t) => {
     ['/./health/', '/health/'],
   ] as const) {
     const answer = await ask('GET', path)
-    t.match(answer, { status: 307, headers: { location, 'content-type': 'text/html; charset=utf-8' } })
+    matches(t, answer, { status: 307, headers: { location, 'content-type': 'text/html; charset=utf-8' } })
     t.equal(answer.body, `<a href="${location}">Temporary Redirect</a>.\n\n`)
   }
   const posted = await ask('POST', '/v3//kv/put')
-  t.match(posted, { status: 307, headers: { location: '/v3/kv/put' }, body: '' }, 'clients send it again as it was')
+  matches(t, posted, { status: 307, headers: { location: '/v3/kv/put' }, body: '' }, 'clients send it again as it was')
   t.equal((await ask('GET', '/v3')).status, 404)
   const withGateway = await serve(t, createClientHandler(depsWith(new FakeHealth(), { gateway: notFound })))
-  t.match(await withGateway('GET', '/v3?a=b'), { status: 307, headers: { location: '/v3/?a=b' } })
+  matches(t, await withGateway('GET', '/v3?a=b'), { status: 307, headers: { location: '/v3/?a=b' } })
 })
 
 t.test('refuses other methods', async (t) => {
@@ -162,7 +164,7 @@ t.test('refuses other methods', async (t) => {
   for (const path of ['/health', '/livez', '/readyz/non_learner', '/version', '/debug/vars']) {
     for (const method of ['POST', 'PUT', 'DELETE', 'HEAD']) {
       const answer = await ask(method, path)
-      t.match(answer, {
+      matches(t, answer, {
         status: 405,
         body: method === 'HEAD' ? '' : 'Method Not Allowed\n',
         headers: {
@@ -176,7 +178,7 @@ t.test('refuses other methods', async (t) => {
     }
   }
   for (const path of ['/health', '/nothing', '/metrics', '/v3/kv/range']) {
-    t.match(await ask('OPTIONS', path), { status: 200, body: '', headers: { ...CORS, 'content-length': '0' } })
+    matches(t, await ask('OPTIONS', path), { status: 200, body: '', headers: { ...CORS, 'content-length': '0' } })
   }
   for (const method of ['GET', 'POST', 'PUT', 'HEAD']) t.equal((await ask(method, '/metrics')).status, 200, method)
 })
@@ -188,10 +190,10 @@ t.test('/health checks alarms, the leader, then a read', async (t) => {
   const expect = async (path: string, reason: string) => {
     const answer = await ask('GET', path)
     if (reason === '') {
-      t.match(answer, { status: 200, body: '{"health":"true","reason":""}' })
+      matches(t, answer, { status: 200, body: '{"health":"true","reason":""}' })
       t.notOk('x-content-type-options' in answer.headers)
     } else {
-      t.match(answer, {
+      matches(t, answer, {
         status: 503,
         body: `{"health":"false","reason":"${reason}"}\n`,
         headers: { 'content-type': PLAIN, 'x-content-type-options': 'nosniff' },
@@ -231,7 +233,7 @@ t.test('/livez and /readyz explain every failure', async (t) => {
   health.linearizableError = 'etcdserver: leader changed'
   health.learner = true
   const answer = await ask('GET', '/readyz')
-  t.match(answer, { status: 503, headers: { 'content-type': PLAIN, 'x-content-type-options': 'nosniff' } })
+  matches(t, answer, { status: 503, headers: { 'content-type': PLAIN, 'x-content-type-options': 'nosniff' } })
   t.equal(
     answer.body,
     '[-]data_corruption failed: alarm activated: CORRUPT\n[+]serializable_read ok\n' +
@@ -244,9 +246,9 @@ t.test('/livez and /readyz explain every failure', async (t) => {
   health.learner = false
   t.equal((await ask('GET', '/readyz')).status, 200, 'NOSPACE does not matter')
   const text = deps.metrics.render()
-  t.match(text, 'etcd_server_healthcheck{name="data_corruption",type="readyz"} 1')
-  t.match(text, 'etcd_server_healthchecks_total{name="data_corruption",status="error",type="readyz"} 1')
-  t.match(text, 'etcd_server_healthchecks_total{name="non_learner",status="success",type="readyz"} 1')
+  t.match(text, containing('etcd_server_healthcheck{name="data_corruption",type="readyz"} 1\n'))
+  t.match(text, containing('etcd_server_healthchecks_total{name="data_corruption",status="error",type="readyz"} 1\n'))
+  t.match(text, containing('etcd_server_healthchecks_total{name="non_learner",status="success",type="readyz"} 1\n'))
 })
 
 t.test('a member that refuses clients is alive, but neither ready nor healthy', async (t) => {
@@ -254,7 +256,7 @@ t.test('a member that refuses clients is alive, but neither ready nor healthy', 
   health.refused = 'the client ports are not serving'
   const ask = await serve(t, createClientHandler(depsWith(health)))
   for (const path of ['/health', '/readyz', '/readyz?exclude=linearizable_read', '/readyz/linearizable_read'])
-    t.match(await ask('GET', path), { status: 503, body: health.refused }, path)
+    matches(t, await ask('GET', path), { status: 503, body: containing(health.refused) }, path)
   for (const path of ['/livez', '/health?serializable=true']) t.equal((await ask('GET', path)).status, 200, path)
 })
 
@@ -280,7 +282,7 @@ t.test('checks origins', async (t) => {
   const access = { corsOrigins: ['http://a:1', 'http://b:2'], hostWhitelist: [], logger: silentLogger }
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth(), { access })))
   const known = await ask('GET', '/version', { Origin: 'http://b:2' })
-  t.match(known.headers, { ...CORS, 'access-control-allow-origin': 'http://b:2' })
+  matches(t, known.headers, { ...CORS, 'access-control-allow-origin': 'http://b:2' })
   for (const headers of [{ Origin: 'http://c:3' }, {}]) {
     const other = await ask('GET', '/version', headers)
     t.equal(other.status, 200, 'still served')
@@ -312,7 +314,7 @@ t.test('the gateway serves /v3/, also under its old name', async (t) => {
   }
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth(), { gateway })))
   t.equal((await ask('POST', '/v3/kv/range')).body, '{}')
-  t.match((await ask('POST', '/v3beta/kv/put?x=1')).headers, CORS)
+  matches(t, (await ask('POST', '/v3beta/kv/put?x=1')).headers, CORS)
   t.equal((await ask('POST', '/v3alpha/kv/put')).status, 404)
   t.same(seen, ['POST /v3/kv/range', 'POST /v3/kv/put?x=1'])
 })
@@ -320,7 +322,7 @@ t.test('the gateway serves /v3/, also under its old name', async (t) => {
 t.test('the event history is JSON that no browser renders as HTML', async (t) => {
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth())))
   const answer = await ask('GET', '/quorate/journal')
-  t.match(answer, { status: 200, headers: { 'content-type': 'application/json', 'cache-control': 'no-store' } })
+  matches(t, answer, { status: 200, headers: { 'content-type': 'application/json', 'cache-control': 'no-store' } })
   t.equal(
     answer.body,
     '{"name":"\\u003cm1\\u003e","steps":[],"waits":[],"build":{"version":"unknown","commit":"unknown"}}',

@@ -6,6 +6,7 @@ import type { LeaseTimeToLive, ResultWaiter } from '../../member/index.js'
 import { type MemberRecord, errors, etcdserverpb } from '../../proto/index.js'
 import { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
 import { type Ask, serve } from '#support/api/http.js'
+import { matches } from '#support/match.js'
 
 const VOTER: MemberRecord = {
   id: memberId(10276657743932975437n),
@@ -92,14 +93,14 @@ t.test('serves version, downgrades and members, with ids as numbers', async (t) 
     downgrading === undefined ? new Promise(() => undefined) : Promise.resolve(downgrading)
   const { ask } = await setup(t, { isDowngrading })
   t.equal((await ask('GET', '/version')).body, '{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"3.7.0"}')
-  t.match(await ask('GET', '/members'), { body: LIST, headers: { ...CLUSTER, 'content-type': 'application/json' } })
+  matches(t, await ask('GET', '/members'), { body: LIST, headers: { ...CLUSTER, 'content-type': 'application/json' } })
   t.equal((await ask('GET', '/health')).status, 404)
   t.equal((await ask('POST', '/members')).status, 405)
 
   const enabled = await ask('GET', '/downgrade/enabled')
-  t.match(enabled, { status: 200, body: 'true', headers: { ...CLUSTER, 'content-type': 'text/plain' } })
+  matches(t, enabled, { status: 200, body: 'true', headers: { ...CLUSTER, 'content-type': 'text/plain' } })
   downgrading = undefined
-  t.match(await ask('GET', '/downgrade/enabled'), {
+  matches(t, await ask('GET', '/downgrade/enabled'), {
     status: 500,
     body: 'failed linearized read: context deadline exceeded\n',
   })
@@ -114,7 +115,7 @@ const LEASE = leaseId(0x1f90a2a755415004n)
 t.test('responds to lease requests with the same bytes as etcd', async (t) => {
   const { member, ask } = await setup(t)
   const renewed = await ask('POST', '/leases', {}, RENEWAL)
-  t.match(renewed, { status: 200, headers: { 'content-type': 'application/protobuf' } })
+  matches(t, renewed, { status: 200, headers: { 'content-type': 'application/protobuf' } })
   t.equal(renewed.bytes.toString('hex'), '1084a085aaf5d4a8c81f18ac02')
   const found = await ask('POST', '/leases/internal', {}, LOOKUP)
   t.equal(found.bytes.toString('hex'), '0a1a0a001084a085aaf5d4a8c81f18ab0220ac022a066c6561736564')
@@ -143,9 +144,9 @@ t.test('404 means that the lease is gone, and nothing else does', async (t) => {
 t.test('refuses malformed and long bodies', async (t) => {
   const { member, ask } = await setup(t)
   for (const path of ['/leases', '/leases/internal']) {
-    t.match(await ask('POST', path, {}, 'no message'), { status: 400, body: 'error unmarshalling request\n' })
+    matches(t, await ask('POST', path, {}, 'no message'), { status: 400, body: 'error unmarshalling request\n' })
     const long = await ask('POST', path, {}, Buffer.alloc(64 * 1024 + 1))
-    t.match(long, { status: 413, body: 'request body too large\n', headers: { connection: 'close' } })
+    matches(t, long, { status: 413, body: 'request body too large\n', headers: { connection: 'close' } })
   }
   t.equal((await ask('POST', '/leases/internal')).status, 400, 'it names no lease')
   for (const body of ['', '[]', '3', '{"revision":"3"}', '{"revision":1.5}', '{'])
@@ -156,25 +157,29 @@ t.test('refuses malformed and long bodies', async (t) => {
 t.test('hashes the keys for members of the same cluster', async (t) => {
   const { ask } = await setup(t)
   const hash = (body: string, id: string) => ask('GET', '/members/hashkv', { 'X-Etcd-Cluster-ID': id }, body)
-  t.match(await hash('{"revision":3}', 'cdf818194e3a8c32'), {
+  matches(t, await hash('{"revision":3}', 'cdf818194e3a8c32'), {
     status: 200,
     body: '{"header":{"revision":4},"hash":4294744474,"compact_revision":-1,"hash_revision":3}',
     headers: { ...CLUSTER, 'content-type': 'application/json' },
   })
-  t.match(await hash('{}', ''), { status: 200, body: /"hash_revision":4/ })
-  t.match(await hash('{"revision":5}', ''), { status: 400, body: 'mvcc: required revision is a future revision\n' })
-  t.match(await hash('{"revision":3}', 'abc'), { status: 412, body: 'cluster ID mismatch\n' })
+  matches(t, await hash('{}', ''), { status: 200, body: /"hash_revision":4/ })
+  matches(t, await hash('{"revision":5}', ''), { status: 400, body: 'mvcc: required revision is a future revision\n' })
+  matches(t, await hash('{"revision":3}', 'abc'), { status: 412, body: 'cluster ID mismatch\n' })
 })
 
 t.test('promotes a learner for clients with permission', async (t) => {
   const { member, ask } = await setup(t)
   const promote = (id: string, token: string) => ask('POST', `/members/promote/${id}`, { Authorization: token })
-  t.match(await promote('1', 'root'), {
+  matches(t, await promote('1', 'root'), {
     status: 200,
     body: /^\[\{"id":10276657743932975437,.*\}\]\n$/,
     headers: CLUSTER,
   })
-  t.match(await promote('1', 'alice'), { status: 500, body: '{"message":"Internal Server Error"}', headers: CLUSTER })
+  matches(t, await promote('1', 'alice'), {
+    status: 500,
+    body: '{"message":"Internal Server Error"}',
+    headers: CLUSTER,
+  })
   t.same(member.asked, [1n])
   const refusals: [Status, number, string][] = [
     [errors.memberNotFound, 404, 'membership: ID not found\n'],
@@ -184,10 +189,10 @@ t.test('promotes a learner for clients with permission', async (t) => {
   ]
   for (const [status, code, body] of refusals) {
     member.promoted = status
-    t.match(await promote('18446744073709551615', 'root'), { status: code, body }, status.message)
+    matches(t, await promote('18446744073709551615', 'root'), { status: code, body }, status.message)
   }
   for (const id of ['', 'x', '0x1', '18446744073709551616', '1/2'])
-    t.match(await promote(id, 'root'), { status: 404, body: `member ${id} not found in cluster\n` })
+    matches(t, await promote(id, 'root'), { status: 404, body: `member ${id} not found in cluster\n` })
 })
 
 t.test('survives a client that disconnects in the middle of its body', async (t) => {

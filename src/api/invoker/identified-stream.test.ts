@@ -1,5 +1,6 @@
 // Streams whose callers are identified for each request, some of them later than others.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { ANONYMOUS, type Caller, type Status, type StreamHandler } from '../../env/index.js'
 import { IdentifiedStream, WAITING_REQUESTS_MAX } from './identified-stream.js'
 
@@ -86,6 +87,6 @@ t.test('limits the number of waiting requests', async (t) => {
   for (let i = 0; i < WAITING_REQUESTS_MAX; i++) stream.onMessage(i)
   t.same(seen, [])
   stream.onMessage('one more')
-  t.match(seen, [/too many requests/])
+  matches(t, seen, [/too many requests/])
   t.equal(pending[0]!.gaveUp.aborted, true)
 })

@@ -15,6 +15,7 @@ import {
   unaryMethod,
 } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { Invoker } from './invoker.js'
 import { CallFailed } from './local-call.js'
 import { LocalChannel } from './local-channel.js'
@@ -86,7 +87,7 @@ const failureOf = (call: Promise<unknown>): Promise<unknown> =>
 t.test('answers unary calls on behalf of the client of the origin or another caller', async (t) => {
   const { channel, asked, counted } = setUp()
   const answer = channel.unary(SERVICE, ASK, 'how?', { origin: ORIGIN })
-  t.match(asked[0], { request: 'how?', caller: { kind: 'user', name: 'token of the client' }, canceled: { length: 0 } })
+  matches(t, asked[0], { request: 'how?', caller: { kind: 'user', name: 'token of the client' }, canceled: [] })
   t.equal(asked[0]!.call.peer, 'client:1')
   asked[0]!.call.respond('so')
   asked[0]!.call.fail({ code: Code.internal, message: 'late' })
@@ -112,20 +113,20 @@ t.test(
     clock.tick(2 ** 31 + 4)
     t.same(asked[1]!.canceled, [])
     clock.tick(1)
-    t.match(await late, { code: Code.deadlineExceeded })
+    matches(t, await late, { code: Code.deadlineExceeded })
     t.same(asked[1]!.canceled, ['deadline'])
-    t.match(await failureOf(channel.unary(SERVICE, ASK, '', { origin: ORIGIN, deadlineMs: 1 })), { code: 4 })
+    matches(t, await failureOf(channel.unary(SERVICE, ASK, '', { origin: ORIGIN, deadlineMs: 1 })), { code: 4 })
 
     const gone = new AbortController()
     const options = { origin: ORIGIN, signal: gone.signal, deadlineMs: 2 ** 33 }
     const canceled = failureOf(channel.unary(SERVICE, ASK, '', options))
     gone.abort()
-    t.match(await canceled, { code: Code.canceled, message: 'context canceled' })
+    matches(t, await canceled, { code: Code.canceled, message: 'context canceled' })
     t.same(asked[2]!.canceled, ['canceled'])
     t.equal(clock.timers, 0)
-    t.match(await failureOf(channel.unary(SERVICE, ASK, '', options)), { code: Code.canceled })
+    matches(t, await failureOf(channel.unary(SERVICE, ASK, '', options)), { code: Code.canceled })
     t.equal(asked.length, 3, 'what was canceled before is never asked')
-    t.match(await failureOf(channel.unary(SERVICE, { ...ASK, name: 'Other' }, '', options)), { code: 12 })
+    matches(t, await failureOf(channel.unary(SERVICE, { ...ASK, name: 'Other' }, '', options)), { code: 12 })
   },
 )
 
@@ -215,5 +216,5 @@ t.test('reads messages one by one and cancels the stream when the loop ends earl
   await ended
   const failed = failureOf(channel.messages(SERVICE, CHAT, '', { origin: ORIGIN }).next())
   chats[2]!.call.fail({ code: Code.aborted, message: 'no' })
-  t.match(await failed, { code: Code.aborted })
+  matches(t, await failed, { code: Code.aborted })
 })

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { ProbeSource, Puller } from '#support/api/invoker.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { type Blocks, closeSource, Code, joinParts, sourceOf } from '../../env/index.js'
 
 const FAILED = { code: Code.unavailable, message: 'failed' }
@@ -46,7 +47,7 @@ t.test('a source that does not keep its size fails', async (t) => {
   ] as const) {
     const puller = new Puller(sourceOf(10, blocksOf(5, size)))
     t.same(puller.pullAll(), [])
-    t.match(puller.failure, { code: Code.internal, message })
+    matches(t, puller.failure, { code: Code.internal, message })
   }
 })
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
+import { rejects } from '#support/match.js'
 import { saveSnapshot, type SnapshotPart } from './save.js'
 
 const database = Buffer.alloc(1024, 'data')
@@ -31,7 +32,7 @@ t.test('the file gets its name only when it is complete and valid', async (t) =>
     [sent(whole, 500, new Error('gone')), /^gone$/],
   ]
   for (const [parts, message] of cases) {
-    await t.rejects(saveSnapshot(fs, path, parts), { message })
+    await rejects(t, saveSnapshot(fs, path, parts), { message })
     t.equal(readFileSync(path, 'utf8'), 'old')
     t.notOk(existsSync(`${path}.part`))
   }

@@ -2,6 +2,7 @@ import t from 'tap'
 import type { Lease } from '../api.js'
 import { errorOf } from '../link/link.js'
 import { type FakeCluster, fakeCluster } from '#support/client/links.js'
+import { matches } from '#support/match.js'
 
 const KEEP_ALIVE = 'LeaseKeepAlive'
 const [UNKNOWN, PERMISSION_DENIED, UNAUTHENTICATED] = [2, 7, 16]
@@ -66,7 +67,7 @@ t.test('a lease ends exactly one TTL after the last successful renewal was sent'
   t.notOk(lease.signal.aborted)
   t.ok(members[0].openStreams <= 3)
   await clock.advance(1)
-  t.match(lease.signal.reason, { code: 'DEADLINE_EXCEEDED' })
+  matches(t, lease.signal.reason, { code: 'DEADLINE_EXCEEDED' })
   t.strictSame([streamsOf(cluster), clock.timers], [[0, 0, 0], 0])
 })
 
@@ -75,7 +76,7 @@ t.test('members that are down are tried with pauses, and the lease reports why i
   const lease = await grant(cluster, 9)
   for (const member of cluster.members) member.isDown = true
   await cluster.clock.advance(9000)
-  t.match(lease.signal.reason, { code: 'UNAVAILABLE', message: /is down/ })
+  matches(t, lease.signal.reason, { code: 'UNAVAILABLE', message: /is down/ })
   t.ok(cluster.members[0].count(KEEP_ALIVE) < 10)
 })
 

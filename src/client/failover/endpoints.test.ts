@@ -2,6 +2,7 @@ import t from 'tap'
 import { etcdserverpb, messageOf, methodKindOf, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
 import { HandClock } from '#support/env.js'
 import { FakeMember } from '#support/client/links.js'
+import { matches } from '#support/match.js'
 import { EtcdError } from '../api.js'
 import { type Endpoint, Endpoints } from './endpoints.js'
 import { NotSent } from '../link/link.js'
@@ -92,7 +93,7 @@ t.test('any: waits for a member that starts, until the dial timeout', async (t) 
   t.equal(failed.result, 'a is refusing; b is silent')
   t.ok(failed.ms >= DIAL_MS && failed.ms < DIAL_MS + 200, `${failed.ms} ms`)
   clock.after(1000, () => (a.state = 'up'))
-  t.match(await put(), { result: 'OK' })
+  matches(t, await put(), { result: 'OK' })
 })
 
 t.test('any: a refused certificate is reported at once, and alone', async (t) => {
@@ -122,7 +123,7 @@ t.test('each: reports every endpoint in order', async (t) => {
     const { a, b, endpoints, timed } = scene()
     a.state = b.state = 'silent'
     const { ms, result } = await timed(endpoints.each(readAt, { isSerial }))
-    t.match(result, [
+    matches(t, result, [
       { kind: 'failed', url: 'a', error: { code: 'UNAVAILABLE', message: 'a is silent' } },
       { kind: 'failed', url: 'b' },
       { kind: 'ok', url: 'c', value: 'c' },

@@ -2,6 +2,7 @@ import t from 'tap'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type FakeCluster, fakeCluster } from '#support/client/links.js'
+import { matches, rejects } from '#support/match.js'
 
 const { WatchService, WatchRequest } = etcdserverpb
 
@@ -29,7 +30,7 @@ t.test('the losers of a hedged read are canceled', async (t) => {
 t.test('all attempts end with the signal of the caller', async (t) => {
   const { members, client, timed } = fakeCluster()
   for (const member of members) member.hang()
-  await t.rejects(timed(client.get('a', { timeoutMs: 500 })), { code: 'DEADLINE_EXCEEDED' })
+  await rejects(t, timed(client.get('a', { timeoutMs: 500 })), { code: 'DEADLINE_EXCEEDED' })
   t.strictSame(
     members.map(({ canceled }) => canceled),
     [['Range'], ['Range'], []],
@@ -146,7 +147,7 @@ t.test('a stream ends with its signal while a read waits, and leaves no timer', 
   const next = stream.next()
   await cluster.clock.settle()
   over.abort(new Error('enough'))
-  await t.rejects(next, new Error('enough'))
+  await rejects(t, next, new Error('enough'))
   await cluster.clock.settle()
   t.strictSame([cluster.members[0].openStreams, cluster.clock.timers], [0, 0])
 })
@@ -170,8 +171,8 @@ t.test('after an election that made its member late, writes and streams avoid on
 t.test('a write that finds no member in time is not sent, and leaves no probe behind', async (t) => {
   const { members, client, clock, timed } = fakeCluster()
   for (const member of members) member.hang()
-  await t.rejects(timed(client.get('a', { timeoutMs: 500 })), { code: 'DEADLINE_EXCEEDED' })
-  await t.rejects(timed(client.put('a', '', { timeoutMs: 2000 })), { code: 'DEADLINE_EXCEEDED' })
+  await rejects(t, timed(client.get('a', { timeoutMs: 500 })), { code: 'DEADLINE_EXCEEDED' })
+  await rejects(t, timed(client.put('a', '', { timeoutMs: 2000 })), { code: 'DEADLINE_EXCEEDED' })
   await clock.settle()
   t.strictSame([members.map((member) => member.count('Put')), clock.timers], [[0, 0, 0], 0])
 })
@@ -182,7 +183,7 @@ t.test(
     const { members, client, timed } = fakeCluster()
     members[0].unary = () => Promise.reject(new EtcdError('UNAVAILABLE', 'there is no connection available'))
     await timed(client.put('a', 'b'))
-    t.match(members[1].options.get('Put')?.headers, { 'quorate-has-choice': '1' })
+    matches(t, members[1].options.get('Put')?.headers, { 'quorate-has-choice': '1' })
     const alone = fakeCluster(1)
     await alone.timed(alone.client.put('a', 'b'))
     t.same(alone.members[0].options.get('Put')?.headers, { hasleader: 'true' })

@@ -1,5 +1,6 @@
 import { Socket } from 'node:net'
 import t from 'tap'
+import { rejects } from '#support/match.js'
 import type { ClientEndpoint } from '../../base/index.js'
 import { credentialsOf } from './credentials.js'
 
@@ -9,5 +10,5 @@ t.test('a reset while the certificate files are read fails the connection, not t
   const again = () => new Promise<object>((resolve) => socket.destroy(reset).once('close', () => resolve({})))
   const credentials = credentialsOf({ secure: true } as ClientEndpoint, { again })
   const connector = credentials._createSecureConnector({ scheme: 'dns', path: 'localhost:2379' }, {})
-  await t.rejects(connector.connect(socket), reset)
+  await rejects(t, connector.connect(socket), reset)
 })

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
+import { rejects } from '#support/match.js'
 import { stayAwake, systemClock as clock } from '../../host/index.js'
 import { GrpcLink } from './grpc-link.js'
 import { resolverOf } from './resolver.js'
@@ -34,7 +35,7 @@ t.test('a failed dial has the reason of the lookup, or of the address', async (t
     ['', /: lookup : no such host$/],
   ] as const) {
     const link = new GrpcLink({ clock, endpoint, resolver: resolverOf({ addresses: lookup, clock }) })
-    await t.rejects(link.dial(PATIENT_MS, false), { message }, endpoint)
+    await rejects(t, link.dial(PATIENT_MS, false), { message }, endpoint)
     link.close()
   }
 })

@@ -4,6 +4,7 @@ import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { type CompareFields, TestMachine, op, plain, request } from '#support/core/apply.js'
+import { matches } from '#support/match.js'
 
 const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
 const { EQUAL, GREATER, LESS, NOT_EQUAL } = Result
@@ -164,7 +165,7 @@ t.test('nested compares use the state before the transaction, on the chosen path
       }),
     ),
   )
-  t.match(answer, { succeeded: true, responses: [{}, { succeeded: true, responses: [{ succeeded: true }] }] })
+  matches(t, answer, { succeeded: true, responses: [{}, { succeeded: true, responses: [{ succeeded: true }] }] })
   t.same(plain(machine.apply(request.txn({ success: [op.range({ key: 'm', rangeEnd: '\0', keysOnly: true })] }))), {
     revision: 7,
     succeeded: true,

@@ -5,6 +5,7 @@ import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '../../proto/index.js'
 import { TestMachine, request } from '#support/core/apply.js'
+import { matches } from '#support/match.js'
 
 const ID = 0x00ab_cdef_0123_4567n as MemberId
 
@@ -32,15 +33,15 @@ t.test('a member publishes itself with a PUT of its attributes', async (t) => {
   const machine = await withMember()
   const path = '/0/members/abcdef01234567/attributes'
   machine.applyBytes(legacy('PUT', path, '{"name":"infra1","clientURLs":["http://c:1","http://c:2"]}'))
-  t.match(machine.membership.get(ID), {
+  matches(t, machine.membership.get(ID), {
     name: 'infra1',
     clientUrls: ['http://c:1', 'http://c:2'],
     peerUrls: ['http://p'],
   })
   machine.applyBytes(legacy('PUT', path, '{"name":"infra2","clientURLs":null}'))
-  t.match(machine.membership.get(ID), { name: 'infra2', clientUrls: { length: 0 } })
+  matches(t, machine.membership.get(ID), { name: 'infra2', clientUrls: [] })
   machine.applyBytes(legacy('PUT', path, '{"name":"infra3"}'))
-  t.match(machine.membership.get(ID), { name: 'infra3', clientUrls: { length: 0 } })
+  matches(t, machine.membership.get(ID), { name: 'infra3', clientUrls: [] })
   machine.applyBytes(legacy('PUT', '/0/members/77/attributes', '{"name":"x"}'))
   t.equal(machine.membership.get(0x77n as MemberId), undefined, 'an unknown member is ignored')
   t.throws(() => machine.applyBytes(legacy('PUT', path, '{"name":5}')), /member attributes that are none/)

@@ -18,6 +18,7 @@ import {
   plain,
   request,
 } from '#support/core/apply.js'
+import { throws } from '#support/match.js'
 
 const { AlarmAction: Action, AlarmType: Type } = etcdserverpb
 const open = (options?: MachineOptions, backend = new MemoryBackend()): Promise<TestMachine> =>
@@ -375,7 +376,7 @@ t.test('applies entries exactly once; a gap stops the process', async (t) => {
   t.equal(machine.store.revision, 4)
   t.same(machine.machine.applied, { index: 3, term: 1 })
   t.throws(() => machine.machine.applyAll([entry(5, put)]), /entry 5 does not follow applied index 3/)
-  t.throws(() => machine.machine.applyAll([entry(4, Buffer.from([0xff]))]), { name: 'MalformedMessage' })
+  throws(t, () => machine.machine.applyAll([entry(4, Buffer.from([0xff]))]), { name: 'MalformedMessage' })
 })
 
 t.test('an empty entry starts a term', async (t) => {

@@ -4,6 +4,7 @@ import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
 import { etcdserverpb, errors } from '../../proto/index.js'
 import { TestMachine, op, plain, request } from '#support/core/apply.js'
+import { matches } from '#support/match.js'
 
 const open = (): Promise<TestMachine> => TestMachine.open(new MemoryBackend(), quickClock())
 const lease = (id: bigint) => id as never
@@ -45,15 +46,15 @@ t.test('put keeps the value with ignore_value and the lease with ignore_lease', 
   const read = () => plain(machine.apply(request.put({ key: 'k', ignoreValue: true, ignoreLease: true, prevKv: true })))
 
   machine.apply(request.put({ key: 'k', ignoreValue: true, lease: lease(8n) }))
-  t.match(read(), { prevKv: 'k=v 2/3/2 lease 8' }, 'the value stays, the lease moves')
+  matches(t, read(), { prevKv: 'k=v 2/3/2 lease 8' }, 'the value stays, the lease moves')
   t.same([keysOf(machine, 7n), keysOf(machine, 8n)], [[], ['k']])
 
   machine.apply(request.put({ key: 'k', value: 'w', ignoreLease: true }))
-  t.match(read(), { prevKv: 'k=w 2/5/4 lease 8' }, 'the lease stays, the value changes')
+  matches(t, read(), { prevKv: 'k=w 2/5/4 lease 8' }, 'the lease stays, the value changes')
 
-  t.match(read(), { prevKv: 'k=w 2/6/5 lease 8' }, 'both: version and mod revision alone')
+  matches(t, read(), { prevKv: 'k=w 2/6/5 lease 8' }, 'both: version and mod revision alone')
   machine.apply(request.put({ key: 'k', ignoreValue: true }))
-  t.match(read(), { prevKv: 'k=w 2/8/7' }, 'lease 0 detaches')
+  matches(t, read(), { prevKv: 'k=w 2/8/7' }, 'lease 0 detaches')
   t.same(keysOf(machine, 8n), [])
 })
 
@@ -144,7 +145,7 @@ t.test('txn: delete and put in one revision start a new generation', async (t) =
   machine.apply(request.put({ key: 'k', value: 'a' }))
   machine.apply(request.put({ key: 'k', value: 'a' }))
   machine.apply(request.txn({ success: [op.delete({ key: 'k', rangeEnd: '\0' }), op.put({ key: 'k', value: 'b' })] }))
-  t.match(plain(machine.apply(request.delete({ key: 'k', prevKv: true }))), { prevKvs: ['k=b 4/4/1'] })
+  matches(t, plain(machine.apply(request.delete({ key: 'k', prevKv: true }))), { prevKvs: ['k=b 4/4/1'] })
 })
 
 t.test('txn: the first failing check decides, and nothing is written', async (t) => {

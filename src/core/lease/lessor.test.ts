@@ -6,6 +6,7 @@ import { EXPIRED_PER_SCAN, Lessor, type LessorOptions, MAX_TTL_SECONDS } from '.
 import { leaseRowKey } from './lease-row.js'
 import { SPREAD_PER_SECOND } from './spread.js'
 import { countedMetrics, MemoryRows, resultOf, revoke } from '#support/core/lease.js'
+import { throws } from '#support/match.js'
 
 const id = (value: bigint | number): LeaseId => leaseId(BigInt(value))
 const key = (text: string): Key => text as Key
@@ -410,7 +411,8 @@ t.test('refuses malformed rows', async (t) => {
     [rowKey, Buffer.from('ffffffffff', 'hex'), 'no message'],
   ]
   for (const [badKey, badValue, rule] of cases) {
-    t.throws(
+    throws(
+      t,
       () => {
         new Lessor(options()).load([{ key: badKey, value: badValue }])
       },

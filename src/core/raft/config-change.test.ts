@@ -2,6 +2,7 @@ import t from 'tap'
 import { memberId } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { asksToEnter, asksToLeave, asV2, changeConfiguration } from './config-change.js'
 import { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
 import {
@@ -115,7 +116,7 @@ t.test('refuses changes that the configuration cannot take', async (t) => {
   ]
   for (const [before, asked, reason] of cases) {
     const outcome = changeConfiguration(members(before), asked)
-    t.match(outcome.kind === 'invalid' ? outcome.reason : 'changed', reason, before)
+    matches(t, outcome.kind === 'invalid' ? outcome.reason : 'changed', reason, before)
   }
 })
 
@@ -177,7 +178,7 @@ t.test('names the error in a foreign ConfState', async (t) => {
     ['1|||2', /no leaving voter/],
     ['1!', /outside a joint/],
   ] as const) {
-    t.match(configurationError(stateOf(members(text))), problem, text)
+    matches(t, configurationError(stateOf(members(text))), problem, text)
   }
   t.equal(configurationError(stateOf(members('1|2||2!'))), undefined)
   t.throws(() => configurationOf(stateOf(members('1 1'))), /membership/)

@@ -2,6 +2,7 @@ import t from 'tap'
 import { index, InvariantViolation, memberId, term } from '../../base/index.js'
 import type { Index, MemberId } from '../../base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import type { AppendJob, Ready } from './node.js'
 import { RawNode } from './node.js'
 import { ConfState, Entry, EntryType, HardState, Message, MessageType, Snapshot, SnapshotMetadata } from './pb.js'
@@ -210,7 +211,7 @@ t.test('accepts or drops proposals', async (t) => {
   t.equal(led.node.propose([bytes('0123456789abcdef')]), 'accepted', 'the first one always passes')
   t.equal(led.node.propose([bytes('x')]), 'dropped')
   t.equal(led.node.propose([bytes('')]), 'accepted', 'and empty ones')
-  t.match(led.events.at(-1), { kind: 'proposalDropped', reason: 'uncommitted limit' })
+  matches(t, led.events.at(-1), { kind: 'proposalDropped', reason: 'uncommitted limit' })
   t.equal(led.node.status().uncommittedBytes, 16)
   t.ok(events.length > 0)
 })
@@ -231,7 +232,7 @@ t.test('drops a forwarded proposal whole when one of its changes is malformed', 
   const bad = Object.assign(new Entry(), { type: EntryType.EntryConfChange, data: Uint8Array.of(0xff) })
   node.step(message(MessageType.MsgProp, 2, 0, { entries: [entry(0, 0, 'x'), bad] }))
   t.equal(node.status().lastIndex, 1)
-  t.match(events.at(-1), { kind: 'proposalDropped', reason: 'malformed' })
+  matches(t, events.at(-1), { kind: 'proposalDropped', reason: 'malformed' })
 })
 
 t.test('copies forwarded entries before it sets their index: messages are shared', async (t) => {
@@ -432,7 +433,8 @@ t.test('a follower gets a snapshot instead of an applied entry that it cannot re
   snapshot.metadata.index = index(3)
   t.same(sentAfterLoss(), [MessageType.MsgSnap])
   node.step(message(MessageType.MsgAppResp, 3, 2, { index: index(3) }))
-  t.match(
+  matches(
+    t,
     settle(node).flatMap(({ messages }) => messages),
     [{ type: MessageType.MsgApp, index: 3, entries: [{ index: 4 }] }],
   )

@@ -3,6 +3,7 @@ import { type MemberId, NO_MEMBER, term } from '../../base/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
 import { type ConfChangeOutcome, ConfigProposals } from './config-proposals.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const MEMBERS: readonly MemberRecord[] = [
   { id: 7n as MemberId, peerUrls: [], isLearner: false, name: '', clientUrls: [] },
@@ -97,7 +98,7 @@ t.test('a change waits for a leader, and is retried when consensus refuses it', 
   proposals.onDecided(sent[0]!, accepted, MEMBERS)
   proposals.onAdvanced()
   await clock.settle()
-  t.match(waiting, [{ kind: 'ok' }])
+  matches(t, waiting, [{ kind: 'ok' }])
 })
 
 t.test('is bounded, and refuses everything after close', async (t) => {
@@ -110,7 +111,7 @@ t.test('is bounded, and refuses everything after close', async (t) => {
   proposals.close()
   const late = submit()
   await clock.settle()
-  t.match(all[0], [{ kind: 'ok' }], 'what was applied is not called stopped')
+  matches(t, all[0], [{ kind: 'ok' }], 'what was applied is not called stopped')
   t.ok(all.slice(1).every(([outcome]) => outcome?.kind === 'refused' && outcome.status === errors.stopped))
   t.same(late, [{ kind: 'refused', status: errors.stopped }])
 })

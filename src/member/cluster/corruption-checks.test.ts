@@ -6,6 +6,7 @@ import { CorruptionChecks, type CorruptionOptions, DataInconsistent } from './co
 import type { PeerHash } from './peer-queries.js'
 import { LogLines } from '#support/member.js'
 import { HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 
 const OFF: CorruptionOptions = { initialCheck: false, periodMs: 0, compactHashMs: 0 }
 const ok = (hash: number, compactRevision = 5, revision = 10): PeerHash => ({
@@ -112,7 +113,10 @@ t.test('the initial check fails only for a different hash of the same compaction
   }
   await t.resolves(setup([ok(7), ok(8)]).checks.initialCheck(), 'a quorum has the same hash')
   const { checks, asked } = setup([undefined, ok(8)])
-  await t.rejects(checks.initialCheck(), { name: 'DataInconsistent', message: '1 found data inconsistency with peers' })
+  await rejects(t, checks.initialCheck(), {
+    name: 'DataInconsistent',
+    message: '1 found data inconsistency with peers',
+  })
   t.same(asked, ['2@10', '3@10'])
 })
 

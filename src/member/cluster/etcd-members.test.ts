@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { MemberId } from '../../base/index.js'
 import { LogLines } from '#support/member.js'
 import { EtcdMembers } from './etcd-members.js'
@@ -30,5 +31,5 @@ t.test('logs once when quorate-only features are disabled, and once when they ar
     one.check()
     t.same([one.ids(), one.any, logger.lines.length], [ids, ids.length > 0, lines])
   }
-  t.match(logger.lines, [/^info etcd members take part/, /^info no etcd member is left/])
+  matches(t, logger.lines, [/^info etcd members take part/, /^info no etcd member is left/])
 })

@@ -159,10 +159,10 @@ t.test(
   async (t) => {
     const { ask } = setup([record(1n), record(2n), record(3n), record(4n, true)], { silent: [3n, 4n], learnersMax: 3 })
     const replica = { replicaLearnersMax: 3 }
-    t.match(await ask(requestOf(15n, 5n, { replicaLearnersMax: 2 })), 'is 2 on the read replica and 3 on the leader')
-    t.match(await ask(requestOf(13n, 3n, replica)), 'is a voter')
+    t.match(await ask(requestOf(15n, 5n, { replicaLearnersMax: 2 })), /is 2 on the read replica and 3 on the leader/)
+    t.match(await ask(requestOf(13n, 3n, replica)), /is a voter/)
     t.equal(await ask(requestOf(15n, 5n, replica)), 'ok')
-    t.match(await ask(requestOf(16n, 6n, replica)), 'the last slot is reserved')
+    t.match(await ask(requestOf(16n, 6n, replica)), /the last slot is reserved/)
     t.equal(await ask(requestOf(14n, 4n, replica)), 'ok', 'one that lost its disk joins again')
     t.equal(await ask(requestOf(17n, 7n)), 'ok', 'a voter still joins')
   },

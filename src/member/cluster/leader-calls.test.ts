@@ -5,6 +5,7 @@ import { type LeaderResult, LeaderCalls, answered, refusedWith } from './leader-
 import { queryStatus, readQueryStatus } from './query-status.js'
 import { FakeQueries } from '#support/member.js'
 import { HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 
 const SELF = 1n as MemberId
 const OTHER = 2n as MemberId
@@ -57,7 +58,7 @@ t.test('an unexpected error is thrown instead of being returned as a refusal', a
     local: async () => undefined,
     read: () => undefined,
   })
-  await t.rejects(asked, { message: 'a bug' })
+  await rejects(t, asked, { message: 'a bug' })
   await clock.settle()
 })
 

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { memberId } from '../../base/index.js'
 import { Code, type PeerNetwork, PeerUnavailable, silentLogger } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
@@ -34,7 +35,7 @@ t.test('a member that does not answer has no hash, which is logged', async (t) =
 t.test('a learner that asks for its promotion learns the reason for a refusal or delay', async (t) => {
   const { queries, requests } = answered({ status: queryStatus(undefined) })
   t.equal(await queries.becomeVoter(OTHER), undefined)
-  t.has(requests, [{ id: 1n, isRunning: true }])
+  matches(t, requests, [{ id: 1n, isRunning: true }])
 
   const reasonFor = (outcome: object) => answered(outcome).queries.becomeVoter(OTHER)
   for (const refusal of [errors.learnerNotReady, errors.memberNotFound]) {
@@ -42,9 +43,9 @@ t.test('a learner that asks for its promotion learns the reason for a refusal or
   }
   t.equal(await reasonFor({ status: queryStatus(errors.notLeader) }), errors.noLeader)
   t.equal(await reasonFor(new PeerUnavailable('down')), errors.noLeader)
-  t.match(await reasonFor(new PeerUnavailable('unknown', { cause: { code: Code.unimplemented } })), {
+  matches(t, await reasonFor(new PeerUnavailable('unknown', { cause: { code: Code.unimplemented } })), {
     code: Code.failedPrecondition,
-    message: 'does not support automatic joining',
+    message: 'the leader runs a release that does not support automatic joining',
   })
   await t.rejects(reasonFor(new TypeError('a bug')), TypeError)
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { MemberId } from '../../base/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import { Replacements } from './replacements.js'
@@ -34,7 +35,7 @@ t.test('with etcd members nobody is replaced or rebuilt', async (t) => {
   const { replacements, state } = setup(THREE, [])
   t.equal(await replacements.rebuild(1n as MemberId), true)
   state.etcd = true
-  t.match(await replacements.replaceHere(REPLACEMENT), { message: /etcd members/ })
+  matches(t, await replacements.replaceHere(REPLACEMENT), { message: /etcd members/ })
   t.equal(await replacements.rebuild(1n as MemberId), false)
   t.equal(await replacements.rebuildHere(), errors.corrupt)
   t.equal(state.changes, 0)

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { CatchUpReport, type CatchUpReportParts } from './catch-up-report.js'
 
 for (const [role, subject] of Object.entries({
@@ -27,7 +28,7 @@ for (const [role, subject] of Object.entries({
     t.equal(reportAt(5000, 100), `${subject} is 900 entries behind`)
     t.equal(reportAt(9999, 400), `${subject} is 900 entries behind`)
     t.equal(reportAt(10_000, 400), `${subject} is 600 entries behind, about 10s left`)
-    t.match(reportAt(15_000, 400), `${subject} is 600 entries behind, and cannot keep up`)
+    t.match(reportAt(15_000, 400), containing(`${subject} is 600 entries behind, and cannot keep up`))
     t.equal(reportAt(15_100, 1000), '')
   })
 }

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { etcdserverpb, messageOf, raftpb } from '../../proto/index.js'
 import { FollowerPace, type FollowerPaceOptions } from './follower-pace.js'
 
@@ -56,7 +57,7 @@ t.test('without headroom takes a margin at a time, and then says why it waits', 
   t.same(takeAfterRoom(), [1, 2])
   Object.assign(room, { replay: 0, snapshot: 4 * 4 * ENTRY })
   t.same(takeAfterRoom(), [])
-  t.match(report.why, 'not enough disk space')
+  t.match(report.why, /not enough disk space/)
   catchUp.endIndex = 6
   room.snapshot--
   t.same(take(), [], 'the end of the replay does not fit')
@@ -94,8 +95,8 @@ t.test('a piece follows its predecessor, with the commit index of its own leader
   t.notOk(pace.holds(append(2, 0, { term: 3, commit: 99 })))
   t.ok(pace.holds(append(2, 1, { term: 3, commit: 99 })))
   room.data = 7 * ENTRY
-  t.has(pace.release(), { index: 0, logTerm: 1, commit: 95 })
-  t.has(pace.release(), { index: 1, logTerm: 2, commit: 95 })
+  matches(t, pace.release(), { index: 0, logTerm: 1, commit: 95 })
+  matches(t, pace.release(), { index: 1, logTerm: 2, commit: 95 })
   t.same([pace.release(), message.entries.length], [undefined, 2])
 })
 
@@ -130,7 +131,7 @@ t.test('a held append does not inherit the commit index of an earlier leader', a
   t.equal(pace.release(), undefined)
   pace.holds(append(0, 1, { term: 3, commit: 80 }))
   room.data = Infinity
-  t.has(pace.release(), { term: 3, commit: 80 })
+  matches(t, pace.release(), { term: 3, commit: 80 })
 })
 
 t.test('held appends pass one after another, and later ones do not wait', async (t) => {

@@ -8,6 +8,7 @@ import { HeldVersion } from '../cluster/held-version.js'
 import { ClusterVersion, VersionTooLow } from '../cluster/cluster-version.js'
 import { LeaderTracker } from './leadership.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const [A, B] = [1n as MemberId, 2n as MemberId]
 
@@ -277,7 +278,7 @@ t.test('a server below a new cluster version stops', async (t) => {
   await version.open()
   membership.setClusterVersion('3.8.0')
   await clock.advance(4000)
-  t.match(tooLow, [{ name: 'VersionTooLow' }])
+  matches(t, tooLow, [{ name: 'VersionTooLow' }])
   t.same(marks, [])
   version.close()
 })

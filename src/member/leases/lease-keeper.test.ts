@@ -7,6 +7,7 @@ import { errors, type etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
 import { LeaseKeeper } from './lease-keeper.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number } = {}) => {
   const clock = new HandClock()
@@ -140,7 +141,7 @@ t.test('checkpoints of long leases are logged in entries of a thousand', async (
     checkpoints.map((due) => due.length),
     [1000, 1000, 500],
   )
-  t.match(checkpoints[0]![0], { remainingTtl: 700 })
+  matches(t, checkpoints[0]![0], { remainingTtl: 700 })
 })
 
 t.test('does nothing on a secondary or after close', async (t) => {

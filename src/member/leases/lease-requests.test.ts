@@ -10,6 +10,7 @@ import { LeaseRequests } from './lease-requests.js'
 import { queryStatus } from '../cluster/query-status.js'
 import { FakeQueries, Told } from '#support/member.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const id = (value: bigint) => value as LeaseId
 const SELF = 1n as MemberId
@@ -144,7 +145,7 @@ t.test('an unknown lease is reported only by a leader that the others confirm', 
   lessor.grant(id(5n), 20, clock.monotonicMs(), rows)
   for (const waiter of host.barriers.splice(0)) waiter.onReady()
   t.same(renewed.answers, ['ok 20'])
-  t.match(asked, [{ ttl: 20 }])
+  matches(t, asked, [{ ttl: 20 }])
   const deposed = renew(6n)
   leadership.leader = OTHER
   host.barriers.shift()!.onFailed(errors.leaderChanged)
@@ -230,7 +231,7 @@ t.test('the first renewal after a checkpoint logs a reset before it responds', a
   lessor.applyCheckpoint(id(2n), 400, 0, rows)
   const told = renew(2n)
   t.same(told.answers, [])
-  t.match(host.proposals[0]?.request.leaseCheckpoint?.checkpoints, [{ id: 2n, remainingTtl: 0 }])
+  matches(t, host.proposals[0]?.request.leaseCheckpoint?.checkpoints, [{ id: 2n, remainingTtl: 0 }])
   lessor.applyCheckpoint(id(2n), 0, clock.monotonicMs(), rows)
   host.proposals[0]!.waiter.onApplied({ response: undefined, status: undefined, swept: undefined })
   t.same(told.answers, ['ok 1000'])
@@ -436,7 +437,7 @@ t.test('a member that is elected meanwhile answers the call itself', async (t) =
   lessor.promote(clock.monotonicMs(), 0)
   await clock.advance(50)
   t.same(told.answers, ['ok 10'])
-  t.match(left, [{ ttl: 10 }])
+  matches(t, left, [{ ttl: 10 }])
 })
 
 t.test('a leader whose lessor is not primary yet retries its own calls, and refuses those of others', async (t) => {

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { memberId } from '../../base/index.js'
 import type { LinkGrade } from './link-gauge.js'
 import { type Situation, type Voter, decide } from './policy.js'
@@ -53,7 +54,7 @@ t.test('links', async (t) => {
   t.equal(targetOf(cut(), { hasPaused: true }), 3, 'a cut link counts against a leader that stalls')
   t.equal(targetOf(cut(), { isInCooldown: true }), 0, 'the cluster rests')
   const needsLeader = [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'clean', [1, 2])]
-  t.match(decide({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })
+  matches(t, decide({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })
 })
 
 t.test('disks', async (t) => {

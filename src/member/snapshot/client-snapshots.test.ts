@@ -7,6 +7,7 @@ import type { ClientSnapshotBlob } from '../api.js'
 import type { Capture } from '../state/backend-committer.js'
 import { planTextFile } from '#support/member.js'
 import { HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 import { ClientSnapshots } from './client-snapshots.js'
 
 const setUp = async () => {
@@ -100,7 +101,7 @@ t.test('leaving the loop or aborting the signal closes the view at any time', as
   await blobs.next()
   slow.abort()
   t.equal(state.openViews, 0, 'at once, though nobody asks for the next blob')
-  await t.rejects(blobs.next(), { name: 'SnapshotEnded', message: errors.requestCanceled.message })
+  await rejects(t, blobs.next(), { name: 'SnapshotEnded', message: errors.requestCanceled.message })
 
   let go = (): void => undefined
   state.waiting = new Promise((resolve) => (go = resolve))
@@ -108,9 +109,9 @@ t.test('leaving the loop or aborting the signal closes the view at any time', as
   const unborn = snapshots.read(early.signal).next()
   early.abort()
   go()
-  await t.rejects(unborn, { name: 'SnapshotEnded', message: errors.requestCanceled.message })
+  await rejects(t, unborn, { name: 'SnapshotEnded', message: errors.requestCanceled.message })
   t.equal(state.openViews, 0)
-  await t.rejects(snapshots.read(AbortSignal.abort()).next(), {
+  await rejects(t, snapshots.read(AbortSignal.abort()).next(), {
     name: 'SnapshotEnded',
     message: errors.requestCanceled.message,
   })
@@ -122,26 +123,26 @@ t.test('concurrent snapshots are bounded, and end with a new state or with the m
   await put('one')
   const open = Array.from({ length: 16 }, () => snapshots.read(forever()))
   await Promise.all(open.map((blobs) => blobs.next()))
-  await t.rejects(snapshots.read(forever()).next(), { name: 'SnapshotEnded', message: errors.tooManyRequests.message })
+  await rejects(t, snapshots.read(forever()).next(), { name: 'SnapshotEnded', message: errors.tooManyRequests.message })
   await open[0]!.return()
   t.equal((await snapshots.read(forever()).next()).done, false)
 
   snapshots.forget()
   t.equal(state.openViews, 0)
-  await t.rejects(open[1]!.next(), { name: 'SnapshotEnded', message: errors.leaderChanged.message })
+  await rejects(t, open[1]!.next(), { name: 'SnapshotEnded', message: errors.leaderChanged.message })
   t.match(await textOf(snapshots.read(forever())), /end$/, 'the next one is of the new state')
 
   const last = snapshots.read(forever())
   await last.next()
   await snapshots.close()
   t.equal(state.openViews, 0)
-  await t.rejects(last.next(), { name: 'SnapshotEnded', message: errors.stopped.message })
-  await t.rejects(snapshots.read(forever()).next(), { name: 'SnapshotEnded', message: errors.stopped.message })
+  await rejects(t, last.next(), { name: 'SnapshotEnded', message: errors.stopped.message })
+  await rejects(t, snapshots.read(forever()).next(), { name: 'SnapshotEnded', message: errors.stopped.message })
 })
 
 t.test('a store that cannot be read ends the snapshot with its error', async (t) => {
   const { backend, snapshots, state } = await setUp()
   await backend.write([{ bucket: 'key', key: Buffer.alloc(17), value: Buffer.from('damage') }])
-  await t.rejects(textOf(snapshots.read(forever())), { name: 'CorruptStore' })
+  await rejects(t, textOf(snapshots.read(forever())), { name: 'CorruptStore' })
   t.equal(state.openViews, 0)
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { Installation, type InstallationStage } from './installation.js'
 
 const walk = (...stages: InstallationStage[]): InstallationStage => {
@@ -18,6 +19,10 @@ t.test('an installation allows only the defined transitions', async (t) => {
     ['receiving', 'switching'],
     ['receiving', 'receiving'],
   ])
-    t.throws(() => walk(...(wrong as InstallationStage[])), { message: /an installation goes from/ })
-  t.throws(() => walk('receiving', 'waiting-for-log', 'switching', 'receiving'), 'not before the state was exchanged')
+    throws(t, () => walk(...(wrong as InstallationStage[])), { message: /an installation goes from/ })
+  t.throws(
+    () => walk('receiving', 'waiting-for-log', 'switching', 'receiving'),
+    /an installation goes from switching to receiving/,
+    'not before the state was exchanged',
+  )
 })

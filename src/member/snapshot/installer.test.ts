@@ -3,6 +3,7 @@ import { index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { Restore } from '../../core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { rejects } from '#support/match.js'
 import type { LoadedState } from '../state/load-state.js'
 import { Installation } from './installation.js'
 import { PeerSnapshotInstaller } from './installer.js'
@@ -45,7 +46,7 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
     },
     onInstalled: () => t.fail('installed'),
   })
-  const refused = t.rejects(installer.install(AT), { message: 'the member is closing' })
+  const refused = rejects(t, installer.install(AT), { message: 'the member is closing' })
   await loading
   await installer.close()
   end({ store: { close: note('store closed') } } as never)

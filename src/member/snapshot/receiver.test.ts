@@ -3,6 +3,7 @@ import { type ClusterId, NO_LEASE, index, keyOf, term } from '../../base/index.j
 import { type BackendRow, type StoreDirectory, silentLogger } from '../../env/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import { MemoryBackend, commit, openStore } from '#support/core/mvcc.js'
+import { rejects } from '#support/match.js'
 import type { raftpb } from '../../proto/index.js'
 import { SnapshotUnusable } from './arriving-rows.js'
 import { Installation } from './installation.js'
@@ -236,11 +237,11 @@ t.test('close ends a transfer and keeps the rows for the next start', async (t) 
   await receipt!.write(chunk!)
   await receiver.close()
   t.equal(directories.steps.at(-1), 'close store.next')
-  await t.rejects(receipt!.write(chunk!), { message: 'the member is closing' })
+  await rejects(t, receipt!.write(chunk!), { message: 'the member is closing' })
   await receipt!.abort()
   t.equal(directories.slots.size, 1)
   t.equal(await receiver.begin(messageAt(30)), undefined)
-  await t.rejects(receiver.take(pointAt(20)), { message: 'the member is closing' })
+  await rejects(t, receiver.take(pointAt(20)), { message: 'the member is closing' })
 
   const other = setup()
   await other.receive(20)

@@ -3,6 +3,7 @@ import t from 'tap'
 import { index, term } from '../../base/index.js'
 import { type Backend, type BackendRow, silentLogger, StoreFileCorrupt, type StoreDirectory } from '../../env/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { matches, rejects } from '#support/match.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest, RECEIVED_INDEX } from './stores.js'
 import { appliedRows, MemoryDirectories } from '#support/member/snapshot.js'
 
@@ -48,7 +49,7 @@ t.test('a corrupt store is replaced by the other one or a new one, if the log ha
     const asked: number[] = []
     const { directories, parts } = await world(stores)
     const opened = await openNewest(parts, async (from) => asked.push(from) > 0)
-    t.match({ directory: opened.directory, applied: appliedIndexOf(opened.backend) }, expected)
+    matches(t, { directory: opened.directory, applied: appliedIndexOf(opened.backend) }, expected)
     t.same(asked, [expected.applied], 'the log was asked for what follows on the good one')
     t.ok(directories.steps.some((step) => step.endsWith('aside')))
   }
@@ -56,7 +57,7 @@ t.test('a corrupt store is replaced by the other one or a new one, if the log ha
 
 t.test('a corrupt store that the log cannot replace fails the start and is kept', async (t) => {
   const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': undefined })
-  await t.rejects(openNewest(parts), { name: 'StoreFileCorrupt', message: 'store.next/000005.ldb: damaged' })
+  await rejects(t, openNewest(parts), { name: 'StoreFileCorrupt', message: 'store.next/000005.ldb: damaged' })
   t.same(directories.steps, ['open store', 'close store'])
 })
 

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { matches } from '#support/match.js'
 import { SwitchedBackend } from './switched-backend.js'
 
 const EMPTY = new Uint8Array(0)
@@ -17,7 +18,7 @@ t.test('scans and views opened before the switch read the old backend to their e
   const backend = new SwitchedBackend(old)
   const scan = backend.scan('key', EMPTY, undefined)[Symbol.asyncIterator]()
   const view = backend.view()
-  t.match((await scan.next()).value, { length: 3 })
+  matches(t, (await scan.next()).value, { length: 3 })
   const retired = backend.switchTo(next)
   let idle = false
   const waiting = retired.idle().then(() => (idle = true))

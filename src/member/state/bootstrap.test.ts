@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import { type ClusterId, type MemberId, index, term } from '../../base/index.js'
 import { decodeMemberJson, raftpb } from '../../proto/index.js'
 import {
@@ -54,17 +55,17 @@ t.test('a new log begins with one committed AddNode entry per member, in term 1'
   t.same(provider.log!.hardState, { term: 1, vote: 0n, commit: 3 })
   t.same(started.recovered.entries, provider.log!.entries)
   for (const [i, entry] of provider.log!.entries.entries()) {
-    t.match(entry, { index: i + 1, term: 1, type: raftpb.EntryType.EntryConfChange })
+    matches(t, entry, { index: i + 1, term: 1, type: raftpb.EntryType.EntryConfChange })
     t.same(entry.data.subarray(0, 3), [0x10, 0, 0x18], 'no id: etcd 3.7 writes the same bytes')
     const change = raftpb.ConfChangeCodec.decode(entry.data, 0, entry.data.length)
-    t.match(change, { type: raftpb.ConfChangeType.ConfChangeAddNode, nodeId: IDS[i] })
-    t.match(decodeMemberJson(Buffer.from(change.context).toString()), { id: IDS[i], name: 'abc'[i] })
+    matches(t, change, { type: raftpb.ConfChangeType.ConfChangeAddNode, nodeId: IDS[i] })
+    matches(t, decodeMemberJson(Buffer.from(change.context).toString()), { id: IDS[i], name: 'abc'[i] })
   }
 })
 
 t.test('refuses an initial configuration without the own name, or with two equal members', async (t) => {
   const provider = new MemoryLogProvider()
-  await t.rejects(startLog(provider, newCluster(THREE, 'd', 'tok-x')), {
+  await rejects(t, startLog(provider, newCluster(THREE, 'd', 'tok-x')), {
     name: 'BootstrapFailed',
     message: `couldn't find local name "d" in the initial cluster configuration`,
   })
@@ -112,11 +113,11 @@ t.test('a joining member begins with an empty log of the existing cluster', asyn
   const remotes = [{ id: 7n as MemberId, urls: ['http://r:1'] }]
   const join: FirstStart = { kind: 'join', memberId: 9n as MemberId, clusterId: 5n as ClusterId, remotes }
   const started = await startLog(provider, join)
-  t.match(started, { memberId: 9n, clusterId: 5n, isNew: true, remotes })
+  matches(t, started, { memberId: 9n, clusterId: 5n, isNew: true, remotes })
   t.same([started.recovered.entries, started.recovered.hardState.commit], [[], 0])
   t.same(provider.log!.entries, [])
   const again = await startLog(provider, join)
-  t.match(again, { memberId: 9n, clusterId: 5n, isNew: false, remotes }, 'and again, before anything arrived')
+  matches(t, again, { memberId: 9n, clusterId: 5n, isNew: false, remotes }, 'and again, before anything arrived')
 })
 
 t.test('recovers the commit index', async (t) => {

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '../../base/index.js'
 import { type LogEntry, silentLogger } from '../../env/index.js'
@@ -54,7 +55,7 @@ t.test('removes all other members after the existing entries, including those th
   const entries = [...six, addition(7, 4), normal(8), addition(9, 5)]
   const { forced, changes } = await force([member(1), member(2), member(3)], entries, 8)
   t.same(changes, ['10 remove 1', '11 remove 3', '12 remove 4', '13 remove 5'])
-  t.match(forced.recovered.hardState, { term: 5, vote: OWN, commit: 13 })
+  matches(t, forced.recovered.hardState, { term: 5, vote: OWN, commit: 13 })
   t.same(forced.recovered.entries.at(-1)?.term, 5, 'of a term that had no leader yet')
   t.same(
     forced.recovered.entries.map((entry) => entry.index),
@@ -66,7 +67,7 @@ t.test('removes all other members after the existing entries, including those th
 t.test('starts a term above that of any entry, also after a torn write', async (t) => {
   const torn = [...six, { ...normal(7), term: term(8) }]
   const { forced } = await force([member(1), member(2)], torn, 6)
-  t.match(forced.recovered.hardState, { term: 9, commit: 8 })
+  matches(t, forced.recovered.hardState, { term: 9, commit: 8 })
   t.same(
     forced.recovered.entries.slice(-2).map((entry) => entry.term),
     [8, 9],
@@ -77,12 +78,12 @@ t.test('drops an uncommitted removal of this member, and keeps all other entries
   const entries = [...six, removal(7, 2), normal(8), addition(9, 5)]
   const { forced, changes } = await force([member(1), member(2)], entries, 6)
   t.same(changes, ['7 empty', '8 empty', '9 add 5', '10 remove 1', '11 remove 5'])
-  t.match(forced.recovered.hardState, { term: 5, commit: 11 })
+  matches(t, forced.recovered.hardState, { term: 5, commit: 11 })
   t.same(
     forced.recovered.entries.slice(5).map((entry) => entry.term),
     [3, 5, 5, 5, 5, 5],
   )
-  await t.rejects(force([member(1), member(2)], entries, 7), { name: 'CannotStandAlone' }, 'a committed one counts')
+  await rejects(t, force([member(1), member(2)], entries, 7), { name: 'CannotStandAlone' }, 'a committed one counts')
 })
 
 t.test('discards changes without a hard state, which an interrupted start left', async (t) => {
@@ -110,5 +111,5 @@ t.test('changes nothing in a cluster of one, even with uncommitted entries', asy
 })
 
 t.test('refuses a member without a cluster', async (t) => {
-  await t.rejects(force([member(1)], six, 6), { name: 'CannotStandAlone', message: /member 2 is in no cluster/ })
+  await rejects(t, force([member(1)], six, 6), { name: 'CannotStandAlone', message: /member 2 is in no cluster/ })
 })

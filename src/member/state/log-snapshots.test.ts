@@ -7,6 +7,7 @@ import { LogRetention } from '../consensus/log-retention.js'
 import { LogSnapshots } from './log-snapshots.js'
 import { MemoryLog } from '#support/member.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const conf = (...voters: bigint[]) => ({
   voters: voters as MemberId[],
@@ -85,7 +86,7 @@ t.test('index, configuration and membership belong to the same state', async (t)
   state.voters = [1n, 2n]
   commits[0]!.done()
   await clock.settle()
-  t.match(log.snapshot, { index: 11, term: 3, confState: { voters: [1n] } })
+  matches(t, log.snapshot, { index: 11, term: 3, confState: { voters: [1n] } })
   t.equal(Buffer.from(log.snapshot!.data).toString(), 'members 1')
 })
 

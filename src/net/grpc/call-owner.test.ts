@@ -13,6 +13,7 @@ import {
   type WatchedCall,
 } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { chat, count, ended, framed, path, say, serve } from '#support/net.js'
 
 t.test('the gate refuses calls, and may end streams later', async (t) => {
@@ -139,12 +140,12 @@ t.test('the watcher sees each response, and may read its request', async (t) => 
   await say(served.client, 'Say', 'fail this')
   await say(served.client, 'Say', 'other one')
   await say(served.client, 'Say', Buffer.from([0xff]))
-  t.match(seen, [
+  matches(t, seen, [
     { text: 'one', request: 'one' },
     { text: 'failed: this', request: 'fail this' },
   ])
   t.equal(seen.length, 2, 'what could not be decoded reached no service')
-  t.match(others, [{ text: 'other one', request: 'other one' }])
+  matches(t, others, [{ text: 'other one', request: 'other one' }])
   for (const { call } of seen) {
     t.match(call.peer, /^127\.0\.0\.1:\d+$/)
     t.ok(call.startedMs >= beforeMs && call.startedMs <= performance.now())
@@ -190,6 +191,6 @@ t.test('reports a response once, even when the client is gone', async (t) => {
   const [call] = served.echo.hanging
   call!.respond('too late')
   call!.fail({ code: Code.internal, message: 'twice' })
-  t.match(seen, [{ text: 'too late', request: 'late' }])
+  matches(t, seen, [{ text: 'too late', request: 'late' }])
   t.equal(seen.length, 1)
 })

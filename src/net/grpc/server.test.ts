@@ -7,6 +7,7 @@ import { RawClient, frame, hex, literal, uint32 } from '#support/net/http2.js'
 import { chat, count, echoService, ended, framed, grpcOptions, path, realClock, say, serve } from '#support/net.js'
 import { FAR_MS, HandClock } from '#support/env.js'
 import { lacks } from '#support/host/platform.js'
+import { matches } from '#support/match.js'
 import { GRPC_LIMITS } from './limits.js'
 import { createGrpcServer } from './server.js'
 
@@ -102,12 +103,12 @@ t.test('handles requests that no client library sends', async (t) => {
   t.same(plain.body, hello)
 
   const none = await raw(session, {})
-  t.match(none.headers, { ':status': 200, 'grpc-status': '13' }, 'no message at all')
+  matches(t, none.headers, { ':status': 200, 'grpc-status': '13' }, 'no message at all')
   const cut = await raw(session, {}, hello.subarray(0, 7))
-  t.match(cut.headers, { 'grpc-status': '13' }, 'half a message')
+  matches(t, cut.headers, { 'grpc-status': '13' }, 'half a message')
 
   const json = await raw(session, { 'content-type': 'application/json' }, hello)
-  t.match(json.headers, { ':status': 415, 'content-type': 'application/grpc', 'grpc-status': '3' })
+  matches(t, json.headers, { ':status': 415, 'content-type': 'application/grpc', 'grpc-status': '3' })
   t.equal(
     decodeURIComponent(String(json.headers['grpc-message'])),
     'invalid gRPC request content-type "application/json"',
@@ -118,18 +119,18 @@ t.test('handles requests that no client library sends', async (t) => {
   t.equal(named.trailers['grpc-status'], '0')
 
   const get = await raw(session, { ':method': 'GET' })
-  t.match(get.headers, { ':status': 405, 'grpc-status': '13' })
+  matches(t, get.headers, { ':status': 405, 'grpc-status': '13' })
 
   for (const timeout of ['1', '5x', '123456789S', 'aS']) {
     const reply = await raw(session, { 'grpc-timeout': timeout }, hello)
-    t.match(reply.headers, { ':status': 400, 'grpc-status': '13' }, timeout)
+    matches(t, reply.headers, { ':status': 400, 'grpc-status': '13' }, timeout)
     t.match(decodeURIComponent(String(reply.headers['grpc-message'])), /^malformed grpc-timeout: /)
   }
   const long = await raw(session, { 'grpc-timeout': '99999999H' }, hello)
   t.equal(long.trailers['grpc-status'], '0', 'eleven thousand years are no overflow')
 
   const encoding = await raw(session, { 'grpc-encoding': 'snappy' }, framed(Buffer.from('x'), 1))
-  t.match(encoding.headers, { 'grpc-status': '12' })
+  matches(t, encoding.headers, { 'grpc-status': '12' })
   t.equal(
     decodeURIComponent(String(encoding.headers['grpc-message'])),
     'grpc: Decompressor is not installed for grpc-encoding "snappy"',
@@ -138,7 +139,7 @@ t.test('handles requests that no client library sends', async (t) => {
   const zipped = await raw(session, { 'grpc-encoding': 'gzip' }, framed(gzipSync('hello'), 1))
   t.same(zipped.body, hello, 'gzip is understood')
   const bomb = await raw(session, { 'grpc-encoding': 'gzip' }, framed(gzipSync(Buffer.alloc(100_000)), 1))
-  t.match(bomb.headers, { 'grpc-status': '8' }, 'the limit holds after decompression too')
+  matches(t, bomb.headers, { 'grpc-status': '8' }, 'the limit holds after decompression too')
 
   const open = await raw(session, {}, hello, true)
   t.equal(
@@ -183,7 +184,7 @@ t.test('a deadline ends a call and tells the service why', async (t) => {
   t.equal(served.echo.hanging[0]!.canceled, false)
   clock.tick(1 + GRPC_LIMITS.deadlineTickMs)
   const reply = await hanging
-  t.match(reply.headers, { 'grpc-status': '4' })
+  matches(t, reply.headers, { 'grpc-status': '4' })
   t.equal(decodeURIComponent(String(reply.headers['grpc-message'])), 'context deadline exceeded')
   await served.echo.events.until('hang deadline')
   t.equal(served.echo.hanging[0]!.canceled, true)
@@ -191,7 +192,7 @@ t.test('a deadline ends a call and tells the service why', async (t) => {
   const stream = raw(session, { ':path': path('Chat'), 'grpc-timeout': '20m' }, framed(Buffer.from('stay')), true)
   await served.echo.events.until('chat stay')
   clock.tick(20 + GRPC_LIMITS.deadlineTickMs)
-  t.match((await stream).trailers, { 'grpc-status': '4' })
+  matches(t, (await stream).trailers, { 'grpc-status': '4' })
   await served.echo.events.until('chat deadline')
 })
 

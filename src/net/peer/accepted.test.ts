@@ -20,6 +20,7 @@ import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions } from './options.js'
 import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from '#support/net/peer.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const { MessageType } = raftpb
 const { SnapshotCode, SnapshotFrame, PeerCode } = quoratepeer
@@ -114,7 +115,7 @@ t.test('disconnects a sender that exceeds its credit by more than a frame', asyn
   let sent = 0
   for (; call.end_ === 'open' && sent < 100; sent++) send(frame)
   t.ok(sent * frame.length <= bound + 2 * frame.length, `${sent} frames`)
-  t.match(call.end_, { message: 'peer: sent more than its credit' })
+  matches(t, call.end_, { message: 'peer: sent more than its credit' })
   await turns(3)
   t.equal(receiver.messages.length, 0, 'what it sent is dropped')
   await network.close()
@@ -208,7 +209,7 @@ t.test('limits strangers and streams without a handshake', async (t) => {
   t.equal(dial(99).sent[0]?.ack?.code, PeerCode.UNKNOWN_MEMBER)
   const silent = Array.from({ length: PEER_LIMITS.nameless }, () => dial(0))
   t.ok(silent.every((call) => call.end_ === 'open'))
-  t.match(dial(0).end_, { message: 'peer: too many streams' })
+  matches(t, dial(0).end_, { message: 'peer: too many streams' })
   for (let ms = 0; ms < PEER_LIMITS.silenceMs + 400; ms += 200) clock.tick(200)
   t.ok(silent.every((call) => call.end_ === 'ended'))
   t.equal(dial(0).end_, 'open')
@@ -220,10 +221,10 @@ t.test('frames in the wrong order end the stream', async (t) => {
   const call = new MemoryCall<quoratepeer.LaneReply>()
   const bytes = append(1)
   open<ReceivedFrame, quoratepeer.LaneReply>('Append', call).onMessage(new ReceivedBatch(bytes, 0, bytes.length))
-  t.match(call.end_, { message: 'peer: not the frames of a member' })
+  matches(t, call.end_, { message: 'peer: not the frames of a member' })
   const again = lane('Append')
   again.send(helloFrame(new quoratepeer.Hello()))
-  t.match(again.call.end_, { message: 'peer: not the frames of a member' })
+  matches(t, again.call.end_, { message: 'peer: not the frames of a member' })
   await network.close()
 })
 
@@ -283,7 +284,7 @@ t.test('refuses a snapshot that differs from the announced one', async (t) => {
     for (const frame of frames) handler.onMessage(frame)
     await turns(30)
     const isGood = want === SnapshotCode.SNAPSHOT_OK
-    if (typeof want === 'string') t.match(call.end_, { message: new RegExp(want) }, name)
+    if (typeof want === 'string') matches(t, call.end_, { message: new RegExp(want) }, name)
     else t.equal(call.sent.at(-1)?.result?.code, want, name)
     if (isGood) t.equal(call.sent.find(({ accept }) => accept)?.accept?.needsNoSha256, true)
     t.equal(log.includes('finish'), isGood, name)
@@ -308,7 +309,7 @@ t.test('disconnects a sender that exceeds the snapshot window', async (t) => {
   const handler = open<quoratepeer.SnapshotFrame, quoratepeer.SnapshotReply>('InstallSnapshot', call)
   const pieces = Array.from({ length: 30 }, () => Buffer.alloc(PEER_LIMITS.snapshotChunkBytes))
   for (const frame of transfer(hello(3), pieces)) handler.onMessage(frame)
-  t.match(call.end_, { message: 'peer: more than the window' })
+  matches(t, call.end_, { message: 'peer: more than the window' })
   release()
   await network.close()
   t.equal(isAborted, true)

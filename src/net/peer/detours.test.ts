@@ -5,6 +5,7 @@ import { index } from '../../base/index.js'
 import { seededRandom, until } from '#support/base.js'
 import { type UnaryCall, unaryMethod } from '../../env/index.js'
 import { FAR_MS, HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from './context.js'
 import { DialedCall } from './dialed-call.js'
@@ -88,8 +89,8 @@ t.test('callbacks carry messages, queries and snapshots of the member that canno
   const guard = { memberId: 1n as never, clusterId: CLUSTER, isRemoved: () => false }
   const { a, b } = await oneWay(t, { services: () => [guardedQueries(queries, guard)] })
   await connected(a, b)
-  t.match(linkOf(b), { works: true, detour: 'callback', dialError: /./, dialedAt: b.url })
-  t.hasStrict(linkOf(a), { id: b.id, isEtcd: false, works: true, detour: '', dialError: '', dialedAt: undefined })
+  matches(t, linkOf(b), { works: true, detour: 'callback', dialError: /./, dialedAt: b.url })
+  matches(t, linkOf(a), { id: b.id, isEtcd: false, works: true, detour: '', dialError: '', dialedAt: undefined })
 
   const appends = Array.from({ length: 20 }, (_, i) =>
     message(MessageType.MsgApp, b, a, { index: index(i), entries: entries(i + 1, 1, 1_000_000) }),
@@ -116,7 +117,7 @@ t.test('the lanes return to the listed URL when it responds again', async (t) =>
   gate.to = a.port
   await until(() => linkOf(a).dialedAt === gate.url)
   await travels(b, a)
-  t.hasStrict(linkOf(b), { id: a.id, isEtcd: false, works: true, detour: '', dialError: '', dialedAt: b.url })
+  matches(t, linkOf(b), { id: a.id, isEtcd: false, works: true, detour: '', dialError: '', dialedAt: b.url })
   t.equal(b.network.activeSinceMs(a.id), sinceMs, 'the link stayed active')
 })
 
@@ -125,7 +126,7 @@ t.test('a member of a release without callbacks is dialled at the URL that it ad
   const { a, b } = await oneWay(t, { callsBack: false, peerUrls: [other.url] })
   other.to = a.port
   await travels(b, a)
-  t.match(linkOf(b), { works: true, detour: other.url })
+  matches(t, linkOf(b), { works: true, detour: other.url })
 })
 
 t.test('members that have both moved find each other at other URLs', async (t) => {
@@ -142,7 +143,7 @@ t.test('a removed member loses its callbacks, and is told', async (t) => {
   await connected(a, b)
   b.network.setPeers([], [a.id])
   await until(() => a.receiver.removed === 1 && a.network.activeSinceMs(b.id) === undefined)
-  t.match(linkOf(a), { works: false })
+  matches(t, linkOf(a), { works: false })
 })
 
 t.test('a callback needs the handshake of the member, and a request', async (t) => {

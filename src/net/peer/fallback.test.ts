@@ -6,6 +6,7 @@ import { type AddressInfo, type Server, type Socket, connect, createServer } fro
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
 import { FAR_MS, HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { realClock } from '#support/net.js'
 import { connected, startMember } from '#support/net/peer.js'
 import { unaryMethod } from '../../env/index.js'
@@ -91,12 +92,12 @@ const REACTIONS: Readonly<Record<string, Reaction>> = {
 for (const [what, react] of Object.entries(REACTIONS)) {
   t.test(`lanes, queries and probes use the tunnel after ${what}`, async (t) => {
     const { a, b, endpoint, link, options } = await startProxied(t, react)
-    t.match(await queryPeer(options, endpoint, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
+    matches(t, await queryPeer(options, endpoint, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
     link()
     await connected(a, b)
-    t.match(await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
+    matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
     t.equal(await a.network.survey!.occupantOf(endpoint.urls[0]!), 'member')
-    t.hasStrict(a.network.survey!.links(), [{ works: true, dialError: '', detour: '' }])
+    matches(t, a.network.survey!.links(), [{ works: true, dialError: '', detour: '' }])
   })
 }
 
@@ -110,7 +111,7 @@ t.test('a lane uses the tunnel after a proxy has buffered its call', async (t) =
     return a.network.activeSinceMs(b.id) !== undefined
   })
   await connected(a, b)
-  t.hasStrict(a.network.survey!.links(), [{ works: true, dialError: '' }])
+  matches(t, a.network.survey!.links(), [{ works: true, dialError: '' }])
 })
 
 t.test('a link leaves the tunnel if the proxy failed only because its member was down', async (t) => {
@@ -120,7 +121,7 @@ t.test('a link leaves the tunnel if the proxy failed only because its member was
   await until(() => a.log.count(TUNNEL_LINE) > 0)
   await until(() => proxy.tunnels.size === 0)
   await connected(a, b)
-  t.match(await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
+  matches(t, await a.network.query(b.id, methods.version, REQUEST, FAR_MS), { hasAccounts: true })
   t.equal(proxy.tunnels.size, 0)
 })
 

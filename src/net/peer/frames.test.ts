@@ -1,6 +1,7 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
 import { entries, message } from '#support/net/peer.js'
@@ -71,7 +72,7 @@ t.test('round-trips other frames', (t) => {
     t.strictSame(Buffer.from(receivedFrameCodec.encode(frame)), Buffer.from(bytes))
   }
   const nothing = receivedFrameCodec.decode(new Uint8Array(0), 0, 0)
-  t.match(nothing, { hello: undefined, ping: undefined, goAway: undefined }, 'an unknown kind of frame')
+  matches(t, nothing, { hello: undefined, ping: undefined, goAway: undefined }, 'an unknown kind of frame')
   t.end()
 })
 

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { until } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { clusterId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { type ClusterView, PeerCode, ackOf, helloOf, checkHello } from './handshake.js'
@@ -90,7 +91,7 @@ t.test('refuses a member of another cluster', async (t) => {
   const refused = 'request sent was ignored by remote peer due to cluster ID mismatch'
   await until(() => a.log.count(refused) === 1 && b.log.count(refused) === 1)
   t.equal(a.log.count('request cluster ID mismatch'), 1)
-  t.match(a.log.lines.find((line) => line.message === refused)?.fields, {
+  matches(t, a.log.lines.find((line) => line.message === refused)?.fields, {
     'remote-peer-id': '2',
     'remote-peer-cluster-id': 'd',
     'local-member-cluster-id': 'c1',

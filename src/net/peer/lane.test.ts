@@ -15,6 +15,7 @@ import { AcceptedTunnels } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { CLUSTER, TestLog, type TestMember, entries, message, startMember } from '#support/net/peer.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const { MessageType } = raftpb
 const { RaftService, LaneReply, PeerCode } = quoratepeer
@@ -140,7 +141,7 @@ const isActive = (a: TestMember, b: TestMember['id']) => () => a.network.activeS
 t.test('the handshake identifies the dialer', async (t) => {
   const { a, b, stream, streams } = await setup(t)
   const control = await stream('Control')
-  t.match(control.hello, {
+  matches(t, control.hello, {
     protocolVersion: 1,
     lane: 1,
     clusterId: CLUSTER,
@@ -257,7 +258,7 @@ t.test('a proposal between two dials is sent with the next one, other messages a
   const second = await stream('Append', 2)
   second.ack()
   await until(() => second.messages.length === 1)
-  t.match(second.messages[0], { type: MessageType.MsgProp, index: 7 })
+  matches(t, second.messages[0], { type: MessageType.MsgProp, index: 7 })
 })
 
 t.test('redials have jitter and come at least as often as promised', async (t) => {

@@ -107,7 +107,7 @@ t.test('a held response stops at its window while others go on, and a wider wind
   }
   held.own.release()
   t.same([await held.ended, gotBytes], ['0 true ', body.length])
-  t.match(await call(link, {}, 10).ended, '8 true grpc: received message larger than max (1048576 vs. 10)')
+  t.equal(await call(link, {}, 10).ended, '8 true grpc: received message larger than max (1048576 vs. 10)')
 })
 
 t.test('a member that ignores the window loses its connection', async (t) => {

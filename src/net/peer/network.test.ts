@@ -5,6 +5,7 @@ import { quoratepeer, raftpb } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const { MessageType } = raftpb
 /** A member that offers no detour, like one of an older release with a wrong URL. */
@@ -251,7 +252,7 @@ t.test('a member that is dialled but reaches no other logs why', async (t) => {
     clock.tick(1000)
     return reports().some(({ fields }) => String(fields['error']).endsWith('connect: connection refused'))
   })
-  t.match(reports()[0]!.fields, { 'remote-peer-id': '1', 'remote-peer-urls': [gone.url], rtt: '0s' })
+  matches(t, reports()[0]!.fields, { 'remote-peer-id': '1', 'remote-peer-urls': [gone.url], rtt: '0s' })
   const before = reports().length
   clock.tick(20_000)
   t.equal(reports().length, before + 4, 'again every five seconds')

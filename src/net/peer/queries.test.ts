@@ -8,6 +8,7 @@ import { PEER_LIMITS } from './limits.js'
 import { guardedQueries } from './queries.js'
 import { CLUSTER, type TestMember, connected, join, startMember } from '#support/net/peer.js'
 import { FAR_MS, HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 
 const { QueryService } = quoratepeer
 const { version, leaseRenew } = QueryService.methods
@@ -64,7 +65,7 @@ t.test('a query times out', async (t) => {
   const clock = new HandClock({ turns: 'process' })
   const { a, b, hanging } = await asked(t, clock)
   const reply = renew(a, b, 700)
-  const failed = t.rejects(reply, { name: 'PeerUnavailable', message: 'no answer in time' })
+  const failed = rejects(t, reply, { name: 'PeerUnavailable', message: 'no answer in time' })
   await until(() => hanging.length === 1)
   clock.tick(699)
   t.equal(hanging[0]!.canceled, false)
@@ -77,7 +78,7 @@ t.test('after an unanswered query the next one dials again, and pending ones con
   const { a, b, hanging } = await asked(t)
   const patient = renew(a, b)
   await until(() => hanging.length === 1)
-  await t.rejects(renew(a, b, 20), { message: 'no answer in time' })
+  await rejects(t, renew(a, b, 20), { message: 'no answer in time' })
   hanging[0]!.respond(new quoratepeer.LeaseRenewResponse())
   await patient
 
@@ -88,7 +89,7 @@ t.test('after an unanswered query the next one dials again, and pending ones con
   const c = await startMember(3)
   t.teardown(() => c.close())
   c.network.setPeers([{ id: b.id, urls: [`http://127.0.0.1:${port}`, b.url] }], [])
-  await t.rejects(c.network.query(b.id, version, new quoratepeer.VersionRequest(), 50), {
+  await rejects(t, c.network.query(b.id, version, new quoratepeer.VersionRequest(), 50), {
     message: 'no answer in time',
   })
   t.equal((await ask(c, b)).server, '3.7.0', 'at the next address')
@@ -97,13 +98,13 @@ t.test('after an unanswered query the next one dials again, and pending ones con
 t.test('limits pending queries', async (t) => {
   const { a, b, hanging } = await asked(t)
   const waiting = Array.from({ length: PEER_LIMITS.queries }, () => renew(a, b))
-  await t.rejects(renew(a, b), { name: 'PeerUnavailable', message: 'too many pending queries' })
+  await rejects(t, renew(a, b), { name: 'PeerUnavailable', message: 'too many pending queries' })
   await until(() => hanging.length === PEER_LIMITS.queries)
   for (const call of hanging) call.respond(new quoratepeer.LeaseRenewResponse())
   await Promise.all(waiting)
   const last = renew(a, b)
   await until(() => hanging.length === PEER_LIMITS.queries + 1)
-  const closed = t.rejects(last, { name: 'PeerUnavailable', message: 'the link is closed' })
+  const closed = rejects(t, last, { name: 'PeerUnavailable', message: 'the link is closed' })
   await a.network.close()
   await closed
   await t.rejects(renew(a, b), PeerUnavailable)
@@ -126,7 +127,7 @@ t.test('the first query after a restart of the other member dials again', async 
   const again = await startMember(2, { port: b.port })
   t.teardown(() => again.close())
   await connected(a, again)
-  await t.rejects(ask(a, b), { message: /unknown service/, code: 12 })
+  await rejects(t, ask(a, b), { message: /unknown service/, code: 12 })
 })
 
 t.test('responds only to members that address this one', async (t) => {

@@ -13,6 +13,7 @@ import {
   startMember,
 } from '#support/net/peer.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const { MessageType } = raftpb
 
@@ -89,7 +90,7 @@ t.test('the receiver may decline a snapshot', async (t) => {
   t.equal(b.receiver.messages.length, 0)
   t.equal(a.metrics.of('etcd_network_snapshot_send_failures', '2'), 2)
   t.equal(b.metrics.of('etcd_network_snapshot_receive_failures', '1'), 2)
-  t.match(a.log.lines.findLast((line) => line.message === 'failed to send database snapshot')?.fields, {
+  matches(t, a.log.lines.findLast((line) => line.message === 'failed to send database snapshot')?.fields, {
     error: 'no space left',
   })
 })

@@ -5,6 +5,7 @@ import { until } from '#support/base.js'
 import { hexId, index, memberId, term } from '../../base/index.js'
 import { PeerUnavailable } from '../../env/index.js'
 import { FAR_MS, HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
@@ -158,7 +159,7 @@ t.test('refuses as etcd does', async (t) => {
     if (status === 405) t.equal(reply.headers.allow, method === 'GET' ? 'POST' : 'GET')
   }
   const probe = await etcd.ask(member, 'GET', '/raft/probing', { 'X-Etcd-Cluster-ID': '' })
-  t.match(JSON.parse(probe.text), { OK: true, Now: /^\d{4}-\d\d-\d\dT/ })
+  matches(t, JSON.parse(probe.text), { OK: true, Now: /^\d{4}-\d\d-\d\dT/ })
 
   const garbage = await etcd.ask(member, 'POST', '/raft', {}, Buffer.from('garbage'))
   t.same([garbage.status, garbage.text], [400, 'error unmarshalling raft message\n'])
@@ -229,7 +230,7 @@ t.test('sends only queries that etcd supports', async (t) => {
   const [member, etcd] = await startBoth(t)
   await until(() => member.network.isEtcd(etcd.id))
   const { rebuild } = quoratepeer.QueryService.methods
-  await t.rejects(member.network.query(etcd.id, rebuild, new quoratepeer.RebuildRequest(), 1000), {
+  await rejects(t, member.network.query(etcd.id, rebuild, new quoratepeer.RebuildRequest(), 1000), {
     name: PeerUnavailable.prototype.constructor.name,
   })
 })
@@ -242,7 +243,7 @@ t.test('a member that cannot be dialled changes from etcd to quorate', async (t)
   await etcd.listen(member, 'message')
   const link = () => member.network.survey!.links()[0]!
   await until(() => link().dialError !== '')
-  t.match(link(), { isEtcd: true, works: true })
+  matches(t, link(), { isEtcd: true, works: true })
   t.equal(await member.network.survey!.occupantOf(etcd.url), 'etcd')
   t.equal(await member.network.survey!.occupantOf(stale), 'nobody')
 
@@ -251,5 +252,5 @@ t.test('a member that cannot be dialled changes from etcd to quorate', async (t)
   t.teardown(() => next.close())
   next.network.setPeers([{ id: member.id, urls: [member.url] }], [])
   await connected(member, next)
-  t.match(link(), { isEtcd: false, works: true, detour: 'callback' })
+  matches(t, link(), { isEtcd: false, works: true, detour: 'callback' })
 })

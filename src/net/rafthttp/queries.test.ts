@@ -5,6 +5,7 @@ import { clusterId, leaseId, memberId } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
 import { FAR_MS, HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 import { queryEtcd } from './queries.js'
 
@@ -57,11 +58,11 @@ t.test('queries as etcd does, and reads its recorded responses', async (t) => {
   let canned: Canned = hex('1084a085aaf5d4a8c81f18ac02')
   const { url, requests } = await serve(t, () => canned)
   const renewed = await ask([url], methods.leaseRenew, quoratepeer.LeaseRenewRequest, LEASE)
-  t.match(renewed, { status: { code: QueryCode.OK }, ttl: 300 })
+  matches(t, renewed, { status: { code: QueryCode.OK }, ttl: 300 })
 
   canned = hex('0a1a0a001084a085aaf5d4a8c81f18ab0220ac022a066c6561736564')
   const found = await ask([url], methods.leaseTimeToLive, quoratepeer.LeaseTimeToLiveRequest, { ...LEASE, keys: true })
-  t.match(found, { status: { code: QueryCode.OK }, ttl: 299, grantedTtl: 300 })
+  matches(t, found, { status: { code: QueryCode.OK }, ttl: 299, grantedTtl: 300 })
   t.same(
     found.keys.map((key) => Buffer.from(key).toString()),
     ['leased'],
@@ -69,16 +70,16 @@ t.test('queries as etcd does, and reads its recorded responses', async (t) => {
 
   canned = { body: '{"header":{"revision":4},"hash":4294744474,"compact_revision":-1}' }
   const hash = await ask([url], methods.hashKv, quoratepeer.HashKVRequest, { revision: 3 })
-  t.match(hash, { status: { code: QueryCode.OK }, hash: 4294744474, compactRevision: -1, revision: 4 })
+  matches(t, hash, { status: { code: QueryCode.OK }, hash: 4294744474, compactRevision: -1, revision: 4 })
 
   canned = { body: '{"etcdserver":"3.5.30","etcdcluster":"not_decided"}' }
   const version = await ask([url], methods.version, quoratepeer.VersionRequest)
-  t.match(version, { server: '3.5.30', cluster: '', hasAccounts: true, hasDowngrades: true })
+  matches(t, version, { server: '3.5.30', cluster: '', hasAccounts: true, hasDowngrades: true })
 
   canned = { body: '[{"id":10276657743932975437,"peerURLs":["http://a:1"],"name":"m1","clientURLs":["http://a:2"]}]\n' }
   const fields = { id: memberId(10276657743932975437n), token: 'abc.7' }
   const promoted = await ask([url], methods.promoteMember, quoratepeer.PromoteMemberRequest, fields)
-  t.match(promoted.members, [{ id: 10276657743932975437n, name: 'm1', peerUrls: ['http://a:1'], isLearner: false }])
+  matches(t, promoted.members, [{ id: 10276657743932975437n, name: 'm1', peerUrls: ['http://a:1'], isLearner: false }])
 
   const id = 'cdf818194e3a8c32'
   t.same(requests, [
@@ -105,7 +106,8 @@ t.test('only the exact text of etcd means that a lease is gone', async (t) => {
     canned = { status, body }
     const renewed = await ask([url], methods.leaseRenew, quoratepeer.LeaseRenewRequest, LEASE)
     const found = await ask([url], methods.leaseTimeToLive, quoratepeer.LeaseTimeToLiveRequest, LEASE)
-    t.match(
+    matches(
+      t,
       [renewed, found],
       [
         { ttl: 0, status: { code } },
@@ -135,7 +137,7 @@ t.test('refusals keep their meaning', async (t) => {
   }
   t.equal(await hash(400, 'mvcc: required revision has been compacted\n'), errors.compacted.message)
   t.equal(await hash(400, 'mvcc: required revision is a future revision\n'), errors.futureRevision.message)
-  await t.rejects(hash(412, 'cluster ID mismatch\n'), new PeerUnavailable('unknown error: cluster ID mismatch\n'))
+  await rejects(t, hash(412, 'cluster ID mismatch\n'), new PeerUnavailable('unknown error: cluster ID mismatch\n'))
 })
 
 t.test('tries each address, and leaves time for the later ones', async (t) => {
@@ -156,8 +158,8 @@ t.test('tries each address, and leaves time for the later ones', async (t) => {
   const version = await ask(['no address', silentUrl, url], methods.version, quoratepeer.VersionRequest)
   t.equal(version.server, '3.7.1')
   t.ok(sharesMs.at(-2)! > FAR_MS / 3 && sharesMs.at(-2)! <= FAR_MS / 2, 'half of the time for the last but one')
-  await t.rejects(ask([silentUrl], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('i/o timeout'))
-  await t.rejects(ask([], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('no address'))
+  await rejects(t, ask([silentUrl], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('i/o timeout'))
+  await rejects(t, ask([], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('no address'))
   await t.rejects(ask([url], methods.rebuild, quoratepeer.RebuildRequest), PeerUnavailable, 'etcd has no such query')
 })
 

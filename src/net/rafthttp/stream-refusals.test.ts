@@ -1,5 +1,6 @@
 import t from 'tap'
 import { until } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const IGNORED = 'request sent was ignored by remote peer'
@@ -16,7 +17,7 @@ for (const [text, message] of [
     member.network.setPeers([{ id: etcd.id, urls: [etcd.url] }], [])
     await until(() => member.log.count(message) > 0)
     const { fields } = member.log.lines.find((line) => line.message === message)!
-    t.has(fields, { 'local-member-id': '1', 'remote-peer-id': '2', error: text })
+    matches(t, fields, { 'local-member-id': '1', 'remote-peer-id': '2', error: text })
     t.equal(member.receiver.removed, 0)
   })
 }

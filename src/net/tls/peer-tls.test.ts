@@ -1,5 +1,6 @@
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { type CallFailure, GrpcChannel } from '../../client/index.js'
 import { handshakeCredentials } from '../../client/grpc/credentials.js'
 import { silentLogger } from '../../env/index.js'
@@ -128,7 +129,7 @@ t.test('verifies CA, name and allowed names of the other side', async (t) => {
   const tcpPort = await serve(t, listening())
   const failed = async (overrides: Partial<PeerDialTls>, why: RegExp): Promise<void> => {
     const response = await dial(tcpPort, dialing(overrides))
-    t.match(response, why)
+    matches(t, response, why)
     t.notMatch(response, /hello|https/)
   }
   await failed({ cas: () => [lab.text('other-ca.crt')] }, /x509: certificate signed by unknown authority/)

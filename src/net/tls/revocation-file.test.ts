@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { rejects } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { revocationList } from '#support/net/tls/der-writer.js'
 import { MalformedDer, serialsIn } from '../../trust/index.js'
@@ -30,7 +31,7 @@ t.test('reads a list, and again after each change', async (t) => {
   for (const content of broken) {
     writeFileSync(file.path, content)
     t.equal(file.problem(), MALFORMED)
-    await t.rejects(file.serials(), { message: MALFORMED })
+    await rejects(t, file.serials(), { message: MALFORMED })
   }
   truncateSync(file.path, 33 * 1024 * 1024)
   t.match(file.problem(), /is larger than/)

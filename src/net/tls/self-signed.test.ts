@@ -10,6 +10,7 @@ import { realClock } from '#support/net.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { tlsFiles } from './tls-files.js'
 import { hasMode } from '#support/host/platform.js'
+import { matches, rejects } from '#support/match.js'
 
 const NOON_MS = Date.UTC(2030, 0, 2, 12)
 
@@ -68,13 +69,13 @@ t.test('openssl can read it', { skip: missingOpenssl }, async (t) => {
 
 t.test('reports why a pair cannot be created', async (t) => {
   const { directory, parts, lines } = setUp()
-  await t.rejects(selfSignedPair({ directory, hosts: [], validityYears: 0 }, parts), {
+  await rejects(t, selfSignedPair({ directory, hosts: [], validityYears: 0 }, parts), {
     message: 'selfSignedCertValidity is invalid,it should be greater than 0',
   })
   t.equal(existsSync(directory), false)
-  t.match(lines, [/^cannot generate cert /])
+  matches(t, lines, [/^cannot generate cert /])
   await t.rejects(selfSignedPair({ directory, hosts: [], validityYears: 1e12 }, parts), /cannot represent time/)
   writeFileSync(join(directory, '../..', 'file'), '')
   const inFile = join(directory, '../../file/peer')
-  await t.rejects(selfSignedPair({ directory: inFile, hosts: [], validityYears: 1 }, parts), { code: 'ENOTDIR' })
+  await rejects(t, selfSignedPair({ directory: inFile, hosts: [], validityYears: 1 }, parts), { code: 'ENOTDIR' })
 })

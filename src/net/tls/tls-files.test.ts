@@ -1,6 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { errorText } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
@@ -57,12 +58,12 @@ t.test("refuses an invalid pair with Go's text", async (t) => {
   ] as const) {
     const check = (): unknown => tlsFiles(at(certificate), at(key))
     if (error === undefined) t.doesNotThrow(check, `${certificate} ${key}`)
-    else t.throws(check, { message: error }, `${certificate} ${key}`)
+    else throws(t, check, { message: error }, `${certificate} ${key}`)
   }
   t.equal(trustedCas(at('chain.crt'))().length, 2)
   t.same(trustedCas(at('empty'))(), [], 'nobody, as in etcd')
-  t.throws(() => trustedCas(at('broken.crt')), { message: /^x509: malformed certificate .*: line 1/ })
-  t.throws(() => trustedCas(at('none')), { message: `open ${at('none')}: no such file or directory` })
+  throws(t, () => trustedCas(at('broken.crt')), { message: /^x509: malformed certificate .*: line 1/ })
+  throws(t, () => trustedCas(at('none')), { message: `open ${at('none')}: no such file or directory` })
 })
 
 t.test('keys that no client takes are refused', async (t) => {
@@ -89,7 +90,7 @@ t.test('keys that no client takes are refused', async (t) => {
     lab.certificate('ca', name, { key: privateKey })
     const read = (): unknown => tlsFiles(lab.path(`${name}.crt`), lab.path(`${name}.key`))
     if (error === undefined) t.doesNotThrow(read, name)
-    else t.throws(read, { message: error }, name)
+    else throws(t, read, { message: error }, name)
   }
 })
 

@@ -10,6 +10,7 @@ import { until } from '#support/base.js'
 import type { LogFields, Logger } from '../../env/index.js'
 import { silentLogger } from '../../env/index.js'
 import { FAR_MS } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { listenSpecs } from '../address.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
@@ -453,7 +454,7 @@ t.test("a refused client is named by its address, and alerts by Go's texts", asy
       served.logger.fields.length = 0
       await getHttps(served.tcpPort, options)
       await until(() => served.logger.fields.length === 1)
-      t.match(served.logger.fields[0], { 'remote-addr': /^127\.0\.0\.1:\d+$/, error })
+      matches(t, served.logger.fields[0], { 'remote-addr': /^127\.0\.0\.1:\d+$/, error })
     }
   }
   await t.test('with an alert, which Node.js does not send', { skip: missingOpenssl }, async (t) => {
@@ -462,7 +463,7 @@ t.test("a refused client is named by its address, and alerts by Go's texts", asy
     const client = spawn('openssl', ['s_client', '-connect', `127.0.0.1:${served.tcpPort}`, ...options])
     client.stdin.on('error', () => undefined).end()
     await until(() => served.logger.fields.length === 1)
-    t.match(served.logger.fields[0], {
+    matches(t, served.logger.fields[0], {
       'remote-addr': /^127\.0\.0\.1:\d+$/,
       error: /^remote error: tls: unknown certificate authority$/,
     })

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches, throws } from '#support/match.js'
 import { etcdserverpb } from '../index.js'
 import { DEPTH_MAX } from '../reader.js'
 import { type AnyRecord, fromHex, hex, repositoryRoot } from '#support/proto.js'
@@ -70,9 +71,9 @@ t.test("has etcd's routes, and those for inspection", async (t) => {
 
 t.test('counters saturate, identifiers keep 64 bits', async (t) => {
   const body = parseJson('{"revision":"9223372036854775807","key":""}')!
-  t.match(codecsOf('/v3/kv/range').request.fromJson(body), { revision: Number.MAX_SAFE_INTEGER })
+  matches(t, codecsOf('/v3/kv/range').request.fromJson(body), { revision: Number.MAX_SAFE_INTEGER })
   const lease = codecsOf('/v3/lease/revoke').request
-  t.match(lease.fromJson(parseJson('{"ID":-9223372036854775808}')!), { id: -(2n ** 63n) })
+  matches(t, lease.fromJson(parseJson('{"ID":-9223372036854775808}')!), { id: -(2n ** 63n) })
 })
 
 t.test('nests transactions as deep as the log can hold them', async (t) => {
@@ -83,7 +84,7 @@ t.test('nests transactions as deep as the log can hold them', async (t) => {
   const { encode, decode } = etcdserverpb.TxnRequestCodec
   t.doesNotThrow(() => decode(encode(deepest as etcdserverpb.TxnRequest)))
   t.equal(request.toJson(deepest), nested(DEPTH_MAX))
-  t.throws(() => request.fromJson(parseJson(nested(DEPTH_MAX + 2))!), { message: /exceeded max recursion depth/ })
+  throws(t, () => request.fromJson(parseJson(nested(DEPTH_MAX + 2))!), { message: /exceeded max recursion depth/ })
 })
 
 t.test('a reader enforces its limits', async (t) => {
@@ -96,12 +97,12 @@ t.test('a reader enforces its limits', async (t) => {
   for (const text of ['"123456789"', '"1234567890', '12345678901']) {
     const tooLarge = reader()
     tooLarge.push(Buffer.from(text))
-    t.throws(() => tooLarge.next(), { message: 'JSON value larger than 10 bytes', isTooLarge: true }, text)
+    throws(t, () => tooLarge.next(), { message: 'JSON value larger than 10 bytes', isTooLarge: true }, text)
     t.throws(() => tooLarge.next(), JsonRefused, 'and stays refused')
   }
   const tooDeep = reader()
   tooDeep.push(Buffer.from('[[[['))
-  t.throws(() => tooDeep.next(), { message: "invalid character '[' exceeded max depth", isTooLarge: false })
+  throws(t, () => tooDeep.next(), { message: "invalid character '[' exceeded max depth", isTooLarge: false })
 })
 
 t.test('parsing time is linear in the size', async (t) => {

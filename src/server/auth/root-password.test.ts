@@ -1,6 +1,7 @@
 import t from 'tap'
 import { CHECK_EVERY_MS, watchRootPassword } from './root-password.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { authpb } from '../../proto/index.js'
 
 const rootWith = (password: string): authpb.User =>
@@ -41,13 +42,13 @@ const start = async (file: string | undefined, stored: string) => {
 t.test('reports a wrong file at once, and until it is corrected', async (t) => {
   const { world, next } = await start('new', 'old')
   t.same(world.errors, ['--quorate-root-password-file does not match the password of root'])
-  t.match(world.wait, 'does not match')
+  t.match(world.wait, /does not match/)
   t.equal(await next(), 1)
   world.file = undefined
   t.equal(await next(), 1, 'an unreadable file changes nothing')
   world.file = 'old'
   t.equal(await next(), 0)
-  t.match(world, { wait: /^$/, errors: { length: 1 }, hashes: 2 })
+  matches(t, world, { wait: /^$/, errors: { length: 1 }, hashes: 2 })
 })
 
 t.test('notices a password that is changed in the cluster, while authentication is on', async (t) => {

@@ -7,6 +7,7 @@ import { temporaryDirectory } from '#support/host.js'
 import { identifyDataDir, prepareDataDir } from './directory-checks.js'
 import { recordingLogger } from '#support/server.js'
 import { lacks } from '#support/host/platform.js'
+import { matches, rejects } from '#support/match.js'
 
 const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
   const outcome = loadConfig(['--data-dir', dataDir, ...flags], {}, () => new Uint8Array())
@@ -50,22 +51,22 @@ t.test('identifies a data directory by its contents', async (t) => {
   }
   const { config, parts, lines } = world([])
   await identifyDataDir(configOf(join(config.dataDir, 'none')), parts)
-  t.match(lines, [{ message: 'Initialize and start etcd server' }])
+  matches(t, lines, [{ message: 'Initialize and start etcd server' }])
 })
 
 t.test('refuses directories of the v2 proxy and files in place of directories', async (t) => {
   const both = world(['member/', 'proxy/'])
-  await t.rejects(identifyDataDir(both.config, both.parts), {
+  await rejects(t, identifyDataDir(both.config, both.parts), {
     message: 'invalid datadir; both member and proxy directories exist',
     exitCode: 1,
   })
   const proxy = world(['proxy/'])
-  await t.rejects(identifyDataDir(proxy.config, proxy.parts), {
+  await rejects(t, identifyDataDir(proxy.config, proxy.parts), {
     message: 'v2 http proxy has already been deprecated in 3.6',
     exitCode: 2,
   })
   const file = world(['file'])
-  await t.rejects(identifyDataDir(configOf(join(file.dataDir, 'file')), file.parts), {
+  await rejects(t, identifyDataDir(configOf(join(file.dataDir, 'file')), file.parts), {
     message: 'failed to list data directory',
     fields: { error: { message: `open ${join(file.dataDir, 'file')}: not a directory` } },
   })
@@ -103,7 +104,7 @@ t.test('names the path that cannot be written to', async (t) => {
   ]
   for (const [obstacle, message, others] of cases) {
     const { config, parts } = world([...others, obstacle])
-    await t.rejects(prepareDataDir(config, parts), { message: new RegExp(`^${message}`) }, obstacle)
+    await rejects(t, prepareDataDir(config, parts), { message: new RegExp(`^${message}`) }, obstacle)
   }
   const { config, parts } = world(['member/wal/.touch/'])
   await t.resolves(prepareDataDir(config, parts), 'without a log nothing is written there yet')

@@ -7,6 +7,7 @@ import type { FetchPage } from './existing-cluster.js'
 import { patientLookup, planJoin, planNew, planRestart } from './new-member.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 
 const configOf = (...flags: string[]): ServerConfig => {
   const outcome = loadConfig(flags, {}, () => new Uint8Array())
@@ -73,7 +74,7 @@ t.test('flags are checked only for the starts that they concern', async (t) => {
     const outcome = start === 'restart' ? Promise.resolve(planRestart(config, parts.logger)) : first(config, parts)
     const name = `${start} ${flags.join(' ')}`
     if (message === undefined) await t.resolves(outcome, name)
-    else await t.rejects(outcome, { message }, name)
+    else await rejects(t, outcome, { message }, name)
   }
 })
 
@@ -82,7 +83,7 @@ t.test('a restart with discovery logs that it is ignored', async (t) => {
   planRestart(configOf('--discovery-srv=example.com'), parts.logger)
   t.same(lines, [], 'records are not even looked for')
   planRestart(configOf('--discovery-endpoints=a:1', '--discovery-token=t'), parts.logger)
-  t.match(lines, [
+  matches(t, lines, [
     { level: 'warn', message: 'discovery token is ignored since cluster already initialized; valid logs are found' },
   ])
 })
@@ -148,7 +149,7 @@ t.test('a joining member takes its id and the cluster from the running members',
 
 t.test('refuses a list that differs from the running cluster', async (t) => {
   const config = configOf(...JOIN)
-  await t.rejects(planJoin(config, joining(`[${MEMBER_A}]`)), {
+  await rejects(t, planJoin(config, joining(`[${MEMBER_A}]`)), {
     message:
       'error validating peerURLs {ClusterID:c1 Members:[&{ID:b RaftAttributes:{PeerURLs:[http://127.0.0.1:1] IsLearner:false} ' +
       'Attributes:{Name:a ClientURLs:[http://127.0.0.1:9]}}] RemovedMemberIDs:[]}: member count is unequal',
@@ -158,7 +159,7 @@ t.test('refuses a list that differs from the running cluster', async (t) => {
     planJoin(config, joining(`[${MEMBER_A},${foreign}]`)),
     /PeerURLs: no match found for existing member \(ffffffffffffffff, \[http:\/\/127.0.0.1:3\]\), last resolver error/,
   )
-  await t.rejects(planJoin(config, joining('[]')), {
+  await rejects(t, planJoin(config, joining('[]')), {
     message: 'cannot fetch cluster info from peer urls: failed to get raft cluster member(s) from the given URLs',
   })
   await t.rejects(planJoin(config, joining('nonsense')), /could not retrieve cluster information/)
@@ -166,7 +167,7 @@ t.test('refuses a list that differs from the running cluster', async (t) => {
 
 t.test('does not join a cluster whose version this server does not support', async (t) => {
   for (const versions of ['{"etcdserver":"3.9.0","etcdcluster":"3.8.0"}', '{"etcdserver":"3.7.0"}', '{}', 'x'])
-    await t.rejects(planJoin(configOf(...JOIN), joining(`[${MEMBER_A},${MEMBER_B}]`, versions)), {
+    await rejects(t, planJoin(configOf(...JOIN), joining(`[${MEMBER_A},${MEMBER_B}]`, versions)), {
       message: 'incompatible with current running cluster',
     })
 })
@@ -178,8 +179,8 @@ t.test('a cluster that is downgrading only accepts members of the next lower ver
   }
   const refused = { message: 'incompatible with current running cluster' }
   await t.resolves(join('3.8.0', 'true'))
-  await t.rejects(join('3.8.0', 'false'), refused)
-  await t.rejects(join('3.7.0', 'true'), refused)
+  await rejects(t, join('3.8.0', 'false'), refused)
+  await rejects(t, join('3.7.0', 'true'), refused)
   await t.resolves(join('3.7.0', '404 page not found\n'), 'a release that knows no downgrades')
 })
 
@@ -193,13 +194,13 @@ t.test('a member that has served before does not start as a new one', async (t) 
       'http://127.0.0.1:5/members': { body: `[{"id":${id},"peerURLs":["http://a:1"]${clientUrls}}]`, clusterId },
     })
   await t.resolves(planNew(config, world(undefined, known('')).parts), 'it never published itself')
-  await t.rejects(planNew(config, world(undefined, known(',"clientURLs":["http://a:9"]')).parts), {
+  await rejects(t, planNew(config, world(undefined, known(',"clientURLs":["http://a:9"]')).parts), {
     message: `member ${hexId(own.id)} has already been bootstrapped`,
   })
 
   const rebuilt = (clusterId: string) => world(undefined, known(',"clientURLs":["http://a:9"]', 77n, clusterId)).parts
   const same = hexId(computeClusterId(initial.map(({ id }) => id)))
-  await t.rejects(planNew(config, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
+  await rejects(t, planNew(config, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
   await t.resolves(planNew(config, rebuilt('c1')), 'an older cluster at the same addresses')
 })
 

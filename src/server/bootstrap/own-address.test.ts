@@ -94,7 +94,7 @@ t.test('updates once, after the facts have held without a break', async (t) => {
   await wait(STEADY_MS - 1000)
   world.dialedAt = undefined
   await wait(1000)
-  t.match(world.why, 'reached neither')
+  t.match(world.why, /reached neither/)
   world.dialedAt = NEW
   await wait(STEADY_MS - 1000)
   t.equal(world.updates, 0)

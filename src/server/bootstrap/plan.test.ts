@@ -1,5 +1,6 @@
 // Pairs of features that meet in a start. test/sim/start-plan.test.ts checks the rules that hold for all of them.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { FileLocked } from '../../env/index.js'
 import { foresee } from '../forecast.js'
 import type { Intent, Learnt } from './plan.js'
@@ -107,6 +108,6 @@ for (const [name, disk, flags, expected, learnt] of CASES) {
       .map(({ step }) => (step.kind === 'refuse' ? `refuse: ${step.error.message}` : step.kind))
       .join(', ')
     if (typeof expected === 'string') t.equal(text, expected)
-    else t.match(text, expected)
+    else matches(t, text, expected)
   })
 }

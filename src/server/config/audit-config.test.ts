@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { containing, matches } from '#support/match.js'
 import { errorOf, load, mustRun } from '#support/server/config.js'
 
 const given = (...flags: string[]) => ({ argv: flags.map((flag) => `--quorate-audit-${flag}`) })
@@ -9,7 +10,7 @@ t.test('reads outputs and filters', async (t) => {
   t.same(mustRun(given('output=tcp://[::1]:9')).config.audit?.output, { socket: { host: '::1', port: 9 } })
   t.same(mustRun(given('output=unix:a.sock')).config.audit?.output, { socket: { path: 'a.sock' } })
   const file = 'quorate-audit-output: a.log\nquorate-audit-kinds: [read, write]\nquorate-audit-prefixes: [/a, "%ff"]\n'
-  t.has(mustRun({ file }).config.audit, {
+  matches(t, mustRun({ file }).config.audit, {
     output: { file: 'a.log', rotation: { maxBackups: 10 } },
     kinds: ['read', 'write'],
     prefixes: ['/a', '\xff'],
@@ -31,9 +32,9 @@ t.test('refuses flags that are wrong or would have no effect', async (t) => {
     ...['kinds=', 'kinds=writes', 'prefixes=5%', 'prefixes=a, b', 'read-percent=101', 'read-percent=5'],
     ...['rotation={', 'rotation={"size":1}', 'buffer-bytes=1'],
   ])
-    t.match(errorOf(given('output=a.log', flag)), `--quorate-audit-${flag.split('=')[0]}`, flag)
-  t.match(errorOf(given('kinds=all')), 'needs --quorate-audit-output')
-  t.match(errorOf(given('output=unix:s', 'rotation={}')), 'needs a file')
+    t.match(errorOf(given('output=a.log', flag)), containing(`--quorate-audit-${flag.split('=')[0]}`), flag)
+  t.match(errorOf(given('kinds=all')), /needs --quorate-audit-output/)
+  t.match(errorOf(given('output=unix:s', 'rotation={}')), /needs a file/)
 })
 
 t.test('random values are accepted, or refused by the name of their flag', async (t) => {

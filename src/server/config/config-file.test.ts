@@ -1,6 +1,7 @@
 import { normalize } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { FLAG_NAMES, fileKeyOf, rowOf } from './flag-table.js'
 import { readDocument } from './file-schema.js'
 import { type Given, errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
@@ -78,7 +79,7 @@ t.test('accepts any line breaks and encodings, and applies a file as a whole', a
   const text = 'name: "ä"\ndata-dir: /d\nmax-learners: 3\n'
   const wide = Buffer.from(`\ufeff${text}`, 'utf16le')
   for (const file of [text, text.replaceAll('\n', '\r'), text.replaceAll('\n', '\r\n'), wide]) {
-    t.match(mustRun({ file }).config, { name: 'ä', dataDir: '/d', flags: { 'max-learners': 3 } })
+    matches(t, mustRun({ file }).config, { name: 'ä', dataDir: '/d', flags: { 'max-learners': 3 } })
   }
   t.equal(
     errorOf({ file: Buffer.from('# Gerät\nname: Gerät\n', 'latin1') }),
@@ -124,7 +125,7 @@ t.test('accepts keys without a flag', async (t) => {
 
 t.test('discovery is configured below the key of its client', async (t) => {
   const file = 'discovery-config: {client: {dial-timeout: 3000000000, secure: {cert: c}, auth: {username: u}}}'
-  t.match(mustRun({ file }).config.startFields, {
+  matches(t, mustRun({ file }).config.startFields, {
     'discovery-dial-timeout': '3s',
     'discovery-cert': 'c',
     'discovery-user': 'u',
@@ -180,7 +181,7 @@ auto-compaction-retention: "1000"
 max-learners: 2
 `,
   })
-  t.match(config, {
+  matches(t, config, {
     name: 'm1',
     dataDir: '/d',
     walDir: normalize('/d/member/wal'),
@@ -243,12 +244,12 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(mustRun({ file: `${restore}s3://bucket/a/b` }).config.restoreFrom, 's3://bucket/a/b')
   t.equal(mustRun({ file: `${restore}/x\ninitial-cluster-state: auto` }).config.restoreFrom, '/x')
   t.equal(mustRun({ argv: ['--quorate-restore-max-age=90m'] }).config.flags['quorate-restore-max-age'], 5_400_000)
-  t.match(errorOf({ argv: ['--quorate-restore-max-age=-1s'] }), 'must not be negative')
+  t.match(errorOf({ argv: ['--quorate-restore-max-age=-1s'] }), /must not be negative/)
   const toTime = ['--quorate-restore-to-time=2026-01-31T19:00:00+01:00', '--quorate-restore-from=/x']
   t.equal(mustRun({ argv: toTime }).config.restoreToTimeMs, Date.UTC(2026, 0, 31, 18))
-  t.match(errorOf({ argv: toTime.slice(0, 1) }), 'needs --quorate-restore-from')
-  t.match(errorOf({ argv: [...toTime, '--quorate-restore-max-age=1h'] }), 'contradicts')
-  t.match(errorOf({ argv: [...toTime, '--quorate-restore-to-time=2026-01-31T19:00:00'] }), 'has no zone')
+  t.match(errorOf({ argv: toTime.slice(0, 1) }), /needs --quorate-restore-from/)
+  t.match(errorOf({ argv: [...toTime, '--quorate-restore-max-age=1h'] }), /contradicts/)
+  t.match(errorOf({ argv: [...toTime, '--quorate-restore-to-time=2026-01-31T19:00:00'] }), /has no zone/)
   const needsAuto = '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster-state: existing` }), needsAuto)
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster: a=http://a:1,b=http://b:1` }), needsAuto)

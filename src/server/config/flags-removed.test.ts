@@ -1,4 +1,5 @@
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { errorOf, type Given, messages, mustRun } from '#support/server/config.js'
 
 /** Flag, its default in `etcd --help` of 3.4 or 3.5, and a value that asks for the feature. */
@@ -46,8 +47,8 @@ t.test('refuses other values on the command line, and logs an error for those fr
   for (const [name, initial, other] of REMOVED) {
     const [commandLine, ...others] = sourcesOf(name, other)
     const text = `--${name} is "${other}", but only "${initial}" is supported: `
-    t.match(errorOf(commandLine!), text)
-    for (const given of others) t.match(ignoredIn(given), text, JSON.stringify(given))
+    t.match(errorOf(commandLine!), containing(text))
+    for (const given of others) t.match(ignoredIn(given), containing(text), JSON.stringify(given))
   }
   t.match(errorOf({ argv: ['--enable-v2'] }), /the v2 API was removed$/)
   t.match(ignoredIn({ file: 'proxy: on' }), /the v2 proxy was removed/)

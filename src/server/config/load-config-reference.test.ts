@@ -207,7 +207,7 @@ t.test('a duration as text, which etcd refuses, ends like its number with etcd',
     writeFileSync(path, `grpc-keepalive-timeout: ${duration}\nheartbeat-interval: 0`)
     return ['--config-file', path]
   }
-  t.match(JSON.stringify(await runReference(argvOf('5s'), {})), 'cannot unmarshal string')
+  t.match(JSON.stringify(await runReference(argvOf('5s'), {})), /cannot unmarshal string/)
   t.same(runOurs(argvOf('5s'), {}), await runReference(argvOf('5000000000'), {}))
 })
 

@@ -1,5 +1,6 @@
 import { normalize } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { type Given, errorOf, messages, mustExit, mustRun } from '#support/server/config.js'
 
 t.test('reports broken rules in the order and words of etcd', async (t) => {
@@ -135,7 +136,7 @@ t.test('errors of the start are fatal and attributed to discovery', async (t) =>
   }
   for (const [argv, error] of cases) {
     const outcome = mustExit({ argv })
-    t.match(outcome.lines.at(-1), { level: 'fatal', message: 'discovery failed', fields: { error } }, argv.join(' '))
+    matches(t, outcome.lines.at(-1), { level: 'fatal', message: 'discovery failed', fields: { error } }, argv.join(' '))
     t.equal(outcome.code, 1)
   }
 })
@@ -145,7 +146,12 @@ t.test('refuses to share a port between processes where the runtime cannot', asy
   const argv = ['--socket-reuse-port']
   for (const nodeVersion of ['v20.20.2', 'v22.11.0', 'v23.0.0']) {
     const message = 'not supported: --socket-reuse-port needs Node.js 22.12, or 23.1 and later'
-    t.match(mustExit({ argv, platform: platform(nodeVersion) }).lines.at(-1), { level: 'fatal', message }, nodeVersion)
+    matches(
+      t,
+      mustExit({ argv, platform: platform(nodeVersion) }).lines.at(-1),
+      { level: 'fatal', message },
+      nodeVersion,
+    )
   }
   for (const nodeVersion of ['v22.12.0', 'v23.1.0', 'v24.0.0', 'v30.1.0']) {
     t.equal(mustRun({ argv, platform: platform(nodeVersion) }).config.flags['socket-reuse-port'], true, nodeVersion)
@@ -155,7 +161,7 @@ t.test('refuses to share a port between processes where the runtime cannot', asy
 
 t.test('derives values from others', async (t) => {
   const { config } = mustRun({ argv: ['--name=m', '--heartbeat-interval=250', '--election-timeout=5100'] })
-  t.match(config, {
+  matches(t, config, {
     dataDir: 'm.etcd',
     memberDir: normalize('m.etcd/member'),
     walDir: normalize('m.etcd/member/wal'),
@@ -168,10 +174,11 @@ t.test('derives values from others', async (t) => {
     quotaBytes: 2147483648,
   })
   const plain = mustRun({}).config
-  t.match(plain, { requestTimeoutMs: 7000, minLeaseTtlSeconds: 2, peerDialTimeoutMs: 2000 })
+  matches(t, plain, { requestTimeoutMs: 7000, minLeaseTtlSeconds: 2, peerDialTimeoutMs: 2000 })
   t.equal(mustRun({ argv: ['--quota-backend-bytes=-1'] }).config.quotaBytes, undefined)
-  t.match(mustRun({ argv: ['--wal-dir=/w', '--data-dir=/d'] }).config, { walDir: '/w' })
-  t.match(
+  matches(t, mustRun({ argv: ['--wal-dir=/w', '--data-dir=/d'] }).config, { walDir: '/w' })
+  matches(
+    t,
     mustRun({ argv: ['--grpc-keepalive-min-time=0', '--grpc-keepalive-interval=0', '--grpc-keepalive-timeout=1s'] })
       .config,
     { grpcKeepaliveMinTimeMs: 300_000, grpcKeepaliveIntervalMs: 7_200_000, grpcKeepaliveTimeoutMs: 20_000 },
@@ -180,12 +187,12 @@ t.test('derives values from others', async (t) => {
   t.equal(mustRun({ argv: ['--watch-progress-notify-interval=1ms'] }).config.watchProgressNotifyMs, 100)
   t.equal(mustRun({ argv: ['--raft-read-timeout=1s'] }).config.flags['raft-read-timeout'], 5000)
   t.equal(mustRun({ argv: ['--raft-read-timeout=6s'] }).config.flags['raft-read-timeout'], 6000)
-  t.match(plain, { backendBatchIntervalMs: 2000, backendBatchLimit: 10_000 })
-  t.match(mustRun({ argv: ['--backend-batch-interval=3s', '--backend-batch-limit=7'] }).config, {
+  matches(t, plain, { backendBatchIntervalMs: 2000, backendBatchLimit: 10_000 })
+  matches(t, mustRun({ argv: ['--backend-batch-interval=3s', '--backend-batch-limit=7'] }).config, {
     backendBatchIntervalMs: 3000,
     backendBatchLimit: 7,
   })
-  t.match(mustRun({ argv: ['--backend-batch-interval=-1s', '--backend-batch-limit=-7'] }).config, {
+  matches(t, mustRun({ argv: ['--backend-batch-interval=-1s', '--backend-batch-limit=-7'] }).config, {
     backendBatchIntervalMs: 0,
     backendBatchLimit: 1,
   })
@@ -251,7 +258,7 @@ t.test('old flags set their successors, warn, and cannot be combined with them',
     '--experimental-max-learners=3',
   ]
   const { config, lines } = mustRun({ argv })
-  t.match(config, { watchProgressNotifyMs: 5000, flags: { 'max-learners': 3 } })
+  matches(t, config, { watchProgressNotifyMs: 5000, flags: { 'max-learners': 3 } })
   t.equal(config.gates.find(({ name }) => name === 'InitialCorruptCheck')?.enabled, true)
   t.same(
     messages(lines).filter((text) => text.includes('decommissioned')),
@@ -299,7 +306,7 @@ t.test('accepts the flags that common deployments pass', async (t) => {
       '--peer-client-cert-auth=true',
     ],
   }
-  t.match(mustRun(kubeadm).config, { name: 'node', tls: { client: { clientCertRequired: true } } })
+  matches(t, mustRun(kubeadm).config, { name: 'node', tls: { client: { clientCertRequired: true } } })
   const bitnami: Given = {
     env: {
       ETCD_NAME: 'e0',
@@ -314,7 +321,7 @@ t.test('accepts the flags that common deployments pass', async (t) => {
       ETCD_CLIENT_CERT_AUTH: 'false',
     },
   }
-  t.match(mustRun(bitnami).config, { name: 'e0', initialClusterToken: 'etcd-cluster' })
+  matches(t, mustRun(bitnami).config, { name: 'e0', initialClusterToken: 'etcd-cluster' })
   const kubespray: Given = {
     env: {
       ETCD_ELECTION_TIMEOUT: '5000',
@@ -325,7 +332,7 @@ t.test('accepts the flags that common deployments pass', async (t) => {
       ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL: '5s',
     },
   }
-  t.match(mustRun(kubespray).config, { electionTicks: 20, watchProgressNotifyMs: 5000 })
+  matches(t, mustRun(kubespray).config, { electionTicks: 20, watchProgressNotifyMs: 5000 })
 })
 
 t.test('derives the address from which members are dialled', async (t) => {
@@ -349,7 +356,7 @@ t.test('derives the address from which members are dialled', async (t) => {
 t.test('unix URLs may be advertised whatever they name', async (t) => {
   for (const url of ['unix://name', 'unixs://name', 'unix:///run/etcd.sock', 'unix://']) {
     const { config } = mustRun({ argv: [`--advertise-client-urls=${url}`, `--initial-advertise-peer-urls=${url}`] })
-    t.match(config, { advertiseClientUrls: [{ text: url }], advertisePeerUrls: [{ text: url }] })
+    matches(t, config, { advertiseClientUrls: [{ text: url }], advertisePeerUrls: [{ text: url }] })
   }
 })
 

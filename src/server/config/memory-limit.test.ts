@@ -1,4 +1,5 @@
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { parseSize } from './memory-limit.js'
 import { argumentsOf } from './option-types.js'
 import { errorOf, mustRun } from '#support/server/config.js'
@@ -26,12 +27,12 @@ void t.test('the limit comes from a flag, the environment, a file or an option',
 })
 
 void t.test('a wrong or small limit is refused with the cause', async (t) => {
-  t.match(errorOf({ argv: ['--quorate-memory-limit=lots'] }), 'is "lots", but must be a size such as')
+  t.match(errorOf({ argv: ['--quorate-memory-limit=lots'] }), /is "lots", but must be a size such as/)
   t.match(
     errorOf({ argv: ['--quorate-memory-limit=512'] }),
-    '(512 bytes), but Node.js and the smallest buffers need 192MiB',
+    containing('(512 bytes), but Node.js and the smallest buffers need 192MiB'),
   )
-  t.match(errorOf({ file: 'quorate-memory-limit: -1' }), 'is "-1", but must be a size')
-  t.match(errorOf({ file: 'quorate-memory-limit: true' }), 'cannot unmarshal bool')
+  t.match(errorOf({ file: 'quorate-memory-limit: -1' }), /is "-1", but must be a size/)
+  t.match(errorOf({ file: 'quorate-memory-limit: true' }), /cannot unmarshal bool/)
   t.equal(mustRun({ argv: ['--quorate-memory-limit=192Mi'] }).config.memoryLimitBytes, 192 * MIB)
 })

@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { argumentsOf, optionTypes } from './option-types.js'
 
 t.test('src/server/embed/flag-options.ts has an option for every flag', async (t) => {
@@ -32,11 +33,16 @@ t.test('options become arguments', async (t) => {
     '--pre-vote=false',
     '--feature-gates=CompactHashCheck=true,LeaseCheckpoint=false',
   ])
-  t.throws(
+  throws(
+    t,
     () => argumentsOf({ lisenClientUrls: '' }),
     new TypeError('there is no option lisenClientUrls; did you mean listenClientUrls?'),
   )
-  t.throws(() => argumentsOf({ loger: 1 }, ['logger']), new TypeError('there is no option loger; did you mean logger?'))
-  t.throws(() => argumentsOf({ configFile: 'a' }), new TypeError('there is no option configFile'))
-  t.throws(() => argumentsOf({ name: null }), new TypeError('the option name cannot be null'))
+  throws(
+    t,
+    () => argumentsOf({ loger: 1 }, ['logger']),
+    new TypeError('there is no option loger; did you mean logger?'),
+  )
+  throws(t, () => argumentsOf({ configFile: 'a' }), new TypeError('there is no option configFile'))
+  throws(t, () => argumentsOf({ name: null }), new TypeError('the option name cannot be null'))
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { errorOf, mustRun } from '#support/server/config.js'
 
 const READS = '--quorate-learner-reads'
@@ -24,5 +25,5 @@ t.test('refuses a bound that cannot be kept, and a replica that could bootstrap 
     [[...AUTO, BOTH], 'lists the voters'],
     [[...AUTO, '--discovery-srv=example.test', '--quorate-expect=3'], 'lists the voters'],
   ]
-  for (const [argv, text] of cases) t.match(errorOf({ argv }), text, argv.join(' '))
+  for (const [argv, text] of cases) t.match(errorOf({ argv }), containing(text), argv.join(' '))
 })

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { parseDuration } from './duration.js'
 import { parseInteger } from './go-number.js'
 import { quote } from './go-text.js'
@@ -33,7 +34,7 @@ t.test('parses URLs', async (t) => {
   t.equal(socket.ok && socketPath(socket.value), '/run/e.sock')
   const named = parseListenUrl('unixs://name:1')
   t.equal(named.ok && socketPath(named.value), 'name:1')
-  t.match(parseListenUrl('http://[::1]:5'), { value: { hostname: '::1', port: '5', host: '[::1]:5' } })
+  matches(t, parseListenUrl('http://[::1]:5'), { value: { hostname: '::1', port: '5', host: '[::1]:5' } })
   const cluster = parseCluster('a=http://b:2,,b=http://c:1,a=http://a:1')
   t.same(cluster.ok && [...cluster.value].map(([name, urls]) => [name, urls.map((url) => url.text)]), [
     ['a', ['http://a:1', 'http://b:2']],
@@ -53,9 +54,9 @@ t.test('parses hosts and addresses', async (t) => {
   t.equal(canonicalHost('0:0:0::1'), '[::1]')
   t.equal(canonicalHost('Name'), 'Name')
   t.equal(joinHostPort('::1', '5'), '[::1]:5')
-  t.match(splitHostPort('a'), { error: 'address a: missing port in address' })
-  t.match(splitHostPort('::1:5'), { error: 'address ::1:5: too many colons in address' })
-  t.match(splitHostPort('[::1]'), { error: 'address [::1]: missing port in address' })
+  matches(t, splitHostPort('a'), { error: 'address a: missing port in address' })
+  matches(t, splitHostPort('::1:5'), { error: 'address ::1:5: too many colons in address' })
+  matches(t, splitHostPort('[::1]'), { error: 'address [::1]: missing port in address' })
 })
 
 t.test('fuzz: parsers of values never throw', async (t) => {

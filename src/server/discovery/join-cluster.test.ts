@@ -3,6 +3,7 @@ import { memberId } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { type Registration, joinCluster, registerAndList } from './join-cluster.js'
 import { membersPrefix, parseSize, sizeKey } from './member-list.js'
 import type { DiscoveryService, DiscoveryEntry } from './service.js'
@@ -89,7 +90,7 @@ t.test('members wait for each other and agree on the order of registration', asy
   const { join, service, lines } = world('3')
   const joining = [join(0xcn, 'c=http://c:1'), join(0xan, 'a=http://a:1,a=http://a:2')]
   await settled()
-  t.match(lines.at(-1), {
+  matches(t, lines.at(-1), {
     message: 'waiting for peers from discovery service',
     fields: { clusterSize: 3, 'found-peers': 2 },
   })
@@ -101,7 +102,7 @@ t.test('members wait for each other and agree on the order of registration', asy
 
 t.test('refuses a member when the cluster is full', async (t) => {
   const { join, service } = world('2', ['2', 'b=http://b:1'], ['1', 'a=http://a:1'])
-  await t.rejects(join(3n, 'c=http://c:1'), { message: 'discovery: cluster is full' })
+  await rejects(t, join(3n, 'c=http://c:1'), { message: 'discovery: cluster is full' })
   t.notOk(service.entries.has(keyOf('3')), 'nothing is left behind')
   t.equal(await join(1n, 'a=http://a:1'), 'b=http://b:1,a=http://a:1', 'a member of it may start again')
 })
@@ -116,12 +117,12 @@ t.test('refuses the second of two members that take the last slot at once', asyn
 })
 
 t.test('refuses tokens without a valid size', async (t) => {
-  await t.rejects(world(undefined).join(1n, 'a=http://a:1'), { message: 'discovery: size key not found' })
+  await rejects(t, world(undefined).join(1n, 'a=http://a:1'), { message: 'discovery: size key not found' })
   for (const size of ['', '0', '-1', 'three', '3 ', '1.5', '9223372036854775808']) {
-    await t.rejects(world(size).join(1n, 'a=http://a:1'), { message: 'discovery: size key is bad' }, size)
+    await rejects(t, world(size).join(1n, 'a=http://a:1'), { message: 'discovery: size key is bad' }, size)
   }
   const bad = world('2', ['1', 'a=nonsense'])
-  await t.rejects(bad.join(2n, 'b=http://b:1'), { message: 'discovery: invalid peer URL' })
+  await rejects(t, bad.join(2n, 'b=http://b:1'), { message: 'discovery: invalid peer URL' })
 })
 
 t.test('skips entries that do not describe a member', async (t) => {
@@ -185,6 +186,6 @@ t.test('a member that finds its cluster by itself registers once, also when the 
   t.same(await registerAndList(request(2n, 'b=http://b:1'), service), { size: 2, records }, 'the order stays')
   t.equal(service.revision, revision)
   const { service: empty } = world(undefined)
-  await t.rejects(registerAndList(request(1n, 'a=http://a:1'), empty), { message: 'discovery: size key not found' })
+  await rejects(t, registerAndList(request(1n, 'a=http://a:1'), empty), { message: 'discovery: size key not found' })
   t.equal(empty.entries.size, 0, 'nothing is left behind')
 })

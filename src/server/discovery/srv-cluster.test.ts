@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { parseListenUrl } from '../config/index.js'
 import type { Resolver, ServiceRecord } from '../../env/index.js'
 import { recordingLogger } from '#support/server.js'
@@ -80,7 +81,11 @@ t.test('skips records that cannot be used', async (t) => {
   const zone = { ...HOSTS, '_etcd-server._tcp.x.test': ['gone.test:1', 'a.test:1'] }
   const { cluster, lines } = await find(zone, ['http://a.test:1'])
   t.equal(cluster, 'me=http://a.test:1')
-  t.match(lines[2], { level: 'warn', message: 'failed to resolve during SRV discovery', fields: { error: NONE_SSL } })
+  matches(t, lines[2], {
+    level: 'warn',
+    message: 'failed to resolve during SRV discovery',
+    fields: { error: NONE_SSL },
+  })
 })
 
 t.test('reports the reasons of both services when neither has a member', async (t) => {

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { type Backend, type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
+import { matches, rejects } from '#support/match.js'
 import { DiskSpace } from './disk-space.js'
 
 const MIB = 2 ** 20
@@ -38,7 +39,7 @@ t.test('a write is repeated with space from the reserve', async (t) => {
 
 t.test('the error says so when the whole reserve does not suffice, and keeps its code', async (t) => {
   const { rename, reserveBytes } = await spaceWith(t, () => 'ENOSPC')
-  await t.rejects(rename(), {
+  await rejects(t, rename(), {
     code: 'ENOSPC',
     message: /^ENOSPC: new needs 16384 bytes, .* are free, and the reserve does not suffice: enlarge the disk /,
   })
@@ -48,10 +49,10 @@ t.test('the error says so when the whole reserve does not suffice, and keeps its
 t.test('other errors, and writes after the close, leave the reserve alone', async (t) => {
   let code = 'EIO'
   const { space, rename, reserveBytes } = await spaceWith(t, () => code)
-  await t.rejects(rename(), { code, message: new RegExp(`^${code}$`) })
+  await rejects(t, rename(), { code, message: new RegExp(`^${code}$`) })
   await space.close()
   code = 'ENOSPC'
-  await t.rejects(rename(), { code, message: new RegExp(`^${code}$`) })
+  await rejects(t, rename(), { code, message: new RegExp(`^${code}$`) })
   t.equal(reserveBytes(), MIB)
 })
 
@@ -80,7 +81,7 @@ t.test('a store that meets a quota while it opens gets the reserve', async (t) =
   for (const words of ['Disk quota exceeded', 'Disc quota exceeded', 'Quota exceeded']) {
     const { space, reserveBytes } = await spaceWith(t, () => undefined)
     const open = () => Promise.reject(new Error(reserveBytes() === MIB ? `IO error: 1.log: ${words}` : 'got further'))
-    await t.rejects(space.openCatalogue(open), { message: 'got further' })
+    await rejects(t, space.openCatalogue(open), { message: 'got further' })
   }
 })
 
@@ -114,7 +115,7 @@ t.test('a stalled disk holds three threads at most, and the log gets the first f
   await t.resolves(space.fs.open('/values', 'read'))
   ends.get('catalogue')!(Promise.reject(new Error('EIO')))
   t.same(await startedBy(failure), ['/wal/log'])
-  t.match(await failure, { message: 'EIO' })
+  matches(t, await failure, { message: 'EIO' })
   ends.get('/wal/log')!()
   t.same(await startedBy(undefined), ['/values'])
 })

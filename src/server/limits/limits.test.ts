@@ -6,6 +6,7 @@ import { MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { type Caller, type LogFields, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { compressed, inCbor } from '#support/kubernetes.js'
+import { containing, matches } from '#support/match.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { CLIENTS_MAX } from './client-limits.js'
@@ -158,7 +159,7 @@ t.test('warns once a minute for each level, and has metrics without prefixes', a
     'hard{resource="keys",rule="k"} 2',
     'refused_total{resource="keys",rule="k"} 1',
   ])
-    t.match(text, `quorate_limit_${line}\n`)
+    t.match(text, containing(`quorate_limit_${line}\n`))
   t.notMatch(text, /secret|Inf/)
 })
 
@@ -173,13 +174,13 @@ t.test('reloads a steady file, and keeps the rules while it is wrong or missing'
     file.text = text
     await seconds(5)
     t.ok(put('/a'))
-    t.match(metrics.render(), 'quorate_limits_file_valid 0')
+    t.match(metrics.render(), /quorate_limits_file_valid 0\n/)
   }
   t.equal(lines.filter(([message]) => message.startsWith('failed to reload')).length, 2)
   file.text = 'new: { prefix: /b, keys: { hard: 0 } }'
   await seconds(2)
   t.same([put('/a'), put('/b')], [undefined, 'etcdserver: limit "new" exceeded: at most 0 keys'])
-  t.match(metrics.render(), 'quorate_limits_file_valid 1')
+  t.match(metrics.render(), /quorate_limits_file_valid 1\n/)
   t.notMatch(metrics.render(), 'rule="old"')
 })
 
@@ -188,7 +189,7 @@ t.test('a prefix with a * and a network limit what they mean', async (t) => {
     star: { prefix: /events/*, keys: { hard: 0 } }
     v4: { address: 127.0.0.0/8, requests-per-second: { hard: 1 } }
     v6: { address: 'fd00::/8', requests-per-second: { hard: 2 } }`)
-  t.match([put('/events/a'), put('/eventsa')], [/limit "star"/, undefined])
+  matches(t, [put('/events/a'), put('/eventsa')], [/limit "star"/, undefined])
   const from = (address: string): number => passed(9, '', 'Put', undefined, address)
   t.same(['127.0.0.1', '127.1.1.1', '[fd12::1]', '10.0.0.1', '[::1]'].map(from), [1, 1, 2, 9, 9])
 })
@@ -202,7 +203,7 @@ t.test('warns of rules that match nothing', async (t) => {
   put('/events/a')
   call('')
   await seconds(90)
-  t.match(lines, [
+  matches(t, lines, [
     [/may match nothing/, { rule: 'host', cause: /host names/ }],
     [/has matched nothing/, { rule: 'slash', cause: /no key has its prefix/ }],
     [/has matched nothing/, { rule: 'host', cause: /no such client/ }],
@@ -222,7 +223,7 @@ t.test('a limit counts as reached from its refusal until its remedy', async (t) 
   put('/a/2', 'x'.repeat(70))
   passed(2, 'u')
   await seconds(5)
-  t.match(Object.fromEntries(waits), {
+  matches(t, Object.fromEntries(waits), {
     'accept more data': /^limit "size" of 100 bytes is reached; delete keys/,
     'accept more requests': /^limit "rate" of 1 requests per second is reached/,
   })
@@ -288,7 +289,7 @@ for (const [form, value] of Object.entries(FORMS)) {
       const { put, refusedOfKubernetes } = await openFull(`${limit}: { hard: 0 }`, 0)
       t.same(refusedOfKubernetes(), [], limit)
       const created = ['/r/events/n/e', '/r/pods/n/q', '/r/leases/n/l'].map((key) => put(key, value(0, true)))
-      t.match(created, [/limit "all"/, /limit "all"/, /limit "all"/], limit)
+      matches(t, created, [/limit "all"/, /limit "all"/, /limit "all"/], limit)
       if (limit !== 'keys') t.match(put(POD, 'x'.repeat(200)), /limit "all"/, 'a value of another client')
     }
   })
@@ -387,7 +388,7 @@ t.test('a write rate counts each put that passes, and no deletion', async (t) =>
   t.equal(put('/a/k'), 'etcdserver: limit "rate" exceeded: at most 5 writes per second')
   t.equal(refusalOf({ txn: txnRequest({ success: [op.delete({ key: '/a/k' })] }) }), undefined)
   await seconds(1)
-  t.match(metrics.render(), 'quorate_limit_used{resource="writes-per-second",rule="rate"} 31\n')
+  t.match(metrics.render(), containing('quorate_limit_used{resource="writes-per-second",rule="rate"} 31\n'))
   const large = { txn: txnRequest({ success: Array.from({ length: 12 }, (_, i) => op.put({ key: `/a/${i}` })) }) }
   t.equal(refusalOf(large), undefined, 'a transaction above the rate passes')
   await seconds(1)

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { CLIENT_RULES_MAX, parseRules } from './rules.js'
 
 const FILE = `# limits
@@ -85,7 +86,7 @@ t.test('refuses a wrong file with the cause', async (t) => {
     ['a:\n  prefix: /a\n  keys: { hard: 100,000 }', /^line 3: a number has a comma/],
     ['a: { prefix: /a, keys: { soft: 1,000,000 } }', /^line 1: a number has a comma/],
   ]
-  for (const [text, error] of cases) t.match(parseRules(Buffer.from(text)), { ok: false, error }, String(error))
+  for (const [text, error] of cases) matches(t, parseRules(Buffer.from(text)), { ok: false, error }, String(error))
 })
 
 t.test('a rule that hardly matches anything loads, with the cause', async (t) => {
@@ -109,7 +110,7 @@ t.test('a rule that hardly matches anything loads, with the cause', async (t) =>
     ['address', 'node-*', /not the start of an IP address/],
     ['address', '0.0.0.0', /0\.0\.0\.0\/0 is the network/],
   ] as const)
-    t.match(causesOf(field, text), [cause], text)
+    matches(t, causesOf(field, text), [cause], text)
   for (const text of ['*', '10.9.*', 'fd00:*', '10.0.0.0/8', '[::1]', '@']) t.same(causesOf('address', text), [], text)
   for (const text of ['', '*', '/events/**', 'app.*']) t.same(causesOf('prefix', text), [], text)
 })

@@ -4,6 +4,7 @@ import { Code } from '../../env/index.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { DeletionLimit } from './deletion-limit.js'
 import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
+import { matches } from '#support/match.js'
 import { NO_LEASE } from '../../base/index.js'
 import { bytes, make } from '#support/server.js'
 
@@ -35,9 +36,9 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
       'etcdserver: no memory to delete 1001 keys at once: the key index is nearly full; delete at most 500 keys, and repeat',
   })
   const half = make(pb.RequestOp, { requestDeleteRange: upTo(600) })
-  t.match(finish(check({ txn: make(pb.TxnRequest, { success: [half, half] }) })!), { code: Code.resourceExhausted })
+  matches(t, finish(check({ txn: make(pb.TxnRequest, { success: [half, half] }) })!), { code: Code.resourceExhausted })
   const nested = make(pb.RequestOp, { requestTxn: make(pb.TxnRequest, { failure: [half, half] }) })
-  t.match(finish(check({ txn: make(pb.TxnRequest, { success: [nested] }) })!), { code: Code.resourceExhausted })
+  matches(t, finish(check({ txn: make(pb.TxnRequest, { success: [nested] }) })!), { code: Code.resourceExhausted })
   t.equal(check({ deleteRange: make(pb.DeleteRangeRequest, { key: bytes(nameOf(1)) }) }), undefined)
   memory.deletionBytesMax = 0
   t.equal(finish(check({ deleteRange: upTo(100) })!), undefined, 'some keys may always go')

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { Code, type Status } from '../../env/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { finish } from '../../core/mvcc/index.js'
@@ -96,6 +97,6 @@ void t.test('an empty index without any memory is full', async (t) => {
     metrics: new MetricsRegistry(new Map()),
   })
   limit.check()
-  t.match(limit.refusal?.message, 'no memory for new keys:')
-  t.match(lines, [{ level: 'error', message: /new keys are refused/ }])
+  t.match(limit.refusal?.message, /no memory for new keys:/)
+  matches(t, lines, [{ level: 'error', message: /new keys are refused/ }])
 })

@@ -5,6 +5,7 @@ import { IdleConnections } from '../../net/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type BudgetConfig, MemoryBudget } from './memory-budget.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { containing, matches } from '#support/match.js'
 
 const MIB = 2 ** 20
 const budgetOf = (config: Partial<BudgetConfig>, process: Partial<ProcessMemory> = {}): MemoryBudget =>
@@ -52,7 +53,7 @@ void t.test('idle connections give way to clients and to the key index, except t
 
 void t.test('with plenty of memory every buffer has its full size', async (t) => {
   const sizes = { row_cache: 96 * MIB, row_slots: 32 * MIB, unflushed: 64 * MIB, raft_log: 128 * MIB }
-  t.has(budgetOf({}).shares, { ...sizes, proposals: 256 * MIB, page_lists: 16 * MIB, leveldb: 16 * MIB })
+  matches(t, budgetOf({}).shares, { ...sizes, proposals: 256 * MIB, page_lists: 16 * MIB, leveldb: 16 * MIB })
 })
 
 void t.test('the largest request fits under the smallest limit', async (t) => {
@@ -62,9 +63,9 @@ void t.test('the largest request fits under the smallest limit', async (t) => {
 })
 
 void t.test("the default is the process's limit, divided between its servers", async (t) => {
-  t.has(budgetOf({}), { limitBytes: 2 ** 34, source: 'cgroup' })
-  t.has(budgetOf({}, { share: 1 / 4 }), { limitBytes: 2 ** 32 })
-  t.has(budgetOf({ memoryLimitBytes: 2 ** 30 }, { share: 1 / 4 }), { limitBytes: 2 ** 30, source: 'flag' })
+  matches(t, budgetOf({}), { limitBytes: 2 ** 34, source: 'cgroup' })
+  matches(t, budgetOf({}, { share: 1 / 4 }), { limitBytes: 2 ** 32 })
+  matches(t, budgetOf({ memoryLimitBytes: 2 ** 30 }, { share: 1 / 4 }), { limitBytes: 2 ** 30, source: 'flag' })
   t.same(budgetOf({}, { availableBytes: 64 * MIB }).shares, budgetOf({ memoryLimitBytes: 192 * MIB }).shares)
 })
 
@@ -76,9 +77,9 @@ void t.test('metrics show the limit, and share and use by holder', async (t) => 
   budget.meter('leveldb', () => 20)
   const text = String(metrics.render())
   t.match(text, /^quorate_memory_limit_bytes 201326592$/m)
-  t.match(text, 'quorate_memory_share_bytes{holder="key_index"}')
-  t.match(text, 'quorate_memory_used_bytes{holder="leveldb"} 120\n')
-  t.match(text, 'quorate_memory_used_bytes{holder="runtime"} 780\n')
+  t.match(text, containing('quorate_memory_share_bytes{holder="key_index"}'))
+  t.match(text, containing('quorate_memory_used_bytes{holder="leveldb"} 120\n'))
+  t.match(text, containing('quorate_memory_used_bytes{holder="runtime"} 780\n'))
 })
 
 void t.test('the key index borrows the share of snapshots, which shrinks by as much', async (t) => {

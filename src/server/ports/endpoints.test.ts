@@ -3,6 +3,7 @@ import { startingHealth } from './endpoints.js'
 import { StartReport } from '../start-report.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 
 t.test('a start is alive while it makes progress', async (t) => {
   const clock = new HandClock()
@@ -15,8 +16,8 @@ t.test('a start is alive while it makes progress', async (t) => {
     report.progress()
   }
   clock.tick(241_000)
-  await t.rejects(read(), { message: 'startup has made no progress for 4m1s' })
-  await t.rejects(health.linearizableRead(), {
+  await rejects(t, read(), { message: 'startup has made no progress for 4m1s' })
+  await rejects(t, health.linearizableRead(), {
     message: 'etcdserver: no leader',
   })
   report.step('bootstrapping storage')

@@ -7,6 +7,7 @@ import { CertificateLab } from '#support/net/tls/certificates.js'
 import { startFailure } from '../start-failed.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { openClientTls, openPeerTls } from './tls.js'
 
 const lab = new CertificateLab()
@@ -115,7 +116,7 @@ t.test('replaced files are used in both directions, and logged once', async (t) 
   t.same(trusted(), [2, 2])
   put('key', `${lab.text('b.key')}\n`)
   t.same(leaves(), [lab.text('b.crt'), lab.text('b.crt')])
-  t.match(lines, [
+  matches(t, lines, [
     {
       level: 'warn',
       message: 'changed TLS files cannot be used; the last good ones stay in force',
@@ -179,7 +180,7 @@ t.test('flags become settings of listeners and outgoing connections', async (t) 
     clock: new HandClock(),
     logger: recordingLogger().logger,
   })
-  t.match(listen, {
+  matches(t, listen, {
     requireClientCert: true,
     allowedCommonNames: ['a', 'b'],
     minVersion: 'TLSv1.2',
@@ -190,7 +191,7 @@ t.test('flags become settings of listeners and outgoing connections', async (t) 
   t.equal(listen?.clientCas?.().length, 1)
   t.not(listen?.clientNames, undefined)
   t.same(Buffer.from(dial.material?.().cert ?? []), lab.read('b.crt'), 'its own pair for dialling')
-  t.match(dial, { verifyServer: true, allowedCommonNames: ['a', 'b'], maxVersion: 'TLSv1.2' })
+  matches(t, dial, { verifyServer: true, allowedCommonNames: ['a', 'b'], maxVersion: 'TLSv1.2' })
   t.equal(dial.cas?.().length, 1)
 
   const skipped = await openPeerTls(configOf([...PEER, ...given, '--peer-skip-client-san-verification']), {
@@ -203,7 +204,7 @@ t.test('flags become settings of listeners and outgoing connections', async (t) 
     clock: new HandClock(),
     logger: recordingLogger().logger,
   })
-  t.match(plain, { listen: undefined, dial: { material: undefined, verifyServer: true } })
+  matches(t, plain, { listen: undefined, dial: { material: undefined, verifyServer: true } })
   t.equal(plain.dial.cas?.().length, 1, 'others may be reached by https all the same')
 
   const clientFlags = [`--cert-file=${at('a.crt')}`, `--key-file=${at('a.key')}`, '--client-cert-allowed-hostname=x']
@@ -211,15 +212,21 @@ t.test('flags become settings of listeners and outgoing connections', async (t) 
     clock: new HandClock(),
     logger: recordingLogger().logger,
   })
-  t.match(client, { requireClientCert: false, allowedHostnames: ['x'], minVersion: 'TLSv1.2', maxVersion: 'TLSv1.3' })
+  matches(t, client, {
+    requireClientCert: false,
+    allowedHostnames: ['x'],
+    minVersion: 'TLSv1.2',
+    maxVersion: 'TLSv1.3',
+  })
   t.equal(client?.clientNames, undefined, 'clients may come from anywhere')
   t.not(metrics?.clientNames, undefined)
 })
 
 t.test('generates certificates', async (t) => {
   const { found, lines } = await open('peer', [...PEER, '--peer-auto-tls', '--peer-client-cert-auth'])
-  t.match(found, { listen: { requireClientCert: false }, dial: { verifyServer: false } })
-  t.match(
+  matches(t, found, { listen: { requireClientCert: false }, dial: { verifyServer: false } })
+  matches(
+    t,
     lines.map(({ message }) => message),
     [
       'peer certificates are not checked with peer auto TLS; ignoring the flags that ask for it',
@@ -281,7 +288,8 @@ t.test('warns of each certificate and CA that is not valid at the start', async 
     [Date.UTC(2200, 0), /^expired at \d/],
   ] as const) {
     const { lines } = await open('peer', [...flags, `--peer-trusted-ca-file=${at('ca.crt')}`], nowMs)
-    t.match(
+    matches(
+      t,
       lines.filter(({ message }) => message.startsWith('certificate has expired')),
       ['a', 'ca'].map((name) => ({ fields: { file: at(`${name}.crt`), subject: `CN=${name}`, cause } })),
     )

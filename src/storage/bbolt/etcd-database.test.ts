@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import { BUCKETS } from '../../env/index.js'
 import { etcdserverpb, KeyValueView, leasepb } from '../../proto/index.js'
 import { memorySource } from './byte-source.js'
@@ -52,16 +53,16 @@ for (const version of ['3.4', '3.5', '3.7']) {
     const deletes = Array.from({ length: 10 }, (_, i) => `102.${i} del key/${i + 100}=`)
     const txn = ['104.0 put a=1', '104.1 put b=2', '104.2 del key/150=']
     t.same(rows, [...puts, ...deletes, '103.0 put leased=value', ...txn])
-    t.match(await database.lastRevision(), { main: 104, sub: 2, tombstone: true })
+    matches(t, await database.lastRevision(), { main: 104, sub: 2, tombstone: true })
     t.equal((await collect(database.revisions(encodeRevisionKey(104, 0, false)))).length, 3)
 
     const [lease, ...others] = await collect(database.leases())
-    t.match(lease, { ttl: 3600, remainingTtl: 0 })
+    matches(t, lease, { ttl: 3600, remainingTtl: 0 })
     t.same(others, [])
-    t.match(await database.alarms(), [{ memberId: OWN_ID, alarm: etcdserverpb.AlarmType.NOSPACE }])
+    matches(t, await database.alarms(), [{ memberId: OWN_ID, alarm: etcdserverpb.AlarmType.NOSPACE }])
 
     const [member, ...more] = await database.members()
-    t.match(member, { id: OWN_ID, name: 'm1', isLearner: false, peerUrls: ['http://127.0.0.1:23800'] })
+    matches(t, member, { id: OWN_ID, name: 'm1', isLearner: false, peerUrls: ['http://127.0.0.1:23800'] })
     t.same(more, [])
     t.equal((await database.removedMembers()).length, 1)
     t.same(await database.cluster(), { clusterVersion: `${version}.0`, downgradeTarget: undefined })
@@ -157,13 +158,13 @@ t.test('refuses rows that no etcd writes, with file, bucket and key', async (t) 
     const content: Content = BUCKETS.map((name) => [name, name === bucket ? [row] : []])
     const database = await open(await writeContent(content))
     await t.rejects(read(database), BboltCorrupt)
-    await t.rejects(read(database), { message: new RegExp(`^test.db: bucket "${bucket}", key `) })
-    await t.rejects(read(database), { message: what })
+    await rejects(t, read(database), { message: new RegExp(`^test.db: bucket "${bucket}", key `) })
+    await rejects(t, read(database), { message: what })
   }
 })
 
 t.test("refuses a database without etcd's buckets", async (t) => {
-  await t.rejects(open(await writeContent([['key', []]])), {
+  await rejects(t, open(await writeContent([['key', []]])), {
     message: 'test.db: bucket "meta": missing: no database of etcd',
   })
 })
@@ -174,7 +175,7 @@ t.test('the row that a restore with a higher revision adds has no key', async (t
     ['meta', []],
   ]
   const row = await (await open(await writeContent(content))).lastRevision()
-  t.match(row, { main: 1000, sub: 0, tombstone: false })
+  matches(t, row, { main: 1000, sub: 0, tombstone: false })
   t.equal(row?.keyValue.length, 0)
 })
 

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
+import { rejects } from '#support/match.js'
 import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.js'
 import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
 import type { LeafRow } from './page.js'
@@ -45,7 +46,7 @@ t.test('uses the valid meta with the higher transaction id', async (t) => {
     const lost = Buffer.from(bytes)
     lost[40]! ^= 1
     lost[pageBytes + 40]! ^= 1
-    await t.rejects(open(lost), { message: 'test.db: page 0: checksum of the meta does not match' })
+    await rejects(t, open(lost), { message: 'test.db: page 0: checksum of the meta does not match' })
   }
 })
 
@@ -53,7 +54,7 @@ t.test('refuses files that are no database', async (t) => {
   const bytes = await writeContent([['key', rowsOf(50, 100)]], 512)
   const refused = async (what: string, change: (bytes: Buffer) => Buffer | undefined): Promise<void> => {
     const copy = Buffer.from(bytes)
-    await t.rejects(check(change(copy) ?? copy), { name: 'BboltCorrupt', message: `test.db: ${what}` })
+    await rejects(t, check(change(copy) ?? copy), { name: 'BboltCorrupt', message: `test.db: ${what}` })
   }
   await refused('page 0: the file ends inside the meta', () => Buffer.alloc(0))
   await refused('page 0: no bbolt meta', () => Buffer.alloc(100_000, 'x'))
@@ -106,7 +107,7 @@ t.test('refuses pages that contradict the tree', async (t) => {
   for (const [what, damage] of cases) {
     const copy = Buffer.from(bytes)
     damage(copy)
-    await t.rejects(check(copy), { name: 'BboltCorrupt', message: `test.db: ${what}` }, what)
+    await rejects(t, check(copy), { name: 'BboltCorrupt', message: `test.db: ${what}` }, what)
   }
 })
 
@@ -118,10 +119,10 @@ t.test('refuses keys outside the bounds given by the branch above', async (t) =>
   }
   const low = Buffer.from(bytes)
   low[keyAt(4, false)] = 0x2f
-  await t.rejects(check(low), { message: 'test.db: page 4: first key is below the one in the branch above' })
+  await rejects(t, check(low), { message: 'test.db: page 4: first key is below the one in the branch above' })
   const high = Buffer.from(bytes)
   high[keyAt(4, true)] = 0x39
-  await t.rejects(check(high), { message: 'test.db: page 4: last key belongs to the next page' })
+  await rejects(t, check(high), { message: 'test.db: page 4: last key belongs to the next page' })
 })
 
 /**
@@ -151,15 +152,15 @@ t.test('each page is either in use or free', async (t) => {
   for (const count of [1, 3, 65_534, 65_535, 70_000]) await check(withFreePages(bytes, count))
 
   const refused = (listed: (ids: number[]) => void, what: string): Promise<unknown> =>
-    t.rejects(check(withFreePages(bytes, 3, listed)), { message: `test.db: ${what}` })
+    rejects(t, check(withFreePages(bytes, 3, listed)), { message: `test.db: ${what}` })
   await refused((ids) => (ids[1] = first + 1), `page ${first + 1}: page is free and in use, or free twice`)
   await refused((ids) => (ids[0] = 3), 'page 3: page is free and in use, or free twice')
   await refused((ids) => (ids[1] = 1e6), `page ${first + 2}: free page 1000000 does not exist`)
   const short = withFreePages(bytes, 3)
   short.writeUInt16LE(2, (first + 2) * 512 + 10)
-  await t.rejects(check(short), { message: `test.db: page ${first + 1}: page is neither in use nor free` })
+  await rejects(t, check(short), { message: `test.db: page ${first + 1}: page is neither in use nor free` })
   short.writeUInt16LE(64, (first + 2) * 512 + 10)
-  await t.rejects(check(short), { message: `test.db: page ${first + 2}: no room for 64 free pages` })
+  await rejects(t, check(short), { message: `test.db: page ${first + 2}: no room for 64 free pages` })
   // Without a stored free list, every unused page is free.
   changeMeta(short, 0, { freelist: undefined })
   await check(short)
@@ -175,7 +176,7 @@ t.test('allocates no memory for pages that a corrupt page claims', async (t) => 
     return inner.read(position, length)
   }
   const reader = await BboltReader.open({ ...inner, read })
-  await t.rejects(reader.check(), { message: 'test.db: page 4: overflow pages without content' })
+  await rejects(t, reader.check(), { message: 'test.db: page 4: overflow pages without content' })
   t.ok(largest <= READ_AHEAD_BYTES, `${largest} bytes`)
 })
 

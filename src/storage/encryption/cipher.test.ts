@@ -1,5 +1,6 @@
 import { hkdfSync, webcrypto } from 'node:crypto'
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { Cipher } from './cipher.js'
 import { testKey } from '#support/storage/encryption.js'
 
@@ -52,6 +53,6 @@ t.test('a key is found under any id, and a missing one is named', async (t) => {
     [[B], /"a", which is not in the key file/],
     [[testKey('a', 'other')], /another key under this id/],
   ] as const) {
-    t.throws(() => new Cipher(keys).open(sealed, HERE, 'f'), { name: 'KeyRefused', message })
+    throws(t, () => new Cipher(keys).open(sealed, HERE, 'f'), { name: 'KeyRefused', message })
   }
 })

@@ -8,6 +8,7 @@ import { Cipher } from './cipher.js'
 import { checkFiles } from './kept-files.js'
 import { testKey } from '#support/storage/encryption.js'
 import { slashed } from '#support/host/platform.js'
+import { matches } from '#support/match.js'
 
 const SEGMENT = '0000000000000000-0000000000000000.wal'
 
@@ -52,7 +53,7 @@ t.test("leaves the member's own files alone", async (t) => {
     ...inMember('store.broken/000005.ldb'),
     ...['data/fixtures/peer/key.pem', `log/${SEGMENT}`, 'log/reserve.tmp', `log.damaged/${SEGMENT}`],
   ].sort()
-  t.match(await check(t, own, 'log'), { isAll: true, named: { length: 0 }, plain: own })
+  matches(t, await check(t, own, 'log'), { isAll: true, named: [], plain: own })
 })
 
 t.test('names all others, and does not change them', async (t) => {
@@ -66,5 +67,5 @@ t.test('names all others, and does not change them', async (t) => {
 t.test('names a kept file that cannot be sealed', async (t) => {
   const fs = { ...nodeFileSystem(), rename: () => Promise.reject(new Error('ENOSPC')) }
   const kept = inMember('db.unused')
-  t.match(await check(t, kept, undefined, fs), { isAll: false, named: kept, files: kept })
+  matches(t, await check(t, kept, undefined, fs), { isAll: false, named: kept, files: kept })
 })

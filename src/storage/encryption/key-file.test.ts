@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { throws } from '#support/match.js'
 import { KeyRefused } from '../../env/index.js'
 import { parseKeyFile } from './key-file.js'
 import { keyFileText, testKey } from '#support/storage/encryption.js'
@@ -40,7 +41,7 @@ t.test('refuses others with the cause', async (t) => {
     [keyFileText(...Array.from({ length: 65 }, (_, i) => testKey(`k${i}`))), /more than 64/],
     [`\0\0${TEXT}`, /binary/],
   ] as const) {
-    t.throws(() => parseKeyFile(Buffer.from(text)), message)
+    throws(t, () => parseKeyFile(Buffer.from(text)), message)
   }
 })
 

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { rejects } from '#support/match.js'
 import { memorySource } from '../index.js'
 import { Cipher } from './cipher.js'
 import { BLOCK_BYTES, FileSealer, openSealedFile } from './sealed-file.js'
@@ -39,6 +40,6 @@ t.test('cut files, changed bytes, and blocks from another place or file are corr
   const cut = [16, at(0), at(1), at(3), one.length - 1].map((end) => one.subarray(0, end))
   const changed = [20, 36, 40, below(one.length)].map((pos) => Buffer.from(one).fill(one[pos]! ^ 1, pos, pos + 1))
   for (const bytes of [withBlock(one, 2), withBlock(other, 1), ...cut, ...changed]) {
-    await t.rejects(read(bytes), { name: 'BboltCorrupt' })
+    await rejects(t, read(bytes), { name: 'BboltCorrupt' })
   }
 })

@@ -8,6 +8,7 @@ import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
 import { lacks } from '#support/host/platform.js'
+import { rejects } from '#support/match.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 const text = (row: Uint8Array | undefined): string | undefined =>
@@ -103,7 +104,12 @@ t.test('a scan may be left early', async (t) => {
     break
   }
   await backend.close()
-  await t.rejects(backend.write([put('key', 'a', '')]), 'nothing works after the end')
+  await rejects(
+    t,
+    backend.write([put('key', 'a', '')]),
+    { code: 'LEVEL_DATABASE_NOT_OPEN' },
+    'nothing works after the end',
+  )
 })
 
 t.test('rows survive a restart', async (t) => {
@@ -306,7 +312,7 @@ for (const method of ['sync', 'reclaim'] as const) {
       const backend = await LevelBackend.open(path, { syncWrites: false })
       await backend.write([put('meta', 'k', 'v')])
       const unblock = block(path, ending)
-      await t.rejects(backend[method](), error)
+      await rejects(t, backend[method](), error)
       await backend.close()
       unblock()
       const again = await LevelBackend.open(path)

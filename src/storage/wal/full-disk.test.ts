@@ -9,6 +9,7 @@ import { type FileSystem, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
+import { rejects } from '#support/match.js'
 import { NextSegment } from './next-segment.js'
 import { createWal, openWal } from './open.js'
 
@@ -51,7 +52,7 @@ t.test('repairs a torn segment without a copy of it if there is no space for one
 t.test('leaves a torn segment as it is if its copy fails for another reason', async (t) => {
   const { path, open } = await tornLog(t)
   const before = readFileSync(path)
-  await t.rejects(open('EIO'), { code: 'EIO' })
+  await rejects(t, open('EIO'), { code: 'EIO' })
   t.ok(readFileSync(path).equals(before))
 })
 

@@ -12,6 +12,7 @@ import { createWal, hasWal, openWal, readWal } from './open.js'
 import { readSegment } from './segment-reader.js'
 import { SEGMENT_BYTES, type WalOptions } from './wal.js'
 import { hasMode } from '#support/host/platform.js'
+import { matches } from '#support/match.js'
 
 const fs = nodeFileSystem()
 const IDENTITY = { memberId: 0xab73c610cfeaaca7n as MemberId, clusterId: 0x6e60cbb971e646ebn as ClusterId }
@@ -448,7 +449,7 @@ t.test('a checkpoint is the start only if it is whole, matches an entry, and the
   for (let at = 1; at <= 12; at++) await wal.append(state(1, 1n, at), entries(at, at, 1, 400))
   await wal.saveSnapshot(snapshotAt(2))
   await wal.saveCheckpoint(snapshotAt(9))
-  t.match(await startAt(12), { isCheckpoint: true, snapshot: { index: 9 }, entries: { length: 3 } })
+  matches(t, await startAt(12), { isCheckpoint: true, snapshot: { index: 9 }, entries: { length: 3 } })
   t.equal(await startOf(8), 2, 'ahead of the store')
   t.equal((await readWal(fs, dir, snap, options)).snapshot?.index, 2, 'as etcd reads the log')
   await wal.saveCheckpoint(snapshotAt(10, 2))

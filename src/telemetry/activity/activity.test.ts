@@ -4,6 +4,7 @@ import { seededRandom } from '#support/base.js'
 import { finish } from '../../core/mvcc/index.js'
 import type { MeasuredCall } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { etcdserverpb as pb, quoratepb } from '../../proto/index.js'
 import { activityReporter } from './activity-report.js'
 import { callKeyOf, clientNameOf } from './call-facts.js'
@@ -40,7 +41,7 @@ t.test('few calls are counted exactly, for ten seconds', async (t) => {
   for (let i = 0; i < 200; i++) call('a', `/x/y/${i % 2}`, 10, 1, i < 5)
   call('b', '/x/z/0', 5000, 80)
   const { total, clients, prefixes, keys, slowest } = report()
-  t.match(total, { calls: 201, bytes: 7000, microseconds: 280_000, failed: 5 })
+  matches(t, total, { calls: 201, bytes: 7000, microseconds: 280_000, failed: 5 })
   t.same(rows(clients), [
     ['a', '/x/y/', 200, 2000, 5],
     ['b', '/x/z/', 1, 5000, 0],
@@ -54,9 +55,9 @@ t.test('few calls are counted exactly, for ten seconds', async (t) => {
     [100, 100, 1],
   )
   t.equal(report(quoratepb.ActivityOrder.BYTES).clients[0]!.client!.agent, 'b')
-  t.match(slowest[0], { client: { agent: 'b' }, method: 'Put', microseconds: 80_000 })
+  matches(t, slowest[0], { client: { agent: 'b' }, method: 'Put', microseconds: 80_000 })
   for (let i = 0; i < 10; i++) clock.tick(1000)
-  t.match(report(), { total: { calls: 0 }, slowest: { 0: { ageMs: 10_000 } } })
+  matches(t, report(), { total: { calls: 0 }, slowest: { 0: { ageMs: 10_000 } } })
   for (let i = 0; i < 110; i++) clock.tick(1000)
   t.same(report().slowest, [])
 })

@@ -6,6 +6,7 @@ import { noMetrics, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { finish } from '../../core/mvcc/index.js'
 import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
+import { matches } from '#support/match.js'
 import { etcdserverpb as pb, raftpb } from '../../proto/index.js'
 import { Effects, type EffectsParts, type Proposing } from './effects.js'
 import { keyText } from './key-text.js'
@@ -118,7 +119,7 @@ for (const count of [3, 2000]) {
     await rig.apply()
     rig.answer(call)
     const lines = await rig.lines()
-    t.has(lines, [{ via: 'grpc', revisionBefore: 2, revision: 3 }])
+    matches(t, lines, [{ via: 'grpc', revisionBefore: 2, revision: 3 }])
     t.same([lines.length, deletedIn(lines)], [1, keysOf(count, 10).join()])
   })
 }

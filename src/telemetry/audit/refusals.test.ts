@@ -3,6 +3,7 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { type Status, noMetrics, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { errors, etcdserverpb as pb } from '../../proto/index.js'
 import { LineQueue } from './line-queue.js'
 import { ascii } from './line-writer.js'
@@ -82,7 +83,7 @@ t.test('unauthenticated callers do not use up the lines of users, and time bring
   rig.call('ann', errors.permissionDenied)
   await rig.clock.advance(DAY_MS)
   rig.call('-', errors.authFailed)
-  t.has((await rig.lines()).slice(-3), [{ user: 'ann' }, { call: REFUSALS }, { error: errors.authFailed.message }])
+  matches(t, (await rig.lines()).slice(-3), [{ user: 'ann' }, { call: REFUSALS }, { error: errors.authFailed.message }])
 })
 
 t.test('a failed write that may take effect always has its line, unless its caller is unauthenticated', async (t) => {

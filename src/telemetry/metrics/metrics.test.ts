@@ -8,6 +8,7 @@ import { addProcessMetrics, addThreadMetrics, virtualBytes } from './process-met
 import { addServerFacts } from './server-facts.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
 import { lacks } from '#support/host/platform.js'
+import { containing, throws } from '#support/match.js'
 
 const typesIn = (text: string): Map<string, string> =>
   new Map([...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map((match) => [match[1]!, match[2]!]))
@@ -121,9 +122,10 @@ t.test('sorts metrics, labels and rows by name, like etcd', async (t) => {
 t.test('requesting a metric twice returns the same one; requesting it differently is a bug', async (t) => {
   const registry = new MetricsRegistry()
   t.equal(registry.counter('x', 'X.'), registry.counter('x', 'Y.'))
-  t.throws(() => registry.gauge('x', 'X.'), { name: 'InvariantViolation' })
-  t.throws(() => registry.counters('x', 'X.', ['a']), { name: 'InvariantViolation' })
-  t.throws(
+  throws(t, () => registry.gauge('x', 'X.'), { name: 'InvariantViolation' })
+  throws(t, () => registry.counters('x', 'X.', ['a']), { name: 'InvariantViolation' })
+  throws(
+    t,
     () => registry.counter('etcd_server_proposals_applied_total', 'x'),
     { name: 'InvariantViolation' },
     'a gauge in etcd',
@@ -231,7 +233,9 @@ t.test('gRPC metrics exist for all methods and codes from the start, and count c
   t.equal(codes?.length, 17)
   t.match(
     before,
-    'grpc_server_started_total{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"} 0',
+    containing(
+      'grpc_server_started_total{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"} 0\n',
+    ),
   )
   t.notMatch(before, /v3lockpb|grpc_server_handling_seconds/)
 

@@ -5,6 +5,7 @@ import { errors, etcdserverpb, raftpb } from '../../proto/index.js'
 import { ApplyWatch } from './apply-watch.js'
 import { bytes, make, recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { containing } from '#support/match.js'
 
 const { InternalRaftRequest, InternalRaftRequestCodec, PutRequest, PutResponse, RequestHeader } = etcdserverpb
 
@@ -54,7 +55,7 @@ t.test('names the slow request of a batch and no other', async (t) => {
     },
   ])
   t.equal(slow(), 1)
-  t.match(text(), 'etcd_server_apply_duration_seconds_count{op="Put",success="true",version="v3"} 4')
+  t.match(text(), containing('etcd_server_apply_duration_seconds_count{op="Put",success="true",version="v3"} 4\n'))
 })
 
 t.test('counts and reports refused requests as such', async (t) => {
@@ -73,7 +74,7 @@ t.test('counts and reports refused requests as such', async (t) => {
       },
     },
   ])
-  t.match(text(), 'etcd_server_apply_duration_seconds_count{op="Put",success="false",version="v3"} 1')
+  t.match(text(), containing('etcd_server_apply_duration_seconds_count{op="Put",success="false",version="v3"} 1\n'))
   apply(7, 200, errors.keyNotFound)
   t.same(
     lines.slice(1).map(({ message, fields }) => [message, fields?.['error']]),
@@ -89,5 +90,5 @@ t.test('a compaction that came too late is not a failure', async (t) => {
   watch.onBatch([entry(7, 'a')])
   apply(7, 1, errors.compacted)
   t.same(lines, [])
-  t.match(text(), 'etcd_server_apply_duration_seconds_count{op="Put",success="true",version="v3"} 1')
+  t.match(text(), containing('etcd_server_apply_duration_seconds_count{op="Put",success="true",version="v3"} 1\n'))
 })

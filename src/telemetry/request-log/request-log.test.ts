@@ -5,6 +5,7 @@ import { errors, etcdserverpb } from '../../proto/index.js'
 import { RequestLog } from './request-log.js'
 import { bytes, make, recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { containing, matches } from '#support/match.js'
 
 const { KVService, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse } =
   etcdserverpb
@@ -59,9 +60,9 @@ t.test('fast calls are only counted, and their requests are not decoded again', 
   t.same(lines, [])
   t.equal(decoded(), 0)
   const text = render()
-  t.match(text, 'etcd_server_request_duration_seconds_count{success="true",type="Range"} 1')
-  t.match(text, 'etcd_server_request_duration_seconds_sum{success="true",type="Range"} 0.05')
-  t.match(text, 'etcd_server_request_duration_seconds_count{success="false",type="Range"} 1')
+  t.match(text, containing('etcd_server_request_duration_seconds_count{success="true",type="Range"} 1\n'))
+  t.match(text, containing('etcd_server_request_duration_seconds_sum{success="true",type="Range"} 0.05\n'))
+  t.match(text, containing('etcd_server_request_duration_seconds_count{success="false",type="Range"} 1\n'))
   t.notMatch(text, 'type="Put"', 'writes are measured where they are proposed')
 })
 
@@ -73,8 +74,8 @@ t.test('does not count reads that were refused or, in transactions, have failed 
   t.notMatch(render(), 'etcd_server_request_duration_seconds_count')
   for (const refusal of [errors.timeout, errors.compacted]) call('Range', new RangeRequest(), 1, refusal)
   call('Txn', readTxn, 1, errors.futureRevision)
-  t.match(render(), 'etcd_server_request_duration_seconds_count{success="false",type="Range"} 2')
-  t.match(render(), 'etcd_server_request_duration_seconds_count{success="false",type="ReadonlyTxn"} 1')
+  t.match(render(), containing('etcd_server_request_duration_seconds_count{success="false",type="Range"} 2\n'))
+  t.match(render(), containing('etcd_server_request_duration_seconds_count{success="false",type="ReadonlyTxn"} 1\n'))
 })
 
 t.test('reports a slow call with the counts of its kind', async (t) => {
@@ -122,7 +123,7 @@ t.test('reports a slow call with the counts of its kind', async (t) => {
     const { call, lines } = world()
     call(name, request, 301, answer)
     const stats = lines.find(({ message }) => message === 'request stats')
-    t.match(stats, {
+    matches(t, stats, {
       level: 'warn',
       fields: {
         'start time': '2030-01-01T00:00:01.000Z',
@@ -138,7 +139,7 @@ t.test('reports a slow call with the counts of its kind', async (t) => {
 t.test('reports every call if debug lines are enabled', async (t) => {
   const { call, lines } = world({ debug: true })
   call('Put', put, 1, new PutResponse())
-  t.match(lines, [{ level: 'debug', message: 'request stats', fields: { 'time spent': '1ms' } }])
+  matches(t, lines, [{ level: 'debug', message: 'request stats', fields: { 'time spent': '1ms' } }])
 })
 
 t.test('slow reads count as slow applies; slow writes are reported where they are applied', async (t) => {
@@ -154,7 +155,7 @@ t.test('slow reads count as slow applies; slow writes are reported where they ar
   })
   call('Txn', readTxn, 120, readAnswer)
   call('Range', range, 200)
-  t.match(lines, [
+  matches(t, lines, [
     {
       level: 'warn',
       message: 'apply request took too long',
@@ -170,7 +171,7 @@ t.test('slow reads count as slow applies; slow writes are reported where they ar
     { fields: { prefix: 'read-only range ', response: '', error: 'etcdserver: no leader' } },
   ])
   t.equal(slowReads(), 3)
-  t.match(render(), 'etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"} 1')
+  t.match(render(), containing('etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"} 1\n'))
   t.notMatch(render(), /type="Txn",success="true"} [1-9]/)
 })
 

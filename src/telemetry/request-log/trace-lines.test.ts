@@ -2,6 +2,7 @@ import t from 'tap'
 import { etcdserverpb } from '../../proto/index.js'
 import { bytes, make, recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { TraceLines } from './trace-lines.js'
 
 const { CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest, RangeResponse } = etcdserverpb
@@ -22,14 +23,14 @@ const traceOf = (request: object, response?: object, beganMs = 1150): Record<str
   clock.tick(160)
   traces.write({ peer: '', startedMs: 1000, decodeRequest: () => request }, response, 160)
   const [line] = lines
-  if (line !== undefined) t.match(line, { level: 'info', message: 'trace' })
+  if (line !== undefined) matches(t, line, { level: 'info', message: 'trace' })
   return line?.fields
 }
 
 t.test('traces a slow write in the words of etcd', async (t) => {
   const fields = traceOf(put, make(PutResponse, { header }))
   t.same(Object.keys(fields ?? {}).join(' '), 'trace_id operation detail duration start end steps step_count')
-  t.match(fields, {
+  matches(t, fields, {
     trace_id: 77,
     operation: 'put',
     detail: '{key:k; req_size:10; response_revision:9; }',
@@ -67,15 +68,16 @@ t.test('has the fields of each kind of request', async (t) => {
       ...(['compact', '{revision:5; response_revision:9; }'] as const),
     ],
   ]
-  for (const [request, response, operation, detail] of cases) t.match(traceOf(request, response), { operation, detail })
+  for (const [request, response, operation, detail] of cases)
+    matches(t, traceOf(request, response), { operation, detail })
   t.equal(traceOf(put), undefined, 'writes that failed have none')
 })
 
 t.test('lists only the steps that took their share', async (t) => {
   const response = make(RangeResponse, { header })
-  t.match(traceOf(range, response, 1100), { step_count: 2 })
-  t.match(traceOf(range, response, 1000), { steps: ["'range keys'  (duration: 160ms)"] })
-  t.match(traceOf(range, response, 400), { steps: { length: 0 }, step_count: 0 })
+  matches(t, traceOf(range, response, 1100), { step_count: 2 })
+  matches(t, traceOf(range, response, 1000), { steps: ["'range keys'  (duration: 160ms)"] })
+  matches(t, traceOf(range, response, 400), { steps: [], step_count: 0 })
 })
 
 t.test('a long barrier has both of its steps', async (t) => {
@@ -89,5 +91,7 @@ t.test('a long barrier has both of its steps', async (t) => {
     "'applied index is now lower than readState.Index'  (duration: 0s)",
   ]
   const operation = 'linearizableReadLoop'
-  t.match(lines, [{ fields: { operation, detail: '{readStateIndex:8; appliedIndex:9; }', duration: '120ms', steps } }])
+  matches(t, lines, [
+    { fields: { operation, detail: '{readStateIndex:8; appliedIndex:9; }', duration: '120ms', steps } },
+  ])
 })

@@ -8,6 +8,7 @@ import { temporaryDirectory } from '#support/host.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { type HealthCommandOptions, health, ownUrl } from './health.js'
 import { lacks } from '#support/host/platform.js'
+import { matches } from '#support/match.js'
 
 t.test('derives the listener from the environment of the server', async (t) => {
   const cases: [Record<string, string>, string][] = [
@@ -67,7 +68,7 @@ t.test('the exit code tells whether the member is healthy', async (t) => {
     stderr: '',
   })
   t.same(await run([`${url}/livez?verbose`]), { code: 1, stdout: '', stderr: '/livez?verbose\n' })
-  t.match(await run([`${url}/stuck`, '--command-timeout=20ms']), {
+  matches(t, await run([`${url}/stuck`, '--command-timeout=20ms']), {
     code: 1,
     stderr: /\/stuck: no response within 20 ms/,
   })
@@ -100,8 +101,8 @@ t.test('checks a member behind a socket file', { skip: lacks.socketFiles }, asyn
   t.teardown(() => void server.close())
   server.listen(join(directory, 'a b.sock'))
   await once(server, 'listening')
-  t.match(await run([`unix://${directory}/a%20b.sock`]), { code: 0, stdout: '/readyz\n' })
-  t.match(await run([`unix://${directory}/other`]), { code: 1, stderr: /ENOENT/ })
+  matches(t, await run([`unix://${directory}/a%20b.sock`]), { code: 0, stdout: '/readyz\n' })
+  matches(t, await run([`unix://${directory}/other`]), { code: 1, stderr: /ENOENT/ })
 })
 
 t.test('a port without a listener is a failure with its cause', async (t) => {
@@ -111,7 +112,7 @@ t.test('a port without a listener is a failure with its cause', async (t) => {
   const { port } = server.address() as AddressInfo
   await new Promise((resolve) => server.close(resolve))
   for (const host of ['127.0.0.1', 'localhost']) {
-    t.match(await run([`http://${host}:${port}`]), { code: 1, stderr: /ECONNREFUSED/ }, host)
+    matches(t, await run([`http://${host}:${port}`]), { code: 1, stderr: /ECONNREFUSED/ }, host)
   }
 })
 
@@ -125,10 +126,10 @@ t.test('refuses wrong arguments and prints help', async (t) => {
     ['-w', 'x'],
     ['http://a', '--endpoints=b:1'],
   ]) {
-    t.match(await run(args), { code: 2, stdout: '', stderr: /^Error: / }, args.join(' '))
+    matches(t, await run(args), { code: 2, stdout: '', stderr: /^Error: / }, args.join(' '))
   }
   for (const word of ['-h', '-help', '--help']) {
-    t.match(await run([word]), { code: 0, stdout: /^Usage:\n {2}quorate health/m, stderr: '' }, word)
+    matches(t, await run([word]), { code: 0, stdout: /^Usage:\n {2}quorate health/m, stderr: '' }, word)
   }
 })
 
@@ -141,10 +142,10 @@ t.test('uses the certificate of the server if the server requires one', async (t
   const port = await listen(t, createTlsServer({ ...pair, ca: lab.read('ca.crt'), requestCert: true }, member))
   const url = { ETCD_LISTEN_CLIENT_URLS: `https://0.0.0.0:${port}` }
   const files = { ETCD_CERT_FILE: lab.path('server.crt'), ETCD_KEY_FILE: lab.path('server.key') }
-  t.match(await run([], { env: { ...url, ...files } }), { code: 0, stdout: '/readyz\n' })
-  t.match(await run([], { env: url }), { code: 1 }, 'not without')
+  matches(t, await run([], { env: { ...url, ...files } }), { code: 0, stdout: '/readyz\n' })
+  matches(t, await run([], { env: url }), { code: 1 }, 'not without')
   const foreign = { ...url, ...files, ETCDCTL_CACERT: lab.path('none') }
-  t.match(await run([], { env: foreign }), { code: 0 }, 'variables of etcdctl do not change the local check')
+  matches(t, await run([], { env: foreign }), { code: 0 }, 'variables of etcdctl do not change the local check')
 })
 
 t.test('verifies the certificates of endpoints as status does', async (t) => {
@@ -155,8 +156,8 @@ t.test('verifies the certificates of endpoints as status does', async (t) => {
   const pair = { cert: lab.read('server.crt'), key: lab.read('server.key') }
   const port = await listen(t, createTlsServer({ ...pair, ca: lab.read('ca.crt'), requestCert: true }, member))
   const flags = [`--endpoints=127.0.0.1:${port}`, `--cert=${lab.path('server.crt')}`, `--key=${lab.path('server.key')}`]
-  t.match(await run(flags), { code: 1, stderr: /certificate/ }, 'an unknown CA')
-  t.match(await run([...flags, '--insecure-skip-tls-verify']), { code: 0 })
-  t.match(await run([...flags, `--cacert=${lab.path('ca.crt')}`]), { code: 0 })
-  t.match(await run(flags, { env: { ETCDCTL_CACERT: lab.path('ca.crt') } }), { code: 0 })
+  matches(t, await run(flags), { code: 1, stderr: /certificate/ }, 'an unknown CA')
+  matches(t, await run([...flags, '--insecure-skip-tls-verify']), { code: 0 })
+  matches(t, await run([...flags, `--cacert=${lab.path('ca.crt')}`]), { code: 0 })
+  matches(t, await run(flags, { env: { ETCDCTL_CACERT: lab.path('ca.crt') } }), { code: 0 })
 })

@@ -12,6 +12,7 @@ import { HandClock } from '#support/env.js'
 import { errors } from '../../proto/index.js'
 import { type ExchangeContext, UnaryExchange } from './exchange.js'
 import { Puller } from '#support/api/invoker.js'
+import { matches } from '#support/match.js'
 import { RelayedResponse, LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks } from './links.js'
@@ -200,7 +201,7 @@ t.test('unread responses are bounded together, and are given up when there are m
     scene.sent.filter(({ isCanceled }) => !isCanceled),
     [scene.sent[5]],
   )
-  t.match(pull(scene.outcomes[6]), { code: Code.resourceExhausted })
+  matches(t, pull(scene.outcomes[6]), { code: Code.resourceExhausted })
 })
 
 t.test('large reads beyond the limit wait for a place, and are sent once more', async (t) => {

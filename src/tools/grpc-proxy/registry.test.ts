@@ -1,11 +1,12 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { memberOf } from './registry.js'
 
 const VALUE = '{"Op":0,"Addr":"a:1","Metadata":"{\\"name\\":\\"n\\"}"}'
 
 t.test('a value is a whole registration or none', async (t) => {
-  t.match(memberOf(Buffer.from(VALUE)), { name: 'n', clientUrls: ['a:1'] })
+  matches(t, memberOf(Buffer.from(VALUE)), { name: 'n', clientUrls: ['a:1'] })
   for (const text of ['', 'null', '[]', '{"Addr":"a","Metadata":null}', VALUE.replace('"a:1"', '1')])
     t.equal(memberOf(Buffer.from(text)), undefined)
   const { below } = seededRandom()

@@ -2,6 +2,7 @@
 // the members are replaced by quorate, in either order, and `quorate status` must show it.
 import t from 'tap'
 import type { ClusterState } from '#src/tools/cli/common/status-text.js'
+import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -42,11 +43,15 @@ for (const [version, order] of [
       },
       LONG,
     )
-    t.match(state, { healthy: true, heldVersion: version === '3.7' ? undefined : '3.5.0' })
-    t.match(state.links, [
-      { from: 'm1', to: 'm3', urls: [stale], works: true },
-      { from: 'm2', to: 'm3', urls: [stale], works: true, detour: 'callback', error: /connection refused/ },
-    ])
+    matches(t, state, { healthy: true, heldVersion: version === '3.7' ? undefined : '3.5.0' })
+    matches(
+      t,
+      state.links.filter(({ from }) => from !== 'm3'),
+      [
+        { from: 'm1', to: 'm3', urls: [stale], works: true },
+        { from: 'm2', to: 'm3', urls: [stale], works: true, detour: 'callback', error: /connection refused/ },
+      ],
+    )
 
     await m1.terminate()
     for (const member of [m2, m3]) {

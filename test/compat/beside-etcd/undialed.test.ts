@@ -1,6 +1,7 @@
 // quorate members that can dial nobody serve as long as an etcd member dials them. The check must find that out before
 // the last etcd member is replaced.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -43,7 +44,7 @@ t.test('the check fails while members have a client certificate that the others 
   await replace(m1, refused)
   await writeOnEach(cluster)
   await checkFails(workbench, m2, /m1 cannot dial m2 at \S+ remote error: tls: .*check the peer certificates/)
-  t.match(await status(), { code: 0, stdout: /m1 cannot dial m3 at \S+ remote error: tls: / })
+  matches(t, await status(), { code: 0, stdout: /m1 cannot dial m3 at \S+ remote error: tls: / })
 
   // The operator goes on regardless. Every member still serves, through m3.
   await replace(m2, refused)

@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process'
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
@@ -82,7 +83,7 @@ async function compare(t: Test, name: string, expected: RegExp, script: string, 
   const [real, ...found] = await Promise.all(
     [REAL, ...programs.map(([, path]) => path)].map((path) => outputOf(path, script, around)),
   )
-  t.match(real, expected, `${name}: etcd's`)
+  matches(t, real, expected, `${name}: etcd's`)
   for (const [i, [form]] of programs.entries()) t.equal(found[i], real, `${name}: ${form}`)
 }
 

@@ -5,6 +5,7 @@ import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { containing, matches } from '#support/match.js'
 import type { Child } from '../../support/child.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
@@ -98,13 +99,13 @@ await t.test('quorate takes the shortest form of each command of etcdctl', async
     const { stdout: help } = await real('etcdctl', [...short, '--help'])
     t.notMatch(help, /^Aliases/m)
     if (path.length > 0) {
-      t.match(help, `  etcdctl ${path.join(' ')}`)
+      t.match(help, containing(`  etcdctl ${path.join(' ')}`))
       const { stdout } = await quorate.run({ args: [...path, '--help'] })
       for (const args of [
         [...short, '--help'],
         ['--endpoints=127.0.0.1:1', 'h', ...short],
       ])
-        t.has(await quorate.run({ args }), { code: 0, stdout }, args.join(' '))
+        matches(t, await quorate.run({ args }), { code: 0, stdout }, args.join(' '))
     }
     const commands = commandsIn(help)
     for (const command of commands.filter((name) => name !== 'help')) {
@@ -115,7 +116,7 @@ await t.test('quorate takes the shortest form of each command of etcdctl', async
   }
   await visit([], [])
   const args = [...PATIENT, `--endpoints=${source.endpoint}`, 'compact', '1']
-  t.match(await quorate.run({ args }), { code: 0, stdout: 'compacted revision 1\n' })
+  matches(t, await quorate.run({ args }), { code: 0, stdout: 'compacted revision 1\n' })
 })
 
 await t.test('make-mirror writes the same history, also across restarts of both clusters', async (t) => {
@@ -140,7 +141,7 @@ await t.test('make-mirror writes the same history, also across restarts of both 
   const [found, expected] = await hashes()
   t.equal(found, expected)
   for (const child of children) child.signal('SIGTERM')
-  t.match(await endsOf(children), [{ signal: 'SIGTERM' }, { signal: 'SIGTERM' }])
+  matches(t, await endsOf(children), [{ signal: 'SIGTERM' }, { signal: 'SIGTERM' }])
 })
 
 await t.test('make-mirror --rev, with a revision that exceeds a request', async (t) => {
@@ -178,12 +179,12 @@ await t.test('make-mirror fails alike', async (t) => {
     [['--dest-prefix=a', '--no-dest-prefix'], 128, '`--dest-prefix` and `--no-dest-prefix` cannot be set', 'one'],
   ] as const) {
     const children = mirrors(...words)
-    t.match(await endsOf(children), [{ code }, { code }], words.join(' '))
-    for (const { stderr } of children) t.match(stderr, `Error: ${error}`)
-    t.match(children[1]!.stderr, advice)
+    matches(t, await endsOf(children), [{ code }, { code }], words.join(' '))
+    for (const { stderr } of children) t.match(stderr, containing(`Error: ${error}`))
+    t.match(children[1]!.stderr, containing(advice))
   }
   const args = [`--endpoints=${source.endpoint}`, 'make-mirror', '']
-  t.match(await quorateCommand(workbench, args), { code: 128, stderr: /destination is empty/ })
+  matches(t, await quorateCommand(workbench, args), { code: 128, stderr: /destination is empty/ })
 })
 
 await t.test('hashkv prints the same for each revision, before and after compactions', async (t) => {
@@ -220,11 +221,11 @@ await t.test('hashkv prints the same for each revision, before and after compact
   const { dataDir } = server.options
   const database = join(dataDir, 'member/snap/db')
   const running = await threads.etcdutl.run({ args: ['hashkv', database, '--timeout=1ms'] })
-  if (process.platform === 'linux') t.match(running, { code: 1, stderr: /already locked/ })
+  if (process.platform === 'linux') matches(t, running, { code: 1, stderr: /already locked/ })
   await server.terminate()
   const bytes = readFileSync(database)
   const refused = await threads.etcdutl.run({ args: ['defrag', `--data-dir=${dataDir}`] })
-  t.match(refused, { code: 1, stderr: /etcd's database.*Do not copy it over this etcdutl/ })
+  matches(t, refused, { code: 1, stderr: /etcd's database.*Do not copy it over this etcdutl/ })
   const found = await threads.etcdutl.run({ args: ['hashkv', database] })
   t.ok(readFileSync(database).equals(bytes), "etcd's file is unchanged")
   t.equal(found.stdout, (await real('etcdutl', ['hashkv', database])).stdout)
@@ -237,7 +238,7 @@ await t.test('check refuses alike, and deletes nothing', async (t) => {
     ['datascale --prefix=', 3],
   ] as const) {
     const children = startBoth(({ endpoint }) => [`--endpoints=${endpoint}`, 'check', ...line.split(' ')])
-    t.match(await endsOf(children), [{ code }, { code }], line)
+    matches(t, await endsOf(children), [{ code }, { code }], line)
   }
   const [found, expected] = await hashes()
   t.equal(found, expected)
@@ -270,7 +271,7 @@ await t.test('check perf writes the same load, and SIGINT shortens it', async (t
       String.raw`(?:PASS: Stddev is|Stddev too high:) \d+\.\d{6}s\n(?:PASS|FAIL)\n$`,
   )
   for (const { code, stdout } of await endsOf(children))
-    t.match({ code, stdout }, { code: stdout.endsWith('PASS\n') ? 0 : 1, stdout: output })
+    matches(t, { code, stdout }, { code: stdout.endsWith('PASS\n') ? 0 : 1, stdout: output })
   t.same((await rangeAt(ours, range)).kvs, [])
 })
 
@@ -279,7 +280,7 @@ await t.test('check datascale writes its keys, measures, and deletes them, also 
   const start = () =>
     workbench.spawn(process.execPath, [link, ...PATIENT, `--endpoints=${server.endpoint}`, 'check', 'datascale'])
   const [end] = await endsOf([start()])
-  t.match(end, {
+  matches(t, end, {
     code: 0,
     stdout:
       /^Start data scale check for work load \[10000 key-value pairs, 1024 bytes per key-value, 50 concurrent clients\]\.\nPASS: Approximate system memory used : -?\d+\.\d\d MB\.\n$/,
@@ -298,7 +299,7 @@ await t.test('make-mirror logs in at the destination, and asks for that password
     await call(server, 'Auth/UserGrantRole', { user: 'root', role: 'root' })
     await call(server, 'Auth/AuthEnable')
   }
-  t.match(await endsOf(mirrors('--dest-user=root:wrong')), [{ code: 2 }, { code: 2 }])
+  matches(t, await endsOf(mirrors('--dest-user=root:wrong')), [{ code: 2 }, { code: 2 }])
   const words = ['make-mirror', '--prefix=a/late', '--dest-prefix=secured', '--dest-user=root', ours.endpoint]
   const child = workbench.spawn(process.execPath, [link, ...PATIENT, `--endpoints=${source.endpoint}`, ...words])
   child.write('secret\n')

@@ -3,6 +3,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { PROGRAM } from '../../integration/backup/archivers.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { HttpProxy } from '../../support/proxy.js'
@@ -47,7 +48,7 @@ t.test('a snapshot through a proxy', { skip: missing('openssl') }, async (t) => 
   for (const program of programs) {
     for (const [endpoint, env, requests] of cases) {
       const saved = await save(program, endpoint, env)
-      t.match(saved, { isSaved: true, requests }, `${program} ${endpoint}`)
+      matches(t, saved, { isSaved: true, requests }, `${program} ${endpoint}`)
     }
   }
 
@@ -55,7 +56,7 @@ t.test('a snapshot through a proxy', { skip: missing('openssl') }, async (t) => 
     const { isSaved, stderr } = await save('quorate', `http://db.test:${plainPort}`, { HTTPS_PROXY: proxy.url() })
     t.notOk(isSaved)
     const cause = `the proxy ${proxy.url().slice('http://'.length)} opens no way to db.test:${plainPort}: HTTP/1.1 407 Proxy Auth`
-    t.match(stderr, cause)
+    t.match(stderr, containing(cause))
     t.notMatch(stderr, 'undefined')
   })
 })

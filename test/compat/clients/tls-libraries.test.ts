@@ -3,6 +3,7 @@ import { Etcd3 } from 'etcd3'
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { missingOpenssl } from '#support/net/tls/certificates.js'
 import { GrpcClient, type GrpcClientOptions } from '../../support/grpc-client.js'
 import type { RangeResponse, WatchResponse } from '../../support/messages.js'
@@ -106,12 +107,12 @@ t.test('refuses clients without a valid certificate', { skip: missingOpenssl }, 
     const client = site.workbench.own(new GrpcClient(endpoint, { tls: options(site), timeoutMs: 5000 }))
     const outcome = await client.attempt('KV/Range', { key: Buffer.from('a') })
     t.equal(outcome.ok, false, rule)
-    t.match(outcome, { failure: { code: 14 } }, rule)
+    matches(t, outcome, { failure: { code: 14 } }, rule)
   }
   const other = await site.start('tls', { pair: 'elsewhere' })
   const client = site.workbench.own(new GrpcClient(other.endpoint, { tls: site.pems('tls'), timeoutMs: 5000 }))
   const outcome = await client.attempt('KV/Range', { key: Buffer.from('a') })
-  t.match(outcome, { ok: false, failure: { code: 14 } }, 'a server of another name')
+  matches(t, outcome, { ok: false, failure: { code: 14 } }, 'a server of another name')
 })
 
 t.test('refuses Python etcd3 without its certificate', { skip: noPython }, async (t) => {

@@ -10,6 +10,7 @@ import { BcryptHasher } from '#src/core/auth/passwords.js'
 import { type JwtOptions, openJwtTokens } from '#src/core/auth/tokens/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { systemClock } from '#src/host/index.js'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { Workbench } from '../../support/workbench.js'
@@ -71,7 +72,7 @@ t.test('signed tokens are valid in both directions, with every method of etcd', 
     const put = { key: Buffer.from('k'), value: Buffer.from('v') }
     t.equal((await client.attempt('KV/Put', put, { metadata: { token: ours } })).ok, true, signMethod)
     const stranger = await client.attempt('KV/Put', put, { metadata: { token: `${ours}x` } })
-    t.match(stranger, { ok: false, failure: { details: 'etcdserver: invalid auth token' } })
+    matches(t, stranger, { ok: false, failure: { details: 'etcdserver: invalid auth token' } })
   }
 })
 

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { errorOf, mustRun } from '#support/server/config.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { mustFindTool } from '../../support/repository.js'
@@ -80,25 +81,25 @@ const warningsOf = (file: string) =>
 t.test('a file that earlier releases read keeps its values, and a warning names the line', async (t) => {
   const merged = 'common: &common\n  data-dir: /merged\ndata-dir: /own\n<<: *common\n'
   t.equal(mustRun({ file: merged }).config.dataDir, '/own')
-  t.match(warningsOf(merged), { length: 1, 0: { key: 'data-dir', line: 4, cause: /merge key/ } })
+  matches(t, warningsOf(merged), [{ key: 'data-dir', line: 4, cause: /merge key/ }])
   t.equal(mustRun({ file: '\nname: 0X1F\n' }).config.name, '0X1F')
-  t.match(warningsOf('\nname: 0X1F\n'), { length: 1, 0: { key: 'name', line: 2 } })
+  matches(t, warningsOf('\nname: 0X1F\n'), [{ key: 'name', line: 2 }])
   t.same(warningsOf('common: &common\n  data-dir: /merged\n<<: *common\ndata-dir: /own\n'), [])
   t.equal(mustRun({ file: `${merged}name: e1\n` }).config.dataDir, '/merged', 'no release has started with this one')
 })
 
 t.test('a warning names the line from which on a file is ignored', async (t) => {
-  t.match(warningsOf(' name: a\n\ndata-dir: /d\n'), { length: 1, 0: { line: 3 } })
+  matches(t, warningsOf(' name: a\n\ndata-dir: /d\n'), [{ line: 3 }])
 })
 
 t.test('a log in place of the file is refused before it is parsed to its end', async (t) => {
-  t.match(errorOf({ file: '{"level":"info","msg":"started"}\n'.repeat(30_000) }), 'larger than 10000 tokens')
+  t.match(errorOf({ file: '{"level":"info","msg":"started"}\n'.repeat(30_000) }), /larger than 10000 tokens/)
 })
 
 t.test('a warning names an empty flag or key that etcd does not have', async (t) => {
   const flag = 'quorate-restore-to-time'
   for (const given of [{ argv: [`--${flag}=`, '--wal-dir='] }, { file: `${flag}: ""` }, { file: `${flag}:` }]) {
     const warnings = mustRun(given).lines.filter(({ message }) => message.includes('is empty'))
-    t.match(warnings, { length: 1, 0: { level: 'warn', message: `--${flag} is empty` } })
+    matches(t, warnings, [{ level: 'warn', message: `--${flag} is empty, as from an unset variable` }])
   }
 })

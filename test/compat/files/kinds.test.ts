@@ -24,6 +24,7 @@ import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { readCas, readPair } from '#src/tools/cli/common/tls-files.js'
 import { readSystemCas } from '#src/trust/system-cas.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { containing } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { keyFileText, testKey } from '#support/storage/encryption.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -131,9 +132,9 @@ for (const [name, kind] of Object.entries({ ...PEM_KINDS, ...TEXT_KINDS })) {
       t.ok(!isDeepStrictEqual(result, clean.result) && /line 2: /.test(said), `${how}: ${said}`)
     }
     truncateSync(PATH, 2 ** 30)
-    t.match((await outcomeOf(kind)).said, `read ${PATH}: the file is larger than `)
+    t.match((await outcomeOf(kind)).said, containing(`read ${PATH}: the file is larger than `))
     rmSync(PATH)
-    t.match((await outcomeOf(kind)).said, `open ${PATH}: no such file or directory`)
+    t.match((await outcomeOf(kind)).said, containing(`open ${PATH}: no such file or directory`))
   })
 }
 
@@ -142,9 +143,9 @@ t.test('DER and encrypted keys are named', { skip }, async (t) => {
   lab.openssl('pkey', '-in', 'a.key', '-outform', 'DER', '-out', 'key.der')
   const encrypted = ['pkey', 'ec'].map((tool) => lab.openssl(tool, '-in', 'a.key', '-aes128', '-passout', 'pass:1234'))
   for (const [name, kind] of Object.entries(PEM_KINDS).filter(([name]) => name !== 'revocation list')) {
-    t.match((await outcomeOf(kind, lab.read(kind.clean === 'a.key' ? 'key.der' : 'crt.der'))).said, 'such as DER', name)
+    t.match((await outcomeOf(kind, lab.read(kind.clean === 'a.key' ? 'key.der' : 'crt.der'))).said, /such as DER/, name)
     for (const key of kind.clean === 'a.key' ? encrypted : [])
-      t.match((await outcomeOf(kind, key)).said, 'the key is encrypted', name)
+      t.match((await outcomeOf(kind, key)).said, /the key is encrypted/, name)
   }
   writeFileSync(PATH, encrypted[0]!)
   const [certFile, endpoints] = [lab.path('a.crt'), (await new Workbench(t).start('quorate')).endpoint]
@@ -157,7 +158,7 @@ t.test('DER and encrypted keys are named', { skip }, async (t) => {
       `--cert=${certFile}`,
       `--key=${PATH}`,
     ])
-  t.match((await get('https://')).stderr, `${PATH}: no usable key in PEM format (the key is encrypted`)
+  t.match((await get('https://')).stderr, containing(`${PATH}: no usable key in PEM format (the key is encrypted`))
   t.equal((await get('http://')).code, 0, 'a plain connection does not need the key')
 })
 
@@ -166,7 +167,7 @@ t.test('CAs that cat has joined all count, with a warning that etcd would skip t
   for (const text of [first.trimEnd() + second, `\ufeff${first}\ufeff${second}`]) {
     const { result, said } = await outcomeOf(PEM_KINDS['CAs']!, text)
     t.same(result, [first, second])
-    t.match(said, `etcd would skip ${PATH} 1 `)
+    t.match(said, containing(`etcd would skip ${PATH} 1 `))
     t.equal(readSystemCas({ SSL_CERT_FILE: PATH }, { files: [], directories: [] }).all.anchors.length, 2)
   }
 })
@@ -178,7 +179,7 @@ t.test('a password that nobody can have meant is named', async (t) => {
     [Buffer.from('s\u00e9cret', 'latin1'), 'not in UTF-8'],
     ['\ufeff \n\n', 'is empty'],
   ] as const) {
-    t.match((await outcomeOf(TEXT_KINDS['password']!, content)).said, cause)
+    t.match((await outcomeOf(TEXT_KINDS['password']!, content)).said, containing(cause))
   }
   writeFileSync(PATH, 'x'.repeat(128))
   const flags = [`--quorate-root-password-file=${PATH}`]
@@ -197,7 +198,7 @@ t.test('a pipe is read once, and an endless one up to the limit', { skip: missin
     t.same([await outcomeOf(kind), await outcomeOf(kind)], [clean, clean], name)
     rmSync(PATH)
     execFileSync('ln', ['-s', '/dev/zero', PATH])
-    t.match((await outcomeOf(kind)).said, 'the file is larger than', name)
+    t.match((await outcomeOf(kind)).said, /the file is larger than/, name)
     rmSync(PATH)
   }
 })
@@ -224,9 +225,9 @@ t.test('credentials for S3', async (t) => {
   const text = '[backup]\naws_access_key_id = mine\naws_secret_access_key = secret\n'
   for (const bytes of [Buffer.from(`\ufeff${text}`, 'utf16le'), saved(text, seededRandom()).bytes]) {
     writeFileSync(PATH, bytes)
-    t.match(await list(), 'may not list the bucket')
+    t.match(await list(), /may not list the bucket/)
   }
   t.same([...signers], ['mine'])
   truncateSync(PATH, 2 ** 30)
-  t.match(await list(), `read ${PATH}: the file is larger than `)
+  t.match(await list(), containing(`read ${PATH}: the file is larger than `))
 })

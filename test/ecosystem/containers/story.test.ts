@@ -5,6 +5,7 @@
 import { chownSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { containing, matches } from '#support/match.js'
 import { example, examplesOf } from '../../docs/examples.js'
 import { HEALTHY } from '../../docs/machine.js'
 import { type Site, drill } from '../../docs/recovery-drill.js'
@@ -60,12 +61,12 @@ async function story(engine: Engine): Promise<void> {
     await project.compose('build', 'etcd1')
     // Not earlier: the second build reuses everything from the first.
     await project.removeLone()
-    t.match(await project.example(firstCluster, directory), 'OK\ngreeting\nhello\n')
+    t.match(await project.example(firstCluster, directory), /OK\ngreeting\nhello\n/)
     const status = await project.example(three, directory)
-    for (const service of PLAIN) t.match(status, project.endpoint(service))
+    for (const service of PLAIN) t.match(status, containing(project.endpoint(service)))
     const image = await project.inspect('etcd1', '.Image')
     const { Config, Size } = JSON.parse(await engine.docker('inspect', '--format', '{{json .}}', image)) as Image
-    t.match(Config, {
+    matches(t, Config, {
       User: '1000:1000',
       ExposedPorts: { '2379/tcp': {}, '2380/tcp': {} },
       Volumes: { '/var/lib/etcd': {} },
@@ -98,7 +99,7 @@ async function story(engine: Engine): Promise<void> {
   await step('three healthy members, which etcdctl on this machine writes to and reads from', async (t) => {
     await project.becomes('healthy', ...PLAIN)
     const { stderr, stdout } = await must(etcdctl(project.endpoint('etcd1'), ['endpoint', 'health', '--cluster']))
-    for (const service of PLAIN) t.match(stdout + stderr, `http://${project.endpoint(service)} is healthy`)
+    for (const service of PLAIN) t.match(stdout + stderr, containing(`http://${project.endpoint(service)} is healthy`))
     await put('etcd1', 'first')
     const { stdout: read } = await must(etcdctl(project.endpoint('etcd3'), ['get', 'first', '--print-value-only']))
     t.equal(read, 'first\n')
@@ -110,13 +111,13 @@ async function story(engine: Engine): Promise<void> {
     t.comment(`note: the image runs Node.js ${await inside('node', '--version')}`)
     t.equal(await inside('etcdctl', 'get', 'first', '--print-value-only'), 'first')
     await inside('etcdctl', 'snapshot', 'save', '/tmp/snapshot.db')
-    t.match(await inside('etcdutl', 'snapshot', 'status', '/tmp/snapshot.db', '-w', 'json'), '"totalKey"')
+    t.match(await inside('etcdutl', 'snapshot', 'status', '/tmp/snapshot.db', '-w', 'json'), /"totalKey"/)
   })
 
   const isRightInside = async (t: Test, services: readonly Service[]): Promise<void> => {
     for (const service of services) {
       const text = await engine.docker('exec', await project.container(service), 'quorate', 'status')
-      t.match(text, `${services.join(', ')}: yes`, `quorate status in ${service}`)
+      t.match(text, containing(`${services.join(', ')}: yes`), `quorate status in ${service}`)
     }
   }
   const upgrades = async (t: Test, services: readonly Service[], script: string): Promise<void> => {
@@ -159,7 +160,7 @@ async function story(engine: Engine): Promise<void> {
     await put('etcd1', 'missed')
     const first = await project.container('etcd1')
     project.changeImages()
-    t.match(await project.example(upgrade, directory), '1 of 3 members is not healthy')
+    t.match(await project.example(upgrade, directory), /1 of 3 members is not healthy/)
     t.equal(await project.container('etcd1'), first, 'an upgrade stops no other member meanwhile')
     await engine.docker('start', id)
     await project.becomes('healthy', 'etcd2')
@@ -277,7 +278,7 @@ async function story(engine: Engine): Promise<void> {
     workbench.own({ close: () => engine.docker('rm', '--force', '--volumes', container) })
     await waitFor('healthy', async () => (await state()).includes('"Status":"healthy"'), { timeoutMs: 60_000 })
     await engine.docker('stop', container)
-    t.match(await state(), '"ExitCode":0')
+    t.match(await state(), /"ExitCode":0/)
   })
 }
 

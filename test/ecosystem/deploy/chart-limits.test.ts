@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { failed } from '#src/base/index.js'
 import { FILE_BYTES_MAX } from '#src/server/limits/limits.js'
 import { parseRules } from '#src/server/limits/rules.js'
+import { matches } from '#support/match.js'
 import { Operator } from '../../integration/inspect/support.js'
 import { missing } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -106,7 +107,7 @@ t.test('the chart accepts the rules that the server accepts, and no others', { s
       const sorted = (rules: typeof rendered) =>
         rules.ok && [...rules.value.prefixes, ...rules.value.clients].sort((a, b) => a.name.localeCompare(b.name))
       t.same(sorted(rendered), sorted(wanted), name)
-    } else t.match(template({ limits }), { code: 1, stderr: /limits|propertyName/ }, `${name}: ${wanted.error}`)
+    } else matches(t, template({ limits }), { code: 1, stderr: /limits|propertyName/ }, `${name}: ${wanted.error}`)
   }
   t.end()
 })
@@ -116,8 +117,8 @@ t.test('a limits file in extraArgs or extraEnvVars stays in use', { skip }, (t) 
     { extraArgs: ['--quorate-limits-file=/own/limits'] },
     { extraEnvVars: [{ name: 'ETCD_QUORATE_LIMITS_FILE', value: '/own/limits' }] },
   ]) {
-    t.has(render(t, own), { path: '/own/limits', content: undefined })
-    t.match(template({ ...own, ...VALUES['limits'] }).stderr, 'limits has no effect')
+    matches(t, render(t, own), { path: '/own/limits', content: undefined })
+    t.match(template({ ...own, ...VALUES['limits'] }).stderr, /limits has no effect/)
   }
   t.end()
 })

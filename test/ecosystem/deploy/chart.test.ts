@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { parse, parseAllDocuments } from 'yaml'
 import { run } from '#src/tools/cli/backup/run.js'
+import { containing, matches } from '#support/match.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { example } from '../../docs/examples.js'
@@ -90,7 +91,7 @@ t.test('the number of members changes no pod, only how many bootstrap', { skip }
 t.test('values for files, flags and network reach their objects', { skip }, (t) => {
   const all = parseManifests(t, template(VALUES['files, flags and network']!).stdout)
   const named = (kind: string, name: string) => all.find((one) => one.kind === kind && one.metadata.name === name)!
-  t.match(checkMembers(t, all), {
+  matches(t, checkMembers(t, all), {
     flags: { 'max-txn-ops': 1024 },
     encryptionKeys: '/etc/etcd/encryption/keys',
     authToken: { kind: 'jwt' },
@@ -98,8 +99,8 @@ t.test('values for files, flags and network reach their objects', { skip }, (t) 
   })
   for (const { spec } of [named('StatefulSet', 'etcd'), named('Deployment', 'etcd-backup')]) {
     const pod = spec.template!.spec
-    t.match(pod, {
-      imagePullSecrets: { length: 2, 0: { name: 'mirror' }, 1: { name: 'other' } },
+    matches(t, pod, {
+      imagePullSecrets: [{ name: 'mirror' }, { name: 'other' }],
       securityContext: { runAsUser: 4242, fsGroup: undefined, runAsNonRoot: true },
       containers: [{ image: /^registry.example\/quorate@sha256:a{64}$/, securityContext: { capabilities: undefined } }],
     })
@@ -107,8 +108,8 @@ t.test('values for files, flags and network reach their objects', { skip }, (t) 
     t.ok(command.includes('--quorate-encryption-keys=/etc/etcd/encryption/keys'))
     t.equal(env?.find(({ name }) => name === 'AWS_CA_BUNDLE')?.value, '/etc/etcd/bucket-ca/ca.crt')
   }
-  t.match(named('StatefulSet', 'etcd').spec, { persistentVolumeClaimRetentionPolicy: { whenScaled: 'Delete' } })
-  t.match(named('Service', 'etcd-client'), {
+  matches(t, named('StatefulSet', 'etcd').spec, { persistentVolumeClaimRetentionPolicy: { whenScaled: 'Delete' } })
+  matches(t, named('Service', 'etcd-client'), {
     metadata: { annotations: { scope: 'internal' } },
     spec: { type: 'LoadBalancer' },
   })
@@ -132,23 +133,23 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   const configOf = (values: object, ...flags: readonly string[]): object =>
     checkMembers(t, parseManifests(t, template(values, ...flags).stdout))
   const forced = VALUES['a forced new cluster']!
-  t.has(configOf(forced), { flags: { 'quorate-force-once': 'revision-1' }, forceNewCluster: false })
-  t.has(configOf({ ...forced, forceNewClusterId: 'drill:' }), { flags: { 'quorate-force-once': 'drill:' } })
+  matches(t, configOf(forced), { flags: { 'quorate-force-once': 'revision-1' }, forceNewCluster: false })
+  matches(t, configOf({ ...forced, forceNewClusterId: 'drill:' }), { flags: { 'quorate-force-once': 'drill:' } })
 
   const toTime = '2026-01-31T19:00:00+01:00'
   const joins = { initialClusterState: 'join', backup: { to: 's3://backups/etcd' } }
   const [, advice = ''] = /^helm install .*?(--set .*)$/m.exec(
     example('docs/operating/kubernetes.md', 'helm uninstall etcd --wait'),
   )!
-  t.has(configOf(joins, ...advice.replace('"$TIME"', toTime).split(' ')), {
+  matches(t, configOf(joins, ...advice.replace('"$TIME"', toTime).split(' ')), {
     initialClusterState: 'auto',
     flags: { 'quorate-restore-id': toTime },
   })
-  t.has(configOf({ ...joins, restore: { toTime, id: 'again' } }, '--is-upgrade'), {
+  matches(t, configOf({ ...joins, restore: { toTime, id: 'again' } }, '--is-upgrade'), {
     flags: { 'quorate-restore-id': 'again' },
   })
   // Argo CD renders the upgrades of a running release in this way.
-  t.has(configOf({ ...joins, restore: { toTime, from: 's3://backups/other' } }), {
+  matches(t, configOf({ ...joins, restore: { toTime, from: 's3://backups/other' } }), {
     flags: { 'quorate-restore-id': '' },
   })
   t.end()
@@ -159,10 +160,10 @@ t.test('exclusiveSelectors reaches every selector but that of the StatefulSet', 
   const all = parseManifests(t, template(values).stdout)
   const specOf = (wanted: string): object[] => all.filter(({ kind }) => kind === wanted).map(({ spec }) => spec)
   const matchLabels = { 'quorate/cluster': /^etcd$/ }
-  t.match(specOf('Service'), [{ selector: matchLabels }, { selector: matchLabels }])
-  t.match(specOf('PodDisruptionBudget'), [{ selector: { matchLabels } }])
-  t.match(specOf('NetworkPolicy'), [{ podSelector: { matchLabels } }])
-  t.match(specOf('StatefulSet'), [
+  matches(t, specOf('Service'), [{ selector: matchLabels }, { selector: matchLabels }])
+  matches(t, specOf('PodDisruptionBudget'), [{ selector: { matchLabels } }])
+  matches(t, specOf('NetworkPolicy'), [{ podSelector: { matchLabels } }])
+  matches(t, specOf('StatefulSet'), [
     { selector: { matchLabels: { 'quorate/cluster': undefined } }, template: { metadata: { labels: matchLabels } } },
   ])
   t.end()
@@ -188,9 +189,9 @@ t.test('the chart has the licence of the project', (t) => {
 t.test('names no user and no group on OpenShift', { skip }, (t) => {
   const values = VALUES['a backup, and metrics']!
   const ids = /runAsUser|runAsGroup|fsGroup:/
-  t.match(template(values).stdout, ids)
+  matches(t, template(values).stdout, ids)
   const { stdout } = template(values, '--api-versions=security.openshift.io/v1')
-  t.match(stdout, 'runAsNonRoot: true')
+  t.match(stdout, /runAsNonRoot: true/)
   t.notMatch(stdout, ids)
   t.end()
 })
@@ -219,7 +220,7 @@ t.test('works as a subchart', { skip }, (t) => {
     parseManifests(t, text).flatMap(({ kind, metadata }) => (kind === 'Service' ? metadata.name : []))
   const text = render(true)
   t.same(services(text).sort(), ['app', 'app-quorate', 'app-quorate-client'])
-  t.match(text, 'image: mirror.example/quorate:')
+  t.match(text, containing('image: mirror.example/quorate:'))
   checkMembers(t, parseManifests(t, text))
   t.same(services(render(false)), ['app'])
   t.end()
@@ -232,11 +233,12 @@ t.test(
     type Named = { metadata: { name: string }; spec: { secretName: string } }
     const objects = parseAllDocuments(example('docs/operating/kubernetes.md', 'apiVersion: cert-manager'))
     const [first, ca, issuer] = objects.map((document) => document.toJS() as Named) as [Named, Named, Named]
-    t.match(ca.spec, { isCA: true, issuerRef: { name: first.metadata.name } })
+    matches(t, ca.spec, { isCA: true, issuerRef: { name: first.metadata.name } })
     t.same(issuer.spec, { ca: { secretName: ca.spec.secretName } })
     const { stdout } = template(parse(example('docs/operating/kubernetes.md', 'certManager:')) as object)
     const certificate = { spec: { issuerRef: { name: issuer.metadata.name, kind: 'Issuer' } } }
-    t.match(
+    matches(
+      t,
       parseManifests(t, stdout).filter(({ kind }) => kind === 'Certificate'),
       [certificate, certificate],
     )

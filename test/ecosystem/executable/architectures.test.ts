@@ -7,6 +7,7 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { RELEASES } from '../../integration/upgrade/releases.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
@@ -48,7 +49,7 @@ for (const [i, from] of systems.entries()) {
       await bare.etcdctl('user', 'add', 'root:secret')
       await bare.etcdctl('auth', 'enable')
       const stored = await stateOf(bare)
-      t.match(stored, [{ length: 4 }, { length: 4 }, Number, lease])
+      matches(t, stored, [{ length: 4 }, { length: 4 }, Number, containing(lease)])
 
       await bare.member.terminate()
       await bare.start(to.system)

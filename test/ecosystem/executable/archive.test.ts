@@ -6,6 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { example, pages } from '../../docs/examples.js'
 import { type Page, parsePage } from '../../docs/markdown.js'
 import { cycloneDxErrors } from '../../support/cyclonedx.js'
@@ -43,7 +44,7 @@ for (const arch of ARCHITECTURES) {
     const elf = execFileSync('readelf', ['--file-header', '--dynamic', join(directory, 'etcd')], {
       encoding: 'utf8',
     })
-    t.match(elf, arch === 'x64' ? /Machine:.*X86-64/ : /Machine:.*AArch64/)
+    matches(t, elf, arch === 'x64' ? /Machine:.*X86-64/ : /Machine:.*AArch64/)
     const needed = [...elf.matchAll(/\(NEEDED\).*\[(.*)\]/g)].map(([, name]) => name!)
     t.ok(needed.includes('libc.so.6'))
     t.strictSame(
@@ -135,7 +136,10 @@ t.test('docs/getting-started.md installs the archive, and refuses a damaged one'
   t.match(stdout, new RegExp(`^quorate.*${version}`, 'm'))
   t.match(execFileSync(join(prefix, 'bin/etcd'), ['--version'], { env: {} }).toString(), /^etcd Version: 3\.7/)
   for (const tool of ['etcdctl', 'etcdutl'])
-    t.match(execFileSync(join(prefix, 'bin', tool), ['version'], { env: {} }).toString(), `${tool} version: 3.7`)
+    t.match(
+      execFileSync(join(prefix, 'bin', tool), ['version'], { env: {} }).toString(),
+      containing(`${tool} version: 3.7`),
+    )
 
   const taken = workbench.directory()
   mkdirSync(join(taken, 'bin'))
@@ -144,5 +148,5 @@ t.test('docs/getting-started.md installs the archive, and refuses a damaged one'
   t.equal(readFileSync(join(taken, 'bin/etcdctl'), 'utf8'), "etcd's own")
 
   writeFileSync(join(downloads, name), '\0', { flag: 'a' })
-  t.match(install(downloads, workbench.directory()), { status: 1, stdout: `${name}: FAILED` })
+  matches(t, install(downloads, workbench.directory()), { status: 1, stdout: containing(`${name}: FAILED`) })
 })

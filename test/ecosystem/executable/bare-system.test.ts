@@ -5,6 +5,7 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches, throws } from '#support/match.js'
 import { freeAddress } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { READY_LINE } from '../../support/server.js'
@@ -36,7 +37,7 @@ for (const arch of ARCHITECTURES) {
       ['opt', 'proc', directory.split('/')[1]!].sort(),
       'it sees only the bare system',
     )
-    t.throws(() => writeFileSync(`${root}/opt/file`, ''), { code: 'EROFS' })
+    throws(t, () => writeFileSync(`${root}/opt/file`, ''), { code: 'EROFS' })
     t.match(readFileSync(`/proc/${member.pid}/uid_map`, 'utf8'), /^ *54321 /)
     t.match(member.log, /"caller":"[^"]+\.ts:\d+"/, 'log lines name source files')
     for (const path of ['/ui', '/ui/manual/limits']) {
@@ -46,15 +47,15 @@ for (const arch of ARCHITECTURES) {
     await bare.etcdctl('user', 'add', 'root:secret')
     await bare.etcdctl('auth', 'enable')
     const connection = [`--endpoints=${member.endpoint}`, '--user=root:secret', ...PATIENT]
-    t.match(await system.run(['put', 'key', 'value', ...connection]), { code: 0, stderr: /^$/ })
+    matches(t, await system.run(['put', 'key', 'value', ...connection]), { code: 0, stderr: /^$/ })
     t.equal(await bare.etcdctl('--user=root:secret', 'get', 'key'), 'key\nvalue')
     await t.rejects(bare.etcdctl('--user=root:wrong', 'get', 'key'), /authentication failed/)
 
     const [snapshot, mounts] = [join(directory, 'snapshot.db'), { writable: [directory] }]
-    t.match(await system.run(['snapshot', 'save', snapshot, ...connection], mounts), { code: 0 })
-    t.match(await system.run(['snapshot', 'status', snapshot], mounts), { code: 0, stdout: /, 2, / })
+    matches(t, await system.run(['snapshot', 'save', snapshot, ...connection], mounts), { code: 0 })
+    matches(t, await system.run(['snapshot', 'status', snapshot], mounts), { code: 0, stdout: /, 2, / })
     await member.terminate()
-    t.match(await system.run(['verify', '--data-dir', member.dataDir], mounts), { code: 0 })
+    matches(t, await system.run(['verify', '--data-dir', member.dataDir], mounts), { code: 0 })
   })
 
   t.test(`${arch}: it reads a configuration file, and creates its own certificates`, LONG, async (t) => {
@@ -70,7 +71,7 @@ for (const arch of ARCHITECTURES) {
       timeoutMs: START_TIMEOUT_MS,
     })
     const args = ['--insecure-skip-tls-verify', '--dial-timeout=25s', '--command-timeout=25s', 'put', 'a', 'b']
-    t.match(await etcdctl(url, args, { version: '3.7' }), { code: 0 }, child.running ? 'put' : child.stderr)
+    matches(t, await etcdctl(url, args, { version: '3.7' }), { code: 0 }, child.running ? 'put' : child.stderr)
   })
 }
 
@@ -79,19 +80,20 @@ const system = new BareSystem(shared, archives, ownArchitecture)
 t.test('each command loads', LONG, async (t) => {
   const commands = [...(await system.run(['--help'])).stdout.matchAll(/^ {2}([a-z][a-z-]+) {3,}[A-Z]/gm)]
   t.ok(commands.length >= 19)
-  for (const [, name] of commands) t.match(await system.run([name!, '--help']), { code: 0, stdout: name }, name!)
-  t.match(await system.run(['version']), { code: 0, stdout: version })
+  for (const [, name] of commands)
+    matches(t, await system.run([name!, '--help']), { code: 0, stdout: containing(name!) }, name!)
+  matches(t, await system.run(['version']), { code: 0, stdout: containing(version) })
 })
 
 t.test('it keeps compiled code where the unit of systemd says', LONG, async (t) => {
   const cache = shared.directory()
   for (const start of ['first', 'second']) {
     const result = await system.run(['--version'], { writable: [cache], env: { XDG_CACHE_HOME: cache } })
-    t.match(result, { code: 0, stdout: /^etcd Version/ }, start)
+    matches(t, result, { code: 0, stdout: /^etcd Version/ }, start)
     t.match(readdirSync(join(cache, 'quorate')).join(), /server-\w+\.code/)
   }
 })
 
 t.test('without /proc it needs a temporary directory, and says so', LONG, async (t) => {
-  t.match(await system.run(['--version'], { withoutProc: true }), { code: 1, stderr: /Mount \/proc; set TMPDIR/ })
+  matches(t, await system.run(['--version'], { withoutProc: true }), { code: 1, stderr: /Mount \/proc; set TMPDIR/ })
 })

@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { put, start, testOnAHost } from '../../integration/server/on-a-host.js'
 import { missing, mustFindTool } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -48,7 +49,7 @@ for (const arch of ARCHITECTURES) {
         env: { NODE_OPTIONS },
         encoding: 'utf8',
       })
-      t.match(result, { status: 0, stdout: /^etcd Version/, stderr: /^$/ }, NODE_OPTIONS)
+      matches(t, result, { status: 0, stdout: /^etcd Version/, stderr: /^$/ }, NODE_OPTIONS)
       t.notOk(existsSync(mark))
     }
   })
@@ -57,7 +58,7 @@ for (const arch of ARCHITECTURES) {
     const member = await start(t, ['nohup', ...program])
     member.signal('SIGHUP')
     t.equal(await put(member), 200)
-    t.match(await member.terminate(), { signal: 'SIGTERM' })
+    matches(t, await member.terminate(), { signal: 'SIGTERM' })
   })
 
   if (!isOwn) continue
@@ -71,7 +72,7 @@ for (const arch of ARCHITECTURES) {
     for (const signal of ['SIGHUP', 'SIGTRAP'] as const) member.signal(signal)
     await waitFor('the report of Node.js', () => /"memoryLimit": \d+,/.test(member.log))
     t.ok(Number(/"memoryLimit": (\d+)/.exec(member.log)![1]) >= 9000 * 2 ** 20)
-    t.match(readFileSync(`/proc/${member.pid}/cmdline`, 'utf8'), `${etcd}\0--name\0`)
+    t.match(readFileSync(`/proc/${member.pid}/cmdline`, 'utf8'), containing(`${etcd}\0--name\0`))
   })
 
   t.test(
@@ -88,7 +89,7 @@ for (const arch of ARCHITECTURES) {
   t.test('strip leaves it whole', async (t) => {
     const copy = join(directory, 'stripped')
     copyFileSync(etcd, copy)
-    t.match(spawnSync('strip', [copy], { encoding: 'utf8' }), { stderr: /has no sections/ })
+    matches(t, spawnSync('strip', [copy], { encoding: 'utf8' }), { stderr: /has no sections/ })
     t.ok(readFileSync(copy).equals(readFileSync(etcd)))
   })
 }

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TLSSocket, connect } from 'node:tls'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -143,12 +144,12 @@ await step('a user has only the permissions of its role', async (t) => {
   await onAdmin(MANUAL.enableAuth)
   await onAdmin(MANUAL.addUser)
   t.equal(await asShop('put /app/colour green'), 'OK')
-  t.match(await asShop('put /other x'), 'permission denied')
+  t.match(await asShop('put /other x'), /permission denied/)
 })
 
 await step('the archiver follows the cluster', async (t) => {
   await onAdmin(MANUAL.archiverSettings)
-  t.match(await onAdmin(MANUAL.startArchiver), 'SPAN')
+  t.match(await onAdmin(MANUAL.startArchiver), /SPAN/)
 })
 
 await step('another machine replaces a dead one, and the others keep running', async (t) => {
@@ -174,8 +175,8 @@ await step('another machine replaces a dead one, and the others keep running', a
 await step('a full store takes writes again', async (t) => {
   const fill = `head -c 500000 /dev/zero | tr '\\0' x >value
     for i in $(seq 20); do etcdctl put /old/$i <value 2>&1 || break; done`
-  t.match(await onAdmin(fill), 'database space exceeded')
-  t.match(await onAdmin(MANUAL.freeSpace), 'alarm:NOSPACE')
+  t.match(await onAdmin(fill), /database space exceeded/)
+  t.match(await onAdmin(MANUAL.freeSpace), /alarm:NOSPACE/)
   t.equal(await onAdmin('etcdctl alarm list'), '')
   t.equal(await asShop('put /app/size large'), 'OK')
 })
@@ -223,8 +224,9 @@ await step('the cluster returns to the time before a deletion', async (t) => {
   await onEach(members, MANUAL.restore)
   t.equal((await onAdmin(`exec 2>&1\n${MANUAL.check}`)).match(/is healthy/g)?.length, 3)
   t.equal(await asShop('get --prefix /app/ --print-value-only'), 'green\nyes\nlarge')
-  t.match(await asShop('put /other x'), 'permission denied', 'with its users')
-  t.match(
+  t.match(await asShop('put /other x'), /permission denied/, 'with its users')
+  matches(
+    t,
     await processes(),
     members.map(() => ({ ActiveState: 'active', NRestarts: '0' })),
   )

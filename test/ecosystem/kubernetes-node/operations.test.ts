@@ -94,7 +94,7 @@ await release.step(t, 'services lead to the members of their own release', async
   const image = await release.sh("kubectl get statefulset etcd -o jsonpath='{.spec.template.spec.containers[0].image}'")
   await node.apply('shared', bitnami(image))
   await release.until('kubectl wait --for=condition=Ready pod/other-etcd-0 pod/second-etcd-0')
-  t.match(await release.sh('kubectl get pods --selector app.kubernetes.io/name=etcd -o name'), 'other-etcd-0')
+  t.match(await release.sh('kubectl get pods --selector app.kubernetes.io/name=etcd -o name'), /other-etcd-0/)
   for (const service of ['etcd', 'etcd-client']) {
     t.same(await release.podsOf(service), MEMBERS, service)
     t.same(await release.podsOf(`second-${service}`), ['second-etcd-0'], `second-${service}`)
@@ -153,7 +153,7 @@ for (const [way, undo] of Object.entries({
 }
 
 await release.step(t, 'the steps of a restore delete the claims of this release alone', async (t) => {
-  t.match(await claims(), 'data-etcd-0')
+  t.match(await claims(), /data-etcd-0/)
   const [removal = ''] = example('docs/operating/kubernetes.md', 'helm uninstall etcd --wait').split(/^helm install/m)
   await release.sh(removal)
   t.equal(await claims(), 'data-other-etcd-0 data-second-etcd-0')

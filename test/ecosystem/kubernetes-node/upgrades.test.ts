@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import { CHART, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
@@ -112,7 +113,10 @@ t.test(
       await release.rollout()
       await release.sh(example('docs/operating/kubernetes.md', 'helm rollback'))
       await writing.done()
-      t.match(await release.sh("kubectl get pod etcd-0 -o jsonpath='{.spec.containers[0].image}'"), SECRETS_RELEASE)
+      t.match(
+        await release.sh("kubectl get pod etcd-0 -o jsonpath='{.spec.containers[0].image}'"),
+        containing(SECRETS_RELEASE),
+      )
       t.same(await release.secrets(), before)
       t.match(await release.until('kubectl exec etcd-0 -- quorate status'), /\bhealthy/)
     })

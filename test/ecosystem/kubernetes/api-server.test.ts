@@ -5,6 +5,7 @@
 // Needs: kube-apiserver, etcdctl
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
@@ -98,5 +99,5 @@ t.test('runs the API server of Kubernetes on a cluster', { skip: missingOpenssl 
   const old: WatchEvent[] = []
   await second.watch(MAPS, after.metadata.resourceVersion, old)
   await waitFor('response to an old watch', () => old.length > 0)
-  t.match(old[0], { type: 'ERROR', object: { code: 410 } }, 'a watcher of the lost state has to list again')
+  matches(t, old[0], { type: 'ERROR', object: { code: 410 } }, 'a watcher of the lost state has to list again')
 })

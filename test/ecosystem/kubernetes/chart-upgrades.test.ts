@@ -4,6 +4,7 @@
 // Runs: nightly, alone
 // Needs: kube-apiserver, helm
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { missing } from '../../support/repository.js'
@@ -50,7 +51,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
         return stdout
       },
       refuses: (words: string, message: RegExp, values?: object): boolean =>
-        t.match(run(words, values), { code: 1, stderr: message }, words),
+        matches(t, run(words, values), { code: 1, stderr: message }, words),
       secrets: (): Promise<unknown[]> =>
         Promise.all(
           ['etcd', 'etcd-tls', 'etcd-client-tls'].map(
@@ -177,7 +178,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=replicaCount=0`)
     await pods([])
     must(`${upgrade} --set=forceNewClusterFrom=etcd-4`)
-    t.match((await set()).spec, { replicas: 1, ordinals: { start: 4 } })
+    matches(t, (await set()).spec, { replicas: 1, ordinals: { start: 4 } })
     t.match(JSON.stringify((await set()).spec.template), /"--quorate-force-once=revision-\d+-[0-9a-f-]{36}"/)
     refuses(`${upgrade} --set=forceNewClusterFrom=,replicaCount=3`, /only etcd-4 has the data/)
     must(`${upgrade} --set=forceNewClusterFrom=,replicaCount=5`)
@@ -232,7 +233,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     alone.refuses(`${upgrade} --set=replicaCount=3`, /upgrade with replicaCount=5 first/)
     // The values of the old chart lack all new ones.
     alone.must(upgrade)
-    t.match((await alone.set()).spec.template, { spec: { securityContext: { runAsUser: 1000, fsGroup: 1000 } } })
+    matches(t, (await alone.set()).spec.template, { spec: { securityContext: { runAsUser: 1000, fsGroup: 1000 } } })
     alone.must('uninstall etcd')
     t.same(await alone.secrets(), before)
 
@@ -261,7 +262,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     for (const count of [3, 5]) {
       parent.must(`upgrade etcd ${chart} --set=quorate.replicaCount=${count}`)
       const { body } = await api.call<{ items: object[] }>('GET', parent.sets)
-      t.match(body.items, { length: 1, 0: { metadata: { name: /^etcd$/ }, spec: { replicas: count } } })
+      matches(t, body.items, [{ metadata: { name: /^etcd$/ }, spec: { replicas: count } }])
     }
   })
 })

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.js'
+import { matches } from '#support/match.js'
 import type { Du } from '../../integration/inspect/support.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -85,7 +86,7 @@ for (const form of ['readable', 'encrypted']) {
       await waitFor('the limit in the status', isNamed, PATIENT)
 
       for (const path of [`/api/v1/namespaces/default/pods/${name}`, `/api/v1/namespaces/${name}`]) {
-        t.match(await api.call('DELETE', path), { code: 200 }, `deletes ${path}`)
+        matches(t, await api.call('DELETE', path), { code: 200 }, `deletes ${path}`)
         await waitFor(`the end of ${path}`, async () => (await api.call('GET', path)).code === 404, {
           ...PATIENT,
           detail: () => plane.controllers.stderr.slice(-2000),

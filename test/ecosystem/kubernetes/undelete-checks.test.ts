@@ -5,6 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { Operator } from '../../integration/inspect/support.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -142,10 +143,10 @@ t.test('undelete tells the truth', { skip: missingControlPlane }, async (t) => {
     }
     const stored = await operator.run('get', '--prefix', '/registry/', '-w', 'yaml')
     for (const key of ['minions/owner', 'controllers/shop/owner', 'ingress/shop/owner'])
-      t.match(stored, `# /registry/${key}\n# (encrypted`)
-    t.match(stored, '/widgets/shop/owner\n# (a Kubernetes object that is stored as CBOR)')
+      t.match(stored, containing(`# /registry/${key}\n# (encrypted`))
+    t.match(stored, containing('/widgets/shop/owner\n# (a Kubernetes object that is stored as CBOR)'))
     const done = await operator.attempt(...(await deleting('configmaps -l owned')), '--apply')
-    t.match(done, { code: 0, stdout: /Restored 4 keys/ })
+    matches(t, done, { code: 0, stdout: /Restored 4 keys/ })
   })
 
   await t.test('an object in CBOR follows its namespace without its mark, and gets a warning', async (t) => {

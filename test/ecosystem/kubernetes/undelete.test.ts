@@ -4,6 +4,7 @@
 // Runs: nightly, alone
 import t from 'tap'
 import { compressed } from '#support/kubernetes.js'
+import { matches } from '#support/match.js'
 import { Operator } from '../../integration/inspect/support.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -127,16 +128,16 @@ t.test('a deleted namespace is whole a minute after undelete', { skip: missingCo
   const all = await plane.quorate(['undelete', '--prefix', '/registry/'])
   const flags = /namespaces\/shop with its contents: (.*)/.exec(all.stdout)![1]!.split(' ')
   const plan = await plane.quorate(['undelete', '--prefix', '/registry/', ...flags])
-  t.match(
+  matches(
+    t,
     [...plan.stdout.matchAll(/^restore \/registry\/(\S+) .*\n {2}outside the namespace: (.*)/gm)]
       .map(([, key, why]) => `${key}: ${why}`)
       .sort(),
-    {
-      length: 3,
-      0: /^clusterroles\/shop-reader: its owner is Namespace shop$/,
-      1: /^ipaddresses\/10\.96\..*: it is the address of \/registry\/services\/specs\/shop\/web$/,
-      2: /^persistentvolumes\/disk-0: it is the volume of \/registry\/persistentvolumeclaims\/shop\/data-/,
-    },
+    [
+      /^clusterroles\/shop-reader: its owner is Namespace shop$/,
+      /^ipaddresses\/10\.96\..*: it is the address of \/registry\/services\/specs\/shop\/web$/,
+      /^persistentvolumes\/disk-0: it is the volume of \/registry\/persistentvolumeclaims\/shop\/data-/,
+    ],
   )
 
   await t.test('the plan is the same if the API server had compressed this history', async (t) => {
@@ -186,6 +187,6 @@ t.test('a deleted namespace is whole a minute after undelete', { skip: missingCo
   const isRepaired = async () =>
     (await kubectl(['get', 'events', '--field-selector=reason=PortNotAllocated', '-o', 'name'])) !== ''
   await waitFor('the repair of the bitmap', isRepaired, { timeoutMs: 240_000, intervalMs: 2000 })
-  t.match(await plane.attemptKubectl(RIVAL), { code: 1, stderr: /already allocated/ })
+  matches(t, await plane.attemptKubectl(RIVAL), { code: 1, stderr: /already allocated/ })
   t.ok(plane.controllers.running, 'the controller manager was never interrupted')
 })

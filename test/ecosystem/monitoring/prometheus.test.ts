@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -120,7 +121,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
   }
 
   const tooLate = { ok: false, failure: { details: /timed out|deadline exceeded/ } }
-  t.match(await lost, tooLate, 'a put without a quorum')
+  matches(t, await lost, tooLate, 'a put without a quorum')
 
   /** Waits until some series of `expression` has a value of at least `least`. */
   async function reached(expression: string, least = Number.MIN_VALUE): Promise<void> {

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
 import { cleanEnvironment } from '../../support/child.js'
@@ -69,19 +70,19 @@ await t.test('check wants the tag of this commit and version, a clean clone and 
   await git('add', '.')
   await git('commit', '--message=first')
   await git('tag', '--annotate', '--message=release', tag)
-  t.match(await check('v0.0.1'), { code: 1, stderr: `must be ${tag}` })
-  t.match(await check(), { code: 1, stderr: 'CHANGELOG.md' })
+  matches(t, await check('v0.0.1'), { code: 1, stderr: containing(`must be ${tag}`) })
+  matches(t, await check(), { code: 1, stderr: containing('CHANGELOG.md') })
   writeFileSync(join(clone, 'CHANGELOG.md'), `## ${version} (2026-01-31)\n`)
-  t.match(await check(), { code: 1, stderr: 'uncommitted' })
+  matches(t, await check(), { code: 1, stderr: /uncommitted/ })
   await git('commit', '--all', '--message=second')
-  t.match(await check(), { code: 1, stderr: 'does not name this commit' })
+  matches(t, await check(), { code: 1, stderr: /does not name this commit/ })
   await git('tag', '--force', '--annotate', '--message=release', tag)
-  t.match(await check(), { code: 0 })
+  matches(t, await check(), { code: 0 })
 })
 
 await t.test('no registry has a default', LONG, async (t) => {
   for (const step of ['publish-image', 'publish-chart', 'publish-packages']) {
-    t.match(await run(RELEASE, [step], isolated), { code: 1, stderr: /^release: set \w+_REGISTRY\n$/ }, step)
+    matches(t, await run(RELEASE, [step], isolated), { code: 1, stderr: /^release: set \w+_REGISTRY\n$/ }, step)
   }
 })
 
@@ -90,7 +91,7 @@ await t.test('build writes all files with their checksums', LONG, async (t) => {
   await must(RELEASE, ['build'], { ...downloading, RELEASE_DIR: files, IMAGE_REGISTRY: imageRegistry, SOURCE_URL })
   for (const name of ['quorate', 'quorate-client']) {
     const manifest = await must('tar', ['-xzOf', `${name}-${version}.tgz`, 'package/package.json'], isolated, files)
-    t.has(JSON.parse(manifest), { name, repository: { url: `git+${SOURCE_URL}.git` } })
+    matches(t, JSON.parse(manifest), { name, repository: { url: `git+${SOURCE_URL}.git` } })
   }
   const names = [
     ...ARCHITECTURES.map(archiveName),
@@ -107,9 +108,9 @@ await t.test('docs/getting-started.md installs the package beside etcd', LONG, a
   writeFileSync(etcd, 'the old etcd')
   const commands = example('docs/getting-started.md', 'sudo npm install').replaceAll('sudo ', '')
   const inPrefixes = (own: string): string => commands.replaceAll('/usr/local', prefix).replaceAll('/opt/quorate', own)
-  t.match(await run('sh', ['-ec', inPrefixes(prefix)], downloading, files), { code: 1, stderr: 'EEXIST' })
+  matches(t, await run('sh', ['-ec', inPrefixes(prefix)], downloading, files), { code: 1, stderr: /EEXIST/ })
   await must('sh', ['-ec', inPrefixes(other)], downloading, files)
-  t.match(await must(join(prefix, 'bin/quorate'), ['version'], isolated), version)
+  t.match(await must(join(prefix, 'bin/quorate'), ['version'], isolated), containing(version))
   t.match(await must(join(other, 'bin/etcd'), ['--version'], isolated), /^etcd Version: /)
   t.equal(readFileSync(etcd, 'utf8'), 'the old etcd')
 })
@@ -120,7 +121,7 @@ await t.test('publish-packages sends both packages, and continues after a failur
   writeFileSync(join(home, '.npmrc'), `${url.slice('http:'.length)}:_authToken=test\nupdate-notifier=false\n`)
   const variables = { ...isolated, NPM_REGISTRY: url }
   registry.refused = 'quorate'
-  t.match(await run(RELEASE, ['publish-packages'], variables), { code: 1, stderr: 'E403' })
+  matches(t, await run(RELEASE, ['publish-packages'], variables), { code: 1, stderr: /E403/ })
   t.ok(registry.tarballOf('quorate-client'))
   registry.refused = undefined
   await must(RELEASE, ['publish-packages'], variables)
@@ -132,7 +133,7 @@ await t.test('publish-packages sends both packages, and continues after a failur
 await t.test('publish-chart pushes a chart that names the published image', LONG, async (t) => {
   await must(RELEASE, ['publish-chart'], { ...isolated, IMAGE_REGISTRY: imageRegistry })
   const args = ['template', 'etcd', `oci://${imageRegistry}/charts/quorate`, '--version', version]
-  t.match(await must(mustFindTool('helm'), args, isolated), `${imageRegistry}/quorate:${version}`)
+  t.match(await must(mustFindTool('helm'), args, isolated), containing(`${imageRegistry}/quorate:${version}`))
 })
 
 await t.test('image builds and tries the image; publish-image gives both architectures one name', LONG, async (t) => {
@@ -144,7 +145,7 @@ await t.test('image builds and tries the image; publish-image gives both archite
   const variables = { ...isolated, DOCKER_HOST: engine.env['DOCKER_HOST'], IMAGE_REGISTRY: imageRegistry }
   await must(RELEASE, ['image', ...(engine.isOwn ? ['--network=host'] : [])], { ...engine.env, RELEASE_DIR: files })
   const [own, other] = process.arch === 'x64' ? (['amd64', 'arm64'] as const) : (['arm64', 'amd64'] as const)
-  t.match(await run(RELEASE, ['publish-image'], variables), { code: 1, stderr: `${other}.tar` })
+  matches(t, await run(RELEASE, ['publish-image'], variables), { code: 1, stderr: containing(`${other}.tar`) })
 
   saveStandIn(other)
   await must(RELEASE, ['publish-image'], variables)
@@ -157,7 +158,7 @@ await t.test('image builds and tries the image; publish-image gives both archite
     'linux/amd64',
     'linux/arm64',
   ])
-  t.match(await engine.docker('run', '--rm', '--network=none', name, 'quorate', 'version'), version)
+  t.match(await engine.docker('run', '--rm', '--network=none', name, 'quorate', 'version'), containing(version))
   const tags = [name, ...[own, other].map((arch) => `${name}-${arch}`)]
   await engine.docker('rmi', ...tags, ...[own, other, 'release'].map((each) => `quorate:${version}-${each}`))
 })

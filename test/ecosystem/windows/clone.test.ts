@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { LogCheck } from '../../support/log-check.js'
 import type { RangeResponse } from '../../support/messages.js'
@@ -61,7 +62,7 @@ t.test('a member serves, with its status page, and keeps its writes over a kill'
 
 t.test('a missing Visual C++ runtime is named', async (t) => {
   const result = await wine.run(['bin/quorate.js', '--version'], { WINEDLLOVERRIDES: 'vcruntime140=' })
-  t.match(result, { code: 1, output: /^quorate cannot run here: .*Visual C\+\+ Redistributable.*\n$/ })
+  matches(t, result, { code: 1, output: /^quorate cannot run here: .*Visual C\+\+ Redistributable.*\n$/ })
 })
 
 t.test('the quick tests pass', async (t) => {

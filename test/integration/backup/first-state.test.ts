@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { GrpcClient } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
@@ -74,7 +75,7 @@ const story = async (t: Test, workbench: Workbench, from: string): Promise<void>
   const watch = one.client.stream<{ canceled: boolean; compact_revision: string }>('Watch/Watch')
   watch.send({ create_request: { key: Buffer.from('k'), start_revision: String(revision + 1) } })
   await watch.next()
-  t.match(await watch.next(), { canceled: true, compact_revision: /^1000\d+$/ }, 'a watcher of before notices')
+  matches(t, await watch.next(), { canceled: true, compact_revision: /^1000\d+$/ }, 'a watcher of before notices')
   watch.cancel()
 
   await Promise.all(members.map((member) => member.kill()))

@@ -30,6 +30,7 @@ import { putRecord } from '#support/backup/archive/archive.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
+import { matches } from '#support/match.js'
 import { readState } from './state.js'
 import { FATES, PART_BYTES, UnrulyStore } from './unruly-store.js'
 
@@ -198,7 +199,7 @@ t.test('a long log has few parts, and a reader follows it when they are replaced
   await log.close()
   await store.idle()
   t.same([...bucket.objects.keys()], [LOG], 'as earlier releases read it')
-  t.match((await scanOf(archive)).runs, [{ after: 1, to: 70 }])
+  matches(t, (await scanOf(archive)).runs, [{ after: 1, to: 70 }])
 })
 
 t.test('a copy in a directory has the unfinished log, and a lost part is corruption', async (t) => {
@@ -211,7 +212,14 @@ t.test('a copy in a directory has the unfinished log, and a lost part is corrupt
   const { runs, corruptions } = await scanOf(await Archive.open(copy))
   t.same([runs, corruptions, await copy.listOthers()], [[{ after: 1, to: 70, position: 0 }], [], []])
   await fs.remove(join(path, [...bucket.objects.keys()].sort().at(-2)!))
-  t.match(await scanOf(await Archive.open(copy)), { runs: [{ to: 68 }], corruptions: [{ isCut: false }] })
+  // Revision 70 may have begun in the lost part, so the run after the gap is empty.
+  matches(t, await scanOf(await Archive.open(copy)), {
+    runs: [
+      { after: 1, to: 68 },
+      { after: 70, to: 70 },
+    ],
+    corruptions: [{ isCut: false }],
+  })
   await copy.remove(LOG)
   t.same(await fs.list(path), [])
 })
@@ -230,7 +238,7 @@ t.test('tidying up is never fatal', async (t) => {
     await store.prepare(0)
     await (await logUpTo(store, 3)).close()
     await store.idle()
-    t.match((await scanOf(await Archive.open(store))).runs, [{ to: 3 }], kind)
+    matches(t, (await scanOf(await Archive.open(store))).runs, [{ to: 3 }], kind)
     t.equal(warnings.length, count)
   }
   const path = temporaryDirectory(t)

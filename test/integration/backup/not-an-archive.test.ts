@@ -6,6 +6,7 @@ import t, { type Test } from 'tap'
 import { RecordKind, encodeRecord, encodeSeen } from '#src/backup/archive/records.js'
 import { putRecord } from '#support/backup/archive/archive.js'
 import { seededRandom } from '#support/base.js'
+import { containing, matches } from '#support/match.js'
 import { mustRun } from '#support/server/config.js'
 import { newestStates } from '#src/tools/cli/backup/newest.js'
 import { type Logger, noEventHistory, silentLogger } from '#src/env/index.js'
@@ -115,7 +116,7 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
     [{ [LOG]: log }, /^waits: .*no full snapshot/],
     [HALF_ZEROED, /^waits: .*\.events is corrupt from byte \d+ on/],
   ]
-  for (const [files, outcome] of table) t.match(await read(await made(files)), outcome, Object.keys(files).join())
+  for (const [files, outcome] of table) matches(t, await read(await made(files)), outcome, Object.keys(files).join())
   t.match(await read(`${await made({ 'snapshot.db': full })}/snapshot.db`), /^waits: .*is (not a directory|an object)/)
 
   for (const files of [{}, { [FULL]: full }]) {
@@ -135,7 +136,7 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
   t.equal(await newestStates.contentOf(at), content, 'a recorded order does not change the content')
   t.match(await read(at, order('19:00+01:00')), /^waits: a cluster was already restored/)
   t.match(await read(at, order('19:00')), /^read an earlier state/)
-  t.match(await read(at), RESTORED)
+  matches(t, await read(at), RESTORED)
 }
 
 const putFiles = async (at: string, files: Files): Promise<void> => {
@@ -193,8 +194,13 @@ t.test('logs the age, and waits above --quorate-restore-max-age', async (t) => {
   const seen = encodeRecord(RecordKind.seen, Date.now() + 2 * HOUR_MS, encodeSeen(WRITES + 1))
   await putFiles(idle, { ...WHOLE, [LOG]: Buffer.concat([log, seen]) })
   const meanwhile = (): Promise<void> => putFiles(idle, { [LOG]: Buffer.concat([log, seen, seen]) })
-  t.match(await read(idle, { flags, laterMs: 2 * HOUR_MS - 300_000, meanwhile }), RESTORED, 'a live archive may grow')
-  t.match(await read(idle, { flags, laterMs: 3 * HOUR_MS }), RESTORED)
+  matches(
+    t,
+    await read(idle, { flags, laterMs: 2 * HOUR_MS - 300_000, meanwhile }),
+    RESTORED,
+    'a live archive may grow',
+  )
+  matches(t, await read(idle, { flags, laterMs: 3 * HOUR_MS }), RESTORED)
 })
 
 t.test('a member records only an order that it carried out, and tries again after a failure', async (t) => {
@@ -214,7 +220,7 @@ t.test('a member records only an order that it carried out, and tries again afte
   t.same(warnings, [], 'a member that was not restored does not open the archive')
   await putFiles(config.memberDir, { 'order.restoring.a': '' })
   await state.recordOrder()
-  t.match(warnings, [/^failed to record the restore/])
+  matches(t, warnings, [/^failed to record the restore/])
   mkdirSync(from)
   await state.recordOrder()
   t.same([readdirSync(from), readdirSync(config.memberDir)], [['order.restore.a'], ['order.restore.a']])
@@ -227,18 +233,18 @@ t.test('the list shows a pause, and both kinds of restore warn of a time within 
   const seen = encodeRecord(RecordKind.seen, endMs - HOUR_MS, encodeSeen(WRITES + 1))
   await putFiles(from, { ...WHOLE, [LOG]: Buffer.concat([log, seen, putRecord(WRITES + 2, endMs)]) })
   const listed = await quorateCommand(workbench, ['backup', 'list', '--from', from, '-w', 'json'])
-  t.match(listed.stdout, `"pauses":[{"from":"${begin}","to":"${end}"}]`)
+  t.match(listed.stdout, containing(`"pauses":[{"from":"${begin}","to":"${end}"}]`))
   const warning = new RegExp(`may lack changes.*"state-of": ?"${begin}".*"${asked}"`)
   const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
-  t.match(await quorateCommand(workbench, [...args, `--to-time=${asked}`]), { code: 0, stderr: warning })
+  matches(t, await quorateCommand(workbench, [...args, `--to-time=${asked}`]), { code: 0, stderr: warning })
   const warnings: string[] = []
   await read(from, { flags: [`--quorate-restore-to-time=${asked}`], logger: warningsTo(warnings) })
-  t.match(warnings, [warning])
+  matches(t, warnings, [warning])
 })
 
 t.test('backup restore warns of a corrupt end', async (t) => {
   const from = workbench.directory()
   await putFiles(from, HALF_ZEROED)
   const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
-  t.match(await quorateCommand(workbench, args), { code: 0, stderr: /is corrupt from byte/ })
+  matches(t, await quorateCommand(workbench, args), { code: 0, stderr: /is corrupt from byte/ })
 })

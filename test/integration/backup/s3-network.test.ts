@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { S3Bucket, connectS3 } from '#src/backup/archive/s3/index.js'
 import { seededRandom } from '#support/base.js'
+import { matches, rejects } from '#support/match.js'
 import { storeAgents } from '#src/tools/cli/backup/agents.js'
 import { memorySource } from '#src/storage/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
@@ -150,7 +151,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     await archivers.stop()
     const dataDir = join(workbench.directory(), 'restored')
     const restored = await quorate(['backup', 'restore', '--from', place, '--data-dir', dataDir], env)
-    t.match(restored, { code: 0, stdout: new RegExp(`^Restored revision ${KEYS + 1}, `) }, restored.stderr)
+    matches(t, restored, { code: 0, stdout: new RegExp(`^Restored revision ${KEYS + 1}, `) }, restored.stderr)
     const again = workbench.own(new GrpcClient((await workbench.start('quorate', { dataDir })).endpoint))
     const everything = { key: Buffer.from([0]), range_end: Buffer.from([0]) }
     const [before, after] = await Promise.all(
@@ -186,8 +187,8 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     const content = memorySource('x', Buffer.alloc(6 * 1024 * 1024))
     const refusing = await open('x', { AWS_MAX_ATTEMPTS: '1' })
     const advice = /NotImplemented: .*; .* set AWS_REQUEST_CHECKSUM_CALCULATION=when_required$/
-    await t.rejects(refusing.put('a', Buffer.from('a')), { message: advice })
-    await t.rejects(refusing.upload('a', content), { message: advice })
+    await rejects(t, refusing.put('a', Buffer.from('a')), { message: advice })
+    await rejects(t, refusing.upload('a', content), { message: advice })
     const settings = {
       AWS_REQUEST_CHECKSUM_CALCULATION: 'when_required',
       AWS_RESPONSE_CHECKSUM_VALIDATION: 'when_required',

@@ -13,6 +13,7 @@ import { Archive, listTimelines, verifyArchive } from '#src/backup/archive/index
 import { connectS3, S3Bucket, S3Store } from '#src/backup/archive/s3/index.js'
 import { TestingArchive } from '#support/backup/archive/archive.js'
 import { runSeed, seededRandom } from '#support/base.js'
+import { matches, rejects } from '#support/match.js'
 import { storeAgents } from '#src/tools/cli/backup/agents.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
@@ -119,7 +120,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     failFirst(2, /^PUT/, SLOW_DOWN)
     await log.append(Buffer.from('two'))
     failFirst(100, /^PUT/, SLOW_DOWN)
-    await t.rejects(log.append(Buffer.from('three')), { message: /^s3:\/\/backups\/log: SlowDown/ })
+    await rejects(t, log.append(Buffer.from('three')), { message: /^s3:\/\/backups\/log: SlowDown/ })
     failFirst(2, /^GET .*events/, 'cut')
     t.equal(String(await readAll(store, LOG)), 'onetwo')
     await log.append(Buffer.from('three'))
@@ -216,7 +217,8 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       yield Buffer.from('x')
     }
     const message = `${directory} has no room for a full snapshot; TMPDIR names another directory`
-    await t.rejects(
+    await rejects(
+      t,
       store.save(chunks(), async () => FULL),
       { message },
     )
@@ -301,7 +303,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
           .join(' ') ?? ''
       await waitFor(`the reasons "${reasons}"`, async () => (await failing()) === reasons, { intervalMs: 100 })
       const response = await fetch(`http://${address}/readyz`)
-      t.match(`${response.status} ${await response.text()}`, text)
+      matches(t, `${response.status} ${await response.text()}`, text)
     }
     refuse(/^PUT .*full-/)
     let archivers = await start('1s')
@@ -310,7 +312,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     await becomes('', /^200 ok/)
     refuse(/^PUT .*full-/)
     await becomes('snapshot_failed', /^503 cannot store a full snapshot: .*AccessDenied/)
-    await t.rejects(run(process.execPath, [PROGRAM, 'health', `http://${address}`]), { code: 1 })
+    await rejects(t, run(process.execPath, [PROGRAM, 'health', `http://${address}`]), { code: 1 })
     await archivers.stop()
 
     refuse(/^PUT/)
@@ -339,13 +341,13 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     failFirst(1, /^DELETE/, { status: 404, code: 'NoSuchKey' })
     await t.resolves(store.remove(FULL))
     failFirst(1, /^DELETE/, { status: 404, code: 'NoSuchBucket' })
-    await t.rejects(store.remove(FULL), { message: /: no such bucket$/ })
+    await rejects(t, store.remove(FULL), { message: /: no such bucket$/ })
     failFirst(1, /^DELETE/, { status: 404, code: 'NotFound' })
-    await t.rejects(store.remove(FULL), { message: /: NotFound/ }, 'a 404 that does not say what is missing')
+    await rejects(t, store.remove(FULL), { message: /: NotFound/ }, 'a 404 that does not say what is missing')
   })
 
   t.test('explains a problem in one line', async (t) => {
-    await t.rejects((await open('x', { bucket: 'none' })).list(), { message: 's3://none/x: no such bucket' })
+    await rejects(t, (await open('x', { bucket: 'none' })).list(), { message: 's3://none/x: no such bucket' })
     const store = await open('x')
     for (const [code, expected] of [
       ['AccessDenied', 's3://backups/x: the user may not list the bucket (AccessDenied)'],
@@ -355,7 +357,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       ['ExpiredToken', 's3://backups/x: the credentials have expired'],
     ] as const) {
       storage.fault = () => ({ status: 403, code })
-      await t.rejects(store.list(), { message: expected })
+      await rejects(t, store.list(), { message: expected })
     }
     storage.fault = () => ({
       status: 403,
@@ -363,7 +365,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     })
     await t.rejects(store.list(), /kms:Decrypt/)
     delete process.env.AWS_ACCESS_KEY_ID
-    await t.rejects((await open('x')).list(), { message: /^s3:\/\/backups\/x: no credentials: set AWS_ACCESS_KEY_ID/ })
+    await rejects(t, (await open('x')).list(), { message: /^s3:\/\/backups\/x: no credentials: set AWS_ACCESS_KEY_ID/ })
   })
 
   t.test('finds credentials and region like AWS tools', async (t) => {
@@ -434,12 +436,12 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
     process.env.AWS_ENDPOINT_URL_S3 = url
     process.env.AWS_MAX_ATTEMPTS = '1'
-    await t.rejects((await open('x')).list(), {
+    await rejects(t, (await open('x')).list(), {
       message: /^s3:\/\/backups\/x: .*: x509: certificate signed by unknown authority/,
     })
     const env = { ...environment, AWS_ENDPOINT_URL_S3: url, AWS_CA_BUNDLE: lab.path('ca.crt') }
     const listed = run(process.execPath, [PROGRAM, 'backup', 'list', '--from', 's3://backups/x'], { env })
-    await t.rejects(listed, { message: /s3:\/\/backups\/x: nothing that can be restored/ })
+    await rejects(t, listed, { message: /s3:\/\/backups\/x: nothing that can be restored/ })
   })
 
   t.test('a store that hangs does not delay the stop, and the next archiver continues', async (t) => {
@@ -571,7 +573,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       },
     )
     await waitFor('a log that is asked for', () => storage.requests.some((line) => line.includes('.events')))
-    t.match(await stuck.terminate(), { code: 128 + 15 })
+    matches(t, await stuck.terminate(), { code: 128 + 15 })
     t.equal(stuck.stderr, 'Error: interrupted\n')
     t.same(readdirSync(dirname(other)), [])
   })

@@ -4,6 +4,7 @@ import { type X509Certificate, generateKeyPairSync } from 'node:crypto'
 import { appendFileSync, chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { etcdctl } from '../../support/etcdctl.js'
@@ -34,15 +35,18 @@ t.test('creates a CA, the client root, and certificates and settings for each me
     t.equal(statSync(made.at(name)).mode & 0o777, name.endsWith('.key') ? 0o600 : 0o644, name)
   }
   t.same([daysLeft(made.certificate('ca')), daysLeft(made.certificate('root'))], [3650, 365])
-  t.match(made.certificate('root').toLegacyObject(), { ca: false, ext_key_usage: ['1.3.6.1.5.5.7.3.2'] })
-  t.match(made.certificate('m3/server').subjectAltName, 'DNS:m3.example, IP Address:10.0.0.3, DNS:localhost')
+  matches(t, made.certificate('root').toLegacyObject(), { ca: false, ext_key_usage: ['1.3.6.1.5.5.7.3.2'] })
+  t.match(
+    made.certificate('m3/server').subjectAltName,
+    containing('DNS:m3.example, IP Address:10.0.0.3, DNS:localhost'),
+  )
   t.ok(made.certificate('m2/peer').checkIP('fd00::2'))
-  t.has(made.settings('m2'), {
+  matches(t, made.settings('m2'), {
     ETCD_INITIAL_CLUSTER: 'm1=https://10.0.0.1:2380,m2=https://[fd00::2]:2380,m3=https://m3.example:2380',
     ETCD_INITIAL_CLUSTER_STATE: 'auto',
     ETCD_LISTEN_CLIENT_URLS: 'https://[fd00::2]:2379,https://127.0.0.1:2379',
   })
-  t.has(made.settings('m3'), { ETCD_LISTEN_PEER_URLS: 'https://0.0.0.0:2380' })
+  matches(t, made.settings('m3'), { ETCD_LISTEN_PEER_URLS: 'https://0.0.0.0:2380' })
 })
 
 t.test('a later run replaces no key, and its members join the cluster of the others', async (t) => {
@@ -50,7 +54,7 @@ t.test('a later run replaces no key, and its members join the cluster of the oth
   rmSync(pki.at('m3'), { recursive: true })
   const changed = await pki.changedBy('create m1=10.0.0.1 m4=10.0.0.4 --client root,app --days 20')
   t.strictSame(changed, ['app.crt', 'app.key', 'm1/etcd.env', 'm2/etcd.env', 'm4', ...filesOf('m4', ...MEMBER_FILES)])
-  t.has(pki.settings('m4'), {
+  matches(t, pki.settings('m4'), {
     ETCD_INITIAL_CLUSTER: 'm1=https://10.0.0.1:2380,m2=https://[fd00::2]:2380,m4=https://10.0.0.4:2380',
     ETCD_INITIAL_CLUSTER_STATE: 'join',
     ETCD_INITIAL_CLUSTER_TOKEN: pki.settings('m1')['ETCD_INITIAL_CLUSTER_TOKEN'],
@@ -76,14 +80,14 @@ t.test('every list names the current members, and a bootstrap needs only the ini
     })
     return [...new Set(texts)]
   }
-  t.match(await pki.must('create a4=10.0.0.4'), 'Copy the files of m1, m2, m3 to')
+  t.match(await pki.must('create a4=10.0.0.4'), /Copy the files of m1, m2, m3 to/)
   removeMembers(pki, 'm2', 'a4')
   await pki.must('create m2=fd00::2 a4=10.0.0.4')
   t.same([plans('m1', 'm2', 'm3'), plans('a4')], [['m1,m2,m3,a4 3 auto'], ['m1,m2,m3,a4 3 join']])
   removeMembers(pki, 'm3')
   t.notMatch(await pki.must('create m5=m3.example'), /remove|delete/i)
   removeMembers(pki, 'm2')
-  t.match(await pki.must('create m6=10.0.0.6'), 'Copy the files of a4, m1, m5 to')
+  t.match(await pki.must('create m6=10.0.0.6'), /Copy the files of a4, m1, m5 to/)
   t.same(plans('m1', 'a4', 'm5', 'm6'), ['a4,m1,m5,m6 0 join'])
   // As release 0.5.0 left it.
   writeFileSync(pki.at('m1/etcd.env'), made.read('m1/etcd.env'))
@@ -111,7 +115,11 @@ t.test("a read replica's list follows the voters, and names no replica", async (
 t.test('a further host changes only certificates, and an earlier command line does not take it away', async (t) => {
   const pki = made.copy()
   t.strictSame(await pki.changedBy('create m1=10.0.0.1,db.test,*.db.test'), ['m1/peer.crt', 'm1/server.crt'])
-  t.match(pki.certificate('m1/peer'), { subject: 'CN=quorate:peer', subjectAltName: 'DNS:db.test, DNS:*.db.test' })
+  matches(t, pki.certificate('m1/peer'), {
+    subject: 'CN=quorate:peer',
+    subjectAltName:
+      'IP Address:10.0.0.1, DNS:db.test, DNS:*.db.test, DNS:localhost, IP Address:127.0.0.1, IP Address:0:0:0:0:0:0:0:1',
+  })
   t.strictSame(await pki.changedBy(`create ${ALL}`), [])
   t.match(await pki.must('create m1=10.0.0.1,10.1.0.1'), /Warning: .* lacks 10.1.0.1 in ETCD_LISTEN_CLIENT_URLS/)
 })
@@ -123,7 +131,7 @@ t.test("the cluster token outlasts the members' directories", async (t) => {
   removeMembers(pki, 'm1')
   await pki.must(`create ${ALL}`)
   removeMembers(pki, 'm1', 'm2', 'm3')
-  t.match(await pki.must(`create ${ALL}`), `Kept the cluster token ${made.settings('m1')[TOKEN]}`)
+  t.match(await pki.must(`create ${ALL}`), containing(`Kept the cluster token ${made.settings('m1')[TOKEN]}`))
   for (const name of ['m1', 'm2', 'm3']) t.strictSame(pki.settings(name), made.settings(name))
   removeMembers(pki, 'm1', 'm2', 'm3', 'cluster.env')
   t.match(await pki.must(`create ${ALL}`), /Warning: the cluster token is new/)
@@ -147,7 +155,7 @@ t.test("another address keeps the operator's edits, and says so", async (t) => {
   appendFileSync(pki.at('m1/etcd.env'), edits)
   t.match(await pki.must('create m1=10.0.0.9'), /Warning: .* keeps its edited ETCD_LISTEN_PEER_URLS/)
   t.ok(pki.read('m1/etcd.env').endsWith(edits))
-  t.has(pki.settings('m1'), { ETCD_ADVERTISE_CLIENT_URLS: 'https://10.0.0.9:2379' })
+  matches(t, pki.settings('m1'), { ETCD_ADVERTISE_CLIENT_URLS: 'https://10.0.0.9:2379' })
 })
 
 t.test('a nameless client has no common name', async (t) => {
@@ -202,7 +210,7 @@ t.test('certificates of an own CA verify, or none is written', { skip: missingOp
   }
   const refuses = async (pki: Pki, line: string, error: RegExp): Promise<void> => {
     const before = pki.contents()
-    t.match(await pki.run(line), { code: 1, output: error }, line)
+    matches(t, await pki.run(line), { code: 1, output: error }, line)
     t.strictSame(pki.contents(), before)
   }
   ownCa('top', '-addext', 'nameConstraints=critical,permitted;DNS:.corp.test,permitted;IP:10.0.0.0/255.0.0.0')
@@ -227,23 +235,23 @@ t.test('certificates of an own CA verify, or none is written', { skip: missingOp
   await moving.must('create m1=m1.corp.test')
   withCa('top', [], moving, 'ca.new')
   for (const round of [1, 2, 3]) await moving.must(`rotate ${round}`)
-  t.match(lab.openssl('verify', '-CAfile', 'top.crt', moving.at('m1/peer.crt')), ': OK', 'after a rotation to it')
+  t.match(lab.openssl('verify', '-CAfile', 'top.crt', moving.at('m1/peer.crt')), /: OK$/m, 'after a rotation to it')
 })
 
 t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {
   const pki = new Pki(workbench)
   const script = (...args: string[]) =>
     spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, ...args], { encoding: 'utf8' })
-  t.match(script(), { status: 0, stderr: /^$/ })
+  matches(t, script(), { status: 0, stderr: /^$/ })
   const before = pki.contents()
   const files = MEMBER_FILES.filter((name) => name !== 'etcd.env')
   const members = ['tls1', 'tls2', 'tls3'].flatMap((name) => [name, ...filesOf(name, ...files)])
   t.strictSame(Object.keys(before), ['ca.crt', 'ca.key', 'client.crt', 'client.key', ...members])
-  t.match(script('tls1', 'n1=10.0.0.11,*.example'), { status: 0 })
-  t.has(pki.contents(), before)
-  t.match(pki.certificate('n1/peer'), {
+  matches(t, script('tls1', 'n1=10.0.0.11,*.example'), { status: 0 })
+  matches(t, pki.contents(), before)
+  matches(t, pki.certificate('n1/peer'), {
     subject: /^CN=n1$/,
-    subjectAltName: '10.0.0.11, DNS:*.example, DNS:n1, DNS:localhost',
+    subjectAltName: containing('10.0.0.11, DNS:*.example, DNS:n1, DNS:localhost'),
   })
   const modes = ['', 'ca.key', 'n1', 'n1/peer.key'].map((name) => statSync(pki.at(name)).mode & 0o777)
   t.strictSame(modes, [0o700, 0o600, 0o755, 0o644])
@@ -262,7 +270,7 @@ t.test('renewal keeps names and keys, unless it is asked for new keys', async (t
   const certificates = ['m1', 'm2', 'm3'].flatMap((name) => filesOf(name, 'peer.crt', 'server.crt'))
   t.strictSame(await pki.changedBy('renew --days 700'), [...certificates, 'root.crt'])
   const { subject, subjectAltName, keyUsage } = made.certificate('m3/peer')
-  t.match(pki.certificate('m3/peer'), { subject, subjectAltName, keyUsage })
+  matches(t, pki.certificate('m3/peer'), { subject, subjectAltName, keyUsage })
   t.equal(daysLeft(pki.certificate('m3/peer')), 700)
   t.strictSame(await pki.changedBy('renew m2 --new-keys'), filesOf('m2', ...MEMBER_FILES.slice(2)))
   t.equal(statSync(pki.at('m2/peer.key')).mode & 0o777, 0o600)
@@ -275,7 +283,7 @@ t.test('no certificate outlasts its CA, and an extended CA verifies the earlier 
   t.equal(daysLeft(pki.certificate('app')), 30)
   await pki.writeCa([-2, -1], key)
   for (const line of ['renew', 'create m2']) {
-    t.match(await pki.run(line), { code: 1, output: /^Error: pki.ca.crt expired on .* "quorate cert renew --ca"/ })
+    matches(t, await pki.run(line), { code: 1, output: /^Error: pki.ca.crt expired on .* "quorate cert renew --ca"/ })
   }
   t.strictSame(await pki.changedBy('renew --ca app'), ['app.crt', 'ca.crt', 'm1/ca.crt'])
   const [ca, earlier] = [pki.certificate('ca'), pki.certificate('m1/server')]
@@ -372,7 +380,8 @@ t.test('etcd and etcdctl accept new and renewed certificates', { skip: missing('
   const putEverywhere = async (): Promise<void> => {
     const tls = ['--cacert', pki.at('ca.crt'), '--cert', pki.at('root.crt'), '--key', pki.at('root.key')]
     for (const url of [`https://127.0.0.1:${ports[0]}`, `https://localhost:${ports[2]}`]) {
-      t.match(
+      matches(
+        t,
         await etcdctl(url, [...tls, '--dial-timeout=20s', '--command-timeout=20s', 'put', 'a', 'b']),
         { stdout: 'OK\n' },
         url,

@@ -7,6 +7,7 @@ import { startCluster, startEtcd } from '#src/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { CLUSTER_FLAGS, connectionOf, reach } from '#src/tools/cli/common/connection.js'
 import { parseFlags } from '#src/tools/cli/common/flags.js'
+import { matches, rejects } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -28,7 +29,7 @@ t.test('commands do not wait for endpoints that refuse or are silent', async (t)
   const flags = [`--endpoints=${silent.endpoint},${refusing.endpoint},${etcd.endpoint}`, ...PATIENT]
   t.same(await quorateCommand(workbench, ['put', 'k', 'v', ...flags]), { code: 0, stdout: 'OK\n', stderr: '' })
   const file = join(workbench.directory(), 'snapshot.db')
-  t.match(await quorateCommand(workbench, ['snapshot', 'save', file, ...flags]), { code: 0, stderr: /^$/ })
+  matches(t, await quorateCommand(workbench, ['snapshot', 'save', file, ...flags]), { code: 0, stderr: /^$/ })
   t.ok(statSync(file).size > 0)
 })
 
@@ -39,7 +40,7 @@ t.test('a write whose connection breaks is not sent again', async (t) => {
   const endpoints = workbench.own(reach([relay.endpoint], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
   const held = relay.holdAt('only once')
   const request = messageOf(PutRequest, { key: Buffer.from('only once') })
-  const failed = t.rejects(endpoints.any(KVService, KVService.methods.put, request), { code: 'UNAVAILABLE' })
+  const failed = rejects(t, endpoints.any(KVService, KVService.methods.put, request), { code: 'UNAVAILABLE' })
   await held
   relay.cut()
   await failed
@@ -58,10 +59,13 @@ t.test('snapshot save passes a member without a leader, unless all are', async (
   const save = (...urls: string[]) =>
     quorateCommand(workbench, ['snapshot', 'save', file, `--endpoints=${urls.join()}`, ...PATIENT])
   await healthy.client.put('k', 'of the healthy member')
-  t.match(await save(alone, healthy.endpoint), { code: 0 })
+  matches(t, await save(alone, healthy.endpoint), { code: 0 })
   t.ok(readFileSync(file).includes('of the healthy member'))
   const relay = workbench.own(await relayTo(alone))
-  t.match(await save(alone, relay.endpoint), { code: 0, stderr: /^(Warning: no snapshot from \S+ .*no leader\n){2}$/ })
+  matches(t, await save(alone, relay.endpoint), {
+    code: 0,
+    stderr: /^(Warning: no snapshot from \S+ .*no leader\n){2}$/,
+  })
 })
 
 t.test('each TLS mistake gets one line with its remedy', { skip: missingOpenssl }, async (t) => {
@@ -100,7 +104,7 @@ t.test('each TLS mistake gets one line with its remedy', { skip: missingOpenssl 
   ]
   for (const [url, files, expected] of cases) {
     const outcome = await outcomeOf(url, files).catch((error: Error) => error.message)
-    t.match(outcome, expected, `${url} ${JSON.stringify(files)}`)
+    matches(t, outcome, expected, `${url} ${JSON.stringify(files)}`)
     t.notMatch(outcome, /\n|Resolution note|SSL routines/)
   }
 })

@@ -1,5 +1,6 @@
 // Command lines and variables that users bring along from etcdctl.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -20,49 +21,49 @@ t.test('flags may precede the command', async (t) => {
     [`${at} help get`, /^Gets a key/],
     [`${at} -w json version`, /^\{"version"/],
   ] as const)
-    t.match(await run(line), { code: 0, stdout }, line)
-  t.match(await run(`${at} statsu`), { code: 1, stderr: /Did you mean "quorate status"/ })
+    matches(t, await run(line), { code: 0, stdout }, line)
+  matches(t, await run(`${at} statsu`), { code: 1, stderr: /Did you mean "quorate status"/ })
 })
 
 t.test("the value of a server's flag is no command", async (t) => {
   for (const flags of ['--name get', '-name status', '--force-new-cluster --name put', '--name=a --data-dir backup'])
-    t.match(await run(`${flags} --version`), { code: 0, stdout: /^etcd Version/ }, flags)
-  t.match(await run('--name=a get'), { code: 1, stderr: /'get' is not a valid flag|\\"get\\" is not a valid flag/ })
+    matches(t, await run(`${flags} --version`), { code: 0, stdout: /^etcd Version/ }, flags)
+  matches(t, await run('--name=a get'), { code: 1, stderr: /'get' is not a valid flag|\\"get\\" is not a valid flag/ })
 })
 
 t.test("variables set only etcdctl's global flags", async (t) => {
   const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_PREFIX: 'true', ETCDCTL_FROM_KEY: 'true', ETCDCTL_REV: 'x' }
   await run(`${at} put ab 1`)
-  t.match(await run('del a', env), { code: 0, stdout: /^0\n$/ })
-  t.match(await run('get ab', { ...env, ETCDCTL_WRITE_OUT: 'json' }), { code: 0, stdout: /"count":1/ })
+  matches(t, await run('del a', env), { code: 0, stdout: /^0\n$/ })
+  matches(t, await run('get ab', { ...env, ETCDCTL_WRITE_OUT: 'json' }), { code: 0, stdout: /"count":1/ })
   const save = `snapshot save ${workbench.directory()}/b.db`
-  t.match(await run(save, { ...env, ETCDCTL_DATA_DIR: workbench.directory() }), { code: 0, stdout: /saved/ })
+  matches(t, await run(save, { ...env, ETCDCTL_DATA_DIR: workbench.directory() }), { code: 0, stdout: /saved/ })
 })
 
 t.test('a variable with an invalid value gets a warning, and a valid U+FFFD none', async (t) => {
   const stderr = /^Warning: invalid value "yes" for ETCDCTL_DEBUG: .*; using false\n$/
-  t.match(await run(`${at} put debug 1`, { ETCDCTL_DEBUG: 'yes' }), { code: 0, stdout: 'OK\n', stderr })
+  matches(t, await run(`${at} put debug 1`, { ETCDCTL_DEBUG: 'yes' }), { code: 0, stdout: 'OK\n', stderr })
   // Other systems hide whether the bytes were valid.
-  if (process.platform === 'linux') t.match(await run(`${at} put a \uFFFD`), { code: 0, stderr: /^$/ })
+  if (process.platform === 'linux') matches(t, await run(`${at} put a \uFFFD`), { code: 0, stderr: /^$/ })
 })
 
 t.test('the commands for snapshot files ignore connection flags', async (t) => {
   const directory = workbench.directory()
   const flags = `${at} --cacert none --cert=none --key none --user=root`
   await run(`${at} snapshot save ${directory}/a.db`)
-  t.match(await run(`${flags} snapshot status ${directory}/a.db -w json`), { code: 0, stdout: /^\{"hash"/ })
-  t.match(await run(`snapshot restore ${directory}/a.db --data-dir ${directory}/data ${flags}`), { code: 0 })
+  matches(t, await run(`${flags} snapshot status ${directory}/a.db -w json`), { code: 0, stdout: /^\{"hash"/ })
+  matches(t, await run(`snapshot restore ${directory}/a.db --data-dir ${directory}/data ${flags}`), { code: 0 })
 })
 
 t.test('variables set every flag of the commands that etcdctl lacks', async (t) => {
   await run(`${at} put gone/a 1`)
   await run(`${at} del gone/a`)
   const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_PREFIX: 'true', ETCDCTL_APPLY: 'true' }
-  t.match(await run('undelete gone/', env), { code: 0 })
-  t.match(await run('get gone/a', env), { code: 0, stdout: 'gone/a\n1\n' })
+  matches(t, await run('undelete gone/', env), { code: 0 })
+  matches(t, await run('get gone/a', env), { code: 0, stdout: 'gone/a\n1\n' })
 })
 
 t.test("etcdctl's other commands work too", async (t) => {
-  t.match(await run(`${at} member list`), { code: 0, stdout: /^[\da-f]+, started, default, / })
-  t.match(await run(`${at} check perf --load=none`), { code: 4, stderr: /^Error: unknown load option none\n$/ })
+  matches(t, await run(`${at} member list`), { code: 0, stdout: /^[\da-f]+, started, default, / })
+  matches(t, await run(`${at} check perf --load=none`), { code: 4, stderr: /^Error: unknown load option none\n$/ })
 })

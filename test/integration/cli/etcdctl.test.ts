@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import { type Child, cleanEnvironment } from '../../support/child.js'
 import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
@@ -48,11 +49,11 @@ t.test('under the name of a tool, the program has its commands and starts no ser
   ] as const) {
     const child = workbench.spawn(process.execPath, [linkNamed(workbench, name), ...args], { cwd })
     const { code } = await child.exited
-    t.match({ code, stdout: child.stdout, stderr: child.stderr }, expected, `${name} ${args.join(' ')}`)
+    matches(t, { code, stdout: child.stdout, stderr: child.stderr }, expected, `${name} ${args.join(' ')}`)
   }
   t.strictSame(readdirSync(cwd), [])
-  t.match(await etcdctl('version'), { code: 0, stdout: /^etcdctl version: 3\.7\.\d+\nAPI version: 3\.7\n$/ })
-  t.match(await etcdctl('backup list'), { code: 1, stderr: /unknown command "backup" for "etcdctl"/ })
+  matches(t, await etcdctl('version'), { code: 0, stdout: /^etcdctl version: 3\.7\.\d+\nAPI version: 3\.7\n$/ })
+  matches(t, await etcdctl('backup list'), { code: 1, stderr: /unknown command "backup" for "etcdctl"/ })
 })
 
 t.test('only the name etcdctl gives up the ways of the released commands', async (t) => {
@@ -62,11 +63,11 @@ t.test('only the name etcdctl gives up the ways of the released commands', async
     ['get a --command-timeout=59s', { code: 0 }, { code: 1, stderr: /conflicting .* ETCDCTL_COMMAND_TIMEOUT/ }],
     ['member remvoe 1', { code: 1 }, { code: 0, stderr: /Did you mean "etcdctl member remove"/ }],
   ] as const) {
-    t.match(await quorate(line), own, `quorate ${line}`)
-    t.match(await etcdctl(line), exact, `etcdctl ${line}`)
+    matches(t, await quorate(line), own, `quorate ${line}`)
+    matches(t, await etcdctl(line), exact, `etcdctl ${line}`)
   }
-  t.match(await quorate('del a -w table'), { code: 4 })
-  t.match(await quorate('get a'), { stdout: 'a\nb\n' }, 'a refused format deletes nothing')
+  matches(t, await quorate('del a -w table'), { code: 4 })
+  matches(t, await quorate('get a'), { stdout: 'a\nb\n' }, 'a refused format deletes nothing')
 })
 
 t.test("under its own name, the word after watch's -- ends the range, as in 0.3.0", async (t) => {
@@ -81,21 +82,21 @@ t.test("under its own name, the word after watch's -- ends the range, as in 0.3.
 t.test('leases and transactions', async (t) => {
   const id = (await quorate('lease grant 600')).stdout.split(' ')[1]!
   const stdin = `create("t") = "0"\n\nput t "a b" --lease=${id}\n\nget t\n\n`
-  t.match(await quorate('txn', stdin), { stdout: /^SUCCESS\n\nOK\n$/ })
-  t.match(await quorate('txn', stdin), { stdout: /^FAILURE\n\nt\na b\n$/ })
-  t.match(await quorate('txn', `lease("t") = "${id}"\n\n\n\n`), { stdout: /^SUCCESS\n$/ })
-  t.match(await quorate('txn', '\ndel t\n\n'), { code: 3 }, 'input that is cut off')
-  t.match(await quorate(`lease timetolive ${id} --keys`), { stdout: /TTL\(600s\).*attached keys\(\[t\]\)/ })
-  t.match(await quorate('get t --stream -w json'), { stdout: /"value":"YSBi","lease":\d+\}\],"count":1\}\n$/ })
-  t.match(await quorate(`lease revoke ${id}`), { stdout: `lease ${id} revoked\n` })
-  t.match(await quorate('get t -w fields'), { stdout: /"Count" : 0\n$/ })
+  matches(t, await quorate('txn', stdin), { stdout: /^SUCCESS\n\nOK\n$/ })
+  matches(t, await quorate('txn', stdin), { stdout: /^FAILURE\n\nt\na b\n$/ })
+  matches(t, await quorate('txn', `lease("t") = "${id}"\n\n\n\n`), { stdout: /^SUCCESS\n$/ })
+  matches(t, await quorate('txn', '\ndel t\n\n'), { code: 3 }, 'input that is cut off')
+  matches(t, await quorate(`lease timetolive ${id} --keys`), { stdout: /TTL\(600s\).*attached keys\(\[t\]\)/ })
+  matches(t, await quorate('get t --stream -w json'), { stdout: /"value":"YSBi","lease":\d+\}\],"count":1\}\n$/ })
+  matches(t, await quorate(`lease revoke ${id}`), { stdout: `lease ${id} revoked\n` })
+  matches(t, await quorate('get t -w fields'), { stdout: /"Count" : 0\n$/ })
 })
 
 t.test('the transaction of docs/reference/commands.md', async (t) => {
   const script = `quorate() { cat; }\n${example('docs/reference/commands.md', 'printf')}`
   const stdin = execFileSync('sh', ['-c', script], { encoding: 'utf8' })
-  t.match(await quorate('txn', stdin), { stdout: /^SUCCESS\n\nOK\n$/ })
-  t.match(await quorate('txn', stdin), { stdout: /^FAILURE\n\nowner\nfirst one\n$/ })
+  matches(t, await quorate('txn', stdin), { stdout: /^SUCCESS\n\nOK\n$/ })
+  matches(t, await quorate('txn', stdin), { stdout: /^FAILURE\n\nowner\nfirst one\n$/ })
 })
 
 t.test('a lock has one holder, and passes on when that is stopped', async (t) => {
@@ -109,10 +110,10 @@ t.test('a lock has one holder, and passes on when that is stopped', async (t) =>
     waitFor(`${count} keys`, async () => (await quorate('get l/ --prefix --count-only')).stdout === `${count}\n`)
   await queued(3)
   third.signal('SIGTERM')
-  t.match(await third.exited, { code: 1 })
+  matches(t, await third.exited, { code: 1 })
   t.notOk(existsSync(mark))
   first.signal('SIGINT')
-  t.match([await first.exited, await second.exited], [{ code: 0 }, { code: 7 }])
+  matches(t, [await first.exited, await second.exited], [{ code: 0 }, { code: 7 }])
   t.match(second.stdout, /^l\/\w+\n$/)
   await queued(0)
 })
@@ -122,8 +123,8 @@ t.test('an election is observed, and a leader exits when its key is gone', async
   const [key] = await printed(leader, /^e\/\w+(?=\none\n)/)
   await printed(observer, new RegExp(`^${key}\none\n`))
   await quorate(`del ${key}`)
-  t.match(await leader.exited, { code: 1 })
-  t.match(await observer.terminate(), { code: 0 })
+  matches(t, await leader.exited, { code: 1 })
+  matches(t, await observer.terminate(), { code: 0 })
 })
 
 /** Variables with which the program cannot load koffi, as on a system without a build of it. */
@@ -143,7 +144,7 @@ t.test('a terminal does not show passwords', { skip: missing('script') }, async 
     child.write('wrong\x15secreä\x7ft\r')
     await printed(child, /confirmation: $/)
     child.write('secret\r')
-    t.match(await child.exited, { code: 0 })
+    matches(t, await child.exited, { code: 0 })
     t.equal(
       child.stdout,
       `Password of ${name}: \r\nType password of ${name} again for confirmation: \r\nUser ${name} created\r\n`,
@@ -156,7 +157,7 @@ const ON_LINUX = { skip: process.platform !== 'linux' && 'it needs Linux' }
 t.test('without the C library, lock passes descriptors on', ON_LINUX, async (t) => {
   const args = ['-c', `echo passed | "$@" lock fd -- sh -c 'cat <&5' 5<&0`, '-', process.execPath, link]
   const child = workbench.spawn('sh', args, { env: { ...cleanEnvironment(), ...env, ...WITHOUT_LIBC } })
-  t.match(await child.exited, { code: 0 })
+  matches(t, await child.exited, { code: 0 })
   t.equal(child.stdout, 'passed\n')
 })
 
@@ -192,28 +193,36 @@ t.test('users and roles', async (t) => {
     ['user grant-role u r'],
     ['auth enable'],
   ] as const)
-    t.match(await quorate(line, stdin), { code: 0 }, line)
-  t.match(await quorate('put p/a --user=u', 'p\nthe value'), { code: 0, stdout: /^OK\n$/ })
-  t.match(await quorate('get p/a --user=u:p'), { stdout: 'p/a\nthe value\n' })
-  t.match(await quorate('get a --user=u:p'), { code: 1, stderr: /permission denied/ })
-  t.match(await etcdctl('get a --user=u:wrong'), { code: 2, stderr: /authentication failed/ })
-  t.match(await quorate('user get u --detail --user=root:secret'), { stdout: 'KV Write:\n\t[p/, p0) (prefix p/)\n' })
-  t.match(await quorate('auth disable --user=root:secret'), { code: 0 })
+    matches(t, await quorate(line, stdin), { code: 0 }, line)
+  matches(t, await quorate('put p/a --user=u', 'p\nthe value'), { code: 0, stdout: /^OK\n$/ })
+  matches(t, await quorate('get p/a --user=u:p'), { stdout: 'p/a\nthe value\n' })
+  matches(t, await quorate('get a --user=u:p'), { code: 1, stderr: /permission denied/ })
+  matches(t, await etcdctl('get a --user=u:wrong'), { code: 2, stderr: /authentication failed/ })
+  matches(t, await quorate('user get u --detail --user=root:secret'), {
+    stdout: containing('KV Write:\n\t[p/, p0) (prefix p/)\n'),
+  })
+  matches(t, await quorate('auth disable --user=root:secret'), { code: 0 })
 })
 
 t.test('maintenance, and a member that is lost and replaced', async (t) => {
   const [first, second] = cluster.members
   const one = { ...env, ETCDCTL_ENDPOINTS: second!.endpoint }
-  t.match(await quorate('endpoint health --cluster', '', one), { code: 0, stdout: /^(?:http.* is healthy: .*\n){3}$/ })
-  t.match(await quorate('defrag'), { code: 0, stdout: /^(?:Finished defragmenting .*\n){3}$/ })
-  t.match(await quorate('endpoint hashkv --rev=2'), { code: 0, stdout: /^\S+, (\d+), 2\n(?:\S+, \1, 2\n){2}$/ })
-  t.match(await quorate('alarm disarm -w json'), { code: 0, stdout: '{}\n' })
+  matches(t, await quorate('endpoint health --cluster', '', one), {
+    code: 0,
+    stdout: /^(?:http.* is healthy: .*\n){3}$/,
+  })
+  matches(t, await quorate('defrag'), { code: 0, stdout: /^(?:Finished defragmenting .*\n){3}$/ })
+  matches(t, await quorate('endpoint hashkv --rev=2'), { code: 0, stdout: /^\S+, (\d+), 2\n(?:\S+, \1, 2\n){2}$/ })
+  matches(t, await quorate('alarm disarm -w json'), { code: 0, stdout: '{}\n' })
 
   const idOf = async ({ name }: { name: string }): Promise<string> =>
     new RegExp(`^(\\w+), started, ${name},`, 'm').exec((await quorate('member list')).stdout)![1]!
   const [lost, next] = [await idOf(first!), await idOf(second!)]
   await cluster.lead(first!)
-  t.match(await quorate(`move-leader ${next}`), { code: 0, stdout: `Leadership transferred from ${lost} to ${next}\n` })
+  matches(t, await quorate(`move-leader ${next}`), {
+    code: 0,
+    stdout: `Leadership transferred from ${lost} to ${next}\n`,
+  })
 
   const id = (await quorate('lease grant 9')).stdout.split(' ')[1]!
   const keeper = start('lease', 'keep-alive', id)
@@ -224,16 +233,16 @@ t.test('maintenance, and a member that is lost and replaced', async (t) => {
   await keeper.kill()
 
   const status = await quorate('endpoint status --dial-timeout=1s')
-  t.match(status, { code: 1, stdout: /^(?:.+\n){2}$/, stderr: `status of endpoint ${first!.endpoint}` })
+  matches(t, status, { code: 1, stdout: /^(?:.+\n){2}$/, stderr: containing(`status of endpoint ${first!.endpoint}`) })
   // The leader refuses changes until it has heard from its followers for a while.
   const change = (line: string) =>
     waitFor(line, async () => (await quorate(line)).stdout || undefined, { intervalMs: 200 })
-  t.match(await change(`member remove ${lost}`), `${lost} removed from cluster`)
+  t.match(await change(`member remove ${lost}`), containing(`${lost} removed from cluster`))
   const fresh = await cluster.prepare()
   const added = await change(`member add ${fresh.name} --learner --peer-urls=${fresh.peerUrl}`)
   const [, newId = '', initialCluster = ''] =
     /^Member +(\w+) added as learner.*INITIAL_CLUSTER="(.*?)"/s.exec(added) ?? []
   await fresh.start({ initialCluster, state: 'existing' })
-  t.match(await change(`member promote ${newId}`), `${newId} promoted in cluster`)
-  t.match(await quorate('member list'), { stdout: /^(?:\w+, started, .*, false\n){3}$/ })
+  t.match(await change(`member promote ${newId}`), containing(`${newId} promoted in cluster`))
+  matches(t, await quorate('member list'), { stdout: /^(?:\w+, started, .*, false\n){3}$/ })
 })

@@ -3,6 +3,7 @@ import { chownSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { linkNamed } from '../../support/own-etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -34,13 +35,13 @@ for (const isEncrypted of [false, true]) {
     const hash = await hashOf(client)
 
     const defrag = ['defrag', `--data-dir=${dataDir}`, ...keys]
-    if (isEncrypted) t.match(await etcdutl(...defrag.slice(0, 2)), { code: 1, stderr: /is encrypted with/ })
-    else t.match(await etcdutl(...defrag, '--timeout=1ms'), { code: 1, stderr: /in use .*"etcdctl defrag"/ })
+    if (isEncrypted) matches(t, await etcdutl(...defrag.slice(0, 2)), { code: 1, stderr: /is encrypted with/ })
+    else matches(t, await etcdutl(...defrag, '--timeout=1ms'), { code: 1, stderr: /in use .*"etcdctl defrag"/ })
     const isRoot = process.getuid?.() === 0
     if (isRoot) chownSync(store, NOBODY, NOBODY)
     const waiting = etcdutl(...defrag, '--timeout=0')
     await server.terminate()
-    t.match(await waiting, { code: 0, stdout: /^$/, stderr: /^finished defragmenting directory / })
+    matches(t, await waiting, { code: 0, stdout: /^$/, stderr: /^finished defragmenting directory / })
     const bytes = bytesIn(store)
     t.ok(bytes > 21 * 50_000 && bytes < 23 * 50_000, `the store has ${bytes} bytes for 21 values`)
     if (isRoot) t.same([...new Set(filesIn(store).map(({ uid }) => uid))], [NOBODY], "the files are the member's")
@@ -55,5 +56,5 @@ for (const isEncrypted of [false, true]) {
 
 t.test("only what rewrites etcd's files is refused, with advice that keeps the link", async (t) => {
   const refusal = { code: 1, stderr: /^Error: .*"migrate".*Do not copy it over this etcdutl/ }
-  t.match(await etcdutl('migrate', '--data-dir=a', '--target-version=3.6'), refusal)
+  matches(t, await etcdutl('migrate', '--data-dir=a', '--target-version=3.6'), refusal)
 })

@@ -3,6 +3,7 @@ import { createPrivateKey, createPublicKey } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
 import { issueCertificate } from '#src/net/index.js'
+import { containing, matches } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { freePort } from '../../support/ports.js'
 import { programWith } from '../../support/program.js'
@@ -45,35 +46,42 @@ const run = (args: readonly string[], env = {}) =>
 
 t.test('the start names each expired file', async (t) => {
   const records = member.stderr.split('\n').filter((line) => line.includes('certificate has expired'))
-  t.match(
+  matches(
+    t,
     records.map((line): unknown => JSON.parse(line)),
-    ['peer', 'server'].map((role) => ({ level: 'warn', file: `${role}.crt`, cause: `expired at ${END}` })),
+    ['peer', 'server'].map((role) => ({ level: 'warn', file: pki.at(`m1/${role}.crt`), cause: `expired at ${END}` })),
   )
 })
 
 t.test('status and health tell which certificate has expired, until it is renewed', async (t) => {
   const both = `the server's certificate expired at ${END}, and the client certificate expired at ${END}: replace`
-  t.match(await run(['status', ENDPOINT, ...TLS]), {
+  matches(t, await run(['status', ENDPOINT, ...TLS]), {
     code: 1,
     stdout: new RegExp(`unhealthy.*${both}`, 's'),
-    stderr: 'is not healthy; a certificate has expired\n',
+    stderr: /is not healthy; a certificate has expired\n/,
   })
-  t.match(await run(['health', ENDPOINT, ...TLS]), { code: 1, stderr: both })
-  t.match(await run(['health'], settings), { code: 1, stderr: `: the client certificate expired at ${END}` })
+  matches(t, await run(['health', ENDPOINT, ...TLS]), { code: 1, stderr: containing(both) })
+  matches(t, await run(['health'], settings), {
+    code: 1,
+    stderr: containing(`: the client certificate expired at ${END}`),
+  })
 
   await pki.must('renew m1')
-  t.match(await run(['health', ENDPOINT, ...TLS]), { code: 1, stderr: `: the client certificate expired at ${END}` })
+  matches(t, await run(['health', ENDPOINT, ...TLS]), {
+    code: 1,
+    stderr: containing(`: the client certificate expired at ${END}`),
+  })
   await expire('ca')
-  t.match(await run(['health', ENDPOINT, ...TLS]), {
+  matches(t, await run(['health', ENDPOINT, ...TLS]), {
     stderr: /the CA of the server expired .*"quorate cert renew --ca"/,
   })
   await pki.must('renew --ca')
-  t.match(await run(['status', ENDPOINT, ...TLS]), { code: 0 })
+  matches(t, await run(['status', ENDPOINT, ...TLS]), { code: 0 })
 })
 
 t.test('health without TLS, or without a certificate, says what is missing', async (t) => {
   const plain = await run(['health', ENDPOINT])
-  t.match(plain, { code: 1, stderr: `if it expects TLS, use https://127.0.0.1:${port} with --cacert` })
-  t.match(await run(['health', `https://127.0.0.1:${port}`, TLS[0]!]), { code: 1, stderr: 'give --cert and --key' })
-  t.match(await run(['health', `https://127.0.0.1:${port}`, ...TLS]), { code: 0 })
+  matches(t, plain, { code: 1, stderr: containing(`if it expects TLS, use https://127.0.0.1:${port} with --cacert`) })
+  matches(t, await run(['health', `https://127.0.0.1:${port}`, TLS[0]!]), { code: 1, stderr: /give --cert and --key/ })
+  matches(t, await run(['health', `https://127.0.0.1:${port}`, ...TLS]), { code: 0 })
 })

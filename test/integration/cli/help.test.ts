@@ -1,5 +1,6 @@
 // Help and suggestions of the program, as a user gets them.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -19,7 +20,7 @@ t.test('help shows the help of the command that it names', async (t) => {
     t.equal(code, 0, line)
     t.match(stdout, new RegExp(`^Usage:\\n {2}\\w+ ${command} [[{<-]`, 'm'), line)
   }
-  t.match(await run('help'), { code: 0, stdout: /^Member:$/m })
+  matches(t, await run('help'), { code: 0, stdout: /^Member:$/m })
 })
 
 t.test('the table of a group has one line for each command', async (t) => {

@@ -7,6 +7,7 @@ import { GatewayClient } from '#src/api/ui/gateway.js'
 import { WITHHELD } from '#src/client/index.js'
 import { connect } from '#src/index.js'
 import { seededRandom } from '#support/base.js'
+import { containing } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
 import { ProgramThread } from '../../support/own-etcdctl.js'
@@ -137,7 +138,7 @@ t.test('m1 and m2 advertise only http, m3 also https', { skip: missingOpenssl },
       for (const secret of [USER, `--auth-jwt-token=${token}`]) {
         const { code, stdout, stderr } = await etcdctl(...command.split(' '), '--cluster', secret)
         t.same([code, urlsIn(stdout), urlsIn(stderr)], [1, [m3.clientUrl], plain.slice(0, 2).sort()], command)
-        t.match(stderr, WITHHELD)
+        t.match(stderr, containing(WITHHELD))
       }
     }
   })

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import type { Build } from '#src/base/index.js'
+import { containing, matches } from '#support/match.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
@@ -63,13 +64,13 @@ t.test('finds the commit in a clone, an archive or a variable', { skip: missing(
 
 t.test('--version and the command version name the release', async (t) => {
   const workbench = new Workbench(t)
-  t.match(JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')), { version })
+  matches(t, JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')), { version })
   const own = [`quorate Version: ${version}`, `quorate Commit: ${commit}`]
   const lines = (await quorateCommand(workbench, ['--version'])).stdout.trimEnd().split('\n')
   t.same([lines[0], ...lines.slice(4)], ['etcd Version: 3.7.3', ...own])
   t.same((await quorateCommand(workbench, ['version'])).stdout.split('\n').slice(0, 2), own)
   const { stdout } = await quorateCommand(workbench, ['version', '-w', 'json'])
-  t.has(JSON.parse(stdout), { version, commit, etcdVersion: '3.7.3', nodeVersion: nodeVersionOfProgram() })
+  matches(t, JSON.parse(stdout), { version, commit, etcdVersion: '3.7.3', nodeVersion: nodeVersionOfProgram() })
   const library = readFileSync(join(repositoryRoot, 'bundle/library.cjs'), 'utf8')
   t.ok(library.includes(`"${commit}"`) && !library.includes('QUORATE_COMMIT'), 'the library has the stamp too')
 })
@@ -77,12 +78,12 @@ t.test('--version and the command version name the release', async (t) => {
 t.test('a member names its release in the start line, a metric and status', async (t) => {
   const workbench = new Workbench(t)
   const member = (await workbench.startCluster({ size: 1 })).members[0]!
-  t.match(member.log, `"git-sha":"quorate","quorate-version":"${version}","quorate-commit":"${commit}"`)
+  t.match(member.log, containing(`"git-sha":"quorate","quorate-version":"${version}","quorate-commit":"${commit}"`))
   const metrics = await (await fetch(`${member.clientUrl}/metrics`)).text()
-  t.match(metrics, `\nquorate_build_info{commit="${commit}",version="${version}"} 1\n`)
+  t.match(metrics, containing(`\nquorate_build_info{commit="${commit}",version="${version}"} 1\n`))
   const status = ['status', `--endpoints=${member.endpoint}`]
-  t.match((await quorateCommand(workbench, status)).stdout, ` quorate ${version} (${commit}) `)
-  t.has(JSON.parse((await quorateCommand(workbench, [...status, '-w', 'json'])).stdout), {
+  t.match((await quorateCommand(workbench, status)).stdout, containing(` quorate ${version} (${commit}) `))
+  matches(t, JSON.parse((await quorateCommand(workbench, [...status, '-w', 'json'])).stdout), {
     members: [{ version: '3.7.3', program: 'quorate', build: { version, commit } }],
   })
 })

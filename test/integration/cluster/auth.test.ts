@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { freePort } from '../../support/ports.js'
@@ -101,7 +102,7 @@ t.test('--quorate-root-password-file: a new cluster has the user root before it 
   const flags = ['--bcrypt-cost=4', `--quorate-root-password-file=${path}`]
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags })
   for (const { name, client } of cluster.members)
-    t.match(await client.attempt('KV/Range', { key: Buffer.from('a') }), { failure: { message: nobody } }, name)
+    matches(t, await client.attempt('KV/Range', { key: Buffer.from('a') }), { failure: { message: nobody } }, name)
   const [first] = cluster.members as [ClusterMember]
   t.same((await first.client.call<{ users: string[] }>('Auth/UserList', {}, await login(first, 'root'))).users, [
     'root',
@@ -132,7 +133,7 @@ t.test(
     await mismatch(1)
     const logged = /"level":"error".*--quorate-root-password-file does not match the password of root/
     await waitFor('the error', () => logged.test(member.log), { timeoutMs: 60_000 })
-    t.match(await page('/quorate/journal'), 'does not match')
+    t.match(await page('/quorate/journal'), /does not match/)
     writeFileSync(path, 'root')
     await mismatch(0)
     t.notMatch(await page('/quorate/journal'), 'does not match')
@@ -148,7 +149,7 @@ t.test('--quorate-root-password-file: a cluster with users keeps them', async (t
   await member.client.call('Auth/UserAdd', { name: 'ann', password: 'ann' })
   await member.terminate()
   await member.start({ extra: [`--quorate-root-password-file=${path}`] })
-  t.match(await member.client.call('Auth/AuthStatus'), { enabled: false })
+  matches(t, await member.client.call('Auth/AuthStatus'), { enabled: false })
   t.same((await member.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann'])
 })
 
@@ -170,5 +171,5 @@ t.test('--quorate-root-password-file: a restarted follower is ready once it serv
   await away.start()
   await follower.ready()
   t.equal(await statusOf('/readyz'), 200)
-  t.match(await follower.client.call('Auth/AuthStatus', {}, await login(follower, 'root')), { enabled: true })
+  matches(t, await follower.client.call('Auth/AuthStatus', {}, await login(follower, 'root')), { enabled: true })
 })

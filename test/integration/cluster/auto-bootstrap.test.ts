@@ -1,5 +1,6 @@
 // Members in state auto with certificates, with lists that grow, at new addresses, and beside members in state new.
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
@@ -34,10 +35,10 @@ t.test('while a member waits, it serves health checks and HTTP endpoints, and ho
   const statusOf = async (path: string): Promise<number> => (await fetch(`${one.clientUrl}${path}`)).status
   t.same(await Promise.all(['/livez', '/readyz', '/health', '/version'].map(statusOf)), [200, 503, 503, 503])
   const status = await quorateCommand(workbench, ['status', `--endpoints=${one.endpoint}`])
-  t.match(status, { code: 1, stdout: /is not there/ })
+  matches(t, status, { code: 1, stdout: /is not there/ })
   two.launch()
   await Promise.all([one, two].map((member) => member.ready()))
-  t.match(await early, { ok: true })
+  matches(t, await early, { ok: true })
   t.same(await Promise.all(['/livez', '/readyz', '/version'].map(statusOf)), [200, 200, 200])
 })
 

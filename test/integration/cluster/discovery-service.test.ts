@@ -2,6 +2,7 @@
 //
 // Needs: etcd, etcdctl
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
@@ -35,7 +36,7 @@ t.test('three members find each other, and a fourth finds the cluster full', asy
   start(four)
   const unknown = await endOf(four)
   t.equal(unknown.code, 1)
-  t.match(unknown.lines, [
+  matches(t, unknown.lines, [
     { level: 'error', msg: 'discovery failed to join cluster', error: 'discovery: size key not found' },
     { msg: 'bootstrap failed', error: 'failed to join discovery cluster (discovery: size key not found)' },
     { level: 'warn', msg: 'failed to bootstrap; discovery token was already used' },
@@ -55,7 +56,7 @@ t.test('three members find each other, and a fourth finds the cluster full', asy
 
   start(four)
   const late = await endOf(four)
-  t.match(late.lines[1], { error: 'failed to join discovery cluster (discovery: cluster is full)' })
+  matches(t, late.lines[1], { error: 'failed to join discovery cluster (discovery: cluster is full)' })
   const { stdout } = await etcdctl(registry.endpoint, ['get', '--prefix', keyOf('t', 'members'), '--print-value-only'])
   t.same(
     stdout.trim().split('\n').sort(),
@@ -130,7 +131,7 @@ t.test('uses a quorate cluster as discovery service, with TLS and a user', { ski
   const refused = await endOf(member)
   t.equal(refused.code, 1)
   const error = 'failed to join discovery cluster (etcdserver: authentication failed, invalid user ID or password)'
-  t.match(refused.lines.at(-2), { error })
+  matches(t, refused.lines.at(-2), { error })
   member.launch({ initialCluster: '', extra: ['--discovery-password=secret'] })
   await member.ready()
   t.match(member.log, /discovery joined cluster successfully/)

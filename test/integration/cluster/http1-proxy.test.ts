@@ -3,6 +3,7 @@ import { type RequestListener, createServer, request as plainRequest } from 'nod
 import { createServer as createSecureServer, request as secureRequest } from 'node:https'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type Address, STEADY_LEADER, type ClusterMember, freeAddress } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
@@ -47,14 +48,14 @@ t.test('a cluster behind proxies serves on followers, adds a member by snapshot,
   const value = seededRandom().bytes(200_000)
   for (let i = 0; i < 30; i++) await follower.client.call('KV/Put', { key: Buffer.of(i), value }, PATIENT)
   const read = { key: Buffer.of(0), range_end: Buffer.of(0), count_only: true }
-  t.match(await follower.client.call('KV/Range', read, PATIENT), { count: '30' })
+  matches(t, await follower.client.call('KV/Range', read, PATIENT), { count: '30' })
 
   await follower.client.call('Lease/LeaseGrant', { ID: '7', TTL: '600' }, PATIENT)
   const renewals = follower.client.stream('Lease/LeaseKeepAlive', PATIENT)
   renewals.send({ ID: '7' })
-  t.match(await renewals.next(HANG_MS), { TTL: '600' })
+  matches(t, await renewals.next(HANG_MS), { TTL: '600' })
   renewals.cancel()
-  t.match(await follower.client.call('Lease/LeaseTimeToLive', { ID: '7' }, PATIENT), { grantedTTL: '600' })
+  matches(t, await follower.client.call('Lease/LeaseTimeToLive', { ID: '7' }, PATIENT), { grantedTTL: '600' })
 
   const added = await cluster.prepare(await proxied(workbench))
   const addition = { peerURLs: [added.peerUrl] }
@@ -98,7 +99,7 @@ t.test(
     await Promise.all([hidden, direct].map((member) => member.start({ initialCluster: cluster.initialCluster() })))
     await waitForLog(direct, TUNNEL_LINE)
     await hidden.client.call('KV/Put', { key: Buffer.from('a') }, PATIENT)
-    t.match(await direct.client.call('KV/Range', { key: Buffer.from('a') }, PATIENT), { count: '1' })
+    matches(t, await direct.client.call('KV/Range', { key: Buffer.from('a') }, PATIENT), { count: '1' })
     await waitForLog(hidden, /the tunnel through it failed: [^"]*certificate/)
     t.notMatch(hidden.log, TUNNEL_LINE)
   },

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
@@ -51,9 +52,9 @@ t.test('with TLS and authentication, whether or not a variable names the CA', { 
   ] as const) {
     const { code, stdout, stderr } = await inside(m1, 'status', { ETCDCTL_USER: user }, all)
     t.same([code, stdout.split('\n')[0]], [1, 'Cluster: health unknown'])
-    t.match(stderr, remedy)
+    matches(t, stderr, remedy)
   }
-  t.match(await inside(m3, 'leave'), { code: 0, stdout: 'm3 has left the cluster\n' })
+  matches(t, await inside(m3, 'leave'), { code: 0, stdout: 'm3 has left the cluster\n' })
   await m2.kill()
   // A login fails during an election.
   const isDown = async (): Promise<boolean> =>
@@ -68,7 +69,7 @@ t.test('both exit although a connection never completes, as to the address of a 
   await once(silent.listen(port, '127.0.0.1'), 'listening')
   const flags = [`--endpoints=https://127.0.0.1:${port}`, '--dial-timeout=200ms', '--command-timeout=200ms']
   for (const command of ['leave', 'status'])
-    t.match(await quorateCommand(workbench, [command, ...flags]), { code: 1, stderr: /^Error: / }, command)
+    matches(t, await quorateCommand(workbench, [command, ...flags]), { code: 1, stderr: /^Error: / }, command)
 })
 
 t.test('a removed member that is process 1 exits after `quorate leave`', { skip: noNamespace }, async (t) => {
@@ -92,6 +93,6 @@ t.test('a removed member that is process 1 exits after `quorate leave`', { skip:
   await m1.client.call('Cluster/MemberRemove', { ID: member.ID })
   await logged('closed etcd server')
   container.endInput('pass\n')
-  t.match(await container.exited, { code: 0 })
-  t.match(container.stdout, 'ended by itself')
+  matches(t, await container.exited, { code: 0 })
+  t.match(container.stdout, /ended by itself/)
 })

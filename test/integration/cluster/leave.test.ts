@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { runSubcommand } from '#src/tools/cli/common/run.js'
 import { leaveCommand } from '#src/tools/cli/leave.js'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { MemberListResponse } from '../../support/messages.js'
@@ -29,18 +30,18 @@ t.test('members leave until one is left, the leader too', async (t) => {
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   await cluster.lead(m1)
   const left = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m1.endpoint}`])
-  t.match(left, { code: 0, stdout: 'm1 has left the cluster\n', stderr: '' })
+  matches(t, left, { code: 0, stdout: 'm1 has left the cluster\n', stderr: '' })
   t.same(await namesAt(m2), ['m2', 'm3'], 'gone from the list when the command returns')
-  t.match(await m1.exited, { code: 0 }, 'its process ends by itself')
+  matches(t, await m1.exited, { code: 0 }, 'its process ends by itself')
   t.match(m1.log, /leadership transfer finished/)
 
   // The variables that the server's environment would have.
   const env = { ETCD_LISTEN_CLIENT_URLS: m2.clientUrl }
-  t.match(await quorateCommand(workbench, LEAVE, env), { code: 0 })
-  t.match(await m2.exited, { code: 0 })
+  matches(t, await quorateCommand(workbench, LEAVE, env), { code: 0 })
+  matches(t, await m2.exited, { code: 0 })
   t.same(await namesAt(m3), ['m3'])
   const last = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m3.endpoint}`])
-  t.match(last, { code: 1, stderr: /^Error: this is the only voting member: without it there is no cluster/ })
+  matches(t, last, { code: 1, stderr: /^Error: this is the only voting member: without it there is no cluster/ })
   t.ok(m3.running)
 })
 
@@ -49,7 +50,7 @@ t.test('a member stays when the others would have no quorum', async (t) => {
   const cluster = await workbench.startCluster({ size: 3 })
   await cluster.member('m3').kill()
   const refused = await quorateCommand(workbench, [...LEAVE, `--endpoints=${cluster.member('m1').endpoint}`])
-  t.match(refused, { code: 1, stderr: /could lose its quorum without this member: no answer from m3$/m })
+  matches(t, refused, { code: 1, stderr: /could lose its quorum without this member: no answer from m3$/m })
   t.same(await namesAt(cluster.member('m1')), ['m1', 'm2', 'm3'])
 })
 
@@ -75,15 +76,15 @@ t.test('two of four members leave at once, and a learner, with authentication', 
   ]
   const env = { ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key }
   const nobody = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m3.endpoint}`], env)
-  t.match(nobody, { code: 1, stderr: /^Error: etcdserver: user name not found/ })
+  matches(t, nobody, { code: 1, stderr: /^Error: etcdserver: user name not found/ })
   const leaving = [m3, m4, learner]
   const results = await Promise.all(
     leaving.map(({ endpoint }) =>
       quorateCommand(workbench, [...LEAVE, `--endpoints=${endpoint}`, '--user=root:pass'], env),
     ),
   )
-  for (const result of results) t.match(result, { code: 0, stderr: '' })
-  for (const member of leaving) t.match(await member.exited, { code: 0 })
+  for (const result of results) matches(t, result, { code: 0, stderr: '' })
+  for (const member of leaving) matches(t, await member.exited, { code: 0 })
 })
 
 t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip: missingOpenssl }, async (t) => {
@@ -125,16 +126,16 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   await m3.start()
   t.equal(await leaving, 0)
   t.same(await namesAt(m3), ['m1', 'm3'])
-  t.match(await m2.exited, { code: 0 })
+  matches(t, await m2.exited, { code: 0 })
 })
 
 t.test('refuses an argument that does not identify exactly one member', async (t) => {
   const workbench = new Workbench(t)
   const several = await quorateCommand(workbench, ['leave'], { ETCDCTL_ENDPOINTS: 'a:1,b:1' })
-  t.match(several, { code: 128, stderr: /one member leaves at a time: name it with --endpoints, not a:1,b:1/ })
-  t.match(await quorateCommand(workbench, ['leave', 'm1']), { code: 128, stderr: /takes no arguments/ })
+  matches(t, several, { code: 128, stderr: /one member leaves at a time: name it with --endpoints, not a:1,b:1/ })
+  matches(t, await quorateCommand(workbench, ['leave', 'm1']), { code: 128, stderr: /takes no arguments/ })
   const nowhere = await quorateCommand(workbench, ['leave', '--endpoints=127.0.0.1:1', '--dial-timeout=200ms'])
-  t.match(nowhere, { code: 1, stderr: /^Error: .*ECONNREFUSED 127.0.0.1:1$/m })
+  matches(t, nowhere, { code: 1, stderr: /^Error: .*ECONNREFUSED 127.0.0.1:1$/m })
   const outside = await quorateCommand(workbench, ['leave', '--if-scaled-down'])
-  t.match(outside, { code: 0, stdout: /^The member stays: KUBERNETES_SERVICE_HOST is not set/ })
+  matches(t, outside, { code: 0, stdout: /^The member stays: KUBERNETES_SERVICE_HOST is not set/ })
 })

@@ -1,6 +1,7 @@
 // A member whose listed peer URL is stale takes part over the links that it dials.
 // test/sim/moves.test.ts has the scenarios without TLS, in which members update the list.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
@@ -31,7 +32,7 @@ t.test(
     for (const member of [m1, m2]) member.launch()
     await m3.start({ extra: ['--initial-advertise-peer-urls', stale] })
     await Promise.all([m1.ready(), m2.ready()])
-    t.match(m1.log + m2.log, '"sent database snapshot"')
+    t.match(m1.log + m2.log, /"sent database snapshot"/)
 
     await cluster.lead(m2)
     await m1.terminate()
@@ -45,7 +46,12 @@ t.test(
       await follower.client.call('KV/Put', { key, lease: lease.ID })
       t.equal((await follower.client.call<RangeResponse>('KV/Range', { key })).kvs.length, 1)
       // Like a renewal, this is a query to the leader.
-      t.match(await follower.client.call('Lease/LeaseTimeToLive', lease), { grantedTTL: '60' }, `${leader.name} leads`)
+      matches(
+        t,
+        await follower.client.call('Lease/LeaseTimeToLive', lease),
+        { grantedTTL: '60' },
+        `${leader.name} leads`,
+      )
     }
     t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
   },

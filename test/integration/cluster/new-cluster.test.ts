@@ -1,6 +1,7 @@
 // The first moments of a new cluster: a member that reports to be ready responds, whatever the other members do.
 import { type Socket, createServer } from 'node:net'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -52,5 +53,5 @@ t.test('two members respond while the third accepts connections and sends nothin
   const initialCluster = cluster.initialCluster()
   for (const member of [one, two]) member.launch({ initialCluster })
   t.same(await Promise.all([one, two].map(refusals)), [[], []])
-  t.match(await versions(one), { etcdcluster: 'not_decided' }, 'the leader still waits for the third version')
+  matches(t, await versions(one), { etcdcluster: 'not_decided' }, 'the leader still waits for the third version')
 })

@@ -4,6 +4,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { MemberListResponse, RangeResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'
@@ -76,7 +77,7 @@ t.test('a member that the cluster removed exits with 1, also under a restarted l
   await Promise.all(staying.map((member) => member.terminate()))
   await startAll(staying)
   away.resume()
-  t.match(await away.exited, { code: 1 })
+  matches(t, await away.exited, { code: 1 })
   t.match(away.log, /removed from its cluster by the other members; the next start joins it anew/)
   await away.start()
   t.match(away.log, /joined a running cluster/)
@@ -94,7 +95,7 @@ t.test('a member that an operator removed while it was down exits with 0', async
   }
   await waitFor('the removal', isRemoved, { timeoutMs: TIMEOUT_MS, intervalMs: 200 })
   away.resume()
-  t.match(await away.exited, { code: 0 })
+  matches(t, await away.exited, { code: 0 })
 })
 
 t.test('a member whose data is gone remembers its cluster until it gets another token', async (t) => {

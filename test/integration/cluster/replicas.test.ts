@@ -1,6 +1,7 @@
 // Read replicas as processes, through real etcdctl: beside members of this build, of the last release and of etcd.
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { containing, matches } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { EtcdctlSession, etcdctl } from '../../support/etcdctl.js'
@@ -16,7 +17,7 @@ t.setTimeout(0)
 const RELEASE = 'aa2450f'
 const PATIENT = { timeoutMs: 60_000 }
 const TIMEOUTS = ['--dial-timeout=25s', '--command-timeout=25s']
-const LAGS = 'read replica lags too far behind'
+const LAGS = 'etcdserver: read replica lags too far behind'
 const KEY = { key: Buffer.from('k') }
 const skip = missing('etcdctl')
 
@@ -51,11 +52,11 @@ async function readsAndLogins(
   t.equal(await ctl(replica, '--user=ann:a txn', 'value("k") = "new"\n\nget k\n\n\n'), 'SUCCESS\n\nk\nnew\n')
   await watch.expect(/PUT\nk\nnew\n/, PATIENT.timeoutMs)
   await watch.close()
-  t.match(await ctl(replica, '--user=ann:a get other'), 'permission denied')
-  t.match(await ctl(replica, '--user=ann:b get k'), 'authentication failed')
-  t.match(await ctl(replica, 'get k'), 'user name is empty')
+  t.match(await ctl(replica, '--user=ann:a get other'), /permission denied/)
+  t.match(await ctl(replica, '--user=ann:b get k'), /authentication failed/)
+  t.match(await ctl(replica, 'get k'), /user name is empty/)
   await ctl(voter, '--user=root:r role revoke-permission k k')
-  t.match(await ctl(replica, '--user=ann:a get k'), 'permission denied')
+  t.match(await ctl(replica, '--user=ann:a get k'), /permission denied/)
   await ctl(voter, '--user=root:r auth disable')
   await waitFor('a small lag', async () => (await lagOf(replica)) < 1, PATIENT)
 }
@@ -98,7 +99,7 @@ t.test('life cycle of a read replica that joins automatically', { skip }, async 
       await t.rejects(replica.client.call(method, request, PATIENT), /rpc not supported for learner/, method)
     for (const path of ['/health', '/livez', '/readyz']) t.match(await page(replica, path), /^200/, path)
     const json = await fetch(`${replica.clientUrl}/v3/kv/range`, { method: 'POST', body: '{"key":"aw=="}' })
-    t.match(await json.json(), { count: '1' })
+    matches(t, await json.json(), { count: '1' })
   })
 
   await t.test('refuses reads and ends watches beyond its maximum lag', async (t) => {
@@ -115,16 +116,16 @@ t.test('life cycle of a read replica that joins automatically', { skip }, async 
     await watch.next(PATIENT.timeoutMs)
     voter.pause()
     await t.rejects(watch.next(PATIENT.timeoutMs), new RegExp(LAGS))
-    t.match(await replica.client.attempt('KV/Range', { ...KEY, serializable: true }, PATIENT), {
+    matches(t, await replica.client.attempt('KV/Range', { ...KEY, serializable: true }, PATIENT), {
       failure: { code: 14, details: LAGS },
     })
-    t.match(await replica.client.attempt('Auth/Authenticate', { name: 'ann', password: 'a' }, PATIENT), {
+    matches(t, await replica.client.attempt('Auth/Authenticate', { name: 'ann', password: 'a' }, PATIENT), {
       failure: { code: 14, details: LAGS },
     })
     await waitFor('the end of the watch', () => requiring.stderr.includes('etcdserver: no leader'), PATIENT)
     await requiring.close()
     t.ok((await lagOf(replica)) > 6)
-    t.match(await page(replica, '/readyz'), LAGS)
+    t.match(await page(replica, '/readyz'), containing(LAGS))
     t.match(await page(replica, '/health'), /^503/)
     t.match(await page(replica, '/livez'), /^200/)
     voter.resume()
@@ -148,7 +149,7 @@ t.test('life cycle of a read replica that joins automatically', { skip }, async 
   await t.test('leaves', async (t) => {
     const program = join(repositoryRoot, 'bin/quorate.js')
     const leave = workbench.spawn(process.execPath, [program, 'leave', `--endpoints=${replica.clientUrl}`])
-    t.match(await leave.exited, { code: 0 }, leave.stderr)
+    matches(t, await leave.exited, { code: 0 }, leave.stderr)
     t.same(await learners(), [])
   })
 })

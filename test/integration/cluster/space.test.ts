@@ -1,6 +1,7 @@
 // Members that were filled up to their quota, and compacted: with --quorate-auto-disarm they take writes again by
 // themselves.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -72,7 +73,7 @@ t.test('a full member accepts writes after two of every five small keys are dele
     const success = keysFrom(count).map((key) => ({ request_put: { key, value: Buffer.alloc(850) } }))
     if (!(await client.attempt('KV/Txn', { success })).ok) break
   }
-  t.match(await put(client), FULL)
+  matches(t, await put(client), FULL)
   for (let first = 0; first < count; first += 100) {
     const doomed = keysFrom(first).filter((_, i) => i % 5 < 2)
     await client.call('KV/Txn', { success: doomed.map((key) => ({ request_delete_range: { key } })) })
@@ -93,7 +94,7 @@ t.test('without the flag the alarm stays until it is disarmed', async (t) => {
   for (const client of [stays, goesOn]) await compact(client)
   await stays.call('Maintenance/Defragment', {})
   await roomFor(goesOn)
-  t.match(await put(stays), FULL)
+  matches(t, await put(stays), FULL)
   const { alarms } = await stays.call<Alarms>('Maintenance/Alarm', { action: 'GET' })
   t.equal(alarms.length, 1)
   await stays.call('Maintenance/Alarm', { action: 'DEACTIVATE', memberID: alarms[0]!.memberID, alarm: 'NOSPACE' })

@@ -3,6 +3,7 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
@@ -24,16 +25,16 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
   const [m1, m2, m3] = cluster.members
   await cluster.lead(m1!)
   const well = await quorateCommand(workbench, [...STATUS, `--endpoints=${m2!.endpoint}`])
-  t.match(well, { code: 0, stderr: '', stdout: /^Cluster [0-9a-f]+: healthy\n/ })
+  matches(t, well, { code: 0, stderr: '', stdout: /^Cluster [0-9a-f]+: healthy\n/ })
   for (const expected of [row('m1', 'leader', 'ok'), row('m2', 'voter', 'ok'), row('m3', 'voter', 'ok'), version]) {
-    t.match(well.stdout, expected)
+    matches(t, well.stdout, expected)
   }
   t.notMatch(well.stdout, '\x1b', 'no colours in a pipe')
   const stops =
     cluster.options.kind === 'reference'
       ? /^ {2}m1: unknown, .* m2 and m3\n {2}m2, m3: yes$/m
       : /^ {2}m1, m2, m3: yes$/m
-  t.match(well.stdout, stops)
+  matches(t, well.stdout, stops)
   if (cluster.options.kind !== 'reference') {
     m3!.pause()
     const frozen = await quorateCommand(workbench, [...STATUS, '--command-timeout=15s', `--endpoints=${m1!.endpoint}`])
@@ -45,8 +46,8 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
     quorateCommand(workbench, [...STATUS, `--endpoints=${endpoints}`]),
     quorateCommand(workbench, [...STATUS, '-w', 'json'], { ETCDCTL_ENDPOINTS: endpoints }),
   ])
-  t.match(ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not healthy\n' })
-  t.match(ill.stdout, row('m3', 'voter', 'down'))
+  matches(t, ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not healthy\n' })
+  matches(t, ill.stdout, row('m3', 'voter', 'down'))
   t.match(ill.stdout, /^Problems\n {2}m3: .*ECONNREFUSED/m)
   t.match(ill.stdout, /^ {2}m1: no, a quorum needs 2 of 3, and only m2 would run$/m)
   t.equal(json.code, 1)
@@ -68,9 +69,9 @@ t.test('a member that only its peers reach is not down', async (t) => {
   await cluster.lead(m1!)
   await m1!.client.call('Cluster/MemberList', { linearizable: true })
   const alone = await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint}`])
-  t.match(alone, { code: 1, stdout: /: health unknown\n/, stderr: /^Error: cannot check m2: its peers reach it/ })
-  t.match(alone.stdout, row('m2', 'voter', 'unknown'))
-  t.match(await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint},${m2!.endpoint}`]), { code: 0 })
+  matches(t, alone, { code: 1, stdout: /: health unknown\n/, stderr: /^Error: cannot check m2: its peers reach it/ })
+  matches(t, alone.stdout, row('m2', 'voter', 'unknown'))
+  matches(t, await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint},${m2!.endpoint}`]), { code: 0 })
 })
 
 t.test('a priority stands beside the role', async (t) => {
@@ -79,7 +80,7 @@ t.test('a priority stands beside the role', async (t) => {
   const status = (...flags: string[]) =>
     quorateCommand(workbench, [...STATUS, `--endpoints=${cluster.members[0]!.endpoint}`, ...flags])
   t.match((await status()).stdout, /leader, priority 2\b/)
-  t.match(JSON.parse((await status('-w', 'json')).stdout), { members: [{ role: 'leader', leaderPriority: 2 }] })
+  matches(t, JSON.parse((await status('-w', 'json')).stdout), { members: [{ role: 'leader', leaderPriority: 2 }] })
 })
 
 t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
@@ -110,13 +111,13 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
   })
   const args = [...STATUS, `--endpoints=${m1!.endpoint}`, ...tls]
   const wrong = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:wrong' })
-  t.match(wrong, { code: 1, stdout: / unknown .*^Problems\n.*--user \(etcdserver: authentication failed/ms })
+  matches(t, wrong, { code: 1, stdout: / unknown .*^Problems\n.*--user \(etcdserver: authentication failed/ms })
   const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
-  t.match(known, { code: 0, stdout: row('m1', 'leader', 'ok') })
+  matches(t, known, { code: 0, stdout: row('m1', 'leader', 'ok') })
   const plain = await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint}`])
-  t.match(plain, { code: 1, stdout: / unknown .*the port wants TLS/s })
+  matches(t, plain, { code: 1, stdout: / unknown .*the port wants TLS/s })
   const [, advice = ''] = /run: quorate status (\S+) --cacert=\S+ --cert=\S+ --key=\S+$/m.exec(plain.stderr) ?? []
-  t.match(await quorateCommand(workbench, [...STATUS, advice, ...tls], { ETCDCTL_USER: 'root:pass' }), { code: 0 })
+  matches(t, await quorateCommand(workbench, [...STATUS, advice, ...tls], { ETCDCTL_USER: 'root:pass' }), { code: 0 })
   // The variables that the server's container would have.
   const env = {
     ETCD_LISTEN_CLIENT_URLS: m1!.clientUrl,
@@ -124,7 +125,7 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
     ETCD_KEY_FILE: lab.path('server.key'),
     ETCDCTL_USER: 'root:pass',
   }
-  t.match(await quorateCommand(workbench, STATUS, env), { code: 0, stdout: row('m1', 'leader', 'ok') })
+  matches(t, await quorateCommand(workbench, STATUS, env), { code: 0, stdout: row('m1', 'leader', 'ok') })
 })
 
 t.test('the survivor of a lost quorum, without and with authentication', async (t) => {
@@ -145,12 +146,12 @@ t.test('the survivor of a lost quorum, without and with authentication', async (
       quorateCommand(workbench, args),
       quorateCommand(workbench, [...args, '-w', 'json']),
     ])
-    t.match(text, { code: 1, stderr: `Error: the cluster has lost its quorum (missing: m2); see ${runbook}\n` })
-    t.match(text.stdout, row('m1', 'voter', 'unhealthy'))
+    matches(t, text, { code: 1, stderr: `Error: the cluster has lost its quorum (missing: m2); see ${runbook}\n` })
+    matches(t, text.stdout, row('m1', 'voter', 'unhealthy'))
     t.match(text.stdout, /^Quorum\n {2}lost: it needs 2 of 2 voters\. Missing: m2\n.*lost-majority\.md$/m)
-    t.match(JSON.parse(json.stdout), {
+    matches(t, JSON.parse(json.stdout), {
       lostQuorum: { voters: 2, needed: 2, missing: ['m2'], runbook },
-      members: [{ health: 'ill', problem: 'no leader' }, { health: 'down' }],
+      members: [{ health: 'ill', problem: /^(it runs, but has )?no leader$/ }, { health: 'down' }],
     })
   }
   await look()

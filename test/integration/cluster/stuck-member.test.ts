@@ -7,6 +7,7 @@ import t, { type Test } from 'tap'
 import { GatewayClient } from '#src/api/ui/gateway.js'
 import { Observer } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
+import { containing, matches } from '#support/match.js'
 import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -87,15 +88,15 @@ t.test('a follower that lacks one entry lets no other voter go until it has stor
     fetch(`${m3.clientUrl}/readyz`),
     t.resolves(waitFor('a warning on the page', async () => warning.test((await page()) ?? ''), polling)),
   ])
-  t.match(status, { code: 1, stdout: new RegExp(`^  m3 +voter +unhealthy .*^  m3: ${CAUSE}`, 'ms') })
-  t.match(status.stdout, '  m1, m2: no, m3 must catch up first\n  m3: yes\n')
-  t.match(leave, { code: 1, stderr: new RegExp(`without this member: m3 must catch up first: ${CAUSE}`) })
+  matches(t, status, { code: 1, stdout: new RegExp(`^  m3 +voter +unhealthy .*^  m3: ${CAUSE}`, 'ms') })
+  t.match(status.stdout, containing('  m1, m2: no, m3 must catch up first\n  m3: yes\n'))
+  matches(t, leave, { code: 1, stderr: new RegExp(`without this member: m3 must catch up first: ${CAUSE}`) })
   t.equal(readiness.status, 503)
 
   disk.release()
   await waitFor('a page without the warning', async () => (await page()) === '', polling)
-  t.match(await run('status'), { code: 0, stdout: '  m1, m2, m3: yes\n' })
-  t.match(await run('leave'), { code: 0 })
+  matches(t, await run('status'), { code: 0, stdout: containing('  m1, m2, m3: yes\n') })
+  matches(t, await run('leave'), { code: 0 })
 })
 
 t.test('the stalled disk of a single member is named, although nobody can log in', async (t) => {
@@ -122,5 +123,5 @@ t.test('the stalled disk of a single member is named, although nobody can log in
     '--user=root:pass',
     `--endpoints=${m1.endpoint}`,
   ])
-  t.match(status, { code: 1, stdout: stall })
+  matches(t, status, { code: 1, stdout: stall })
 })

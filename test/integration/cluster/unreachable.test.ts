@@ -4,6 +4,7 @@ import { type Server, createServer } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import t from 'tap'
 import { getFromMember } from '#src/net/index.js'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -93,7 +94,7 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
 
   const unpublished = (): Line[] => linesOf(member, 'failed to publish local member to cluster through raft')
   await waitFor('the missing quorum', () => unpublished().length > 0)
-  t.match(unpublished()[0], { error: 'context deadline exceeded', 'publish-timeout': '7s' })
+  matches(t, unpublished()[0], { error: 'context deadline exceeded', 'publish-timeout': '7s' })
   t.notOk(member.isReady)
 })
 
@@ -109,5 +110,5 @@ t.test('the log and `quorate status` name an older release behind an HTTP/1.1 pr
   // Waits until the client port is read.
   await getFromMember(member.clientUrl, '/livez', HANG_MS)
   const { stdout } = await quorateCommand(workbench, ['status', `--endpoints=${member.clientUrl}`])
-  t.match(stdout.replace(/\s+/g, ' '), cause)
+  matches(t, stdout.replace(/\s+/g, ' '), cause)
 })

@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { reach } from '#src/tools/cli/common/connection.js'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { systemClock } from '#src/host/index.js'
 import { type ClientEvent, connect, startEtcd } from '#src/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
@@ -40,7 +41,7 @@ t.test('each address behind a name is tried, and TLS verifies the name', { skip:
       '127.0.0.1',
       '127.0.0.2',
     ])
-  await t.rejects(open('other.localhost'), {
+  await rejects(t, open('other.localhost'), {
     code: 'UNAVAILABLE',
     message: /valid for etcd\.localhost, not other\.localhost/,
   })
@@ -58,7 +59,7 @@ t.test('each address behind a name is tried, and TLS verifies the name', { skip:
   let event: unknown
   void watch.next().then(({ value }) => (event = value))
   await waitFor('the event', () => (clock.tick(50), event !== undefined))
-  t.match(event, { value: '1' })
+  matches(t, event, { value: '1' })
 })
 
 /**

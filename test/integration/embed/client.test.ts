@@ -2,6 +2,7 @@
 // subjects, each with three members.
 import t from 'tap'
 import type { WatchEvent } from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { everyday } from './everyday.js'
 import { sharedState } from './shared-state.js'
@@ -16,13 +17,13 @@ for (const [name, open, skip] of SUBJECTS) {
 
     t.test('puts, gets, lists and deletes pairs, as text and bytes', async (t) => {
       const first = await client.put('p/a', '1')
-      t.match(await client.put('p/a', 'é', { previous: true }), {
+      matches(t, await client.put('p/a', 'é', { previous: true }), {
         revision: first.revision + 1,
         previous: { key: 'p/a', value: '1', version: 1, createRevision: first.revision },
       })
       const bytes = Uint8Array.of(0, 255, 1)
       await client.put(Uint8Array.of(0x70, 0x2f, 0xff), bytes)
-      t.match(await client.get('p/a'), { value: 'é', version: 2, lease: 0n })
+      matches(t, await client.get('p/a'), { value: 'é', version: 2, lease: 0n })
       t.same((await client.get(Uint8Array.of(0x70, 0x2f, 0xff)))?.valueBytes, bytes)
       t.equal(await client.get('p/'), undefined)
       t.equal((await client.get('p/a', { revision: first.revision }))?.value, '1')
@@ -34,8 +35,8 @@ for (const [name, open, skip] of SUBJECTS) {
         (await client.getAll({ from: 'p/a', to: 'p/b' })).map(({ key }) => key),
         ['p/a'],
       )
-      t.match(await client.delete('p/'), { deleted: 0 })
-      t.match(await client.deleteAll('p/', { previous: true }), { deleted: 2, previous: [{ key: 'p/a' }, {}] })
+      matches(t, await client.delete('p/'), { deleted: 0 })
+      matches(t, await client.deleteAll('p/', { previous: true }), { deleted: 2, previous: [{ key: 'p/a' }, {}] })
       t.equal((await client.getAll('')).length, 0)
     })
 
@@ -55,21 +56,21 @@ for (const [name, open, skip] of SUBJECTS) {
       t.equal(all.length, 1)
       t.equal(put.previous?.value, '1')
       t.equal(gone.deleted, 0)
-      t.match((await client.txn().then({ get: 't' }, { get: 'u' })).results, [{ value: '2' }, undefined])
+      matches(t, (await client.txn().then({ get: 't' }, { get: 'u' })).results, [{ value: '2' }, undefined])
       await t.rejects(async () => client.txn().if({ key: 't' }), TypeError)
     })
 
     t.test("errors have etcd's codes and texts", async (t) => {
-      await t.rejects(client.put('', '1'), { code: 'INVALID_ARGUMENT', message: 'etcdserver: key is not provided' })
-      await t.rejects(client.put('a', '1', { lease: 5n }), {
+      await rejects(t, client.put('', '1'), { code: 'INVALID_ARGUMENT', message: 'etcdserver: key is not provided' })
+      await rejects(t, client.put('a', '1', { lease: 5n }), {
         name: 'EtcdError',
         code: 'NOT_FOUND',
         message: 'etcdserver: requested lease not found',
       })
-      await t.rejects(client.get('a', { revision: 1_000_000 }), { code: 'OUT_OF_RANGE' })
+      await rejects(t, client.get('a', { revision: 1_000_000 }), { code: 'OUT_OF_RANGE' })
       const stopped = AbortSignal.abort(new Error('enough'))
-      await t.rejects(client.put('stopped', '1', { signal: stopped }), new Error('enough'))
-      await t.rejects(client.get('a', { signal: stopped }), new Error('enough'))
+      await rejects(t, client.put('stopped', '1', { signal: stopped }), new Error('enough'))
+      await rejects(t, client.get('a', { signal: stopped }), new Error('enough'))
       t.equal(await client.get('stopped'), undefined)
     })
 
@@ -108,14 +109,14 @@ for (const [name, open, skip] of SUBJECTS) {
       const { revision } = await client.put('c', '2')
       await client.compact(revision)
       const watch = client.watch('c', { from: first.revision })
-      await t.rejects(watch.next(), { code: 'OUT_OF_RANGE', compactRevision: revision, message: /compacted/ })
+      await rejects(t, watch.next(), { code: 'OUT_OF_RANGE', compactRevision: revision, message: /compacted/ })
       const [event] = await eventsOf(client.watch('c', { from: revision, previous: true }), 1)
-      t.match(event, { type: 'put', key: 'c', value: '2' })
+      matches(t, event, { type: 'put', key: 'c', value: '2' })
       const stop = new AbortController()
       const other = client.watch('c', { signal: stop.signal })
       const next = other.next()
       stop.abort(new Error('enough'))
-      await t.rejects(next, new Error('enough'))
+      await rejects(t, next, new Error('enough'))
     })
 
     t.test('keeps a lease alive, and reports its loss', async (t) => {
@@ -129,7 +130,7 @@ for (const [name, open, skip] of SUBJECTS) {
       const lost = new Promise((resolve) => lease.signal.addEventListener('abort', resolve))
       await revokeBehindItsBack(client, lease.id)
       await lost
-      t.match(lease.signal.reason, { code: 'NOT_FOUND', message: 'etcdserver: requested lease not found' })
+      matches(t, lease.signal.reason, { code: 'NOT_FOUND', message: 'etcdserver: requested lease not found' })
       t.equal(await client.get('l'), undefined)
     })
 
@@ -142,7 +143,7 @@ for (const [name, open, skip] of SUBJECTS) {
       const given = client.lock('job', { signal: gaveUp.signal })
       await waitFor('3 keys in the queue', async () => (await client.getAll('job/')).length >= 3)
       gaveUp.abort(new Error('enough'))
-      await t.rejects(given, new Error('enough'))
+      await rejects(t, given, new Error('enough'))
       await waitFor('the end of the aborted wait', async () => (await client.count('job/')) === 2)
 
       await subject.killLeader()
@@ -155,7 +156,7 @@ for (const [name, open, skip] of SUBJECTS) {
       t.ok(second.revision > lock.revision)
       await leader.resign()
       t.equal((await client.leader('boss'))?.key, (await next).key)
-      await t.rejects(leader.proclaim('d'), { code: 'FAILED_PRECONDITION' })
+      await rejects(t, leader.proclaim('d'), { code: 'FAILED_PRECONDITION' })
       await second.release()
       await (await next).resign()
       t.equal((await client.getAll('')).filter(({ key }) => /^(job|boss)/.test(key)).length, 0)

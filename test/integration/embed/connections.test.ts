@@ -13,6 +13,7 @@ import {
   testEtcd,
   testNamespace,
 } from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
 import { freePort } from '../../support/ports.js'
 import { waitFor } from '../../support/wait.js'
 import { relayTo } from './relay.js'
@@ -24,17 +25,18 @@ t.test('reports connections and failed attempts', async (t) => {
   const relay = await relayTo(etcd.endpoint)
   const events: ClientEvent[] = []
   const client = await connect({ endpoints: [refusing, relay.endpoint], onEvent: (event) => events.push(event) })
-  t.match(events[0], { type: 'retry', endpoint: refusing, service: 'etcdserverpb.Maintenance', method: 'Status' })
+  matches(t, events[0], { type: 'retry', endpoint: refusing, service: 'etcdserverpb.Maintenance', method: 'Status' })
   t.ok(events.some((event) => event.type === 'connected' && event.endpoint === relay.endpoint))
   const watch = client.watch('a')
   await watch.ready
   events.length = 0
   relay.cut()
   await repeated(() => client.put('a', '1'))
-  t.match(await watch.next(), { value: { value: '1' } })
+  matches(t, await watch.next(), { value: { value: '1' } })
   const types = events.filter(({ type }) => type !== 'retry').map((event) => event.type)
   t.same(types, ['disconnected', 'connected'])
-  t.match(
+  matches(
+    t,
     events.find((event) => event.type === 'retry' && event.method === 'Watch'),
     { service: 'etcdserverpb.Watch' },
   )
@@ -62,7 +64,7 @@ t.test('a hook runs around each call', async (t) => {
   const client = await connect({ endpoints: etcd.endpoint, onCall })
   calls.length = 0
   await client.put('a', '1')
-  await t.rejects(client.put('a', '1', { lease: 5n }), { code: 'NOT_FOUND' })
+  await rejects(t, client.put('a', '1', { lease: 5n }), { code: 'NOT_FOUND' })
   t.same(calls.splice(0), ['Put begins', 'Put ends', 'Put begins', 'Put ends'])
   t.equal(failures, 1)
   const watch = client.watch('a')
@@ -79,7 +81,7 @@ t.test('a hook runs around each call', async (t) => {
     endpoints: etcd.endpoint,
     onCall: (call, run) => (call.method === 'Watch' ? Promise.reject(new Error('no watches')) : run()),
   })
-  await t.rejects(refusing.watch('a').ready, new Error('no watches'))
+  await rejects(t, refusing.watch('a').ready, new Error('no watches'))
   await refusing.close()
   await etcd.close()
 })
@@ -100,8 +102,8 @@ t.test('headers of the hook reach the server', async (t) => {
       return run()
     },
   })
-  await t.rejects(client.put('a', '1'), { code: 'PERMISSION_DENIED' })
-  await t.rejects(client.watch('a').ready, { code: 'PERMISSION_DENIED' })
+  await rejects(t, client.put('a', '1'), { code: 'PERMISSION_DENIED' })
+  await rejects(t, client.watch('a').ready, { code: 'PERMISSION_DENIED' })
   t.same(seen, [
     ['/etcdserverpb.Maintenance/Status', 'Status'],
     ['/etcdserverpb.KV/Put', 'Put'],
@@ -123,7 +125,8 @@ t.test('discovers the members, balances over them, and follows membership change
       onEvent: (event) => events.push(event),
     })
     await waitFor('the members', () => events.some(({ type }) => type === 'members'))
-    t.match(
+    matches(
+      t,
       events.filter(({ type }) => type === 'members'),
       [{ endpoints: [...cluster.endpoints].sort() }],
     )
@@ -181,7 +184,7 @@ t.test('a live map catches up after its history was compacted', async (t) => {
   relay.lead(etcd.endpoint)
   await waitFor('the new key', () => map.has('a/new'))
   t.same([...map.keys()].sort(), ['a/changed', 'a/kept', 'a/new'])
-  t.match(changes, [
+  matches(t, changes, [
     { type: 'delete', key: 'a/gone', previous: { value: '1' } },
     { type: 'put', key: 'a/changed', value: '2', previous: { value: '1' } },
     { type: 'put', key: 'a/new', previous: undefined },
@@ -190,7 +193,7 @@ t.test('a live map catches up after its history was compacted', async (t) => {
   await waitFor('the new value', () => map.get('a/kept')?.value === '2')
   t.notOk(map.signal.aborted)
   await client.close()
-  t.match(map.signal.reason, { code: 'CANCELLED' })
+  matches(t, map.signal.reason, { code: 'CANCELLED' })
   relay.close()
   await etcd.close()
 })
@@ -218,6 +221,6 @@ t.test('a server on a given port, and clients for the tests of a file', async (t
   t.same(await shared.dump(), {})
   await shared.close()
   await t.rejects(testEtcd({} as never), /hooks are those of a test runner/)
-  await t.rejects(startEtcd({ port: 70_000 }), new RangeError('port: 70000 is not a port'))
+  await rejects(t, startEtcd({ port: 70_000 }), new RangeError('port: 70000 is not a port'))
   await t.rejects(startEtcd({ port: 1, listenClientUrls: 'http://127.0.0.1:0' }), TypeError)
 })

@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
+import { rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
@@ -41,7 +42,7 @@ t.test('a directory keeps all data; a second server on it waits for the first to
 })
 
 t.test('refuses options that etcd refuses, and unknown ones', async (t) => {
-  await t.rejects(startEtcd({ heartbeatInterval: 1000, electionTimeout: 1000 }), {
+  await rejects(t, startEtcd({ heartbeatInterval: 1000, electionTimeout: 1000 }), {
     name: 'OptionRefused',
     message: /^--election-timeout\[1000ms\] should be at least as 5 times as --heartbeat-interval\[1000ms\]/,
   })
@@ -60,23 +61,23 @@ t.test('refuses options that etcd refuses, and unknown ones', async (t) => {
       'auth: invalid auth options: open /none.pem: no such file or directory',
     ],
   ] as const) {
-    await t.rejects(startEtcd(options as object), { message })
+    await rejects(t, startEtcd(options as object), { message })
   }
   for (const [tls, message] of [
     [{ caFile: '/none.pem' }, 'tls.caFile: open /none.pem: no such file or directory'],
     [{ cert: 'x', key: 'x' }, 'tls.cert: not in PEM format'],
   ] as const) {
-    await t.rejects(connect({ endpoints: 'https://127.0.0.1:1', tls }), { message })
+    await rejects(t, connect({ endpoints: 'https://127.0.0.1:1', tls }), { message })
   }
-  await t.rejects(startEtcd({ colour: 1 } as object), new TypeError('there is no option colour'))
+  await rejects(t, startEtcd({ colour: 1 } as object), new TypeError('there is no option colour'))
   const near = new TypeError('there is no option datadir; did you mean dataDir?')
-  await t.rejects(startEtcd({ datadir: 'a' } as object), near)
-  await t.rejects(startCluster(3, { datadir: undefined } as object), near)
+  await rejects(t, startEtcd({ datadir: 'a' } as object), near)
+  await rejects(t, startCluster(3, { datadir: undefined } as object), near)
   const taken = await startEtcd()
   await t.rejects(startEtcd({ listenClientUrls: taken.endpoint }), /address already in use/)
   await taken.close()
   const stopped = AbortSignal.abort(new Error('not now'))
-  await t.rejects(startEtcd({ signal: stopped }), new Error('not now'))
+  await rejects(t, startEtcd({ signal: stopped }), new Error('not now'))
 })
 
 t.test(
@@ -86,7 +87,7 @@ t.test(
     const { signal } = new AbortController()
     const first = await startEtcd({ dataDir, signal })
     await first.client.put('a', '1')
-    await t.rejects(startEtcd({ dataDir, signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' })
+    await rejects(t, startEtcd({ dataDir, signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' })
     t.equal((await first.client.get('a'))?.value, '1')
     await first.close()
     t.equal(getEventListeners(signal, 'abort').length, 0)
@@ -94,7 +95,7 @@ t.test(
     const second = await startEtcd({ dataDir, signal: stop.signal })
     t.equal((await second.client.get('a'))?.value, '1')
     stop.abort()
-    await t.rejects(second.client.get('a'), { code: 'CANCELLED' })
+    await rejects(t, second.client.get('a'), { code: 'CANCELLED' })
     await second.close()
   },
 )

@@ -1,6 +1,7 @@
 // Everyday uses of the client besides pairs, watches and locks.
 import type { Test } from 'tap'
 import type { EtcdClient, KeyValue } from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.js'
 
@@ -26,11 +27,11 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.same(await client.getJson<{ i: number }>('page/03'), { i: 3 })
     t.equal(await client.getJson('page/none'), undefined)
     await client.put('page/bad', '{')
-    await t.rejects(client.getJson('page/bad'), {
+    await rejects(t, client.getJson('page/bad'), {
       name: 'SyntaxError',
       message: /^the value of page\/bad is no JSON: /,
     })
-    await t.rejects(client.putJson('page/bad', undefined), new TypeError('JSON has no undefined'))
+    await rejects(t, client.putJson('page/bad', undefined), new TypeError('JSON has no undefined'))
     await client.deleteAll('page/')
   })
 
@@ -40,13 +41,13 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.equal(watch.revision, first - 1)
     await client.put('only/a', '1')
     const { revision } = await client.delete('only/a')
-    t.match(await watch.next(), { value: { type: 'delete', modRevision: revision } })
+    matches(t, await watch.next(), { value: { type: 'delete', modRevision: revision } })
     t.equal(watch.revision, revision)
     watch.close()
 
     const { results } = await client.txn().then({ put: 'only/b', value: '1' }, { put: 'only/c', value: '1' })
     const changes = client.watchAll('only/', { from: revision + 1 })
-    t.match(await changes.next(), { value: { key: 'only/b' } })
+    matches(t, await changes.next(), { value: { key: 'only/b' } })
     t.equal(changes.revision, revision, 'half of a transaction does not count')
     changes.close()
     t.equal(changes.revision, revision)
@@ -77,13 +78,13 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.same(inJson(await client.get('json')), expected)
     t.same(inJson(await client.getAll('json')), [expected])
     t.same(inJson(await client.put('json', '', { previous: true })), { revision: revision + 1, previous: expected })
-    t.match(inJson(await eventsOf(client.watch('json', { from: revision }), 1)), [
+    matches(t, inJson(await eventsOf(client.watch('json', { from: revision }), 1)), [
       { type: 'put', lease: expected.lease },
     ])
     t.same(inJson(lease), { id: expected.lease, ttl: 60 })
     const [[member], status] = [await client.cluster.members(), await client.cluster.status()]
-    t.match(inJson(member), { id: String(member!.id) })
-    t.match(inJson(status), { id: String(status.id), leader: String(status.leader) })
+    matches(t, inJson(member), { id: String(member!.id) })
+    matches(t, inJson(status), { id: String(status.id), leader: String(status.leader) })
     await lease.revoke()
   })
 
@@ -108,9 +109,9 @@ export const everyday = (t: Test, subject: Subject): void => {
   t.test('the error names a key that would block a lock or election forever', async (t) => {
     await client.put('users/ann', '{}')
     const problem = { code: 'FAILED_PRECONDITION', message: /^the key users\/ann is in the way/ }
-    await t.rejects(client.lock('users'), problem)
-    await t.rejects(client.elect('users', 'me'), problem)
-    await t.rejects(client.leader('users'), problem)
+    await rejects(t, client.lock('users'), problem)
+    await rejects(t, client.elect('users', 'me'), problem)
+    await rejects(t, client.leader('users'), problem)
     t.equal((await client.deleteAll('users/')).deleted, 1, 'the queue is empty')
   })
 
@@ -124,13 +125,13 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.ok((await remaining()) >= Math.floor(600 - (performance.now() - startMs) / 1000), 'its life begins anew')
     await revokeBehindItsBack(client, lease.id)
     t.equal(await client.get('leased'), undefined)
-    await t.rejects(lease.renew(), { code: 'NOT_FOUND', message: 'etcdserver: requested lease not found' })
+    await rejects(t, lease.renew(), { code: 'NOT_FOUND', message: 'etcdserver: requested lease not found' })
     t.ok(lease.signal.aborted)
   })
 
   t.test('a wait that times out leaves no key; an election can be observed', async (t) => {
     const lock = await client.lock('busy')
-    await t.rejects(client.lock('busy', { timeoutMs: 100 }), {
+    await rejects(t, client.lock('busy', { timeoutMs: 100 }), {
       code: 'DEADLINE_EXCEEDED',
       message: 'no answer within 100 ms',
     })
@@ -156,7 +157,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.same(told, ['a', 'b', 'c'])
     await (await next).resign()
     stop.abort(new Error('enough'))
-    await t.rejects(observing, new Error('enough'))
+    await rejects(t, observing, new Error('enough'))
   })
 
   t.test('returns members, their state, and a snapshot', async (t) => {
@@ -169,7 +170,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.ok(members.some(({ id }) => id === status.leader) && members.some(({ id }) => id === status.id))
     t.ok(status.sizeBytes > 0 && status.raftTerm > 0 && /^3\.\d+\.\d+/.test(status.version))
     await client.compact(revision)
-    await t.rejects(cluster.removeMember(1n), { code: 'NOT_FOUND', message: 'etcdserver: member not found' })
+    await rejects(t, cluster.removeMember(1n), { code: 'NOT_FOUND', message: 'etcdserver: member not found' })
     const parts: Uint8Array[] = []
     for await (const part of cluster.snapshot()) parts.push(part)
     // Pages of 4 KiB, then a checksum.
@@ -210,7 +211,7 @@ export const everyday = (t: Test, subject: Subject): void => {
       await auth.enable()
       await root.put('public/a', '1')
       await root.auth.setPassword('ann', 'second')
-      await t.rejects(subject.login({ name: 'ann', password: 'first' }), {
+      await rejects(t, subject.login({ name: 'ann', password: 'first' }), {
         code: 'INVALID_ARGUMENT',
         message: 'etcdserver: authentication failed, invalid user ID or password',
       })
@@ -218,18 +219,18 @@ export const everyday = (t: Test, subject: Subject): void => {
       clients.push(ann)
       const found: KeyValue | undefined = await ann.get('public/a')
       t.equal(found?.value, '1')
-      await t.rejects(ann.put('public/a', '2'), { code: 'PERMISSION_DENIED' })
+      await rejects(t, ann.put('public/a', '2'), { code: 'PERMISSION_DENIED' })
       const watch = ann.watchAll('public/')
       await watch.ready
       // Earlier tokens are refused.
       await root.auth.addRole('another')
       await root.auth.forbidAll('reader', 'public/')
       await ann.put('own', '1')
-      await t.rejects(ann.get('public/a'), { code: 'PERMISSION_DENIED' })
+      await rejects(t, ann.get('public/a'), { code: 'PERMISSION_DENIED' })
       await root.put('public/a', '3')
       // etcd checks the permission of a watch only when it is created.
-      if (subject.isEtcd) t.match(await eventsOf(watch, 1), [{ value: '3' }])
-      else await t.rejects(eventsOf(watch, 1), { code: 'PERMISSION_DENIED' })
+      if (subject.isEtcd) matches(t, await eventsOf(watch, 1), [{ value: '3' }])
+      else await rejects(t, eventsOf(watch, 1), { code: 'PERMISSION_DENIED' })
     } finally {
       await root.auth.disable()
       for (const each of clients) await each.close()

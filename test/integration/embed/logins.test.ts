@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { type ConnectOptions, type EtcdClient, connect } from '#src/index.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
@@ -26,7 +27,7 @@ const streamsOf = async (t: Test, client: EtcdClient, root: EtcdClient) => {
   await lease.renew()
   return async (value: string): Promise<void> => {
     await root.put('a', value)
-    t.match(await watch.next(), { value: { value } }, value)
+    matches(t, await watch.next(), { value: { value } }, value)
     await waitFor('the change in the map', () => map.get('a')?.value === value || map.signal.aborted, { timeoutMs })
     t.equal(map.signal.reason, undefined)
     await lease.renew()
@@ -79,7 +80,7 @@ for (const [name, server, skip] of SERVERS) {
     await check('a new password, from a function that fails twice')
     t.strictSame(passwords, ['changed'])
 
-    await t.rejects(client.watch('forbidden').ready, { code: 'PERMISSION_DENIED' })
+    await rejects(t, client.watch('forbidden').ready, { code: 'PERMISSION_DENIED' })
     const failing = {
       name: 'app',
       password: (): string => {
@@ -87,7 +88,7 @@ for (const [name, server, skip] of SERVERS) {
       },
     }
     const quick = new HandClock({ turns: 'process', isQuick: true })
-    await t.rejects(connectOn(quick, { endpoints: clientUrl, user: failing }), {
+    await rejects(t, connectOn(quick, { endpoints: clientUrl, user: failing }), {
       code: 'UNAVAILABLE',
       message: 'the password function failed: sealed',
     })

@@ -11,6 +11,7 @@ import {
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, connect, startEtcd } from '#src/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { HANG_MS, waitFor, within } from '../../support/wait.js'
@@ -114,7 +115,7 @@ t.test('only the server itself ends a watch', async (t) => {
     await watch.ready
     const next = watch.next()
     proxy.endAll()
-    await t.rejects(next, { code })
+    await rejects(t, next, { code })
     await client.close()
     proxy.close()
   }
@@ -131,7 +132,7 @@ t.test('calls in flight get their responses when the client is closed', async (t
     const calls = puts(client, String(isWarm))
     await client.close()
     t.same([...new Set(await Promise.all(calls))], ['ok'])
-    await t.rejects(client.get('a'), { code: 'CANCELLED' })
+    await rejects(t, client.get('a'), { code: 'CANCELLED' })
   }
   t.equal(await etcd.client.count(''), 40)
   const embedded = puts(other.client, 'a')
@@ -145,7 +146,7 @@ t.test('lock() uses the default call timeout', async (t) => {
   const clock = new HandClock()
   const client = await connectOn(clock, { endpoints: etcd.endpoint, timeoutMs: 1000 })
   const held = await client.lock('job', { ttl: 600 })
-  const refused = t.rejects(client.lock('job', { ttl: 600 }), { code: 'DEADLINE_EXCEEDED' })
+  const refused = rejects(t, client.lock('job', { ttl: 600 }), { code: 'DEADLINE_EXCEEDED' })
   await waitFor('2 keys in the queue', async () => (await etcd.client.count('job/')) === 2)
   clock.tick(1000)
   await refused
@@ -173,7 +174,7 @@ t.test('slow member discovery does not delay a new client, and continues in the 
   t.same(found, [])
   isHeld = false
   await waitFor('the members', () => found.length > 0)
-  t.match(found, [{ endpoints: [etcd.endpoint] }])
+  matches(t, found, [{ endpoints: [etcd.endpoint] }])
   relay.close()
   t.equal((await client.get('a'))?.value, '1')
   await client.close()
@@ -218,7 +219,7 @@ t.test(
       relays[0]!.hang()
       const gets = Promise.all(Array.from({ length: 5 }, () => client.get('a')))
       await clock.advance(ATTEMPT_MS)
-      t.match(await gets, Array(5).fill({ value: '1' }), name)
+      matches(t, await gets, Array(5).fill({ value: '1' }), name)
       await clock.advance(ATTEMPT_MS)
       // The clock stands still from here on: a call that went to the hanging server would never end.
       for (let i = 0; i < 20; i++) {
@@ -257,7 +258,7 @@ t.test('a lost lease reports why it was not renewed', async (t) => {
   const isRefused = (event: ClientEvent): boolean => event.type === 'retry' && /ECONNREFUSED/.test(event.error.message)
   await waitFor('a refused dial', () => (clock.tick(1), events.some(isRefused)))
   await waitFor('the loss', () => (clock.tick(250), lock.signal.aborted), { intervalMs: 1 })
-  t.match(lock.signal.reason, { code: 'UNAVAILABLE', message: /no connection to .*ECONNREFUSED/ })
+  matches(t, lock.signal.reason, { code: 'UNAVAILABLE', message: /no connection to .*ECONNREFUSED/ })
   await client.close()
   await etcd.close()
 })
@@ -288,7 +289,7 @@ t.test('an idle watch resumes after a compaction and a lost connection', async (
   relay!.cut()
   await busy()
   await etcd.client.put('quiet', '2')
-  t.match(await event, [{ key: 'quiet', value: '2', version: 2 }])
+  matches(t, await event, [{ key: 'quiet', value: '2', version: 2 }])
 })
 
 t.test('gives up a dial that a load balancer has sent to a vanished server', async (t) => {
@@ -302,7 +303,7 @@ t.test('gives up a dial that a load balancer has sent to a vanished server', asy
   relay.cut()
   await waitFor('the loss', () => events.includes('disconnected'))
   // A timeout of the call itself would end at the same time as the wait for the dial, with another code.
-  await t.rejects(client.get('a'), { code: 'UNAVAILABLE', message: /no connection to .*: no answer/ })
+  await rejects(t, client.get('a'), { code: 'UNAVAILABLE', message: /no connection to .*: no answer/ })
   relay.admit()
   t.equal((await client.get('a', { timeoutMs: HANG_MS }))?.value, '1')
   t.same(events.filter((type) => type.endsWith('connected')).slice(-2), ['disconnected', 'connected'])

@@ -2,6 +2,7 @@
 // option. It ignores the options of other calls.
 import t from 'tap'
 import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
 
 t.test('options', async (t) => {
   const etcd = await startEtcd()
@@ -109,7 +110,11 @@ t.test('options', async (t) => {
     const begun = parts.if === undefined ? client.txn() : client.txn().if(parts.if as Condition)
     return await begun.then((parts.then ?? { get: 'a' }) as Operation)
   }
-  await t.rejects(txn({ if: { key: 'a', modRevision: NaN } }), new RangeError('modRevision: NaN is not a whole number'))
+  await rejects(
+    t,
+    txn({ if: { key: 'a', modRevision: NaN } }),
+    new RangeError('modRevision: NaN is not a whole number'),
+  )
   await t.rejects(txn({ if: { key: 'a', version: { '>': 1.5 } } }), /^version: 1.5 is not/)
   await t.rejects(txn({ if: { key: 'a', lease: 3 } }), /^lease: 3 is not/)
   await t.rejects(txn({ if: { key: 'a', modrevision: 3 } }), /no option modrevision; did you mean modRevision/)
@@ -136,16 +141,17 @@ t.test('writes obey `if` and `ttl`', async (t) => {
   const { client } = etcd
   const lock = await client.lock('job', { ttl: 600 })
   await client.put('a', '1', { if: lock, ttl: 600 })
-  t.match(await client.leaseStatus((await client.get('a'))!.lease), { ttl: 600 })
+  matches(t, await client.leaseStatus((await client.get('a'))!.lease), { ttl: 600 })
   await client.atomically((store) => store.put('a', '2'), { if: lock })
   const [reason] = await Promise.all([lock.ended(), lock.release()])
-  t.match(reason, { code: 'CANCELLED' })
+  matches(t, reason, { code: 'CANCELLED' })
   const refused = { code: 'FAILED_PRECONDITION' }
-  await t.rejects(client.put('a', '3', { if: lock }), refused)
-  await t.rejects(client.deletePrefix('a', { if: [{ key: 'a', value: '1' }] }), refused)
-  await t.rejects(
+  await rejects(t, client.put('a', '3', { if: lock }), refused)
+  await rejects(t, client.deletePrefix('a', { if: [{ key: 'a', value: '1' }] }), refused)
+  await rejects(
+    t,
     client.atomically((store) => store.put('a', '3'), { if: lock }),
     refused,
   )
-  t.match(await client.delete('a', { if: { key: 'a', value: '2' } }), { deleted: 1 })
+  matches(t, await client.delete('a', { if: { key: 'a', value: '2' } }), { deleted: 1 })
 })

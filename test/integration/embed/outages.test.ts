@@ -12,6 +12,7 @@ import { connectWith } from '#src/client/index.js'
 import { stayAwake, systemClock, systemRandom } from '#src/host/index.js'
 import { type ConnectOptions, type EtcdClient, EtcdError, connect, startEtcd } from '#src/index.js'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -73,7 +74,12 @@ t.test('a client with certificate files survives a reset at every stage', { skip
     const watch = client.watch('a')
     await watch.ready
     const { revision } = await etcd.client.put('a', '')
-    t.match([(await watch.next()).value, await client.get('a')], Array(2).fill({ modRevision: revision }), `${stage}`)
+    matches(
+      t,
+      [(await watch.next()).value, await client.get('a')],
+      Array(2).fill({ modRevision: revision }),
+      `${stage}`,
+    )
     const left = chunksLeft
     chunksLeft = -1
     await client.close()
@@ -110,7 +116,7 @@ t.test('a silent connection is dialed again', async (t) => {
   const lock = await holder.client.lock('job', { ttl: 3600 })
   await holder.client.watch('any').ready
   const reason = await holder.whileSilent(0, () => etcd.client.delete(lock.key).then(() => lock.ended()))
-  t.match(reason, { code: 'NOT_FOUND' }, 'for a lock')
+  matches(t, reason, { code: 'NOT_FOUND' }, 'for a lock')
 
   const several = await open(2)
   for (const at of [0, 1]) {
@@ -153,7 +159,7 @@ const background = async (t: Test, limits: string, beforeCall?: (method: string)
   /** The leadership must still watch its key. */
   const isWatchful = async (): Promise<void> => {
     await root.delete(leadership.key)
-    t.match(await leadership.ended(), { code: 'NOT_FOUND', message: /is gone/ })
+    matches(t, await leadership.ended(), { code: 'NOT_FOUND', message: /is gone/ })
   }
   await isCurrent()
   return { root, other, relay, refusals, lease, map, isCurrent, isWatchful }
@@ -164,7 +170,7 @@ t.test('a map and a leadership outlast a role that is revoked for a moment', asy
   await root.auth.revokeRole('app', 'app')
   relay.cut()
   await waitFor('a refusal', () => refusals.has('Range PERMISSION_DENIED'))
-  await t.rejects(lease.renew(), { code: 'PERMISSION_DENIED' })
+  await rejects(t, lease.renew(), { code: 'PERMISSION_DENIED' })
   t.ok(map.isStale)
   await root.auth.grantRole('app', 'app')
   await isCurrent()
@@ -228,7 +234,7 @@ t.test('a watch reports a compaction that it missed while it was disconnected', 
   const { revision } = await etcd.client.put('a', '2')
   await etcd.client.compact(revision)
   relay.heal()
-  await t.rejects(watch.next(), { code: 'OUT_OF_RANGE', compactRevision: revision })
+  await rejects(t, watch.next(), { code: 'OUT_OF_RANGE', compactRevision: revision })
 })
 
 t.test('locks and watches do not use up the streams of a connection', (t) => holdsMany(t, 150))

@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -69,6 +70,6 @@ for (const [name, imports, program, ...args] of [
     symlinkSync(repositoryRoot, join(cwd, 'node_modules/quorate'))
     const child = workbench.spawn(process.execPath, [join(RUNNERS, program), ...args], { cwd })
     const { code } = await child.exited
-    t.match({ code, output: child.stdout + child.stderr }, { code: 0, output: '3 passed' })
+    matches(t, { code, output: child.stdout + child.stderr }, { code: 0, output: /(?<!\d)3 passed/ })
   })
 }

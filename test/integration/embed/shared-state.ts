@@ -2,6 +2,7 @@
 // lease for many locks, and parts of the store.
 import type { Test } from 'tap'
 import { type LiveMap, type WatchEvent, EtcdError } from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { type Subject, eventsOf, repeated } from './subjects.js'
 
@@ -48,7 +49,8 @@ export const sharedState = (t: Test, subject: Subject): void => {
       left,
     )
     t.equal(new Set(found.map(({ modRevision }) => modRevision)).size, 1, 'one transaction')
-    await t.rejects(
+    await rejects(
+      t,
       client.atomically((store) => {
         store.put('stock/a', '0')
         throw new Error('not enough')
@@ -90,7 +92,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
       store.put('size', String(length))
     })
     t.equal(runs, 4)
-    t.match(await big.get('size'), { value: '300', version: 1 })
+    matches(t, await big.get('size'), { value: '300', version: 1 })
     await client.deletePrefix('big/')
   })
 
@@ -115,7 +117,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await client.put('config/a', '2')
     await client.delete('config/b')
     await waitFor('two changes', () => changes.length === 2)
-    t.match(changes, [
+    matches(t, changes, [
       { type: 'put', key: 'config/a', value: '2', previous: { value: '1' } },
       { type: 'delete', key: 'config/b', previous: { value: '1' } },
     ])
@@ -142,7 +144,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await waitFor('the new key', () => config.has('config/x'))
     t.ok(config.has('config/y'), 'changes of one transaction come together')
     config.close()
-    t.match(config.signal.reason, { code: 'CANCELLED' })
+    matches(t, config.signal.reason, { code: 'CANCELLED' })
     const { revision: last } = await client.put('config/a', '3')
     await eventsOf(client.watch('config/a', { from: last }), 1)
     t.equal(config.get('config/a')?.value, '2')
@@ -153,7 +155,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     const lease = await client.lease(60)
     const [first, second] = [await client.lock('shared/1', { lease }), await client.lock('shared/2', { lease })]
     const leader = await client.elect('shared/3', 'me', { lease })
-    await t.rejects(client.lock('shared/1', { lease }), { code: 'FAILED_PRECONDITION', message: /already/ })
+    await rejects(t, client.lock('shared/1', { lease }), { code: 'FAILED_PRECONDITION', message: /already/ })
     await t.rejects(client.lock('shared/4', { lease, ttl: 3 }), TypeError)
     const waiting = client.lock('shared/1')
     await first.release()
@@ -173,7 +175,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await first.release()
     const second = await client.lock('twice', { lease })
     await first.release()
-    await t.rejects(client.lock('twice', { lease }), { code: 'FAILED_PRECONDITION', message: /already/ })
+    await rejects(t, client.lock('twice', { lease }), { code: 'FAILED_PRECONDITION', message: /already/ })
     t.equal((await client.leader('twice'))?.createRevision, second.revision)
     await second.release()
     t.equal(await client.count('twice/'), 0)
@@ -185,7 +187,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
       const leadership = await client.elect('deposed', 'me', options)
       await client.delete(leadership.key)
       await waitFor('the end of the leadership', () => leadership.signal.aborted)
-      t.match(leadership.signal.reason, { code: 'NOT_FOUND', message: `${leadership.key} is gone` })
+      matches(t, leadership.signal.reason, { code: 'NOT_FOUND', message: `${leadership.key} is gone` })
       await leadership.resign()
     }
     t.notOk(lease.signal.aborted)
@@ -249,14 +251,14 @@ export const sharedState = (t: Test, subject: Subject): void => {
       ],
     })
     t.ok(ok)
-    t.match(results, [{ previous: { key: 'a' } }, { key: 'a' }, [{ key: 'inner/b' }], { previous: [{ key: 'z' }] }])
+    matches(t, results, [{ previous: { key: 'a' } }, { key: 'a' }, [{ key: 'inner/b' }], { previous: [{ key: 'z' }] }])
     await app.delete('a')
     for await (const { key } of app.scan('', { pageSize: 1 })) t.equal(key, 'inner/b')
-    await t.rejects(app.put('', '1'), { code: 'INVALID_ARGUMENT', message: 'etcdserver: key is not provided' })
+    await rejects(t, app.put('', '1'), { code: 'INVALID_ARGUMENT', message: 'etcdserver: key is not provided' })
 
     const lock = await app.lock('job')
     t.match(lock.key, /^job\//)
-    t.match((await client.getPrefix('app/job/'))[0]?.key, `app/${lock.key}`)
+    t.equal((await client.getPrefix('app/job/'))[0]?.key, `app/${lock.key}`)
     t.equal(await app.tryLock('job'), undefined)
     const other = await client.tryLock('job')
     t.ok(other, 'the same name outside is another lock')
@@ -281,8 +283,8 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await app.close()
     t.ok(followed.signal.aborted)
     t.same(await watch.next(), { done: true, value: undefined })
-    await t.rejects(app.get('a'), { code: 'CANCELLED' })
-    await t.rejects(inner.get('a'), { code: 'CANCELLED' })
+    await rejects(t, app.get('a'), { code: 'CANCELLED' })
+    await rejects(t, inner.get('a'), { code: 'CANCELLED' })
     t.ok(await client.get('outside'), 'the client itself still works')
   })
 
@@ -293,7 +295,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await client.put(Uint8Array.of(255), '1', { lease })
     t.ok((await client.leases()).includes(lease.id))
     const status = await client.leaseStatus(lease.id, { keys: true })
-    t.match(status, { id: lease.id, ttl: 100 })
+    matches(t, status, { id: lease.id, ttl: 100 })
     t.ok(status!.remaining >= Math.floor(100 - (performance.now() - startMs) / 1000) && status!.remaining <= 100)
     // etcd lists them in any order.
     t.same(new Set(status!.keys), new Set(['leased/é', Uint8Array.of(255)]))
@@ -309,20 +311,20 @@ export const sharedState = (t: Test, subject: Subject): void => {
     const [first, second] = [await client.lease(60), await client.lease(60)]
     await client.put('kept', '1', { lease: first })
     await client.put('kept', '2', { keepLease: true })
-    t.match(await client.get('kept'), { value: '2', lease: first.id })
+    matches(t, await client.get('kept'), { value: '2', lease: first.id })
     await client.put('kept', '', { keepValue: true, lease: second })
-    t.match(await client.get('kept'), { value: '2', lease: second.id })
-    await t.rejects(client.put('kept', '3', { keepValue: true }), { code: 'INVALID_ARGUMENT' })
-    await t.rejects(client.put('kept/none', '3', { keepLease: true }), { message: 'etcdserver: key not found' })
+    matches(t, await client.get('kept'), { value: '2', lease: second.id })
+    await rejects(t, client.put('kept', '3', { keepValue: true }), { code: 'INVALID_ARGUMENT' })
+    await rejects(t, client.put('kept/none', '3', { keepLease: true }), { message: 'etcdserver: key not found' })
     await Promise.all([first.revoke(), second.revoke()])
   })
 
   t.test('an empty prefix deletes nothing unless that is explicit', async (t) => {
     const problem = new TypeError('an empty prefix deletes all keys: say `everything: true` if that is meant')
     await client.put('precious', '1')
-    await t.rejects(client.deletePrefix(''), problem)
-    await t.rejects(client.deletePrefix(new Uint8Array()), problem)
-    await t.rejects(client.txn({ then: [{ deletePrefix: '' }] }), problem)
+    await rejects(t, client.deletePrefix(''), problem)
+    await rejects(t, client.deletePrefix(new Uint8Array()), problem)
+    await rejects(t, client.txn({ then: [{ deletePrefix: '' }] }), problem)
     await t.rejects(client.deletePrefix(undefined as never), TypeError)
     t.equal((await client.get('precious'))?.value, '1')
     t.equal((await client.txn({ then: [{ deletePrefix: 'prec' }] })).results[0]?.deleted, 1)

@@ -2,6 +2,7 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { connect, startEtcd } from '#src/index.js'
+import { rejects } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { relayTo } from './relay.js'
 
@@ -54,7 +55,7 @@ t.test('TLS', { skip: missingOpenssl }, async (t) => {
 
   t.test('options that can never work fail without waiting for the timeout', async (t) => {
     install('old')
-    await t.rejects(connect({ endpoints: [after.endpoint, after.endpoint], tls, timeoutMs: 3_600_000 }), {
+    await rejects(t, connect({ endpoints: [after.endpoint, after.endpoint], tls, timeoutMs: 3_600_000 }), {
       code: 'UNAVAILABLE',
       message: /^no connection to https:.*certificate/,
     })
@@ -63,7 +64,8 @@ t.test('TLS', { skip: missingOpenssl }, async (t) => {
       [tls, `tls.caFile: ${tls.caFile}`],
       [{ ca: 'x' }, 'tls.ca'],
     ] as const) {
-      await t.rejects(
+      await rejects(
+        t,
         connect({ endpoints: after.endpoint, tls: options }),
         new TypeError(`${name}: no certificate in PEM format`),
       )

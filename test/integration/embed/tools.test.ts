@@ -4,6 +4,7 @@ import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { reach } from '#src/tools/cli/common/connection.js'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 import { systemClock } from '#src/host/index.js'
 import { connect, startCluster, startEtcd } from '#src/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
@@ -28,7 +29,7 @@ t.test('uses one server for many tests', async (t) => {
     t.same(await etcd.dump('a/'), { 'a/1': 'é', 'a/2': '' })
     t.equal((await client.get('base64:'))?.value, 'base64:!')
     t.same((await client.get(Uint8Array.of(255)))?.valueBytes, Uint8Array.of(128, 0))
-    await t.rejects(etcd.load({ ok: '1', bad: 'base64:?' }), new TypeError('invalid base64: base64:?'))
+    await rejects(t, etcd.load({ ok: '1', bad: 'base64:?' }), new TypeError('invalid base64: base64:?'))
     t.equal(await client.get('ok'), undefined, 'all or nothing of a bad fixture')
     await t.rejects(etcd.load({ bad: 1 } as unknown as Record<string, string>), TypeError)
     const many = Object.fromEntries(Array.from({ length: 1200 }, (_, i) => [`many/${i}`, `${i}`]))
@@ -54,9 +55,9 @@ t.test('uses one server for many tests', async (t) => {
 
     const ann = await connect({ endpoints: etcd.endpoint, user: { name: 'ann', password: 'pass' } })
     t.equal((await ann.get('a'))?.value, '1')
-    await t.rejects(ann.put('a', '2'), { code: 'PERMISSION_DENIED', message: 'etcdserver: permission denied' })
-    await t.rejects(ann.watch('b').next(), { code: 'PERMISSION_DENIED' })
-    await t.rejects(connect({ endpoints: etcd.endpoint, user: { name: 'ann', password: 'x' } }), {
+    await rejects(t, ann.put('a', '2'), { code: 'PERMISSION_DENIED', message: 'etcdserver: permission denied' })
+    await rejects(t, ann.watch('b').next(), { code: 'PERMISSION_DENIED' })
+    await rejects(t, connect({ endpoints: etcd.endpoint, user: { name: 'ann', password: 'x' } }), {
       code: 'INVALID_ARGUMENT',
       message: 'etcdserver: authentication failed, invalid user ID or password',
     })
@@ -65,9 +66,9 @@ t.test('uses one server for many tests', async (t) => {
 
     await faults.noSpace()
     await etcd.reset()
-    t.match(lease.signal.reason, { code: 'NOT_FOUND' })
+    matches(t, lease.signal.reason, { code: 'NOT_FOUND' })
     t.same(await etcd.dump(), {})
-    await t.rejects(client.get('a', { revision }), { code: 'OUT_OF_RANGE' })
+    await rejects(t, client.get('a', { revision }), { code: 'OUT_OF_RANGE' })
     await remote.put('a').value('3')
     t.same(await remote.getRoles(), [])
     t.same(await remote.getUsers(), [])
@@ -81,7 +82,7 @@ t.test('uses one server for many tests', async (t) => {
     const remote = await connect({ endpoints: etcd.endpoint })
     await faults.noSpace()
     for (const each of [client, remote]) {
-      await t.rejects(each.put('a', '1'), {
+      await rejects(t, each.put('a', '1'), {
         code: 'RESOURCE_EXHAUSTED',
         message: 'etcdserver: mvcc: database space exceeded',
       })
@@ -91,7 +92,7 @@ t.test('uses one server for many tests', async (t) => {
     await watch.ready
     faults.dropWatches()
     await remote.put('a', '1')
-    t.match(await watch.next(), { value: { value: '1' } })
+    matches(t, await watch.next(), { value: { value: '1' } })
     watch.close()
 
     faults.slowDisk(150)
@@ -133,16 +134,17 @@ t.test('a client skips servers that refuse or do not respond, and explains why n
   await client.close()
   const ended: number[] = []
   const giveUp = async (timeoutMs: number): Promise<void> => {
-    await t.rejects(connect({ endpoints: mute, timeoutMs }), { code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/ })
+    await rejects(t, connect({ endpoints: mute, timeoutMs }), { code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/ })
     ended.push(timeoutMs)
   }
   await Promise.all([giveUp(2000), giveUp(300)])
   t.same(ended, [300, 2000], 'the shorter timeout ends first, although it began later')
-  await t.rejects(
+  await rejects(
+    t,
     connect({ endpoint: mute } as never),
     new TypeError('there is no option endpoint; did you mean endpoints?'),
   )
-  await t.rejects(connectOn(new HandClock({ turns: 'process', isQuick: true }), { endpoints: refusing }), {
+  await rejects(t, connectOn(new HandClock({ turns: 'process', isQuick: true }), { endpoints: refusing }), {
     code: 'UNAVAILABLE',
     message: `no connection to ${refusing}: connect ECONNREFUSED ${refusing.slice(7)}`,
   })
@@ -191,12 +193,12 @@ t.test('users and roles survive a restart, tokens do not, and clients continue',
   await watch.ready
   const [member] = cluster.members
   await member!.stop()
-  await t.rejects(cluster.client.put('a', '0', { signal: AbortSignal.timeout(50) }), { name: 'TimeoutError' })
+  await rejects(t, cluster.client.put('a', '0', { signal: AbortSignal.timeout(50) }), { name: 'TimeoutError' })
   await member!.start()
   const all = Object.assign(new RangeRequest(), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) })
   t.equal((await plain.any(KVService, KVService.methods.range, all)).count, 0)
   await client.put('a', '1')
-  t.match(await watch.next(), { value: { value: '1' } })
+  matches(t, await watch.next(), { value: { value: '1' } })
   await client.auth.addRole('changes everything')
   await member!.stop()
   await member!.start()
@@ -212,5 +214,5 @@ t.test('users and roles survive a restart, tokens do not, and clients continue',
   t.ok(parts > 0, 'a stream is opened anew as well')
   await client.close()
   t.same(await watch.next(), { done: true, value: undefined })
-  await t.rejects(client.get('a'), { code: 'CANCELLED', message: 'the client is closed' })
+  await rejects(t, client.get('a'), { code: 'CANCELLED', message: 'the client is closed' })
 })

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { DirectoryStore, SealedStore } from '#src/backup/archive/index.js'
 import { prune } from '#src/backup/archive/archiver/prune.js'
 import { testKey } from '#support/storage/encryption.js'
@@ -55,9 +56,9 @@ t.test('a running archiver takes a full snapshot, and reports what is locked', a
   const firstSeconds = Number(fulls()[0]!.split('-')[2])
   t.equal(await metric('missing_key_from_timestamp_seconds'), firstSeconds)
   t.ok((await metric('missing_key_until_timestamp_seconds')) >= firstSeconds)
-  t.match(await restore(['second']), { code: 0, stdout: /revision 31\b/ })
-  t.match(await restore(['second', 'first'], '--to-revision=15'), { code: 0 }, 'the old key opens the old times')
-  t.match(await restore(['first']), { code: 1, stderr: 'the key "second"' }, 'an older state is never the newest')
+  matches(t, await restore(['second']), { code: 0, stdout: /revision 31\b/ })
+  matches(t, await restore(['second', 'first'], '--to-revision=15'), { code: 0 }, 'the old key opens the old times')
+  matches(t, await restore(['first']), { code: 1, stderr: /the key "second"/ }, 'an older state is never the newest')
 
   keysFlag(directory, 'second', 'first')
   await waitForLog(archivers, 'opens the whole archive again')
@@ -82,7 +83,11 @@ t.test('an archiver that starts with such a key file takes one full snapshot', a
   await goOn(3)
   t.notMatch(again.stderr, 'gap in the archive')
   await archivers.stop()
-  t.match(await backup('list', flag, '-w', 'json'), { code: 0, stdout: '"lastRevision":51', stderr: /is left out/ })
+  matches(t, await backup('list', flag, '-w', 'json'), {
+    code: 0,
+    stdout: /"lastRevision":51\b/,
+    stderr: /is left out/,
+  })
   await member.kill()
   member.wipe()
   await member.start({ extra: [flag, `--quorate-restore-from=${archivers.directory}`] })

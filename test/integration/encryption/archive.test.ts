@@ -3,6 +3,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { containing, matches } from '#support/match.js'
 import { Archivers } from '../backup/archivers.js'
 import type { CommandResult } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -38,8 +39,11 @@ t.test('an archive continues through a kill and a key rotation', async (t) => {
   await waitFor('the last revision', isWhole, { timeoutMs: 60_000 })
   await archivers.kill()
   t.same(plainFiles(archivers.directory), [])
-  t.match(await run('backup', 'verify', from, flag), { code: 0, stdout: 'encryption: ok (keys new old, plain none)' })
-  t.match(await run('snapshot', 'save', '--endpoints', member.endpoint, snapshot), { code: 0 })
+  matches(t, await run('backup', 'verify', from, flag), {
+    code: 0,
+    stdout: containing('encryption: ok (keys new old, plain none)'),
+  })
+  matches(t, await run('snapshot', 'save', '--endpoints', member.endpoint, snapshot), { code: 0 })
 })
 
 t.test('a missing key neither restores an older state nor continues the archive in plaintext', async (t) => {
@@ -51,9 +55,9 @@ t.test('a missing key neither restores an older state nor continues the archive 
     keysFlag(workbench.directory(), 'old'),
     `--output=${directory}/x`,
   )
-  t.match(restored, { code: 1, stderr: 'the key "new", which is not in the key file' })
+  matches(t, restored, { code: 1, stderr: /the key "new", which is not in the key file/ })
   const continued = await run('backup', 'run', '--endpoints', member.endpoint, '--to', archivers.directory)
-  t.match(continued, { code: 1, stderr: 'no key file was given' })
+  matches(t, continued, { code: 1, stderr: /no key file was given/ })
   t.same(stampOf(archivers.directory), stamp)
 })
 
@@ -64,16 +68,16 @@ t.test('corruption is reported as corruption', async (t) => {
     writeFileSync(path, readFileSync(path).fill('damage', 40, 50))
   }
   const stdout = /encrypted block 0: corrupt.*\.events: corrupt/s
-  t.match(await run('backup', 'verify', `--from=${copy}`, flag), { code: 1, stdout })
+  matches(t, await run('backup', 'verify', `--from=${copy}`, flag), { code: 1, stdout })
 })
 
 t.test('etcd reads a saved snapshot, and a decrypted one of the archive', { skip: missing('etcdutl') }, async (t) => {
   const [full, copy] = [join(archivers.directory, filesIn(archivers.directory)[0]!), join(directory, 'full.db')]
-  t.match(await run('snapshot', 'status', full), { code: 1, stderr: 'quorate decrypt' })
+  matches(t, await run('snapshot', 'status', full), { code: 1, stderr: /quorate decrypt/ })
   await run('decrypt', flag, full, copy)
   for (const path of [snapshot, copy]) {
     const args = ['snapshot', 'restore', path, '--data-dir', join(workbench.directory(), 'data')]
-    t.match(await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
+    matches(t, await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
   }
 })
 
@@ -88,7 +92,7 @@ for (const command of [['backup', 'restore', from], ['snapshot', 'restore', snap
         `--initial-cluster=${name}=${peerUrl}`,
         `--initial-advertise-peer-urls=${peerUrl}`,
       ]
-      t.match(await run(...command, flag, `--data-dir=${dataDir}`, ...cluster), { code: 0 })
+      matches(t, await run(...command, flag, `--data-dir=${dataDir}`, ...cluster), { code: 0 })
       t.same(plainFiles(dataDir), [])
     }
     await member.start({ extra: command === undefined ? [`--quorate-restore-from=${archivers.directory}`] : [] })

@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import { waitForLog } from '../../support/wait.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
@@ -35,8 +36,8 @@ t.test('a wrong key is refused, while corruption is healed', async (t) => {
     [[keysFlag(workbench.directory(), 'b')], /which is not in the key file/],
     [[`--quorate-encryption-keys=${directory}/none`], /key file: .*no such file/],
   ] as const) {
-    await t.rejects(member.start({ extra: wrong }), message)
-    t.match([member.log, await member.exited], [/missing or wrong encryption key/, { code: 1 }])
+    await rejects(t, member.start({ extra: wrong }), message)
+    matches(t, [member.log, await member.exited], [/missing or wrong encryption key/, { code: 1 }])
     t.same(stampOf(member.dataDir), stamp, 'nothing is written')
   }
 
@@ -47,7 +48,7 @@ t.test('a wrong key is refused, while corruption is healed', async (t) => {
   writeFileSync(segment, readFileSync(segment).fill('damage', 200, 220))
   await member.start({ extra })
   await waitForLog(member, 'rebuilt this member from the others')
-  t.match(member.log, 'applied snapshot')
+  t.match(member.log, /applied snapshot/)
   t.same(await secrets.lostOn(member), [])
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
   await Promise.all(cluster.members.map((one) => one.kill()))

@@ -10,6 +10,7 @@ import { HandClock } from '#support/env.js'
 import { ReceivedDatabase } from '#src/server/import/index.js'
 import { IDS, WAL_OPTIONS, directoriesIn } from '#support/server/import.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { rejects, throws } from '#support/match.js'
 import { createWal, finishSealing, isEncrypted, openWal, writeWhole } from '#src/storage/index.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { openSealedStore } from '#src/storage/values/sealed-store.js'
@@ -147,7 +148,7 @@ t.test('the catalogue holds no name and no value, and a moved row counts as corr
   t.same(machine.catalogues.map(isPlain), [true, false])
   const catalogue = await machine.catalogue(STORE)
   await catalogue.write([{ bucket: 'lease', key: Buffer.from('1'), value: catalogue.get('lease', Buffer.from('2')) }])
-  await t.rejects(machine.run('old'), { name: 'StoreFileCorrupt' })
+  await rejects(t, machine.run('old'), { name: 'StoreFileCorrupt' })
 })
 
 t.test('a corrupt segment stops the conversion only if the log needs it', async (t) => {
@@ -158,7 +159,7 @@ t.test('a corrupt segment stops the conversion only if the log needs it', async 
     await machine.run('old')
   }
   await t.resolves(runWithDamage(0))
-  await t.rejects(runWithDamage(1), { name: 'WalCorrupt' })
+  await rejects(t, runWithDamage(1), { name: 'WalCorrupt' })
 })
 
 t.test('an old keyring opens nothing that was sealed after a rotation', async (t) => {
@@ -166,7 +167,7 @@ t.test('an old keyring opens nothing that was sealed after a rotation', async (t
   const keyring = await Keyring.create(fs, memberDir, [testKey('new'), testKey('old')])
   const leaked = await Keyring.read(fs, memberDir, [testKey('old')])
   await keyring.useKeys([testKey('new')])
-  t.throws(() => leaked!.open(keyring.seal(dataOf(1), EMPTY_BYTES), EMPTY_BYTES, 'f'), { name: 'KeyRefused' })
+  throws(t, () => leaked!.open(keyring.seal(dataOf(1), EMPTY_BYTES), EMPTY_BYTES, 'f'), { name: 'KeyRefused' })
 })
 
 t.test('a batch that is written in pieces keeps its entries', async (t) => {

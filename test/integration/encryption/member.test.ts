@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches, rejects } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -25,7 +26,8 @@ t.test('an unencrypted member is encrypted, and survives kills under load and ke
   await member.kill()
   writeFileSync(join(member.dataDir, 'member/wal/old.wal.broken'), SECRET)
   const before = plainFiles(member.dataDir).join(' ')
-  for (const kind of ['.wal ', '.snap', '.val', '.idx', '.broken']) t.match(before, kind, `the search finds ${kind}`)
+  for (const kind of ['.wal ', '.snap', '.val', '.idx', '.broken'])
+    t.match(before, containing(kind), `the search finds ${kind}`)
 
   for (let round = 0; round < KILLS; round++) {
     await member.start({ extra: [keysFlag(directory, `k${round}`, `k${round - 1}`)] })
@@ -44,12 +46,14 @@ t.test('an unencrypted member is encrypted, and survives kills under load and ke
   await member.client.call('KV/Compact', { revision: '200', physical: true })
   await member.client.call('Maintenance/Defragment', {})
   t.same(await secrets.lostOn(member), [], 'lost indexes and a corrupt keyring are repaired')
-  t.match(await member.client.call('Auth/UserList', {}), { users: ['a', 'b', 'c', 'd'].map((name) => SECRET + name) })
+  matches(t, await member.client.call('Auth/UserList', {}), {
+    users: ['a', 'b', 'c', 'd'].map((name) => SECRET + name),
+  })
   await member.terminate()
   t.same(plainFiles(member.dataDir), [])
   const verify = ['verify', '--data-dir', member.dataDir]
-  t.match(await quorateCommand(workbench, verify), { code: 1, stdout: /^$/, stderr: /no key file was given/ })
-  t.match(await quorateCommand(workbench, [...verify, keysFlag(directory, `k${KILLS - 1}`)]), {
+  matches(t, await quorateCommand(workbench, verify), { code: 1, stdout: /^$/, stderr: /no key file was given/ })
+  matches(t, await quorateCommand(workbench, [...verify, keysFlag(directory, `k${KILLS - 1}`)]), {
     code: 0,
     stdout: /store: ok.*\nencryption: ok \(keys k\d+ k\d+, converted yes\)/,
   })
@@ -96,7 +100,7 @@ t.test('a log or a store without its keyring is refused', async (t) => {
   ] as const) {
     for (const name of names) rmSync(join(member.dataDir, 'member', name), { recursive: true })
     const stamp = stampOf(member.dataDir)
-    await t.rejects(member.start(), message)
+    await rejects(t, member.start(), message)
     t.same(stampOf(member.dataDir), stamp)
   }
   await t.rejects(member.start({ extra: [] }), /\.wal is encrypted/)
@@ -117,7 +121,7 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
   await waitForLog(member, 'all data of this member is encrypted')
   t.same(await secrets.lostOn(member), [])
   await member.terminate()
-  t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', dataDir]), {
+  matches(t, await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', dataDir]), {
     code: 1,
     stderr: /is encrypted/,
   })

@@ -3,6 +3,7 @@ import { request } from 'node:http'
 import { request as secureRequest } from 'node:https'
 import t from 'tap'
 import { WebSocket } from 'ws'
+import { matches, rejects } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { freePort } from '../../support/ports.js'
 import { Workbench } from '../../support/workbench.js'
@@ -56,7 +57,7 @@ t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl 
     ],
   })
   const range = `${http}/v3/kv/range`
-  t.match(await post(range, {}, { headers: { Origin: 'http://good.example:80' } }), {
+  matches(t, await post(range, {}, { headers: { Origin: 'http://good.example:80' } }), {
     status: 400,
     headers: { 'access-control-allow-origin': 'http://good.example:80' },
   })
@@ -64,8 +65,8 @@ t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl 
   t.equal(other.status, 200)
   t.notOk('access-control-allow-origin' in other.headers)
   t.equal((await post(range, {}, { headers: { Host: 'other.example' } })).status, 421)
-  t.match(await post(range, {}, { method: 'OPTIONS' }), { status: 200, body: '' })
-  await t.rejects(post(`${server.url}/v3/kv/range`, {}), 'gRPC alone is served there')
+  matches(t, await post(range, {}, { method: 'OPTIONS' }), { status: 200, body: '' })
+  await rejects(t, post(`${server.url}/v3/kv/range`, {}), { code: 'ECONNRESET' }, 'gRPC alone is served there')
 
   const socket = range.replace('http:', 'ws:')
   t.equal(await offer(socket, { Host: 'other.example' }), 421)
@@ -87,9 +88,9 @@ t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl 
   ] as const) {
     t.equal((await post(`${http}/v3/auth/${path}`, body)).status, 200, path)
   }
-  t.match(await post(list, {}, as('client')), { status: 400, body: /^CommonName of client .* will be ignored/ })
-  t.match(await post(list, {}, as('nameless')), { status: 400, body: /user name is empty/ }, 'no name says who asks')
-  t.match(await post(`${http}/v3/auth/user/list`, {}, { headers: { Authorization: 'x.1' } }), {
+  matches(t, await post(list, {}, as('client')), { status: 400, body: /^CommonName of client .* will be ignored/ })
+  matches(t, await post(list, {}, as('nameless')), { status: 400, body: /user name is empty/ }, 'no name says who asks')
+  matches(t, await post(`${http}/v3/auth/user/list`, {}, { headers: { Authorization: 'x.1' } }), {
     status: 401,
     headers: { 'www-authenticate': 'etcdserver: invalid auth token' },
   })

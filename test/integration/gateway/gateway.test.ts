@@ -2,6 +2,7 @@
 // same streams. One server of each kind for all tests.
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { missing } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
@@ -142,7 +143,7 @@ t.test('responses equal those of etcd', { skip }, async (t) => {
     if (subjectKind !== 'reference') {
       // 3.5 does not remove the word before the token.
       const [, subject] = watch(ann)
-      t.match(await subject!.take(1), [{ result: { created: true } }])
+      matches(t, await subject!.take(1), [{ result: { created: true } }])
     }
   })
 })

@@ -1,6 +1,7 @@
 // get, put, del, watch, history and top, as a user runs them.
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { findTool, missing } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -88,7 +89,7 @@ t.test('watch resumes after a restart without a gap or a repeat, and ends at a c
   t.equal(watch.stdout, 'PUT\nk\n1\nPUT\nk\n2\n')
   t.equal(await operator.run('get', 'k', '--count-only'), '1\n')
   await client.compact(revision)
-  t.match(await operator.attempt('watch', 'k', '--rev=1'), { code: 5, stderr: /has been compacted/ })
+  matches(t, await operator.attempt('watch', 'k', '--rev=1'), { code: 5, stderr: /has been compacted/ })
 })
 
 t.test('history shows changes and their authors, back to the compaction', async (t) => {
@@ -136,11 +137,11 @@ revision 2: created, 9 bytes\n  Put agent=first\n  +a: 1\n  +b: 1\n\n`,
     await operator.run('history', 'k'),
     /revision 3: version 2, 9 bytes\n {2}\+a: 1\n {2}\+b: 2\n\nThe history before revision 4 is compacted/,
   )
-  t.match(await operator.attempt('history', 'none'), {
+  matches(t, await operator.attempt('history', 'none'), {
     code: 1,
     stderr: /none has no revisions; history before revision 4/,
   })
-  t.match(await operator.attempt('history', 'k', '--audit=/none/audit.log'), { code: 1, stderr: /\/none/ })
+  matches(t, await operator.attempt('history', 'k', '--audit=/none/audit.log'), { code: 1, stderr: /\/none/ })
 })
 
 t.test('keys, values and user agents stay text in a terminal, and top redraws within its height', async (t) => {
@@ -163,11 +164,11 @@ t.test('keys, values and user agents stay text in a terminal, and top redraws wi
     t.notMatch(child.stdout.replaceAll('\n', ''), /\p{C}/u, args[0]!)
     return child.stdout
   }
-  t.match(await shown('top', '--once', '--limit=50'), '/%1B]0;x%07%1B[2J%E2%80%AE%0D/k')
-  t.match(await shown('get', '--prefix', '/'), '\\x1B[2J')
-  t.match(await shown('du', '--limit=50'), '/%1B]0;x')
+  t.match(await shown('top', '--once', '--limit=50'), containing('/%1B]0;x%07%1B[2J%E2%80%AE%0D/k'))
+  t.match(await shown('get', '--prefix', '/'), containing('\\x1B[2J'))
+  t.match(await shown('du', '--limit=50'), containing('/%1B]0;x'))
   await shown('history', key)
-  t.match(await shown('history', '--escaped', '/%FF%9B'), 'created')
+  t.match(await shown('history', '--escaped', '/%FF%9B'), /created/)
   await shown('del', key, '--prev-kv')
   await shown('undelete', key)
 
@@ -214,5 +215,5 @@ t.test('wrong arguments are refused before any connection', async (t) => {
       'undelete k --deleted-at=1 --to-revision=1',
     ],
   ])
-    t.match(await operator.attempt(...line.split(' ')), { code: 128, stderr: /^Error: .*\n$/ }, line)
+    matches(t, await operator.attempt(...line.split(' ')), { code: 128, stderr: /^Error: .*\n$/ }, line)
 })

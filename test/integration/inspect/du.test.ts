@@ -3,6 +3,7 @@ import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { containing, matches } from '#support/match.js'
 import type { EtcdClient } from '#src/connect.js'
 import { freePort } from '../../support/ports.js'
 import { missing } from '../../support/repository.js'
@@ -44,14 +45,14 @@ t.test('a snapshot gives the figures of its member, and a compaction frees what 
   await client.cluster.defragment()
   const freed = before.usedBytes - (await client.cluster.status()).usedBytes
   t.ok(Math.abs(freed - reclaimableBytes!) < 0.02 * freed, `${freed}, ${reclaimableBytes}`)
-  t.match(await operator.json('du'), {
+  matches(t, await operator.json('du'), {
     reclaimableBytes: 0,
     total: { historyBytes: 0 },
-    mostRevisedKeys: { length: 0 },
+    mostRevisedKeys: [],
   })
 
   truncateSync(file, 30_000)
-  t.match(await operator.attempt('du', '--snapshot', file), {
+  matches(t, await operator.attempt('du', '--snapshot', file), {
     code: 1,
     stdout: /^$/,
     stderr: /^Error: .*snapshot\.db.*\n$/,
@@ -111,7 +112,7 @@ t.test('on etcd it reads all pages, and says what it cannot know', { skip: missi
     ['history', 'k'],
     ['undelete', 'k'],
   ])
-    t.match(await operator.attempt(...args), { code: 1, stderr: /needs a member of quorate/ })
+    matches(t, await operator.attempt(...args), { code: 1, stderr: /needs a member of quorate/ })
 
   const { revision } = await client.deletePrefix('/bulk/')
   t.match(
@@ -144,13 +145,13 @@ t.test('users see only what they may read, and top needs root', async (t) => {
   const narrow = anonymous.as('narrow')
 
   const du = await narrow.json<Du>('du', '--depth=9')
-  t.match(du, { partial: true, total: { keys: 2, revisions: 4 } })
+  matches(t, du, { partial: true, total: { keys: 2, revisions: 4 } })
   const names = [...du.prefixes, ...du.largestKeys, ...du.mostRevisedKeys!].map(({ name }) => name)
   t.same(names.sort(), ['/app/', '/app/a/', '/app/a/1', '/app/a/gone', '/secret/', '/secret/1'])
-  t.match(await narrow.run('du'), 'Only keys that you may read')
+  t.match(await narrow.run('du'), /Only keys that you may read/)
   t.same(await narrow.json('du', '/app/a/'), await root.json('du', '/app/a/'))
   t.match(await narrow.run('undelete', '--prefix', '', '--apply'), /^restore \/app\/a\/gone .*\nRestored 1 key/)
-  t.match(await narrow.run('history', '/secret/1'), 'created')
+  t.match(await narrow.run('history', '/secret/1'), /created/)
 
   for (const args of [
     ['du', '/app/secret/'],
@@ -160,8 +161,8 @@ t.test('users see only what they may read, and top needs root', async (t) => {
     ['undelete', '/app/secret/gone'],
     ['top', '--once'],
   ])
-    t.match(await narrow.attempt(...args), { code: 1, stdout: /^$/, stderr: /permission denied/ }, args.join(' '))
-  t.match(await anonymous.as('nobody').attempt('du'), { code: 1, stderr: /permission denied/ })
+    matches(t, await narrow.attempt(...args), { code: 1, stdout: /^$/, stderr: /permission denied/ }, args.join(' '))
+  matches(t, await anonymous.as('nobody').attempt('du'), { code: 1, stderr: /permission denied/ })
   for (const path of ['usage', 'keys', 'history', 'activity']) {
     for (const [token, error] of [
       ['', /user name is empty/],
@@ -172,10 +173,10 @@ t.test('users see only what they may read, and top needs root', async (t) => {
         headers: token ? { authorization: token } : {},
         body: '{"key":"YQ=="}',
       })
-      t.match(await response.text(), error, path)
+      matches(t, await response.text(), error, path)
     }
   }
-  t.match(await root.run('top', '--once'), 'narrow@127.0.0.1')
+  t.match(await root.run('top', '--once'), containing('narrow@127.0.0.1'))
 })
 
 t.test('through a gRPC proxy, du reads the pages and top finds the members', async (t) => {
@@ -192,6 +193,6 @@ t.test('through a gRPC proxy, du reads the pages and top finds the members', asy
   ])
   await direct.run('put', '/a/b', 'v')
   const proxied = new Operator(workbench, address)
-  t.match(await proxied.json('du'), { source: 'reads', total: { keys: 1 } })
+  matches(t, await proxied.json('du'), { source: 'reads', total: { keys: 1 } })
   t.match(await proxied.run('top', '--once'), /^1 of 1 member/)
 })

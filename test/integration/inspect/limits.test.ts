@@ -2,6 +2,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -42,24 +43,24 @@ t.test('a rate refuses one user on every transport, and a missing permission goe
   const [greedy, modest] = [await anonymous.as('greedy').connect(), await anonymous.as('modest').connect()]
   const lease = await modest.lease(600, { keepAlive: false })
   await fill(modest, 3, (i) => `/t/${i}`, 'v')
-  await t.rejects(greedy.put('/t/0', 'x'), REFUSED)
-  await t.rejects(greedy.get('/t/0'), REFUSED)
-  t.match(await anonymous.as('greedy').attempt('watch', '/t/0'), { code: 1, stderr: REFUSED.message })
-  t.match(await anonymous.as('greedy').attempt('get', '/t/0', '--stream'), { code: 1, stderr: REFUSED.message })
+  await rejects(t, greedy.put('/t/0', 'x'), REFUSED)
+  await rejects(t, greedy.get('/t/0'), REFUSED)
+  matches(t, await anonymous.as('greedy').attempt('watch', '/t/0'), { code: 1, stderr: REFUSED.message })
+  matches(t, await anonymous.as('greedy').attempt('get', '/t/0', '--stream'), { code: 1, stderr: REFUSED.message })
   const post = async (path: string, body: object, authorization = '') =>
     fetch(`${server.url}/v3/${path}`, { method: 'POST', headers: { authorization }, body: JSON.stringify(body) })
   const { token } = (await (await post('auth/authenticate', { name: 'greedy', password: 'greedy' })).json()) as {
     token: string
   }
   t.equal((await post('kv/range', { key: btoa('/t/0') }, token)).status, 429)
-  t.match(await (await post('lease/keepalive', { ID: String(lease.id) }, token)).text(), '"TTL":"600"')
+  t.match(await (await post('lease/keepalive', { ID: String(lease.id) }, token)).text(), /"TTL":"600"/)
   t.equal((await greedy.delete('/t/0')).deleted, 1)
   t.ok((await greedy.txn({ if: [{ key: '/t/1', value: 'v' }], then: [{ delete: '/t/1' }] })).ok)
   t.equal((await modest.get('/t/2'))?.value, 'v')
 
-  await t.rejects(modest.put('/full/k', ''), { code: 'PERMISSION_DENIED' })
+  await rejects(t, modest.put('/full/k', ''), { code: 'PERMISSION_DENIED' })
   const root = anonymous.as('root')
-  await t.rejects((await root.connect()).put('/full/k', ''), { message: /limit "full"/ })
+  await rejects(t, (await root.connect()).put('/full/k', ''), { message: /limit "full"/ })
   t.match(await root.run('top', '--once'), /greedy@[^]* 0 +5 {2}default +tenant: requests-per-second\n/)
 })
 
@@ -71,9 +72,9 @@ t.test('a full prefix lets Kubernetes delete, and the status names it until keys
   const [key, pod] = ['/registry/pods/default/a', 'k8s:enc:aescbc:v1:key:'.padEnd(950, 'x')]
   await client.put(key, pod)
   await client.put(key, pod.padEnd(1100, 'x'))
-  await t.rejects(client.put('/registry/events/default/a', pod), REFUSED)
+  await rejects(t, client.put('/registry/events/default/a', pod), REFUSED)
   await waitFor('an unhealthy status', async () => (await operator.attempt('status')).code === 1)
-  t.match(await operator.attempt('status'), {
+  matches(t, await operator.attempt('status'), {
     stdout: /not healthy[^]*limit "tenant" of 1000 bytes is reached/,
     stderr: /limit "tenant"/,
   })
@@ -92,12 +93,13 @@ t.test('a user without the permission takes nothing of the write rate of a prefi
   await enableUsers(await anonymous.connect(), { owner: ['/t/'], other: ['/o/'] })
   const [owner, other] = [await anonymous.as('owner').connect(), await anonymous.as('other').connect()]
   // Each of these transactions uses up two minutes of the rate.
-  await t.rejects(
+  await rejects(
+    t,
     fill(other, 128, (i) => `/t/${i}`, ''),
     { code: 'PERMISSION_DENIED' },
   )
   await fill(owner, 128, (i) => `/t/${i}`, '')
-  await t.rejects(owner.put('/t/0', ''), REFUSED)
+  await rejects(t, owner.put('/t/0', ''), REFUSED)
   t.equal((await owner.deletePrefix('/t/')).deleted, 128)
 })
 
@@ -135,7 +137,7 @@ t.test('a member counts its prefixes again after a restart and after a snapshot'
   await counts(follower, 3000)
   await waitFor('a snapshot', () => follower.log.includes('applied snapshot'), { detail: () => follower.log })
   const other = await new Operator(workbench, follower.endpoint).connect()
-  await t.rejects(other.put('/t/new', ''), REFUSED)
+  await rejects(t, other.put('/t/new', ''), REFUSED)
   const locking = await fetch(`${follower.clientUrl}/v3/lock/lock`, {
     method: 'POST',
     body: JSON.stringify({ name: btoa('/t/lock'), lease: String((await other.lease(60)).id) }),

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.js'
+import { containing, matches } from '#support/match.js'
 import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -80,13 +81,13 @@ await waitFor('a flood', () => flood.written > 1200, {
 
 await t.test('top and du name the flood first', async (t) => {
   const top = await operator.json<ClusterActivity>('top', '--once')
-  t.match(top.clients[0], {
+  matches(t, top.clients[0], {
     client: { user: 'controller', address: '127.0.0.1', agent: /^grpc-node/ },
     prefix: '/registry/events/',
   })
   t.equal(top.clients[1]!.client.user, 'apiserver')
   t.equal(top.prefixes[0]!.prefix, '/registry/events/')
-  t.match(top.watchStreams, [
+  matches(t, top.watchStreams, [
     { member: second.name, client: { user: 'apiserver' }, key: '/registry/pods/', watchers: 1 },
   ])
   t.same(
@@ -97,7 +98,7 @@ await t.test('top and du name the flood first', async (t) => {
   t.match(text, /^3 of 3 members: .*\n\n.*CLIENT.*\n.* controller@127\.0\.0\.1 .* \/registry\/events\/\n/)
   t.comment(text)
   const { prefixes } = await operator.json<Du>('du', '/registry/')
-  t.match(prefixes[0], { name: '/registry/events/', leasedKeys: prefixes[0]!.keys })
+  matches(t, prefixes[0], { name: '/registry/events/', leasedKeys: prefixes[0]!.keys })
   const du = await operator.run('du')
   t.match(du, /PREFIX\n.* \/registry\/\n.* \/registry\/events\/\n/)
   t.comment(du)
@@ -118,7 +119,7 @@ await t.test('a limit stops it', async (t) => {
   t.same([...flood.refusals], ['RESOURCE_EXHAUSTED etcdserver: limit "events" exceeded: at most 1000 keys'])
   t.match(third.log, /"a hard limit refuses requests","rule":"events"/)
   const metrics = await (await fetch(`${third.clientUrl}/metrics`)).text()
-  t.match(metrics, `quorate_limit_used{resource="keys",rule="events"} ${written}\n`)
+  t.match(metrics, containing(`quorate_limit_used{resource="keys",rule="events"} ${written}\n`))
   t.notMatch(metrics, /\/registry/)
 
   // The offender's own deletion passes. The flood then fills the prefix again, and overshoots by its writes in flight.

@@ -5,6 +5,7 @@ import t from 'tap'
 import { parseAllDocuments } from 'yaml'
 import { seededRandom } from '#support/base.js'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'
+import { containing, matches } from '#support/match.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -43,10 +44,11 @@ t.test('get, watch and history show objects, mask secrets, and leave bytes to pr
     sampleOf(MAP).yaml.replace(/(resourceVersion: )"\d+"/, '$1"2"'),
   )
   t.match(await operator.run('get', SECRET), /^\/registry\/secrets\/shop\/login\nk8s\0[^]*hunter3/)
-  t.match(await operator.run('get', SECRET, '-w', 'yaml', '--show-secrets'), `password: ${btoa('hunter3')}`)
+  t.match(await operator.run('get', SECRET, '-w', 'yaml', '--show-secrets'), containing(`password: ${btoa('hunter3')}`))
   const all = await operator.run('get', '--prefix', '/registry/', '-w', 'yaml')
   t.match(all, /^---\n# \/registry\/sealed\n# \(encrypted by the API server with aescbc:v1:key1\)\n---\n/)
-  t.match(
+  matches(
+    t,
     parseAllDocuments(all).map((document) => document.toJS() as unknown),
     [null, { kind: 'Secret' }, /^one\n---\n$/],
   )
@@ -58,10 +60,10 @@ t.test('get, watch and history show objects, mask secrets, and leave bytes to pr
   )
   const secretHistory = await operator.run('history', SECRET)
   t.match(secretHistory, /\n {2}- {2}password: \(masked \w+\)\n {2}\+ {2}password: \(masked \w+\)\n/)
-  t.match(await operator.run('history', SECRET, '--show-secrets'), `+  password: ${btoa('hunter3')}`)
+  t.match(await operator.run('history', SECRET, '--show-secrets'), containing(`+  password: ${btoa('hunter3')}`))
   t.match(
     await operator.run('history', '--prefix', '/registry/c'),
-    `8  deleted  ${MAP}\n3  changed  ${MAP}  by kubectl-client-side-apply\n2  created`,
+    containing(`8  deleted  ${MAP}\n3  changed  ${MAP}  by kubectl-client-side-apply\n2  created`),
   )
 
   const watch = ['watch', '--prefix', '/registry/', '--rev=1']
@@ -72,11 +74,11 @@ t.test('get, watch and history show objects, mask secrets, and leave bytes to pr
   ]
   await waitFor('the last event', () => watches.every(({ stdout }) => /DELETE\s\/registry.*\n/.test(stdout)), PATIENT)
   const [yaml = '', terminal = '', piped] = watches.map(({ stdout }) => stdout)
-  t.match(yaml, `---\n# PUT ${MAP}, revision 3, by kubectl-client-side-apply\n`)
-  t.match(yaml, '\n#   -  colour: green\n')
-  t.match(parseAllDocuments(yaml)[1]!.toJS(), { data: { colour: 'b\x1b[2J' }, metadata: { resourceVersion: '3' } })
+  t.match(yaml, containing(`---\n# PUT ${MAP}, revision 3, by kubectl-client-side-apply\n`))
+  t.match(yaml, containing('\n#   -  colour: green\n'))
+  matches(t, parseAllDocuments(yaml)[1]!.toJS(), { data: { colour: 'b\x1b[2J' }, metadata: { resourceVersion: '3' } })
   t.match(terminal, /previous value:\n[^]*\n {2}- {2}colour: green\n[^]*\nPUT\n\/registry\/text\none\n/)
-  t.match(piped, `PUT\n${MAP}\nk8s\0`)
+  t.match(piped, containing(`PUT\n${MAP}\nk8s\0`))
   for (const text of [all, history, secretHistory, yaml, terminal]) t.notMatch(text, /hunter|aHVudGVy|(?!\n)\p{C}/u)
 })
 
@@ -99,12 +101,12 @@ t.test('no form of a Secret shows its data to people, and YAML keeps plain text'
   await waitFor('the last event', () => watches.every(({ stdout }) => stdout.endsWith('end\n')), PATIENT)
   const histories = await Promise.all([0, 1].map((i) => operator.run('history', `${SECRET}-${i}`)))
   for (const text of [all, ...histories, ...watches.map(({ stdout }) => stdout)]) {
-    t.match(text, '(masked ')
+    t.match(text, containing('(masked '))
     t.notMatch(text, /hunter|aHVudGVy/)
   }
   for (const yaml of [all, watches[0]!.stdout]) {
     const documents = parseAllDocuments(yaml).map((document) => document.toJS() as unknown)
-    t.match(documents.slice(0, 5), [{ kind: 'Secret' }, { kind: 'Secret' }, { kind: 'Secret' }, null, null])
+    matches(t, documents.slice(0, 5), [{ kind: 'Secret' }, { kind: 'Secret' }, { kind: 'Secret' }, null, null])
     t.same(documents.slice(forms.length), [...texts, 'end'])
   }
 })
@@ -150,7 +152,7 @@ t.test('the history of a prefix is the same in a member and its snapshot, and pa
   t.match(await both(expected.at(-1)!.split(' ').at(-1)!), /: created, 1 byte\n {2}\+0\n\n$/)
   t.match(
     await both('--prefix', '/o'),
-    `${first}  created  /other\nThe history before revision ${first} is compacted.\n`,
+    containing(`${first}  created  /other\nThe history before revision ${first} is compacted.\n`),
   )
   t.strictSame(JSON.parse(await both('--prefix', '/o', '-w', 'json')), {
     revision: first,
@@ -158,12 +160,12 @@ t.test('the history of a prefix is the same in a member and its snapshot, and pa
     version: 1,
     key: btoa('/other'),
   })
-  t.match(await operator.attempt('history', '--prefix', '/none'), {
+  matches(t, await operator.attempt('history', '--prefix', '/none'), {
     code: 1,
     stderr: /the prefix \/none has no revisions/,
   })
   truncateSync(file, 5000)
-  t.match(await operator.attempt('history', 'k', '--snapshot', file), {
+  matches(t, await operator.attempt('history', 'k', '--snapshot', file), {
     code: 1,
     stderr: /^Error: .*snapshot\.db.*\n$/,
   })

@@ -1,6 +1,7 @@
 // `quorate undelete --namespace`, and the checks of what the API server keeps unique.
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { relayTo } from '../embed/relay.js'
 import { Operator } from './support.js'
 import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.js'
@@ -47,7 +48,7 @@ t.test('a namespace gets back what belongs to it, and nothing that was deleted m
 
   const offered = /namespaces\/shop with its contents: (.*)/.exec(await operator.run('undelete', '--prefix', root))![1]!
   const plan = await operator.run('undelete', '--prefix', root, ...offered.split(' '))
-  t.match(plan, `\n  outside the namespace: it is the volume of ${claim.key}\n`)
+  t.match(plan, containing(`\n  outside the namespace: it is the volume of ${claim.key}\n`))
   t.match(plan, /\nWould restore 7 keys .*, skip 1\./)
   for (const flags of [['--namespace=shop'], [...offered.split(' '), `--snapshot=${file}`]]) {
     const { code, stderr, lines, of } = await undelete('--apply', ...flags)
@@ -74,8 +75,8 @@ t.test('the last deletion of a namespace is found while it lasts, and when the n
   const { make, undelete } = cluster()
   const [namespace, old] = [await make('Namespace', 'shop'), await make('Secret', 'shop/old')]
   await remove(await make('Secret', 'shop/alone'))
-  t.match(await undelete('--namespace=shop'), { code: 1, stderr: /no deletion of the namespace.*add --deleted-at/ })
-  t.match((await undelete('--namespace=shop', '--deleted-at=1-999999')).lines, { length: 1, 0: { key: /alone$/ } })
+  matches(t, await undelete('--namespace=shop'), { code: 1, stderr: /no deletion of the namespace.*add --deleted-at/ })
+  matches(t, (await undelete('--namespace=shop', '--deleted-at=1-999999')).lines, [{ key: /alone$/ }])
   await namespace.put(MARK)
   await remove(old, namespace)
   await namespace.put()
@@ -94,7 +95,7 @@ t.test('the last deletion of a namespace is found while it lasts, and when the n
 
   for (let i = 0; i < 2; i++) await client.put(namespace.key, ENCRYPTED)
   await remove(namespace)
-  t.match(await undelete('--namespace=shop'), { code: 1, stderr: /is encrypted.*add --to-revision/ })
+  matches(t, await undelete('--namespace=shop'), { code: 1, stderr: /is encrypted.*add --to-revision/ })
 })
 
 t.test('a Service is not restored while another has its port or its address', async (t) => {
@@ -123,7 +124,7 @@ t.test('a Service is not restored while another has its port or its address', as
   for (const flags of [[], ['--apply']]) {
     const { code, of } = await undelete(...flags)
     t.equal(code, flags.length)
-    for (const [thing, reason] of conflicts) t.match(of(thing), { outcome: 'conflict', reason })
+    for (const [thing, reason] of conflicts) matches(t, of(thing), { outcome: 'conflict', reason: containing(reason) })
     t.same(
       [newer, headless, address].map((thing) => of(thing)?.outcome),
       ['restore', 'restore', 'unused'],
@@ -132,7 +133,7 @@ t.test('a Service is not restored while another has its port or its address', as
   for (const { key } of [address, ...conflicts.map(([thing]) => thing)]) t.equal(await valueOf(key), undefined)
   await rival.put()
   await client.put(`${rival.key}-hidden`, ENCRYPTED)
-  t.match((await undelete()).of(port), { outcome: 'restore', warning: 'rival-hidden cannot be read' })
+  matches(t, (await undelete()).of(port), { outcome: 'restore', warning: /rival-hidden cannot be read/ })
 })
 
 t.test('a StatefulSet waits for a claim whose volume is taken', async (t) => {
@@ -143,17 +144,18 @@ t.test('a StatefulSet waits for a claim whose volume is taken', async (t) => {
   const volume = await make('PersistentVolume', 'disk', undefined, volumeSpec(claim, { name: 'reserved', uid: '' }))
   await remove(set, otherSet, claim)
   const { code, of } = await undelete('--apply')
-  t.match(
+  matches(
+    t,
     [code, of(claim), of(set), of(otherSet)],
     [
       1,
-      { outcome: 'conflict', reason: 'shop/reserved' },
-      { outcome: 'conflict', reason: 'an empty claim' },
+      { outcome: 'conflict', reason: containing('shop/reserved') },
+      { outcome: 'conflict', reason: /an empty claim/ },
       { outcome: 'restore' },
     ],
   )
   await volume.put()
-  t.match(await undelete('--apply'), { code: 0, lines: { length: 2 } })
+  matches(t, await undelete('--apply'), { code: 0, lines: { length: 2 } })
 })
 
 t.test('reports a port that is taken while it writes, but no address that the API server makes anew', async (t) => {
@@ -174,5 +176,5 @@ t.test('reports a port that is taken while it writes, but no address that the AP
   const remade = () => address.put({ uid: 'new' }, addressSpec('shop', 'web'))
   t.same(await undeleteWhile('parentRef', remade), [0, ''])
   const taken = () => make('Service', 'other/rival', undefined, serviceSpec('10.0.0.2', 30001))
-  t.match(await undeleteWhile('nodePort', taken), [1, /web is restored, but by now its node port 30001 belongs to/])
+  matches(t, await undeleteWhile('nodePort', taken), [1, /web is restored, but by now its node port 30001 belongs to/])
 })

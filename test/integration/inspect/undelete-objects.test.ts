@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'
+import { containing, matches } from '#support/match.js'
 import { relayTo } from '../embed/relay.js'
 import { Operator } from './support.js'
 import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.js'
@@ -37,12 +38,14 @@ t.test('a namespace comes back as it was before its deletion began, in an order 
   const plan = await operator.run('undelete', '--prefix', root)
   t.match(
     plan,
-    `namespaces/shop with its contents: --namespace shop --deleted-at ${began}-${began + 15}\nWould restore 10 keys`,
+    containing(
+      `namespaces/shop with its contents: --namespace shop --deleted-at ${began}-${began + 15}\nWould restore 10 keys`,
+    ),
   )
   t.same(await state(), [])
   for (const flags of [[], ['--snapshot', file, `--deleted-at=${began}-999999`], [`--to-revision=${began - 1}`]]) {
     await client.deletePrefix(root)
-    t.match(await undelete('--apply', ...flags), { code: 0, stderr: /^$/ }, flags.join(' '))
+    matches(t, await undelete('--apply', ...flags), { code: 0, stderr: /^$/ }, flags.join(' '))
     t.same(await state(), before)
     for (const [first, second] of [
       [definition, widget],
@@ -68,9 +71,9 @@ t.test('a namespace comes back as it was before its deletion began, in an order 
   await client.deletePrefix(root)
   const late = await undelete('--apply', `--to-revision=${began + 6}`)
   t.equal(late.code, 1)
-  t.match(late.of(namespace), {
+  matches(t, late.of(namespace), {
     outcome: 'restore',
-    warning: `may be missing; use --to-revision ${began - 1} --namespace shop`,
+    warning: containing(`may be missing; use --to-revision ${began - 1} --namespace shop`),
   })
   t.same(
     await state(),
@@ -107,13 +110,15 @@ t.test('a dependent is restored only if one of its owners is there', async (t) =
   const plan = await undelete()
   const done = await undelete('--apply')
   t.same([plan.code, done.code], [0, 1])
-  t.match(done.stderr, '7 keys could not be restored')
+  t.match(done.stderr, /\b7 keys could not be restored/)
   for (const { of } of [plan, done]) {
-    t.match(
+    matches(
+      t,
       [of(mirror), of(shared), of(ending)],
       [{ outcome: 'restore' }, { outcome: 'restore' }, { outcome: 'terminating' }],
     )
-    for (const [thing, reason] of failures) t.match(of(thing), { outcome: 'needs-parent', reason })
+    for (const [thing, reason] of failures)
+      matches(t, of(thing), { outcome: 'needs-parent', reason: containing(reason) })
   }
   for (const [{ key }] of failures) t.equal(await valueOf(key), undefined)
 })
@@ -124,7 +129,7 @@ t.test('contents wait for a namespace that is terminating, and go into one that 
   await namespace.put(MARK)
   await remove(secret)
   const { code, of } = await undelete('--apply')
-  t.match([code, of(namespace), of(secret)], [1, { outcome: 'terminating' }, { reason: 'is still being deleted' }])
+  matches(t, [code, of(namespace), of(secret)], [1, { outcome: 'terminating' }, { reason: /is still being deleted/ }])
   t.equal(await valueOf(namespace.key), namespace.text(MARK))
   await remove(namespace)
   await namespace.put({ uid: 'new' })
@@ -154,12 +159,16 @@ t.test('warns where the data of a claim may be gone', async (t) => {
   await remove(kept.claim, erased.claim, erased.volume, taken.claim, unbacked, replaced)
   await replaced.put({ uid: 'new' })
   const { code, stderr, lines, of } = await undelete('--apply', `--to-revision=${revision}`)
-  t.match([code, stderr], [1, '1 key could not be restored; 3 keys may not be back for good'])
+  matches(
+    t,
+    [code, stderr],
+    [1, 'Error: 1 key could not be restored; 3 keys may not be back for good: see the warnings\n'],
+  )
   t.equal(lines.filter(({ outcome }) => outcome === 'restore').length, 4)
-  t.match(of(erased.volume), { warning: 'its storage may be gone' })
-  t.match(of(taken.claim), { outcome: 'conflict', reason: 'is bound to another claim' })
-  t.match(of(unbacked), { warning: 'persistentvolumes/none does not exist' })
-  t.match(of(replaced), { outcome: 'exists', warning: 'a new claim' })
+  matches(t, of(erased.volume), { warning: 'its reclaim policy is Delete, so its storage may be gone' })
+  matches(t, of(taken.claim), { outcome: 'conflict', reason: /is bound to another claim/ })
+  matches(t, of(unbacked), { warning: containing('persistentvolumes/none does not exist') })
+  matches(t, of(replaced), { outcome: 'exists', warning: 'a new claim has taken its name' })
   t.ok((await createdAt(erased.claim)) <= (await createdAt(erased.volume)), 'the volume is never without its claim')
 })
 
@@ -172,7 +181,11 @@ t.test('encrypted objects follow their namespace, and no success is promised', a
   for (const { key } of [secret, hidden]) await client.put(key, 'k8s:enc:aescbc:v1:key:marked')
   await remove(secret, hidden, namespace)
   const { code, of } = await undelete('--apply')
-  t.match([code, of(secret), of(hidden)], [1, { outcome: 'restore', warning: 'encrypted' }, { outcome: 'encrypted' }])
+  matches(
+    t,
+    [code, of(secret), of(hidden)],
+    [1, { outcome: 'restore', warning: /^it is encrypted: / }, { outcome: 'encrypted' }],
+  )
   t.ok((await createdAt(namespace)) < (await createdAt(secret)))
   await undelete('--apply', `--to-revision=${began - 1}`)
   for (const { key } of [secret, hidden]) t.match(await valueOf(key), /before$/)
@@ -194,11 +207,11 @@ t.test('compressed objects are read, and what cannot be read is treated like an 
   for (const flags of [[], ['--apply']]) {
     const { code, of } = await undelete(...flags)
     t.equal(code, flags.length)
-    t.match(of(packed), { outcome: 'restore', warning: undefined })
-    t.match(of(widget), { outcome: 'restore', warning: 'it is stored as CBOR: its owners and a mark' })
-    t.match(of(corrupt), { outcome: 'restore', warning: 'or corrupt' })
-    t.match(of(homeless), { outcome: 'needs-parent' })
-    t.match(of(future), { outcome: 'unreadable', reason: 'compressed in an unknown way' })
+    matches(t, of(packed), { outcome: 'restore', warning: undefined })
+    matches(t, of(widget), { outcome: 'restore', warning: /it is stored as CBOR: its owners and a mark/ })
+    matches(t, of(corrupt), { outcome: 'restore', warning: /or corrupt/ })
+    matches(t, of(homeless), { outcome: 'needs-parent' })
+    matches(t, of(future), { outcome: 'unreadable', reason: 'it is compressed in an unknown way, or corrupt' })
   }
   t.equal(await valueOf(packed.key), compressed(packed.text()).toString())
 })
@@ -245,7 +258,7 @@ t.test('reports an object that is deleted again', async (t) => {
   await namespace.put(MARK)
   release()
   t.equal((await undelete.exited).code, 1)
-  t.match(undelete.stderr, `Kubernetes has deleted ${namespace.key} again`)
+  t.match(undelete.stderr, containing(`Kubernetes has deleted ${namespace.key} again`))
 })
 
 t.test('restores more than fits into one transaction, or into its memory', async (t) => {

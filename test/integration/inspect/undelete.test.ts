@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from '../backup/archivers.js'
@@ -25,9 +26,9 @@ t.test('one key gets its last value, and its neighbours stay deleted', async (t)
   ] as const)
     await client.put(key, value)
   await client.deletePrefix('k')
-  t.match(await operator.json('undelete', 'k', '--apply'), { key: 'k', outcome: 'restore', valueBytes: 4 })
+  matches(t, await operator.json('undelete', 'k', '--apply'), { key: 'k', outcome: 'restore', valueBytes: 4 })
   t.same(await stateOf('k'), [['k', 'last', 0n]])
-  t.match(await operator.attempt('undelete', 'k', '--apply'), { code: 1, stderr: /no such deletion/ })
+  matches(t, await operator.attempt('undelete', 'k', '--apply'), { code: 1, stderr: /no such deletion/ })
 })
 
 t.test('keys that had a lease stay deleted unless asked for', async (t) => {
@@ -88,7 +89,7 @@ t.test('backs off under a rate limit, and names the keys that the member refuses
 
   await root.delete('r/full/new')
   const again = await undelete(`--to-revision=${revision - 1}`)
-  t.match(again, { code: 1, stdout: /Restored 1 key .*, skipped 100, failed on 1\.\n$/ })
+  matches(t, again, { code: 1, stdout: /Restored 1 key .*, skipped 100, failed on 1\.\n$/ })
   t.same((await root.getPrefix('r/')).slice(0, 100), restored.slice(0, 100), 'nothing is written twice')
 })
 
@@ -113,14 +114,14 @@ t.test('a snapshot file gives its keys, those of a revision, or those of a delet
   t.same(await restored(`--to-revision=${revision}`), [exists, ['s/gone', 'gone', 0n], ['s/kept', 'first', 0n]])
   t.same(await restored(`--deleted-at=${revision + 2}`), [exists, ['s/gone', 'gone', 0n]])
   t.match(await operator.run(...args, `--deleted-at=${revision + 2}`), /^skip s\/gone \(exists\)/)
-  t.match(await operator.attempt(...args, '--to-revision=99999999'), { code: 1, stderr: /has only the revisions/ })
-  t.match(await operator.attempt(...args, '--from=/tmp'), { code: 128 })
-  t.match(await operator.attempt('undelete', 's/gone', '--snapshot', file), {
+  matches(t, await operator.attempt(...args, '--to-revision=99999999'), { code: 1, stderr: /has only the revisions/ })
+  matches(t, await operator.attempt(...args, '--from=/tmp'), { code: 128 })
+  matches(t, await operator.attempt('undelete', 's/gone', '--snapshot', file), {
     code: 1,
     stderr: /the snapshot has no key/,
   })
   writeFileSync(file, 'no snapshot')
-  t.match(await operator.attempt(...args), { code: 1, stdout: /^$/, stderr: /^Error: .*snapshot\.db.*\n$/ })
+  matches(t, await operator.attempt(...args), { code: 1, stdout: /^$/, stderr: /^Error: .*snapshot\.db.*\n$/ })
 })
 
 t.test('never overwrites a key that is written while it runs', async (t) => {
@@ -164,7 +165,7 @@ t.test('after a compaction, the keys come from an archive', async (t) => {
   const isForgotten = async () => (await operator.attempt('undelete', 'a/1')).code === 1
   await waitFor('the end of the compaction', isForgotten)
   t.match((await operator.attempt('undelete', 'a/1')).stderr, /no such deletion .* after a compaction, use --from/)
-  t.match(await operator.attempt('undelete', 'a/1', `--to-revision=${revision}`), { code: 1, stderr: /compacted/ })
+  matches(t, await operator.attempt('undelete', 'a/1', `--to-revision=${revision}`), { code: 1, stderr: /compacted/ })
 
   await client.put('a/0', 'newer')
   const args = ['undelete', '--prefix', 'a/', '--from', archivers.directory, `--to-revision=${revision}`]

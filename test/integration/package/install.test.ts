@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { etcdctl } from '../../support/etcdctl.js'
@@ -73,7 +74,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
     const { status, stdout, stderr } = spawnSync(mustFindTool('pnpm'), args, options)
     t.equal(status, 0, stdout + stderr)
     const program = "require('quorate').startEtcd({ dataDir: 'data' }).then((etcd) => etcd.close())"
-    t.match(spawnSync(process.execPath, ['-e', program], options), { status: 0, stderr: /^$/ })
+    matches(t, spawnSync(process.execPath, ['-e', program], options), { status: 0, stderr: /^$/ })
   })
 
   const directory = workbench.directory()

@@ -53,7 +53,7 @@ t.test('a Node.js that is too old gets a one-line error', async (t) => {
   }
   t.match(
     run(next, ['bin/quorate.js']).stderr,
-    'without being built',
+    /without being built/,
     'an installed package needs only the major version',
   )
   for (const needed of [`${major}.${minor}`, `${major - 1}.999`])

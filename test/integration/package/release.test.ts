@@ -4,6 +4,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
+import { containing, matches } from '#support/match.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
@@ -14,7 +15,7 @@ const NAMED_VERSION = /(?:\bquorate(?:-client)?-|registry\.example\/(?:quorate|e
 
 t.test('the changelog and the chart have the version of package.json', async (t) => {
   t.equal(/^## (\S+)/m.exec(read('CHANGELOG.md'))?.[1], version, 'CHANGELOG.md')
-  t.has(parse(read('deploy/helm/quorate/Chart.yaml')), { version, appVersion: version }, 'Chart.yaml')
+  matches(t, parse(read('deploy/helm/quorate/Chart.yaml')), { version, appVersion: version }, 'Chart.yaml')
 })
 
 const skip = spawnSync('git', ['rev-parse'], { cwd: repositoryRoot }).status !== 0 && 'not a git repository'
@@ -33,8 +34,10 @@ t.test("a clone has LF, whatever git's settings are", { skip }, async (t) => {
 
 t.test('the workflow tests the oldest supported Node.js', async (t) => {
   const oldest = engines.node.replace('>=', '')
-  t.match(read('README.md'), `Node.js ${oldest} or later`)
-  t.has(parse(read('.github/workflows/test.yml')), { jobs: { quick: { strategy: { matrix: { node: [oldest] } } } } })
+  t.match(read('README.md'), containing(`Node.js ${oldest} or later`))
+  matches(t, parse(read('.github/workflows/test.yml')), {
+    jobs: { quick: { strategy: { matrix: { node: { 0: oldest } } } } },
+  })
 })
 
 interface Job {

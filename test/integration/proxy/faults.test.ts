@@ -1,5 +1,6 @@
 // The proxy with slow clients, members that fail, and users who must not see each other's data.
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import type { LeaseKeepAliveResponse, LeaseLeasesResponse, RangeResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -43,9 +44,9 @@ t.test('watchers share a watch, and miss nothing when one is slow or the member 
   renewals.send({ ID: 1 })
   child.signal('SIGCONT')
   for (const stream of [quick, slow]) t.same(await revisionsUntil(stream, missed[1]!), missed)
-  t.match(await renewals.next(), { TTL: '600' })
+  matches(t, await renewals.next(), { TTL: '600' })
   await one()
-  t.match(await child.terminate(), { signal: 'SIGTERM' })
+  matches(t, await child.terminate(), { signal: 'SIGTERM' })
   await t.rejects(quick.next(), /UNAVAILABLE/)
 })
 
@@ -84,9 +85,9 @@ t.test("no user gets another's data", async (t) => {
     [{ metadata: { token: 'x'.repeat(9000) } }, /invalid auth token/],
   ] as const) {
     await client.get('ann', SERIALIZABLE, ann)
-    await t.rejects(client.get('ann', SERIALIZABLE, as), refusal)
-    await t.rejects(client.watch('ann', {}, as), refusal)
-    await t.rejects(client.collect('KV/RangeStream', { key: b('ann') }, as), refusal)
+    await rejects(t, client.get('ann', SERIALIZABLE, as), refusal)
+    await rejects(t, client.watch('ann', {}, as), refusal)
+    await rejects(t, client.collect('KV/RangeStream', { key: b('ann') }, as), refusal)
   }
   const renewed = await Promise.allSettled(
     (

@@ -1,6 +1,7 @@
 // Compares the proxy's responses with those of a member, and with those of etcd's proxy.
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { containing } from '#support/match.js'
 import type { LeaseLeasesResponse, MemberListResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference } from '../../support/reference-etcd.js'
@@ -98,7 +99,7 @@ t.test('a namespace responds like a separate member', async (t) => {
   t.same([await outside.get('n0'), await outside.get('n/k')], ['kept', 'inside'])
   await client.attempt('Auth/Authenticate', { name: 'u', password: 'sesame' })
   await logged(child, '"Authenticate"')
-  t.match(child.stderr, b('inside').toString('base64'))
+  t.match(child.stderr, containing(b('inside').toString('base64')))
   t.notMatch(child.stderr, 'sesame')
 })
 

@@ -1,5 +1,6 @@
 // The proxy in front of both kinds of members with many watchers, large responses, and requests that a member refuses.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { RangeResponse, WatchResponse } from '../../support/messages.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { Workbench } from '../../support/workbench.js'
@@ -35,12 +36,13 @@ for (const kind of ['quorate', 'reference'] as const) {
     for (const key of ['config', 'service/7']) await direct.put(key, 'v')
     child.signal('SIGCONT')
     t.equal(new Set((await take(equal, COUNT)).map(({ watch_id: id, events }) => `${id} ${events.length}`)).size, COUNT)
-    t.match(await distinct.next(), { watch_id: '7' })
+    matches(t, await distinct.next(), { watch_id: '7' })
     t.equal(await metric(STREAMS, '/metrics'), 1, 'also after a restart')
 
     for (const size of [1_000_000, 2_000_000]) await t.rejects(client.watch('k'.repeat(size)), /larger than max/)
     equal.send({ progress_request: {} })
-    t.match(
+    matches(
+      t,
       await equal.next(),
       { watch_id: '-1', header: { revision: '3' } },
       'other watchers outlive a request that is too large',
@@ -66,7 +68,7 @@ for (const kind of ['quorate', 'reference'] as const) {
     await direct.call('KV/DeleteRange', range)
     await t.rejects(take(history, 26), /received message larger than max/)
     await client.put('service/8', 'v')
-    t.match(await distinct.next(), { watch_id: '8' }, 'other watchers outlive a response that is too large')
+    matches(t, await distinct.next(), { watch_id: '8' }, 'other watchers outlive a response that is too large')
 
     for (const value of ['1', '2']) {
       await client.put('own', value)

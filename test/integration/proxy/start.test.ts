@@ -1,5 +1,6 @@
 // Starts of the proxy: TLS on both sides, discovery, refusals, and the examples of the manual.
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
 import { HEALTHY, Machine, missingMachines } from '../../docs/machine.js'
@@ -59,7 +60,7 @@ t.test('TLS is checked on both sides', { skip: missingOpenssl }, async (t) => {
     [['--listen-addr=127.0.0.1'], 'expected host:port'],
   ] as const) {
     const { child } = await spawnProxy(workbench, member.url, flags, 'quorate')
-    t.match([(await child.exited).code, child.stderr], [1, reason])
+    matches(t, [(await child.exited).code, child.stderr], [1, containing(reason)])
   }
 })
 

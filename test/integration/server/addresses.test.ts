@@ -4,6 +4,7 @@ import { get } from 'node:http'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import type { Child } from '../../support/child.js'
 import { missingIpv6 } from '../../support/ipv6.js'
@@ -98,19 +99,19 @@ t.test('serves one member on addresses of every kind', { skip }, async (t) => {
       ...['--data-dir', 'second', '--listen-client-urls', `http://127.0.0.1:${port},unix://localhost:2379,unix://free`],
       ...['--advertise-client-urls', `http://127.0.0.1:${port}`, '--listen-peer-urls', `http://127.0.0.1:${otherPeer}`],
     ])
-    t.match(await second.exited, { code: 1 })
-    t.match(second.stderr, 'listen unix localhost:2379: bind: address already in use')
+    matches(t, await second.exited, { code: 1 })
+    t.match(second.stderr, /listen unix localhost:2379: bind: address already in use/)
     t.same(
       [await isListening(port), await isListening(otherPeer), existsSync(join(directory, 'free'))],
       [false, false, false],
     )
-    t.match(await etcdctl('unix://localhost:2379', 'get', 'k', '--keys-only'), 'k')
+    t.equal(await etcdctl('unix://localhost:2379', 'get', 'k', '--keys-only'), 'k\n\n')
   })
   await t.test('replaces socket files after a crash, and removes them at a stop', async (t) => {
     await server.kill()
     t.same(files.filter(existsSync), files)
     const next = await start(flags)
-    t.match(await etcdctl('unix://localhost:2379', 'get', 'k', '--keys-only'), 'k')
+    t.equal(await etcdctl('unix://localhost:2379', 'get', 'k', '--keys-only'), 'k\n\n')
     await next.terminate()
     t.same(files.filter(existsSync), [])
   })

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { appendFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
+import { containing, matches, rejects } from '#support/match.js'
 import { HEALTHY, Machine, missingMachines } from '../../docs/machine.js'
 import { AuditFile, auditLinesIn } from '../../support/audit-log.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -50,7 +51,7 @@ async function start(options: StartOptions) {
     const told = lines.reduce((sum, line) => sum + Number(line['dropped'] ?? 0), 0)
     t.equal(told, await dropped(), `the log and the metric report ${told} dropped lines`)
     t.equal(lines.filter(({ call }) => call === 'Put').length + told, puts, `all ${puts} puts are accounted for`)
-    t.match(server.log, 'dropped audit lines')
+    t.match(server.log, /dropped audit lines/)
   }
   return { server, client, put, metric, drained, overflow, mustAddUp }
 }
@@ -74,9 +75,9 @@ t.test('a full disk', { skip: missingMachines('etcdctl', 'curl') }, async (t) =>
   const lines = auditLinesIn(await machine.run('cat /var/lib/disk/audit.log'))
   const dropped = 50 - lines.filter(({ call }) => call === 'Put').length
   t.equal(printed.match(/^OK$/gm)?.length, 50, 'every put succeeded')
-  t.has(lines.at(-1), { call: 'AuditGap', dropped }, `no line is torn, and ${dropped} are reported as dropped`)
-  t.match(printed, `: ${dropped} lines were dropped from`)
-  t.match(printed, `quorate_audit_dropped_lines_total ${dropped}\n`)
+  matches(t, lines.at(-1), { call: 'AuditGap', dropped }, `no line is torn, and ${dropped} are reported as dropped`)
+  t.match(printed, containing(`: ${dropped} lines were dropped from`))
+  t.match(printed, containing(`quorate_audit_dropped_lines_total ${dropped}\n`))
 })
 
 for (const scheme of ['unix', 'tcp']) {
@@ -150,7 +151,8 @@ t.test('refused calls without a login do not rotate a deletion away', async (t) 
   await server.terminate()
   const lines = auditLinesIn(audit.text)
   t.equal(lines.filter(({ outcome }) => outcome === 'denied').length + omitted, 500)
-  t.has(
+  matches(
+    t,
     lines.filter(({ call }) => call === 'RoleDelete'),
     [{ user: 'root', outcome: 'failed' }],
   )
@@ -166,7 +168,7 @@ t.test('invalid input is refused with its cause', async (t) => {
     ['none/a.log', /open the audit log.*ENOENT/],
     ['link', /not a regular file/],
   ] as const) {
-    await t.rejects(workbench.start('quorate', { flags: [`--quorate-audit-output=${directory}/${path}`] }), cause)
+    await rejects(t, workbench.start('quorate', { flags: [`--quorate-audit-output=${directory}/${path}`] }), cause)
   }
   for (const [args, stderr] of [
     [[], /name the audit file/],
@@ -178,7 +180,7 @@ t.test('invalid input is refused with its cause', async (t) => {
     [['--key='], /is empty/],
   ] as const) {
     const result = await show(...args)
-    t.match(result.stderr, stderr)
+    matches(t, result.stderr, stderr)
     t.not(result.code, 0)
   }
 })

@@ -6,6 +6,7 @@ import { connect } from 'node:http2'
 import t from 'tap'
 import type { AuditLine } from '#src/telemetry/audit/index.js'
 import { startEtcd } from '#src/index.js'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { AuditFile, auditLinesIn } from '../../support/audit-log.js'
 import { GrpcClient, methodNames } from '../../support/grpc-client.js'
@@ -49,7 +50,7 @@ t.test('one member', async (t) => {
   await t.test('a line has the caller, both revisions and the exact key', async (t) => {
     await put('\0\xff"\n%\x1b')
     const [line] = await lines()
-    t.match(line, { address: /^127\.0\.0\.1:\d+$/, agent: /grpc-node/, revisionBefore: 1, revision: 2 })
+    matches(t, line, { address: /^127\.0\.0\.1:\d+$/, agent: /grpc-node/, revisionBefore: 1, revision: 2 })
     t.same(line!.keys, [{ op: 'put', key: '%00%FF%22%0A%25%1B' }])
     const args = ['audit', 'show', '--escaped', '--key=%00%ff"%0a%25%1b', '-wjson']
     const { stdout } = await quorateCommand(workbench, args, { ETCD_QUORATE_AUDIT_OUTPUT: audit.path })
@@ -75,7 +76,7 @@ t.test('one member', async (t) => {
     do await client.attempt('Lease/LeaseGrant', { ID: 2, TTL: 1 })
     while (!(await client.attempt('KV/Put', { key: bytes('e'), lease: 2 })).ok)
     const expiry = (await audit.until(({ via }) => via === 'log')).at(-1)
-    t.has(expiry, { call: 'LeaseExpiry', lease: '0000000000000002', deleted: ['e'] })
+    matches(t, expiry, { call: 'LeaseExpiry', lease: '0000000000000002', deleted: ['e'] })
   })
 
   await t.test('a long list of deleted keys continues in further lines', async (t) => {
@@ -83,7 +84,7 @@ t.test('one member', async (t) => {
     await client.call('KV/Txn', { success: keys.map((key) => ({ request_put: { key: bytes(key) } })) })
     await client.call('KV/DeleteRange', { key: bytes('long/'), range_end: bytes('long0') })
     const parts = (await lines()).slice(1)
-    t.has(parts, [{ deletedCount: 100 }, { part: 2 }])
+    matches(t, parts, [{ deletedCount: 100 }, { part: 2 }])
     t.same(
       parts.flatMap(({ deleted }) => deleted),
       keys,
@@ -95,7 +96,7 @@ t.test('one member', async (t) => {
     await lines()
     await client.call('v3lockpb.Lock/Unlock', await client.call('v3lockpb.Lock/Lock', { name: bytes('l'), lease: 3 }))
     await client.call('v3electionpb.Election/Campaign', { name: bytes('v'), lease: 3, value })
-    t.match(await briefs(), [
+    matches(t, await briefs(), [
       /^Txn service - ok .*put:l\/3/,
       'Lock grpc - ok queue:l/',
       'DeleteRange service - ok delete:l/3 -l/3',
@@ -107,7 +108,7 @@ t.test('one member', async (t) => {
     waiter.send({ name: bytes('v'), lease: 4, value })
     await audit.next(1)
     waiter.cancel()
-    t.match((await audit.next(2)).map(brief).sort(), ['Campaign grpc - failed queue:v/', /^Txn service .* -v\/4$/])
+    matches(t, (await audit.next(2)).map(brief).sort(), ['Campaign grpc - failed queue:v/', /^Txn service .* -v\/4$/])
   })
 
   await t.test('each request of a stream has a line; events have none', async (t) => {
@@ -136,11 +137,11 @@ t.test('one member', async (t) => {
       'LeaseKeepAlive gateway - ok',
       'LeaseKeepAlive gateway - ok',
     ])
-    t.match(found, [{ agent: /^"\}.x{509}\.\.\.$/ }, { lease: /3$/ }, { lease: /4$/ }])
+    matches(t, found, [{ agent: /^"\}.x{509}\.\.\.$/ }, { lease: /3$/ }, { lease: /4$/ }])
   })
 
   await t.test('logs calls that reach no service', async (t) => {
-    t.match(await post('kv/put', `{"value":"${SECRET}!"}`), SECRET, 'the error quotes the value')
+    t.match(await post('kv/put', `{"value":"${SECRET}!"}`), containing(SECRET), 'the error quotes the value')
     await post('watch', `{"create_request":{"key":"${SECRET}!"}}`)
     await post('kv/range', '{}', { 'grpc-timeout': 'soon' })
     await client.raw('KV/Txn', bytes('\x0a\x7f'))
@@ -249,12 +250,12 @@ t.test(
     execFileSync('curl', ['-s', '--noproxy', '*', ...tls, '-d', '{"key":"aw=="}', `${clientUrl}/v3/kv/put`], {
       cwd: lab.directory,
     })
-    t.match(await audit.next(1), [{ call: 'Put', via: 'gateway', certificate: 'client', agent: /^curl/ }])
+    matches(t, await audit.next(1), [{ call: 'Put', via: 'gateway', certificate: 'client', agent: /^curl/ }])
     await client.call('Auth/UserAdd', { name: 'root', password: SECRET })
     await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
     await client.call('Auth/AuthEnable')
     await client.attempt('KV/Range', { key: bytes('k') })
-    t.has((await audit.next(4))[3], { call: 'Range', user: 'client', certificate: 'client', outcome: 'denied' })
+    matches(t, (await audit.next(4))[3], { call: 'Range', user: 'client', certificate: 'client', outcome: 'denied' })
   },
 )
 
@@ -291,12 +292,12 @@ t.test('in a cluster with an etcd member', { skip: missing('etcd') }, async (t) 
   const left = ours.client.stream('KV/DeleteRange')
   left.send({ key: bytes('c') })
   await ours.client.attempt('KV/Put', { key: bytes('d') }, { metadata: { hasleader: 'true' } })
-  t.has(await audit.next(1), [{ keys: [{ key: 'd' }], error: 'etcdserver: no leader' }], 'a refusal of the gate')
+  matches(t, await audit.next(1), [{ keys: [{ key: 'd' }], error: 'etcdserver: no leader' }], 'a refusal of the gate')
   left.cancel()
   await ours.status()
   other.resume()
   const [late] = await audit.next(1)
-  t.has(late, { call: 'DeleteRange', via: 'grpc' })
+  matches(t, late, { call: 'DeleteRange', via: 'grpc' })
   // The election may take longer than the request waits.
   t.match(late!['error'], /context canceled|timed out/, 'a write whose client has left gets its result')
   t.equal((await client.call<{ count: string }>('KV/Range', { key: bytes('c') })).count, '1', 'it was never proposed')

@@ -2,6 +2,7 @@
 // the lower version from its snapshots.
 import t from 'tap'
 import { EtcdDatabase, memorySource } from '#src/storage/index.js'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import type { Server } from '../../support/server.js'
@@ -52,7 +53,7 @@ t.test('enables a downgrade, takes a snapshot, survives a crash, and cancels the
   await waitFor('the lower version', async () => {
     return (await client.call<Shown>('Maintenance/Status')).storageVersion === LOWERED.storageVersion
   })
-  t.match(await client.call('Maintenance/Status'), { version: '3.7.3', ...LOWERED })
+  matches(t, await client.call('Maintenance/Status'), { version: '3.7.3', ...LOWERED })
   t.equal(await page('/version'), '{"etcdserver":"3.7.3","etcdcluster":"3.6.0","storage":"3.6.0"}')
 
   const chunks = await client.collect<{ blob: Buffer; version: string }>('Maintenance/Snapshot', {})
@@ -65,7 +66,7 @@ t.test('enables a downgrade, takes a snapshot, survives a crash, and cancels the
 
   await server.kill()
   await server.restart()
-  t.match(await client.call('Maintenance/Status'), LOWERED)
+  matches(t, await client.call('Maintenance/Status'), LOWERED)
   t.equal(await downgrade('CANCEL'), '3.6')
-  t.match(await client.call('Maintenance/Status'), { downgradeInfo: { enabled: false, targetVersion: '' } })
+  matches(t, await client.call('Maintenance/Status'), { downgradeInfo: { enabled: false, targetVersion: '' } })
 })

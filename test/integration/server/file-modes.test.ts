@@ -4,6 +4,7 @@ import { chmodSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { startEtcd } from '#src/index.js'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
@@ -47,10 +48,10 @@ t.test('after an import, an upgrade, a defragmentation and a restore', { skip: m
 
   const restored = join(directory, 'restored')
   await quorateCommand(workbench, ['snapshot', 'save', snapshot, `--endpoints=${server.endpoint}`])
-  t.match(await quorateCommand(workbench, ['snapshot', 'restore', snapshot, '--data-dir', restored]), { code: 0 })
+  matches(t, await quorateCommand(workbench, ['snapshot', 'restore', snapshot, '--data-dir', restored]), { code: 0 })
   isClosed(t, restored, 'restored')
   await server.terminate()
-  t.match(await quorateCommand(workbench, ['verify', '--data-dir', dataDir]), { code: 0 })
+  matches(t, await quorateCommand(workbench, ['verify', '--data-dir', dataDir]), { code: 0 })
   isClosed(t, dataDir, 'verified')
 })
 

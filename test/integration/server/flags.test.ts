@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { freePort } from '../../support/ports.js'
 import { waitFor } from '../../support/wait.js'
@@ -64,7 +65,8 @@ t.test('logs the lines of a start and a stop in order', async (t) => {
   ]
   const found = lines.map(({ msg }) => msg).filter((msg) => order.includes(msg))
   t.same(found, order, 'each once')
-  t.match(
+  matches(
+    t,
     lines.find(({ msg }) => msg === 'starting an etcd server'),
     {
       'etcd-version': '3.7.3',
@@ -75,7 +77,8 @@ t.test('logs the lines of a start and a stop in order', async (t) => {
       'v2-deprecation': 'write-only',
     },
   )
-  t.match(
+  matches(
+    t,
     lines.find(({ msg }) => msg.startsWith('serving client traffic')),
     { traffic: 'grpc+http', address: server.endpoint },
   )
@@ -120,7 +123,7 @@ t.test('without syncs the server logs one warning, and works', async (t) => {
   await server.restart()
   const again = workbench.own(new GrpcClient(server.endpoint))
   const { kvs } = await again.call<{ kvs: { value: Buffer; version: string }[] }>('KV/Range', { key: KEY })
-  t.match(kvs[0], { version: '30' })
+  matches(t, kvs[0], { version: '30' })
 })
 
 t.test('logs slow requests with etcd’s fields', async (t) => {
@@ -173,7 +176,7 @@ t.test('with the feature gate a member reports itself as not serving while it de
 t.test('without the JSON gateway its paths do not exist', async (t) => {
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate', { flags: ['--enable-grpc-gateway=false'] })
-  t.match(await fetchText(`${server.url}/v3/kv/range`), { status: 404, body: '404 page not found\n' })
+  matches(t, await fetchText(`${server.url}/v3/kv/range`), { status: 404, body: '404 page not found\n' })
 })
 
 t.test('uses a separate directory for the log', async (t) => {

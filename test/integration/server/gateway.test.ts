@@ -1,6 +1,7 @@
 // Runs `etcd gateway start` in front of servers.
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -32,7 +33,7 @@ t.test('clients of the gateway reach the remaining member', async (t) => {
   const open = new GrpcClient(listenAddr)
   t.teardown(() => open.close())
   await open.call('KV/Range', { key: Buffer.from('k') })
-  t.match(await gateway.terminate(), { signal: 'SIGTERM' }, 'connections do not hold it up')
+  matches(t, await gateway.terminate(), { signal: 'SIGTERM' }, 'connections do not hold it up')
 })
 
 t.test('a failed start explains the reason', async (t) => {
@@ -44,6 +45,6 @@ t.test('a failed start explains the reason', async (t) => {
   }
   const port = await freePort()
   const own = ['gateway', 'start', `--listen-addr=127.0.0.1:${port}`, `--endpoints=localhost:${port}`]
-  t.match(await run(...own), { code: 1, stdout: /should not resolve to the gateway listen addr/ })
-  t.match(await run('gateway'), { code: 0, stdout: /^gateway related command/, stderr: '' })
+  matches(t, await run(...own), { code: 1, stdout: /should not resolve to the gateway listen addr/ })
+  matches(t, await run('gateway'), { code: 0, stdout: /^gateway related command/, stderr: '' })
 })

@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -35,6 +36,6 @@ t.test('keeps its cluster version over restarts until the operator raises it', a
   t.match(server.log, /"etcdctl downgrade cancel\\" raises it|etcdctl downgrade cancel/)
 
   t.equal(await change('CANCEL'), '3.7')
-  t.match(await versions(server.peerPort), { etcdserver: '3.7.3', etcdcluster: '3.7.0' })
+  matches(t, await versions(server.peerPort), { etcdserver: '3.7.3', etcdcluster: '3.7.0' })
   t.equal(await heldMetric(), '0')
 })

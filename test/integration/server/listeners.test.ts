@@ -4,6 +4,7 @@ import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { SUBCOMMANDS } from '#src/tools/cli/index.js'
+import { matches } from '#support/match.js'
 import { ProgramThread } from '../../support/own-etcdctl.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -92,6 +93,6 @@ t.test('the archiver refuses an address without a valid port', async (t) => {
   for (const address of ['127.0.0.1', '127.0.0.1:', '127.0.0.1:http', '127.0.0.1:65536']) {
     const args = ['backup', 'run', `--to=${workbench.directory()}`, `--endpoints=127.0.0.1:${await freePort()}`]
     const result = await quorateCommand(workbench, [...args, `--metrics-listen=${address}`])
-    t.match(result, { code: 128, stderr: /--metrics-listen: address 127\S+ (invalid|missing) port/ }, address)
+    matches(t, result, { code: 128, stderr: /--metrics-listen: address 127\S+ (invalid|missing) port/ }, address)
   }
 })

@@ -26,7 +26,7 @@ t.test('without the binding it serves, keeps its name, and notifies through a ch
   const member = await start(t, [...variables, process.execPath, '--require', preload, MAIN])
   await waitFor('the notification', () => member.log.includes('successfully notified'))
   t.equal(readFileSync(join(directory, 'sent'), 'utf8'), '--ready\n')
-  t.match(member.log, 'NotifyAccess=all')
+  t.match(member.log, /NotifyAccess=all/)
   t.equal(readFileSync(`/proc/${member.pid}/comm`, 'utf8'), 'etcd\n')
   t.equal(await put(member), 200)
 })
@@ -41,7 +41,7 @@ t.test(
     await member.start({ command: [process.execPath, MAIN] })
     const intruder = await launch(t, [etcd], [`--data-dir=${member.dataDir}`])
     await waitFor('the end of etcd', () => !intruder.running)
-    t.match(intruder.log, 'file already locked')
+    t.match(intruder.log, /file already locked/)
     t.equal(await put(member), 200)
   },
 )

@@ -4,6 +4,7 @@ import { constants, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { DatagramReceiver } from '#support/host/datagrams.js'
+import { containing, matches, rejects } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { expectOutput } from '../../support/log-check.js'
 import type { Command } from '../../support/program.js'
@@ -51,7 +52,7 @@ export function testOnAHost(t: Test, program: Command): void {
     t.equal(procFile(member, 'comm'), 'etcd\n')
     t.match(
       procFile(member, 'cmdline').replaceAll('\0', ' '),
-      `etcd --name ${member.name} --data-dir ${member.dataDir} `,
+      containing(`etcd --name ${member.name} --data-dir ${member.dataDir} `),
     )
     member.signal('SIGHUP')
     await waitFor('the end', () => !member.running)
@@ -68,7 +69,7 @@ export function testOnAHost(t: Test, program: Command): void {
     const member = await start(t, ['nohup', ...program])
     member.signal('SIGHUP')
     t.equal(await put(member), 200)
-    t.match(await member.terminate(), { signal: 'SIGTERM' })
+    matches(t, await member.terminate(), { signal: 'SIGTERM' })
   })
 
   void t.test('the process itself tells systemd that it is ready', { skip }, async (t) => {
@@ -89,7 +90,7 @@ export function testOnAHost(t: Test, program: Command): void {
     await member.ready()
     const port = /Debugger listening on ws:\/\/127\.0\.0\.1:(\d+)/.exec(member.log)?.[1]
     if (port === undefined) t.equal(await put(member), 200)
-    else await t.rejects(fetch(`http://127.0.0.1:${port}/json`), { cause: { code: 'ECONNREFUSED' } })
+    else await rejects(t, fetch(`http://127.0.0.1:${port}/json`), { cause: { code: 'ECONNREFUSED' } })
   })
 
   void t.test('a home that is the data directory holds only member/', { skip }, async (t) => {

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -52,7 +53,7 @@ t.test('SetMemberLocalAddr: members are dialled from the advertised address', { 
   one.launch({ initialCluster: list, extra: [...own, '--feature-gates=SetMemberLocalAddr=true'] })
   two.launch({ initialCluster: list })
   await Promise.all([one.ready(), two.ready()])
-  t.match(one.log, `"msg":"setting member local address","LocalAddr":"${ownAddress}"`)
+  t.match(one.log, containing(`"msg":"setting member local address","LocalAddr":"${ownAddress}"`))
   const port = two.address.peer.toString(16).toUpperCase().padStart(4, '0')
   const callers = readFileSync('/proc/net/tcp', 'utf8')
     .split('\n')

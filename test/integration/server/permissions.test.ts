@@ -1,6 +1,7 @@
 // A user's permissions on a running server, path by path. Each of the first tests covers a former vulnerability of
 // etcd.
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import { CallFailure, GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import type { WatchResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'
@@ -110,7 +111,7 @@ t.test('read permission for one key does not include a range that begins with it
   t.equal(await one.watch({ key: bytes(''), range_end: bytes('\0') }), denied)
   t.equal(await one.try('KV/Range', { key: bytes('a'), range_end: bytes('\0') }), DENIED)
   const streamed = client.collect('KV/RangeStream', { key: bytes('a'), range_end: bytes('\0') })
-  await t.rejects(streamed, { message: NOBODY })
+  await rejects(t, streamed, { message: NOBODY })
 })
 
 t.test('AuthStatus is open to all clients, MemberList to users, changes to root', async (t) => {
@@ -202,7 +203,7 @@ t.test('narrowing one of two ranges with the same start key ends the writes, and
   t.equal((await watch.next())?.events.length, 1)
   t.equal(await root.try('Auth/UserDelete', { name: 'writer' }), 'ok')
   await root.try('KV/Put', { key: bytes('n/x') })
-  t.match(await watch.next(), {
+  matches(t, await watch.next(), {
     canceled: true,
     cancel_reason: /PermissionDenied desc = etcdserver: permission denied/,
   })

@@ -2,6 +2,7 @@
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
 import { etcdserverpb } from '#src/proto/index.js'
+import { rejects } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type { RangeResponse, RangeStreamResponse, TxnResponse } from '../../support/messages.js'
 import { Workbench } from '../../support/workbench.js'
@@ -70,7 +71,7 @@ t.test('sorts by any target, with limits, revisions and without values', async (
       const request = { ...ALL, sort_target, sort_order }
       if (sort_target === SortTarget.KEY && sort_order === SortOrder.ASCEND) {
         t.equal((await messagesOf(client, request)).flatMap(({ kvs }) => kvs).length, KEYS)
-      } else await t.rejects(messagesOf(client, request), { code: status.UNIMPLEMENTED }, 'as etcd refuses it')
+      } else await rejects(t, messagesOf(client, request), { code: status.UNIMPLEMENTED }, 'as etcd refuses it')
     }
   }
 })

@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { SUBCOMMANDS } from '#src/tools/cli/index.js'
+import { matches } from '#support/match.js'
 import type { Exit } from '../../support/child.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -93,7 +94,7 @@ t.test('an impossible start exits with one fatal line and code 1', async (t) => 
       const { exit, lines } = await run(workbench, ['--data-dir', dataDir, ...(await listenFlags()), ...flags])
       t.same(exit, { code: 1, signal: null }, flags.join(' '))
       t.equal(lines.filter(({ level }) => level === 'fatal').length, 1)
-      t.match(lines.at(-1), { level: 'fatal', ...expected }, flags.join(' '))
+      matches(t, lines.at(-1), { level: 'fatal', ...expected }, flags.join(' '))
       t.notOk(existsSync(join(dataDir, 'member/wal')), 'no log was made, so that the start may be repeated')
     }),
   )
@@ -151,7 +152,7 @@ t.test('a problem with the disk or the ports fails the start', async (t) => {
     cases.map(async ([dataDir, flags, code, expected]) => {
       const { exit, lines } = await run(workbench, ['--data-dir', dataDir, ...(await listenFlags()), ...flags])
       t.same(exit, { code, signal: null }, String(expected.msg))
-      t.match(lines.at(-1), { level: 'fatal', ...expected })
+      matches(t, lines.at(-1), { level: 'fatal', ...expected })
     }),
   )
 })
@@ -170,10 +171,10 @@ t.test('refuses a start without the previous --wal-dir, and creates no log', asy
   const error = new RegExp(
     `^the store in ${dataDir}/member holds everything up to index \\d+, but there is no log in ${dataDir}/member/wal; .* --wal-dir`,
   )
-  t.match(lines.at(-1), { level: 'fatal', msg: 'discovery failed', error })
+  matches(t, lines.at(-1), { level: 'fatal', msg: 'discovery failed', error })
   t.notOk(existsSync(join(dataDir, 'member/wal')))
   const again = await workbench.start('quorate', { dataDir, flags })
-  t.match(again.log, '"restarting local member"')
+  t.match(again.log, /"restarting local member"/)
 })
 
 t.test('an empty --wal-dir is refused if member/wal has a log, and the error names it', async (t) => {
@@ -185,12 +186,12 @@ t.test('an empty --wal-dir is refused if member/wal has a log, and the error nam
   const walDir = join(workbench.directory(), 'wal')
   const { lines } = await run(workbench, ['--data-dir', dataDir, '--wal-dir', walDir, ...(await listenFlags())])
   const advice = `there is one in ${dataDir}/member/wal: start without --wal-dir, or move its files to ${walDir} first`
-  t.match(lines.at(-1), { level: 'fatal', error: new RegExp(`no log in ${walDir}; ${advice}$`) })
+  matches(t, lines.at(-1), { level: 'fatal', error: new RegExp(`no log in ${walDir}; ${advice}$`) })
   mkdirSync(walDir, { recursive: true })
   for (const name of readdirSync(join(dataDir, 'member/wal')))
     renameSync(join(dataDir, 'member/wal', name), join(walDir, name))
   const again = await workbench.start('quorate', { dataDir, flags: ['--wal-dir', walDir] })
-  t.match(again.log, '"restarting local member"', 'the advice works')
+  t.match(again.log, /"restarting local member"/, 'the advice works')
 })
 
 t.test('a wrong command suggests the right one, and the help lists all of them', async (t) => {
@@ -222,7 +223,7 @@ t.test('a log output that cannot be opened is an error in the flags', async (t) 
   const target = join(workbench.directory(), 'none/log')
   const { exit, lines } = await run(workbench, ['--log-outputs', target])
   t.same(exit, { code: 1, signal: null })
-  t.match(lines.at(-1), {
+  matches(t, lines.at(-1), {
     msg: 'failed to verify flags',
     error: `open sink "${target}": open ${target}: no such file or directory`,
   })
@@ -237,6 +238,6 @@ t.test('a restart ignores the flags for a new cluster', async (t) => {
     dataDir,
     flags: ['--initial-cluster', 'a=http://127.0.0.1:1,b=http://127.0.0.1:2', '--initial-cluster-state', 'existing'],
   })
-  t.match(second.log, '"restarting local member"')
+  t.match(second.log, /"restarting local member"/)
   await second.kill()
 })

@@ -1,5 +1,6 @@
 // Signals that etcd ignores neither end a running server nor open a debugger; all others end it like etcd.
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -23,6 +24,6 @@ t.test('a server continues after every signal that etcd ignores', async (t) => {
   t.notMatch(server.log, /Debugger listening/)
   process.kill(server.pid, 'SIGHUP')
   await waitFor('the end', () => !server.running)
-  t.match(await server.exited, { signal: 'SIGHUP' }, 'without any shutdown')
+  matches(t, await server.exited, { signal: 'SIGHUP' }, 'without any shutdown')
   t.notMatch(server.log, /shutting down/)
 })

@@ -7,6 +7,7 @@ import { nodeFileSystem } from '#src/host/index.js'
 import { IDS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey } from '#src/storage/index.js'
+import { matches, throws } from '#support/match.js'
 import { filesIn, keysFlag, stampOf } from '../encryption/secrets.js'
 import type { Child } from '../../support/child.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -102,21 +103,24 @@ for (const [shape, keys, keyBytes, valueBytes] of [
 t.test('the plan works while a server is running, and reports refusals and invalid flags', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
-  t.match(await plan(workbench, dataDir), { code: 0, stdout: /1\. bootstrap: .*\n.*other members\n2\. open: create/ })
-  t.throws(() => statSync(dataDir), { code: 'ENOENT' })
+  matches(t, await plan(workbench, dataDir), {
+    code: 0,
+    stdout: /1\. bootstrap: .*\n.*other members\n2\. open: create/,
+  })
+  throws(t, () => statSync(dataDir), { code: 'ENOENT' })
   const server = await workbench.start('quorate', { dataDir })
-  t.match(await plan(workbench, dataDir), {
+  matches(t, await plan(workbench, dataDir), {
     code: 0,
     stdout: /after the server that runs there has stopped:\n1\. open/,
   })
   await server.terminate()
-  t.match(await plan(workbench, dataDir, [`--wal-dir=${dataDir}/other`]), {
+  matches(t, await plan(workbench, dataDir, [`--wal-dir=${dataDir}/other`]), {
     code: 1,
     stdout: /1\. refuse: .*there is no log in .*start without --wal-dir/,
     stderr: 'Error: the start would be refused\n',
   })
   const refused = async (flags: readonly string[], reason: RegExp, directory = dataDir): Promise<void> =>
-    void t.match(await plan(workbench, directory, flags), { code: 1, stdout: reason })
+    void matches(t, await plan(workbench, directory, flags), { code: 1, stdout: reason })
   await refused([`--quorate-root-password-file=${dataDir}/none`], /1\. refuse: .*none/)
   await refused(
     ['--initial-cluster=other=http://localhost:2380'],
@@ -126,8 +130,8 @@ t.test('the plan works while a server is running, and reports refusals and inval
   const segment = join(dataDir, 'member/wal/0000000000000000-0000000000000000.wal')
   writeFileSync(segment, readFileSync(segment).fill(0, 96, 128))
   await refused([], /1\. refuse: .*\.wal: /)
-  t.match(await plan(workbench, dataDir, ['--no-such-flag']), { code: 1, stderr: /not defined: -no-such-flag/ })
-  t.match(await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
+  matches(t, await plan(workbench, dataDir, ['--no-such-flag']), { code: 1, stderr: /not defined: -no-such-flag/ })
+  matches(t, await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
 })
 
 t.test('the plan finds no corruption beside an etcd that writes and compacts', { skip: missing('etcd') }, async (t) => {
@@ -156,7 +160,7 @@ t.test('a failed first start with keys leaves the member unencrypted', async (t)
   const before = stampOf(dataDir)
   const keys = keysFlag(workbench.directory(), 'a')
   for (const wrong of [`--listen-client-urls=${other.url}`, `--quorate-audit-output=${dataDir}/none/audit.log`]) {
-    t.match(await (await launch(workbench, dataDir, [keys, wrong])).exited, { code: 1 }, wrong)
+    matches(t, await (await launch(workbench, dataDir, [keys, wrong])).exited, { code: 1 }, wrong)
     t.same(stampOf(dataDir), before)
   }
   await t.resolves(server.restart())
@@ -192,7 +196,7 @@ t.test('a stop signal aborts each wait during startup cleanly', async (t) => {
   ] as const) {
     const server = await launch(workbench, dataDir, flags)
     await logged(server, line)
-    t.match(await server.terminate(), { signal: 'SIGTERM' }, line)
+    matches(t, await server.terminate(), { signal: 'SIGTERM' }, line)
     t.match(server.stderr, /received signal; shutting down.*closed etcd server/s)
     t.notMatch(server.stderr, new RegExp(`"level":"(?:error|fatal)"|${READY_LINE}`))
   }
@@ -204,6 +208,6 @@ t.test("a stop signal aborts an import, and leaves etcd's directory unchanged", 
   const before = stampOf(dataDir)
   const server = await launch(workbench, dataDir, [keysFlag(workbench.directory(), 'a')])
   await logged(server, 'importing the data of etcd')
-  t.match(await server.terminate(), { signal: 'SIGTERM' })
+  matches(t, await server.terminate(), { signal: 'SIGTERM' })
   t.same(stampOf(dataDir), before)
 })

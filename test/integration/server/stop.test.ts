@@ -4,6 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import { isListening, freePort } from '../../support/ports.js'
@@ -54,7 +55,7 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   rmSync(held)
   const exit = await exiting
   t.same(exit, { code: null, signal: 'SIGTERM' }, 'the signal is raised again')
-  for (const watch of watches) await t.rejects(watch.next(), { code: status.UNAVAILABLE })
+  for (const watch of watches) await rejects(t, watch.next(), { code: status.UNAVAILABLE })
   t.same(
     (await Promise.all(puts)).filter(({ ok }) => !ok),
     [],
@@ -64,7 +65,7 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   t.notMatch(server.log, /"level":"(error|fatal)"/)
   await server.restart()
   const again = workbench.own(new GrpcClient(server.endpoint))
-  t.match(await again.call('KV/Range', { key: put.key }), { kvs: [{ version: String(PUTS) }] }, 'and is durable')
+  matches(t, await again.call('KV/Range', { key: put.key }), { kvs: [{ version: String(PUTS) }] }, 'and is durable')
 })
 
 t.test('before the member is ready, a signal stops the process cleanly', async (t) => {
@@ -111,7 +112,7 @@ t.test(
     t.same(acknowledged, [])
     const fatal = server.log.split('\n').filter((line) => line.includes('"level":"fatal"'))
     t.equal(fatal.length, 1)
-    t.match(fatal[0], '"msg":"fatal error; shutting down"')
+    t.match(fatal[0], /"msg":"fatal error; shutting down"/)
     // The log, a value file or the catalogue may be written first.
     const error = (JSON.parse(fatal[0]!) as { error: string }).error
     t.match(error, /file too large/i)

@@ -15,6 +15,7 @@ import { EndpointPool, PooledEndpoint } from '#src/tools/cli/tcp-gateway/endpoin
 import { TcpProxy } from '#src/tools/cli/tcp-gateway/tcp-proxy.js'
 import { seededRandom, until } from '#support/base.js'
 import { FAR_MS } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { connected, join, startMember } from '#support/net/peer.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 
@@ -101,5 +102,5 @@ t.test('without the binding, probes begin late', { skip }, async (t) => {
   const socket = withTcpProbes(connect(await listen(t), '127.0.0.1'), undefined, () => false)
   t.teardown(() => socket.destroy())
   await once(socket, 'connect')
-  t.match(probes(), [/^155\//])
+  matches(t, probes(), [/^155\//])
 })

@@ -6,6 +6,7 @@ import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { EXPORT_LIMITS, SpanExporter } from '#src/telemetry/tracing/exporter.js'
 import { Span } from '#src/telemetry/tracing/span.js'
 import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
@@ -62,12 +63,13 @@ const slowCalls = async (t: Test, leader: ClusterMember, { members }: Cluster): 
       .flatMap((line) => (line.includes('"msg":"trace"') ? [JSON.parse(line) as Record<string, unknown>] : []))
   const of = (name: string): Promise<Record<string, unknown>> =>
     waitFor(`the line of ${name}`, () => lines().findLast(({ operation }) => operation === name))
-  t.match(await of('put'), {
+  // A second step is listed only if it was slow too.
+  matches(t, await of('put'), {
     detail: /^\{key:k; req_size:6; response_revision:4; \}$/,
-    steps: [/^'process raft request'/],
+    steps: { 0: /^'process raft request'/ },
   })
-  t.match(await of('range'), { detail: /response_count:1/, steps: [/^'agreement among raft nodes before/] })
-  t.match(await of('linearizableReadLoop'), { step_count: 2 })
+  matches(t, await of('range'), { detail: /response_count:1/, steps: { 0: /^'agreement among raft nodes before/ } })
+  matches(t, await of('linearizableReadLoop'), { step_count: 2 })
 }
 
 t.test('a put is one trace across three members, whichever leads', async (t) => {
@@ -89,9 +91,9 @@ t.test('a put is one trace across three members, whichever leads', async (t) => 
     const spans = await collector.trace(traceId, isComplete)
     const [call] = named(spans, 'etcdserverpb.KV/Put')
     const [put] = named(spans, 'put')
-    t.match(call, { parentId: spanId, kind: 2, resource: { 'service.name': 'etcd' }, failure: undefined })
-    t.match(call, { attributes: { 'rpc.response.status_code': 'OK', 'rpc.method': 'etcdserverpb.KV/Put' } })
-    t.match(put, { parentId: call!.spanId, kind: 1, attributes: { key: 'k' } })
+    matches(t, call, { parentId: spanId, kind: 2, resource: { 'service.name': 'etcd' }, failure: undefined })
+    matches(t, call, { attributes: { 'rpc.response.status_code': 'OK', 'rpc.method': 'etcdserverpb.KV/Put' } })
+    matches(t, put, { parentId: call!.spanId, kind: 1, attributes: { key: 'k' } })
     const below = spans.filter((span) => span !== call && span !== put)
     t.same(below.map(({ name }) => name).sort(), [
       ...['apply', 'apply', 'apply', 'raft_commit', 'wal_append', 'wal_append', 'wal_append'],
@@ -145,12 +147,12 @@ t.test('the client decides about its traces, and the sampling rate about all oth
   const of = (instance: string): CollectedSpan[] =>
     collector.spans.filter(({ resource }) => resource['service.instance.id'] === instance)
   t.same([...new Set(of('rate-0').map(({ traceId }) => traceId))], [wanted.traceId])
-  t.match(of('rate-0')[0]?.resource, { 'service.name': 'store' })
-  t.match(named(of('rate-0'), 'etcdserverpb.KV/Range')[0]?.attributes, {
+  matches(t, of('rate-0')[0]?.resource, { 'service.name': 'store' })
+  matches(t, named(of('rate-0'), 'etcdserverpb.KV/Range')[0]?.attributes, {
     'rpc.response.status_code': 'INVALID_ARGUMENT',
   })
   t.notOk(of('rate-1000000').some(({ traceId }) => traceId === unwanted.traceId))
-  t.match(named(of('rate-1000000'), 'etcdserverpb.KV/Put')[0], { parentId: '' })
+  matches(t, named(of('rate-1000000'), 'etcdserverpb.KV/Put')[0], { parentId: '' })
   const [lock] = named(of('rate-1000000'), 'v3lockpb.Lock/Lock')
   const inner = of('rate-1000000').filter(({ parentId }) => parentId === lock?.spanId)
   t.ok(
@@ -190,7 +192,7 @@ t.test('spans wait for a collector, within the limit', async (t) => {
     return collector.spans.length >= EXPORT_LIMITS.queue
   })
   t.equal(collector.spans.length, EXPORT_LIMITS.queue)
-  t.match(lines, [{ level: 'warn', fields: { address } }])
+  matches(t, lines, [{ level: 'warn', fields: { address } }])
   exporter.add(span())
   await exporter.close()
   t.equal(collector.spans.length, EXPORT_LIMITS.queue + 1, 'the last one leaves while it closes')

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import t from 'tap'
 import { getFromMember } from '#src/net/index.js'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { revocationList } from '#support/net/tls/der-writer.js'
 import { freePort } from '../../support/ports.js'
@@ -66,7 +67,7 @@ t.test('RSA keys of 1024 bits work on every Node.js, with a warning', { skip }, 
   const server = await workbench.start('quorate', { clientScheme: 'https', flags })
   const connection = [`--endpoints=${server.url}`, `--cacert=${lab.path('ca.crt')}`, ...calling(lab, 'own')]
   for (const command of [['health'], ['get', 'k']]) {
-    t.match(await quorateCommand(workbench, [...command, ...connection]), { code: 0 })
+    matches(t, await quorateCommand(workbench, [...command, ...connection]), { code: 0 })
   }
   t.same(server.log.match(/(?<=weak RSA key.*"subject":")[^"]+/g), ['CN=own', 'CN=ca'])
 })

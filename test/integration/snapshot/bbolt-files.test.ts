@@ -24,6 +24,7 @@ import {
   withSha256,
   writeDatabase,
 } from '#src/storage/index.js'
+import { matches } from '#support/match.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference, ReferenceEtcd, type ReferenceVersion } from '../../support/reference-etcd.js'
 import { findTool } from '../../support/repository.js'
@@ -184,7 +185,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
     const tool = findTool('etcdutl', version) ?? findTool('etcdctl', version)!
     const options = { env: { ETCDCTL_API: '3' } }
     const status = await run(tool, ['snapshot', 'status', saved, '--write-out=json'], options)
-    t.match(JSON.parse(status.stdout), { hash, revision: 20_001, totalSize: plan.sizeBytes })
+    matches(t, JSON.parse(status.stdout), { hash, revision: 20_001, totalSize: plan.sizeBytes })
 
     const dataDir = join(dir, 'data')
     const peer = `http://127.0.0.1:${await freePort()}`

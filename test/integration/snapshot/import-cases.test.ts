@@ -15,6 +15,7 @@ import {
   writeDirectory,
 } from '#support/server/import.js'
 import { quickClock } from '#support/env.js'
+import { rejects } from '#support/match.js'
 import { clusterVersionRequest } from '#src/member/requests.js'
 import { openVersionMark } from '#src/server/import/index.js'
 import { etcdserverpb, mvccpb } from '#src/proto/index.js'
@@ -58,7 +59,7 @@ t.test('refuses data that cannot be kept unchanged', async (t) => {
   for (const [name, rows, entries, message] of CASES) {
     const { fs, directories, start } = await world(rows, entries)
     const before = Buffer.from(fs.content(`${PLACES.snapDir}/db`))
-    await t.rejects(start(), { message }, name)
+    await rejects(t, start(), { message }, name)
     t.ok(before.equals(fs.content(`${PLACES.snapDir}/db`)), 'the database is there')
     t.same(await directories.list(), [], 'and no store')
     t.equal(fs.locks, 0)
@@ -186,7 +187,7 @@ t.test("uses a database received from a leader when the log begins after the mem
   const data = encodeV2Store({ members: [MEMBER], removed: [], clusterVersion: '3.5.0' })
   await wal.saveSnapshot({ index: index(5), term: term(1), confState, data })
   await wal.close()
-  await t.rejects(start(), {
+  await rejects(t, start(), {
     message: /begins after entry 5, but .*db ends at entry 2, and .*0005\.snap\.db is missing/,
   })
 

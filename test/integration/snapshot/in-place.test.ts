@@ -1,6 +1,7 @@
 // One member repeatedly changes its program in place: etcd and quorate use the same data directory, and each continues
 // with all data, votes and acknowledged entries of the other.
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
 import { serverCommand } from '../../support/server.js'
@@ -64,7 +65,7 @@ for (const snapshotCount of [10, 10_000]) {
     for (const round of [1, 2]) {
       await change(t, member, QUORATE)
       await writeSome(member, `quorate ${round}`)
-      t.match((await change(t, member, QUORATE)).keys, { length: 5 * 2 * round }, 'and itself')
+      matches(t, (await change(t, member, QUORATE)).keys, { length: 5 * 2 * round }, 'and itself')
       await change(t, member, ETCD)
       await writeSome(member, `etcd ${round}`)
     }
@@ -72,7 +73,12 @@ for (const snapshotCount of [10, 10_000]) {
     t.match(member.log, /its data is newer/)
     for (const name of ['more', 'and more']) await writeSome(member, name)
     await member.kill()
-    t.match(await run(workbench, 'verify', '--data-dir', member.dataDir), { code: 0 }, 'an old database does no harm')
+    matches(
+      t,
+      await run(workbench, 'verify', '--data-dir', member.dataDir),
+      { code: 0 },
+      'an old database does no harm',
+    )
   })
 }
 

@@ -2,6 +2,7 @@
 import { copyFileSync, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -67,7 +68,7 @@ t.test('after an import the file is kept until member/etcd is removed, or the fl
   await put(member, 20)
   await member.kill()
   await member.start({ kind: 'reference' })
-  t.match(await member.status(10_000), { header: { revision: '31' } }, 'etcd starts after SIGKILL')
+  matches(t, await member.status(10_000), { header: { revision: '31' } }, 'etcd starts after SIGKILL')
   await member.terminate()
   await member.start({ kind: 'quorate' })
   t.ok(existsSync(fileOf(member)))
@@ -88,5 +89,5 @@ t.test('etcd starts after a member without a quorum was stopped', { skip }, asyn
   await waitFor('file', () => existsSync(fileOf(member)), PATIENCE)
   await member.terminate()
   await Promise.all([member.start({ kind: 'reference' }), other.start()])
-  t.match(await member.client.call('KV/Range', { key: Buffer.from('k11') }), { count: '1' })
+  matches(t, await member.client.call('KV/Range', { key: Buffer.from('k11') }), { count: '1' })
 })

@@ -5,6 +5,7 @@ import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { BUCKETS } from '#src/env/index.js'
 import { LevelBackend } from '#src/storage/leveldb/index.js'
+import { matches } from '#support/match.js'
 import { keysFlag } from '../encryption/secrets.js'
 import { frequentCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -69,6 +70,6 @@ t.test(`${commit} and etcd open its directory after all commands`, { skip }, asy
     await runAll(workbench, member.dataDir)
     await member.start(flags)
     const found = await member.client.call('Maintenance/HashKV', { revision: String(stored.revision) })
-    t.match(found, { hash: stored.hash })
+    matches(t, found, { hash: stored.hash })
   }
 })

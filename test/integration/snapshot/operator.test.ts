@@ -2,6 +2,7 @@
 // restored from a snapshot by docs/operating/snapshots.md, and continues.
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { containing } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.js'
@@ -123,7 +124,8 @@ for (const round of ROUNDS) {
       t.equal(await past(member), pastBefore, `${member.name} has the history`)
     }
     const list = await ctl(three, 'member', 'list')
-    for (const { name, peerUrl, clientUrl } of members) t.match(list, `, started, ${name}, ${peerUrl}, ${clientUrl}, `)
+    for (const { name, peerUrl, clientUrl } of members)
+      t.match(list, containing(`, started, ${name}, ${peerUrl}, ${clientUrl}, `))
 
     const { header } = await two.client.call<PutResponse>('KV/Put', {
       key: Buffer.from('new'),

@@ -12,6 +12,7 @@ import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { MemoryDirectories, snapshotMessageAt } from '#support/member/snapshot.js'
 import { ReceivedDatabase } from '#src/server/import/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { rejects } from '#support/match.js'
 import { raftpb } from '#src/proto/index.js'
 import { EtcdDatabase, encodeV2Store, memorySource } from '#src/storage/index.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -163,7 +164,7 @@ t.test('refuses a database that does not match the message, and leaves no file',
   ]
   const { disk, directories, receive, state } = world()
   for (const [message, content, problem] of cases) {
-    await t.rejects(receive(message, content), { message: problem })
+    await rejects(t, receive(message, content), { message: problem })
     t.same(await disk.list(SNAP), [])
     t.same(await directories.list(), [])
     t.equal(state.committed, 0, 'consensus has not heard of it')
@@ -222,7 +223,7 @@ t.test('a full disk aborts the snapshot and leaves no file', async (t) => {
     },
   })
   const { disk, directories, receive } = world(full)
-  await t.rejects(receive(await messageFor(bytes), bytes), { code: 'ENOSPC' })
+  await rejects(t, receive(await messageFor(bytes), bytes), { code: 'ENOSPC' })
   t.same(await disk.list(SNAP), [])
   t.same(await directories.list(), [])
 })

@@ -15,6 +15,7 @@ import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { mainOf, hintOf, scanRevisions } from '#src/core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { matches } from '#support/match.js'
 import { type SalvageFinding, salvageDataDir } from '#src/backup/snapshot/index.js'
 import { etcdserverpb, keyOfKeyValue, type raftpb, valueOf } from '#src/proto/index.js'
 import { EtcdDatabase, type LeafRow, createWal, memorySource, openDiskStore, openSnapshot } from '#src/storage/index.js'
@@ -287,7 +288,7 @@ t.test('without LevelDB', async (t) => {
   for (const isEncrypted of [false, true]) {
     const values = await salvage(t, await make(t, listed(history, 4, 4, { isEncrypted })), remove(/^MANIFEST/))
     t.same(values.texts, { a: large('new') }, 'the value files give the keys')
-    t.match(values.doubts, [/authentication is off/])
+    matches(t, values.doubts, [/authentication is off/])
   }
   const replayed = await salvage(t, await make(t, listed(history, 0, 4)), remove(/^MANIFEST|val$/))
   t.same([replayed.texts, replayed.doubts], [{ a: large('new') }, []], 'a whole log gives everything')

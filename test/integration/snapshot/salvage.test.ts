@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { blocksUnder } from '../../docs/recovery-page.js'
 import { keysFlag, stampOf } from '../encryption/secrets.js'
 import type { ClusterMember } from '../../support/cluster.js'
@@ -46,9 +47,12 @@ t.test('the member names the command, which lists the lost key', async (t) => {
   await quorateCommand(workbench, ['snapshot', 'restore', first, `--data-dir=${dataDir}`, ...cluster])
   await member.start({ extra: ['--backend-batch-interval=1h', NO_DATABASE] })
   await put('late', 'in the log only')
-  t.match(await salvage(snapshot, `--data-dir=${dataDir}`), { code: 1, stderr: /locked/ }, 'not while it runs')
+  matches(t, await salvage(snapshot, `--data-dir=${dataDir}`), { code: 1, stderr: /locked/ }, 'not while it runs')
   await member.kill()
-  t.match(await salvage(snapshot, `--data-dir=${dataDir}`), { code: 0, stdout: /revision 5, .*\nNothing is lost\n$/ })
+  matches(t, await salvage(snapshot, `--data-dir=${dataDir}`), {
+    code: 0,
+    stdout: /revision 5, .*\nNothing is lost\n$/,
+  })
 
   const store = join(dataDir, 'member/store')
   const path = join(
@@ -66,8 +70,8 @@ t.test('the member names the command, which lists the lost key', async (t) => {
   t.comment(stdout)
   t.equal(code, 2)
   t.match(stdout, /^corrupt\t.*\.val: \d+ bytes at offset \d+\nlost\t4\t"lost%1B\[2J%0A%FF%22"\nSnapshot saved/)
-  t.match(await salvage(join(dataDir, 'x.db'), `--data-dir=${dataDir}`), { code: 128, stderr: /is inside/ })
-  t.match(await salvage(snapshot), { code: 128, stderr: /and --data-dir/ })
+  matches(t, await salvage(join(dataDir, 'x.db'), `--data-dir=${dataDir}`), { code: 128, stderr: /is inside/ })
+  matches(t, await salvage(snapshot), { code: 128, stderr: /and --data-dir/ })
   t.same(stampOf(dataDir), stamp)
 })
 
@@ -88,21 +92,21 @@ t.test('the commands of the manual recover the rest', async (t) => {
   await member.kill()
 
   const again = [join(directory, 'again.db'), `--data-dir=${dataDir}`]
-  t.match(await salvage(...again), { code: 1, stderr: /no key file was given/ })
+  matches(t, await salvage(...again), { code: 1, stderr: /no key file was given/ })
   t.notOk(existsSync(again[0]!))
-  t.match(await salvage(...again, keysFlag(directory, 'a')), { code: 0 }, 'an encrypted member needs its keys')
+  matches(t, await salvage(...again, keysFlag(directory, 'a')), { code: 0 }, 'an encrypted member needs its keys')
 
   const manifest = readdirSync(join(dataDir, 'member/store')).find((name) => name.startsWith('MANIFEST'))!
   rmSync(join(dataDir, 'member/store', manifest))
   const bare = await salvage(join(directory, 'bare.db'), `--data-dir=${dataDir}`, keysFlag(directory, 'a'))
-  t.match(bare, { code: 3, stdout: /Warning: .*authentication is off/ })
+  matches(t, bare, { code: 3, stdout: /Warning: .*authentication is off/ })
 })
 
 t.test('etcd restores the snapshots', { skip: missing('etcd') || missing('etcdutl') }, async (t) => {
   for (const path of [snapshot, join(directory, 'bare.db')]) {
     member.wipe()
     const args = ['snapshot', 'restore', path, `--data-dir=${dataDir}`, ...cluster]
-    t.match(await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
+    matches(t, await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
     await member.start({ kind: 'reference', extra: [] })
     t.same(await stateOf(member), REST)
     await member.kill()

@@ -7,6 +7,7 @@ import { chownSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, 
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import {
@@ -124,7 +125,7 @@ t.test('saves under load with each client, restores with each tool, serves with 
     ) as { hash: number; revision: number; totalSize: number }
     const ours = JSON.parse((await quorate('snapshot', 'status', file, '-w', 'json')).stdout) as typeof theirs
     const { hash, revision, totalSize } = theirs
-    t.match(ours, { hash, revision, totalSize, version: '3.7.0' })
+    matches(t, ours, { hash, revision, totalSize, version: '3.7.0' })
     t.ok(revision > compacted && revision <= last, `a revision in between: ${revision}`)
 
     const tool = ['etcdutl', 'quorate', 'quorate'][i]!
@@ -225,18 +226,18 @@ t.test('refuses an invalid restore, and leaves nothing that looks complete', { s
   const dataDir = join(dir, 'data')
   const restore = (...args: string[]) => failureOf(quorate('snapshot', 'restore', `--data-dir=${dataDir}`, ...args))
   for (const [args, code, text] of [
-    [[], 128, 'snapshot restore requires exactly one argument'],
+    [[], 128, /snapshot restore requires exactly one argument/],
     [[join(dir, 'none.db')], 1, /open .*none\.db: no such file or directory/],
     [[damaged], 1, /SHA-256/],
-    [[plain], 1, 'snapshot missing hash but --skip-hash-check=false'],
-    [[file, '--name=x'], 1, 'couldn\'t find local name "x" in the initial cluster configuration'],
-    [[file, '--bump-revision=5'], 128, '--mark-compacted required if --revision-bump > 0'],
-    [[file, '--bump-revision=x'], 1, 'invalid argument "x" for "--bump-revision" flag'],
+    [[plain], 1, /snapshot missing hash but --skip-hash-check=false/],
+    [[file, '--name=x'], 1, /couldn't find local name "x" in the initial cluster configuration/],
+    [[file, '--bump-revision=5'], 128, /--mark-compacted required if --revision-bump > 0/],
+    [[file, '--bump-revision=x'], 1, /invalid argument "x" for "--bump-revision" flag/],
     [[file, `--wal-dir=${dir}`], 1, /wal-dir .* exists/],
   ] as const) {
     const failure = await restore(...args)
     t.equal(failure.code, code, args.join(' '))
-    t.match(failure.stderr, text)
+    matches(t, failure.stderr, text)
     t.notOk(existsSync(join(dataDir, 'member')))
   }
   t.equal((await restore(file)).code, 0, 'the same place still serves')
@@ -264,7 +265,7 @@ t.test('a restored log goes to a --wal-dir that exists, at the restore or at the
     await quorate('snapshot', 'restore', file, `--data-dir=${dataDir}`, ...member, ...own)
     t.equal(existsSync(join(dataDir, 'member/wal')), when === 'start')
     const restored = await workbench.start('quorate', { dataDir, flags: ['--name=m1', `--wal-dir=${walDir}`] })
-    t.match((await etcdctl(restored.endpoint, ['get', 'last'])).stdout, 'last\nv\n')
+    t.equal((await etcdctl(restored.endpoint, ['get', 'last'])).stdout, 'last\nv\n')
     t.notOk(existsSync(join(dataDir, 'member/wal')))
     t.same(
       readdirSync(walDir).filter((name) => !/\.(?:wal|tmp)$/.test(name)),
@@ -307,13 +308,13 @@ t.test("verify reads quorate's data directories, and reports corruption", { skip
   const { dataDir } = server.options
   const running = await failureOf(quorate('verify', `--data-dir=${dataDir}`))
   t.equal(running.code, 1)
-  t.match(running.stderr, '2 of 2 parts could not be verified')
+  t.match(running.stderr, /2 of 2 parts could not be verified/)
   const { hash, header } = await client.call<HashKVResponse>('Maintenance/HashKV', {})
   await server.terminate()
   const verify = () => quorate('verify', `--data-dir=${dataDir}`, '-w', 'json')
   const [log, store] = JSON.parse((await verify()).stdout) as Record<string, unknown>[]
-  t.match(log, { part: 'log', ok: true, segments: 1 })
-  t.match(store, { part: 'store', ok: true, revision: Number(header.revision), hashKv: hash, members: 1 })
+  matches(t, log, { part: 'log', ok: true, segments: 1 })
+  matches(t, store, { part: 'store', ok: true, revision: Number(header.revision), hashKv: hash, members: 1 })
 
   await t.test(
     "run by root, it gives all files to the server's user",

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { missingCompiler } from '../../crash/failing-disk.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
@@ -33,6 +34,6 @@ t.test(
     await member.terminate()
 
     const plan = workbench.spawn(sandbox, [...quorate, 'verify', '--plan', '--data-dir', member.dataDir])
-    t.match(await plan.exited, { code: 0 }, plan.stderr)
+    matches(t, await plan.exited, { code: 0 }, plan.stderr)
   },
 )

@@ -1,6 +1,7 @@
 // Figures that the page computes from /metrics.
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { MetricsRegistry, RecentFigures } from '#src/telemetry/metrics/index.js'
 import { figuresBetween } from '#src/api/ui/figures.js'
 import { historyPoints } from '#src/api/ui/history.js'
@@ -68,9 +69,9 @@ t.test('rates are differences per time', async (t) => {
   const earlier = reading(1000)
   work(100, 5)
   const figures = figuresBetween(earlier, reading(5000))
-  t.match(figures.kinds, [{ kind: 'Put', perSecond: 25, count: 100 }])
-  t.match(figures, { requests: { perSecond: 25 }, failedShare: 0.05 })
-  t.match(figuresBetween(earlier, { ...earlier, atMs: 2000 }), {
+  matches(t, figures.kinds, [{ kind: 'Put', perSecond: 25, count: 100 }])
+  matches(t, figures, { requests: { perSecond: 25 }, failedShare: 0.05 })
+  matches(t, figuresBetween(earlier, { ...earlier, atMs: 2000 }), {
     requests: { perSecond: 0, p99: undefined },
     failedShare: 0,
   })

@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { containing, matches } from '#support/match.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -70,7 +71,7 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
       'fewer labels',
       async () => !((await browser.read(LABELS)) as string[][])[0]!.includes('kube-system/'),
     )
-    t.match(await browser.read(LABELS), [['events/'], { length: 0 }])
+    matches(t, await browser.read(LABELS), [{ 0: 'events/' }, []])
     t.ok(await fitsWidth(browser))
     await browser.show(DESKTOP)
     await click(browser, '#space-picture', 'events/')
@@ -190,7 +191,7 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
     await click(browser, '#key-rows', 'lock/')
     const holder = lock.key.split('/').at(-1)!
     const locks = await browser.waitForText(/waits for the lock/)
-    t.match(locks, `lease ${holder}, holds the lock`)
+    t.match(locks, containing(`lease ${holder}, holds the lock`))
     t.same(
       [
         await browser.read('window.hurt'),

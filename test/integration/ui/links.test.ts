@@ -5,6 +5,7 @@ import { eventHistoryOf } from '#src/api/ui/journal.js'
 import { askStatus } from '#src/api/ui/members.js'
 import type { Picture } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
+import { matches } from '#support/match.js'
 
 t.test('names broken links, but not those to a member that does not respond', async (t) => {
   const link = (id: string, works: boolean, dialError: string) => ({ id, urls: [`http://${id}`], works, dialError })
@@ -51,8 +52,9 @@ t.test('the stalled disk of a single member is critical', async (t) => {
   const gateway = { call: async () => ({ header: { member_id: '10' }, leader: '10', errors: [stall] }) }
   const status = await askStatus(gateway as unknown as GatewayClient, [''], 'a')
   const picture = { members: [{ name: 'm1', status }], mark: 0, eventHistories: [] } as unknown as Picture
-  t.match(
+  matches(
+    t,
     problemsOf(picture).find(({ title }) => title === 'The disk of m1 has stalled'),
-    { isCritical: true, advice: stall },
+    { isCritical: true, advice: `m1: ${stall}. Nothing can be written without a majority.` },
   )
 })

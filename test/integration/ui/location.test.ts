@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { type Address, VIEWS, fragmentOf, parseAddress } from '#src/api/ui/location.js'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 
 const random = seededRandom()
 const WORDS = [
@@ -27,13 +28,13 @@ const WORDS = [
 const text = (): string => Array.from({ length: random.below(8) }, () => WORDS[random.below(WORDS.length)]).join('')
 
 t.test('released addresses open the keys, and malformed parts have their defaults', async (t) => {
-  t.has(parseAddress(''), { view: 'cluster' })
-  t.has(parseAddress('#members-title'), { view: 'cluster' })
-  t.has(parseAddress('#keys'), { view: 'keys', prefix: '' })
-  t.has(parseAddress('#prefix='), { view: 'keys', prefix: '' })
-  t.has(parseAddress('#prefix=/a/&key=/a/%FF=b'), { view: 'keys', prefix: '/a/', key: '/a/\xff=b' })
+  matches(t, parseAddress(''), { view: 'cluster' })
+  matches(t, parseAddress('#members-title'), { view: 'cluster' })
+  matches(t, parseAddress('#keys'), { view: 'keys', prefix: '' })
+  matches(t, parseAddress('#prefix='), { view: 'keys', prefix: '' })
+  matches(t, parseAddress('#prefix=/a/&key=/a/%FF=b'), { view: 'keys', prefix: '/a/', key: '/a/\xff=b' })
   for (const revision of ['-1', '1e3', '1.5', 'x', '', '9'.repeat(20)])
-    t.has(parseAddress(`#keys?key=a&revision=${revision}`), { key: 'a', revision: 0 }, revision)
+    matches(t, parseAddress(`#keys?key=a&revision=${revision}`), { key: 'a', revision: 0 }, revision)
 })
 
 t.test('every address survives a URL, and every fragment is an address', async (t) => {

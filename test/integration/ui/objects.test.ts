@@ -3,6 +3,7 @@ import t from 'tap'
 import { describeValue } from '#src/kubernetes/index.js'
 import { seededRandom } from '#support/base.js'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'
+import { containing, matches } from '#support/match.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import { Workbench } from '../../support/workbench.js'
 import { Operator } from '../inspect/support.js'
@@ -81,7 +82,7 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
     for (const password of ['hunter2', 'hunter3']) await put(key, withData('Secret', { password, user: 'admin' }))
     await go(browser, `#keys?key=${key}`)
     await browser.waitForText(/kind: Secret/)
-    t.match(await changes(), { length: 2, 0: /^- +password: \(masked/, 1: /^\+ +password: \(masked/ })
+    matches(t, await changes(), [/^- +password: \(masked/, /^\+ +password: \(masked/])
     t.notMatch(await everything(), secrets)
     await click(browser, '#key-details', 'Show secret data')
     await browser.waitForText(/Hide secret data/)
@@ -155,7 +156,7 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
         differing.push([shown[i], open.text])
     }
     t.same(differing, [])
-    t.match(shown[2]!.open, 'maximum: 2.5')
+    t.match(shown[2]!.open, containing('maximum: 2.5'))
   })
 
   await t.test('long histories, large values and compacted revisions', async (t) => {

@@ -2,6 +2,7 @@
 // names and authentication.
 import t from 'tap'
 import { MANUAL } from '#src/api/ui/problems.js'
+import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { bundledBuild } from '../cli/build.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
@@ -98,10 +99,10 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     const { version, commit } = bundledBuild()
     t.same([shown['Version'], shown['Commit']], [version, commit])
     const table = String(await browser.read(`document.getElementById('members').textContent`))
-    t.match(table, `quorate ${version} (${commit})`, 'the release of other members')
+    t.match(table, containing(`quorate ${version} (${commit})`), 'the release of other members')
     const eventHistory = String(await browser.read(`document.getElementById('journal').innerText`))
-    t.match(eventHistory, `${ODD} waits to replace m3, for 2 h: m2 does not answer`)
-    t.match(eventHistory, `${ODD}: removed a member id abc, name ${ODD}`)
+    t.match(eventHistory, containing(`${ODD} waits to replace m3, for 2 h: m2 does not answer`))
+    t.match(eventHistory, containing(`${ODD}: removed a member id abc, name ${ODD}`))
     t.equal(await browser.read('document.images.length'), 0)
     t.equal(await browser.read('document.documentElement.scrollWidth'), 360, 'nothing sticks out')
     t.same(browser.complaints, [], 'no error, and nothing that the policy refuses')
@@ -136,7 +137,10 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     t.same(await browser.read('[localStorage.length, sessionStorage.length, document.cookie]'), [0, 0, ''])
     await third.kill()
     await browser.waitForText(/m3 is down\. Start it again, or replace it\. Losing one more/)
-    t.match(await browser.read(`document.querySelector('#problems a').href`), `/ui/manual/${MANUAL.replace}`)
+    t.match(
+      await browser.read(`document.querySelector('#problems a').href`),
+      containing(`/ui/manual/${MANUAL.replace}`),
+    )
   })
 
   await t.test('reports a missing gateway, over TLS', async (t) => {
@@ -158,7 +162,7 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
   for (const link of Object.values(MANUAL)) {
     const [page, heading] = link.split('#')
     const text = await (await fetch(`${first.clientUrl}/ui/manual/${page}`)).text()
-    t.match(text, heading === undefined ? /<h1 id=/ : `id="${heading}"`, link)
+    matches(t, text, heading === undefined ? /<h1 id=/ : containing(`id="${heading}"`), link)
   }
   const { headers } = await fetch(`${first.clientUrl}/ui`)
   t.match(headers.get('content-security-policy'), /default-src 'none'.*script-src 'self'/)

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { LONG_REQUEST_TIMEOUT } from '../../support/server.js'
@@ -90,7 +91,7 @@ await t.test('released clients', { skip, timeout: 0 }, async (t) => {
         /^quiet: .*OUT_OF_RANGE/m,
         /^quiet map: stays stale/m,
       ])
-        t.match(found.join('\n'), fault, `the comparison fails on ${SHARED}: ${String(fault)}`)
+        matches(t, found.join('\n'), fault, `the comparison fails on ${SHARED}: ${String(fault)}`)
     })
   }
 

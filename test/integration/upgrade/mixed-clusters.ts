@@ -4,6 +4,7 @@ import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
@@ -120,7 +121,7 @@ const goBack = async (t: Test, released: string, { commit, dataVersion }: Releas
   await member.terminate()
   if (dataVersion === 1) {
     await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
-    t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
+    matches(t, await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
     renameSync(join(member.dataDir, 'member/store'), join(workbench.directory(), 'store'))
   }
   if (commit === '6d803db') {

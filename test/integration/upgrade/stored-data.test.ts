@@ -6,6 +6,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SignJWT } from 'jose'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { keysFlag } from '../encryption/secrets.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type {
@@ -115,7 +116,7 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
   t.test(`opens the data directory of ${name} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = unpack(`data-${name}.tar.br`, workbench.directory())
-    t.match(await frequentCommand(workbench, ['verify', '--data-dir', dataDir, ...keysOf(dataDir)]), { code: 0 })
+    matches(t, await frequentCommand(workbench, ['verify', '--data-dir', dataDir, ...keysOf(dataDir)]), { code: 0 })
     const server = await workbench.start('quorate', { dataDir, flags: [...flagsOf(stored), ...keysOf(dataDir)] })
     const anonymous = workbench.own(new GrpcClient(server.endpoint))
     const client = await asRoot(anonymous, stored)
@@ -143,7 +144,12 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
       writeFileSync(next, Buffer.concat(chunks.map(({ blob }) => blob)))
       const args = ['backup', 'verify', '--replay', '--from', archive, ...keysOf(dataDir)]
       const stdout = new RegExp(`: ok \\(from \\d+, to ${stored.revision}, compared [1-9]`)
-      t.match(await frequentCommand(workbench, args), { code: 0, stdout }, 'the archive gives the keys of the member')
+      matches(
+        t,
+        await frequentCommand(workbench, args),
+        { code: 0, stdout },
+        'the archive gives the keys of the member',
+      )
     }
 
     for (let done = 0; done < WRITES; done += WRITES_AT_ONCE) {
@@ -176,9 +182,9 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
     const sample = unpack(`data-${name}.tar.br`, workbench.directory())
     const from = ['--from', join(sample, '../archive'), ...keysOf(sample)]
     const output = join(workbench.directory(), 'restored.db')
-    t.match(await frequentCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
-    t.match(await frequentCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
+    matches(t, await frequentCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
+    matches(t, await frequentCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
     const { stdout } = await frequentCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
-    t.match(JSON.parse(stdout), { revision: stored.revision })
+    matches(t, JSON.parse(stdout), { revision: stored.revision })
   })
 }

@@ -1,6 +1,7 @@
 // Invalid requests: each must be refused with the code and text of etcd 3.7, without any effect.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -146,17 +147,17 @@ t.test('refuses every invalid request with its code and text, and changes nothin
             (error: unknown) => error,
           )
         : await client.attempt(method, request).then((answer) => (answer.ok ? undefined : answer.failure))
-    t.match(outcome, { code, details: text }, rule)
+    matches(t, outcome, { code, details: text }, rule)
   }
   const oversize = await client.raw('KV/Put', Buffer.alloc(GRPC_MAX_BYTES + 1))
-  t.match(oversize, { failure: { code: RESOURCE_EXHAUSTED } }, 'larger than gRPC takes')
+  matches(t, oversize, { failure: { code: RESOURCE_EXHAUSTED } }, 'larger than gRPC takes')
   t.match(
     !oversize.ok && oversize.failure.details,
     /^grpc: received message larger than max \(\d+ vs\. 2097152\)$/,
     'in the words of grpc-go',
   )
   const garbage = await client.raw('KV/Put', Buffer.from('ffffffffffffffffffffff', 'hex'))
-  t.match(garbage, { failure: { code: INTERNAL } }, 'garbage')
+  matches(t, garbage, { failure: { code: INTERNAL } }, 'garbage')
   t.match(!garbage.ok && garbage.failure.details, /^grpc: error unmarshalling request: /)
 
   const after = await client.call<{ hash: number; header: { revision: string } }>('Maintenance/HashKV')

@@ -33,7 +33,7 @@ t.test('a million keys', async (t) => {
     )
   let running = 17
   const crowd = Array.from({ length: running }, () => usage(stop.signal).finally(() => running--))
-  t.match(await Promise.race(crowd), 'etcdserver: too many requests', 'the 17th call at once is refused')
+  t.match(await Promise.race(crowd), /etcdserver: too many requests/, 'the 17th call at once is refused')
   await client.get('a')
   t.ok(running > 0, 'a later read overtakes them')
   stop.abort()

@@ -6,6 +6,7 @@ import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
 import type { Picture } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
+import { matches } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { Cluster } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -36,7 +37,7 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
     const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
     const outcome = await first.client.attempt('KV/Txn', { success })
     if (outcome.ok && keys < 60_000) continue
-    t.match(outcome, {
+    matches(t, outcome, {
       failure: { code: RESOURCE_EXHAUSTED, details: /no memory for new keys.*: the key index takes/ },
     })
     break
@@ -52,11 +53,15 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   t.match(metrics, /^quorate_admission_writes_total\{reason="key_index",verdict="refuse"\} 1$/m)
   const status = () => quorateCommand(workbench, ['status', `--endpoints=${first.server.endpoint}`])
   await waitFor('the refusal in the status', async () => (await status()).code === 1)
-  t.match(await status(), { stdout: /no memory for new keys[^]*compact the/, stderr: /writes are refused by default/ })
+  matches(t, await status(), {
+    stdout: /no memory for new keys[^]*compact the/,
+    stderr: /writes are refused by default/,
+  })
   const text = async (path: string): Promise<string> => (await fetch(first.server.url + path)).text()
   t.match(await text('/metrics'), /^quorate_admission_refusing\{reason="key_index"\} 1$/m)
   const eventHistories = [eventHistoryOf(JSON.parse(await text('/quorate/journal')))]
-  t.match(
+  matches(
+    t,
     problemsOf({ members: [], eventHistories } as unknown as Picture).find(({ title }) => /refuses/.test(title)),
     { title: 'default refuses writes', advice: /compact the history/, isCritical: true },
   )
@@ -70,7 +75,7 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
 
   const { client } = await start('192Mi')
   const put = (): Promise<{ ok: boolean }> => client.attempt('KV/Put', { key: Buffer.from('new') })
-  t.match(await put(), { failure: { code: RESOURCE_EXHAUSTED } }, 'a store beyond its share starts')
+  matches(t, await put(), { failure: { code: RESOURCE_EXHAUSTED } }, 'a store beyond its share starts')
   const range = { key: Buffer.from('key/'), range_end: Buffer.from('key/7') }
   const refusal = await client.attempt('KV/DeleteRange', range)
   const step = Number(
@@ -127,5 +132,5 @@ await t.test('a member without room for two indexes installs a snapshot in the s
   isLimited = true
   lagging.launch()
   await waitFor('the snapshot', async () => (await countAt()) === 14_600, { timeoutMs: 60_000 })
-  t.match(lagging.log, 'reopening the member to install a snapshot')
+  t.match(lagging.log, /reopening the member to install a snapshot/)
 })

@@ -3,6 +3,7 @@
 //
 //   QUORATE_MEMORY_FULL=1    512 MiB each and a store of 2 GB, which takes some minutes; default 256 MiB and 300 MB
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { Cluster, type ClusterMember } from '../../support/cluster.js'
 import { MemoryGroup, anonymousBytes } from '../../support/memory-group.js'
 import { delay, waitFor } from '../../support/wait.js'
@@ -84,7 +85,7 @@ await t.test('members with little memory hold a large store and replace one of t
 
   const leader = await cluster.leader()
   t.comment(groups[0]!.isEnforced ? 'the limit is that of a cgroup' : 'no cgroup can be created: the limit is a flag')
-  t.match(leader.log, `"limit":"${LIMIT_BYTES / MIB}MiB"`, 'the member knows its limit')
+  t.match(leader.log, containing(`"limit":"${LIMIT_BYTES / MIB}MiB"`), 'the member knows its limit')
   let next = 0
   const load = async (): Promise<void> => {
     while (next < KEYS) await write(leader, (next += PUTS_PER_TXN) - PUTS_PER_TXN)
@@ -114,7 +115,7 @@ await t.test('members with little memory hold a large store and replace one of t
     return added
   }
   const [added] = await Promise.all([replace().finally(() => (writer.stops = true)), writing])
-  t.match(added.log, 'applied snapshot')
+  t.match(added.log, /applied snapshot/)
   await check('replacement', [leader, kept, added])
 
   // This member has a full index of its own when it needs a snapshot, and a log to replay.
@@ -126,7 +127,7 @@ await t.test('members with little memory hold a large store and replace one of t
   await forgotten
   kept.launch()
   await kept.ready(WAIT_MS)
-  t.match(kept.log, 'applied snapshot')
+  t.match(kept.log, /applied snapshot/)
   const hashes = await Promise.all(
     [leader, kept, added].map(async ({ client }) => {
       await client.call('KV/Range', { key: keyOf(0) })

@@ -7,6 +7,7 @@ import type { Grant, TokenKeeper } from './api.js'
 import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.js'
 import { REMEMBERED_TOKENS_MAX, RememberedTokens } from './remembered-tokens.js'
 import { HandClock } from '#support/env.js'
+import { matches, rejects } from '#support/match.js'
 
 const GRANT: Grant = { user: 'ann', authRevision: 7, prefix: '', index: 3 }
 
@@ -235,7 +236,7 @@ t.test('refuses unusable options', async (t) => {
   ]
   for (const [options, message, detail] of cases) {
     lines.length = 0
-    await t.rejects(open(options), { message }, JSON.stringify(options))
+    await rejects(t, open(options), { message }, JSON.stringify(options))
     const logged = lines.map(({ fields }) => (fields['error'] as Error).message)
     t.same(logged, detail === undefined ? [message] : [detail, message])
   }
@@ -263,7 +264,7 @@ t.test('refuses corrupt keys and tokens without a crash', async (t) => {
       () => undefined,
       (reason: unknown) => reason,
     )
-    if (error !== undefined && !t.match(error, { name: 'UnusableKeys' })) return
+    if (error !== undefined && !matches(t, error, { name: 'UnusableKeys' })) return
   }
 })
 

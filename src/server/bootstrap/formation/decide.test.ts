@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import {
   type ProbeResponse,
   type Decision,
@@ -28,19 +29,19 @@ const decided = (own: string, ...others: (string | ProbeResult)[]) => {
 }
 
 t.test('initial members bootstrap only with the same state of the archive', async (t) => {
-  t.match(decided('5', '5', '5'), { kind: 'agree', bootstrap: { plan: { from: '5' } } })
-  t.match(decided('5', '5', '6'), { kind: 'wait', why: /http:\/\/c has another plan: it restores 6/ })
-  t.match(decided('5', '5', ''), { kind: 'wait', why: /restores nothing, this member 5/ })
-  t.match(decided('5', UNREAD, '5'), { kind: 'wait', why: /an archive that it has not read yet/ })
+  matches(t, decided('5', '5', '5'), { kind: 'agree', bootstrap: { plan: { from: '5' } } })
+  matches(t, decided('5', '5', '6'), { kind: 'wait', why: /http:\/\/c has another plan: it restores 6/ })
+  matches(t, decided('5', '5', ''), { kind: 'wait', why: /restores nothing, this member 5/ })
+  matches(t, decided('5', UNREAD, '5'), { kind: 'wait', why: /an archive that it has not read yet/ })
 })
 
 t.test('the archive is read once all other initial members are there, and never for a cluster that runs', async (t) => {
   t.same(decided(UNREAD, UNREAD, UNREAD), { kind: 'read' })
   t.same(decided(UNREAD, '5', UNREAD), { kind: 'read' })
-  t.match(decided(UNREAD, UNREAD, { absent: 'refused' }), { kind: 'wait' })
-  t.match(decided(UNREAD, UNREAD, { silent: 'i/o timeout' }), { kind: 'wait' })
+  matches(t, decided(UNREAD, UNREAD, { absent: 'refused' }), { kind: 'wait' })
+  matches(t, decided(UNREAD, UNREAD, { silent: 'i/o timeout' }), { kind: 'wait' })
   const led: ProbeResponse = { name: 'c', slot: SLOTS[2]!, stage: { kind: 'led', clusterId: '1', hasLeader: true } }
-  t.match(decided(UNREAD, UNREAD, led), { kind: 'remember' })
+  matches(t, decided(UNREAD, UNREAD, led), { kind: 'remember' })
 })
 
 const ledAt = (slot: SlotUrls, token: TokenReport | undefined, more: object = {}): ProbeResponse => ({
@@ -63,19 +64,19 @@ t.test('a cluster is remembered before it is joined or waited for', async (t) =>
     const remembered = { kind: 'remember', clusterId: '1', proven: 't' }
     t.same(beside({}, ledAt('http://d', OURS, { hasLeader })), remembered)
   }
-  t.match(beside({ remembers: '1' }, ledAt('http://d', OURS)), { kind: 'join' })
-  t.match(beside({ remembers: '2' }, ledAt('http://d', OURS)), { kind: 'join' }, 'also a restored one')
-  t.match(beside({}, ledAt('http://d', undefined)), { kind: 'remember' }, 'also one of an earlier release')
-  t.match(beside({}, ledAt('http://d', OURS, { isUnused: true })), { kind: 'join' }, 'not one that never served')
+  matches(t, beside({ remembers: '1' }, ledAt('http://d', OURS)), { kind: 'join' })
+  matches(t, beside({ remembers: '2' }, ledAt('http://d', OURS)), { kind: 'join' }, 'also a restored one')
+  matches(t, beside({}, ledAt('http://d', undefined)), { kind: 'remember' }, 'also one of an earlier release')
+  matches(t, beside({}, ledAt('http://d', OURS, { isUnused: true })), { kind: 'join' }, 'not one that never served')
 })
 
 t.test('nobody bootstraps beside a member that remembers a cluster, or an initial one in the state join', async (t) => {
-  t.match(beside({}), { kind: 'agree' })
-  t.match(beside({ remembers: '1' }), { why: /^this member has seen cluster 1.*another --initial-cluster-token$/ })
-  t.match(beside({}, { ...empty('http://d', ''), remembers: '1' }), { why: /^http:..d has seen cluster 1/ })
-  t.match(beside({ onlyJoins: true }), { why: /^this member has no data and --initial-cluster-state=join/ })
-  t.match(beside({}, { ...empty('http://b', ''), onlyJoins: true }), { why: /^http:..b has no data and/ })
-  t.match(beside({}, { ...empty('http://d', ''), onlyJoins: true }), { kind: 'agree' })
+  matches(t, beside({}), { kind: 'agree' })
+  matches(t, beside({ remembers: '1' }), { why: /^this member has seen cluster 1.*another --initial-cluster-token$/ })
+  matches(t, beside({}, { ...empty('http://d', ''), remembers: '1' }), { why: /^http:..d has seen cluster 1/ })
+  matches(t, beside({ onlyJoins: true }), { why: /^this member has no data and --initial-cluster-state=join/ })
+  matches(t, beside({}, { ...empty('http://b', ''), onlyJoins: true }), { why: /^http:..b has no data and/ })
+  matches(t, beside({}, { ...empty('http://d', ''), onlyJoins: true }), { kind: 'agree' })
 })
 
 t.test('a bootstrap in progress stops when a cluster shows up', async (t) => {
@@ -86,22 +87,22 @@ t.test('a bootstrap in progress stops when a cluster shows up', async (t) => {
     stage: { kind, bootstrap },
   })
   const others = (kind: 'agreed' | 'begun'): ProbeResponse[] => SLOTS.slice(1).map((slot) => at(slot, kind))
-  t.match(beside({ ...at('http://a', 'agreed'), remembers: '1' }, ...others('agreed')), { kind: 'leave' })
+  matches(t, beside({ ...at('http://a', 'agreed'), remembers: '1' }, ...others('agreed')), { kind: 'leave' })
   const begun = at('http://a', 'begun')
-  t.match(beside({ ...begun, remembers: '1' }, ...others('begun')), { why: /has seen cluster 1/ })
-  t.match(beside({ ...begun, remembers: clusterIdOf(bootstrap) }, ...others('begun')), { kind: 'begin' })
+  matches(t, beside({ ...begun, remembers: '1' }, ...others('begun')), { why: /has seen cluster 1/ })
+  matches(t, beside({ ...begun, remembers: clusterIdOf(bootstrap) }, ...others('begun')), { kind: 'begin' })
 })
 
 t.test('a cluster with another token is neither joined nor remembered', async (t) => {
   const why = /cluster 1 at http:..[bd] has the --initial-cluster-token "prod", not "t"/
-  t.match(beside({}, ledAt('http://d', FOREIGN)), { kind: 'agree' })
-  t.match(beside({}, ledAt('http://b', FOREIGN)), { why }, 'at the address of an initial member')
-  t.match(beside({}, ledAt('http://d', { flag: 'prod' })), { why }, 'without proof it may be ours')
+  matches(t, beside({}, ledAt('http://d', FOREIGN)), { kind: 'agree' })
+  matches(t, beside({}, ledAt('http://b', FOREIGN)), { why }, 'at the address of an initial member')
+  matches(t, beside({}, ledAt('http://d', { flag: 'prod' })), { why }, 'without proof it may be ours')
   const both = [ledAt('http://d', FOREIGN), ledAt('http://e', OURS, { clusterId: '2' })]
   t.same(beside({ remembers: '2' }, ...both), { kind: 'join', clusterId: '2', slots: ['http://e'] })
   const changed = ledAt('http://d', { flag: 't', proven: 'prod' })
   t.same(beside({}, changed), { kind: 'remember', clusterId: '1', proven: undefined }, 'unless its flags have ours')
-  t.match(beside({ remembers: '1' }, changed), { why })
+  matches(t, beside({ remembers: '1' }, changed), { why })
 })
 
 t.test('without proof, the flags of most members give the token', async (t) => {
@@ -129,6 +130,6 @@ t.test('a member that reaches nobody names its list as a cause', async (t) => {
     [SLOTS[1]!, { absent: 'refused' }],
   ])
   for (const more of [{}, { onlyJoins: true }, { remembers: '1' }])
-    t.match(decide({ ...empty(SLOTS[0]!, ''), ...more }, seen), { kind: 'wait', why })
+    matches(t, decide({ ...empty(SLOTS[0]!, ''), ...more }, seen), { kind: 'wait', why })
   t.notMatch(decided('', '', { absent: 'refused' }), { why: /No listed/ })
 })

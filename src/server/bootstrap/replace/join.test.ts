@@ -3,6 +3,7 @@ import type { ClusterId, MemberId } from '../../../base/index.js'
 import { type ServerConfig, parseListenUrl } from '../../config/index.js'
 import { Code, PeerUnavailable, type Status } from '../../../env/index.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 import { queryStatus } from '../../../member/index.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, quoratepeer } from '../../../proto/index.js'
 import type { FetchPage } from '../existing-cluster.js'
@@ -47,7 +48,7 @@ const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecor
   const asked: { readonly by: bigint; readonly to: bigint; readonly durable: bigint | undefined }[] = []
   const waits: (string | undefined)[] = []
   const ask: AskPeer = async (as, { id }, _method, request) => {
-    t.match(request, {
+    matches(t, request, {
       id: as.memberId,
       name: 'm3',
       peerUrls: [urlOf(3n)],

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { memberId } from '../../../base/index.js'
 import { type LossEvidence, whyLoss } from './loss.js'
 
@@ -23,5 +24,5 @@ const ROWS: readonly [string, Partial<LossEvidence>, RegExp | undefined][] = [
 for (const [name, evidence, reason] of ROWS) {
   const why = whyLoss({ ...REMOVED, ...evidence })
   if (reason === undefined) t.equal(why, undefined, name)
-  else t.match(why, reason, name)
+  else matches(t, why, reason, name)
 }

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches, rejects } from '#support/match.js'
 import type { ClusterId, MemberId } from '../../../base/index.js'
 import { type Clock, Code, PeerUnavailable } from '../../../env/index.js'
 import { queryStatus } from '../../../member/index.js'
@@ -29,7 +30,7 @@ type Answer = undefined | (typeof errors)[keyof typeof errors] | Error
 const ask = (responses: Record<string, Answer[]>): Promise<void> => {
   const askPeer: AskPeer = async (_as, { id }, method, request) => {
     t.equal(method.name, 'ReplaceMember')
-    t.match(request, { oldId: 3n, newId: RECORD.newId, peerUrls: ['http://m3:2380'] })
+    matches(t, request, { oldId: 3n, newId: RECORD.newId, peerUrls: ['http://m3:2380'] })
     const left = responses[String(id)]!
     const outcome = left.length > 1 ? left.shift() : left[0]
     if (outcome instanceof Error) throw outcome
@@ -53,13 +54,14 @@ t.test('asks all members until the leader has responded', async (t) => {
 })
 
 t.test('gives up with the reason', async (t) => {
-  await t.rejects(ask({ 1: [tooOld], 2: [tooOld] }), new NotReplaced('the other members are of an older release'))
-  await t.rejects(
+  await rejects(t, ask({ 1: [tooOld], 2: [tooOld] }), new NotReplaced('the other members are of an older release'))
+  await rejects(
+    t,
     ask({ 1: [errors.notLeader], 2: [silent] }),
     new NotReplaced('the others have no leader that could do it'),
   )
-  await t.rejects(ask({ 1: [errors.unhealthy], 2: [silent] }), new NotReplaced(errors.unhealthy.message))
-  await t.rejects(ask({ 1: [errors.peerUrlsExist], 2: [undefined] }), new NotReplaced(errors.peerUrlsExist.message))
+  await rejects(t, ask({ 1: [errors.unhealthy], 2: [silent] }), new NotReplaced(errors.unhealthy.message))
+  await rejects(t, ask({ 1: [errors.peerUrlsExist], 2: [undefined] }), new NotReplaced(errors.peerUrlsExist.message))
 })
 
 t.test('a member asks whether it was removed until a member responds in time', async (t) => {

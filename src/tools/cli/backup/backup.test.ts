@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
+import { matches } from '#support/match.js'
 import { runSubcommand, type Subcommand } from '../common/run.js'
 import { list } from './list.js'
 import { restore } from './restore.js'
@@ -56,5 +57,6 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
     [restore, [from, `--data-dir=${join(dir, 'new')}`], /^1 Error: .*: no full snapshot$/],
     [restore, [from, `--data-dir=${dir}`], /^1 Error: data-dir .* not empty or could not be read$/],
   ]
-  for (const [command, words, expected] of cases) t.match(await failureOf(command, ...words), expected, words.join(' '))
+  for (const [command, words, expected] of cases)
+    matches(t, await failureOf(command, ...words), expected, words.join(' '))
 })

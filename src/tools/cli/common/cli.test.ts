@@ -1,4 +1,5 @@
 import t from 'tap'
+import { throws } from '#support/match.js'
 import { humanBytes } from '../../../server/config/index.js'
 import { CommandFailed, type Subcommand, runGroup, runSubcommand } from './run.js'
 import { type Field, formatRow } from './format.js'
@@ -33,8 +34,8 @@ t.test('prints a row in all formats', async (t) => {
     formatRow('table', row),
     '┌──────┬─────────┐\n│ HASH │ VERSION │\n├──────┼─────────┤\n│   ff │   3.7.0 │\n└──────┴─────────┘\n',
   )
-  t.throws(() => formatRow('protobuf', row), { message: 'protobuf not supported as output format', exitCode: 4 })
-  t.throws(() => formatRow('x', row), { message: 'unsupported output format', exitCode: 4 })
+  throws(t, () => formatRow('protobuf', row), { message: 'protobuf not supported as output format', exitCode: 4 })
+  throws(t, () => formatRow('x', row), { message: 'unsupported output format', exitCode: 4 })
 })
 
 t.test('a subcommand exits with its code and prints errors in one line', async (t) => {

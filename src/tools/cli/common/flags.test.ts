@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { type Flag, flagHelp, type ParsedFlags, parseFlags, revisionFlag } from './flags.js'
 
 const KNOWN: Flag[] = [
@@ -62,7 +63,7 @@ t.test('errors match those of etcdctl and etcdutl', async (t) => {
 t.test('variables replace flags that are not given', async (t) => {
   const variables = { X_DATA_DIR: 'v', X_SKIP: 'true', X_WRITE_OUT: '', Y_BUMP: '9' }
   t.same(values(parseFlags(KNOWN, ['--data-dir=f'], { prefix: 'X', variables })), ['f', 'simple', true, 0, 2000, []])
-  t.match(parseFlags(KNOWN, [], { prefix: 'X', variables: { X_BUMP: 'z' } }), {
+  matches(t, parseFlags(KNOWN, [], { prefix: 'X', variables: { X_BUMP: 'z' } }), {
     message: 'invalid value "z" for X_BUMP: strconv.ParseUint: parsing "z": invalid syntax',
   })
 })

@@ -4,6 +4,7 @@ import type { RequestListener } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
+import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { reasonToStay } from './stateful-set.js'
 
@@ -58,12 +59,12 @@ t.test('only a pod beyond the wanted ones leaves', async (t) => {
     answer = found
     const reason = await ask(name)
     if (expected === undefined) t.equal(reason, undefined, name)
-    else t.match(reason, expected, name)
+    else matches(t, reason, expected, name)
   }
   t.same(asked[0], ['/apis/apps/v1/namespaces/store/statefulsets/etcd', 'Bearer secret'])
   answer = { spec: { replicas: 1 } }
   t.equal(await ask('machine', { POD_NAME: 'my-etcd-1' }), undefined, 'the name that the pod was given counts')
-  t.match(asked.at(-1), [/statefulsets\/my-etcd$/])
+  matches(t, asked.at(-1), ['/apis/apps/v1/namespaces/store/statefulsets/my-etcd', 'Bearer secret'])
 })
 
 t.test('a member stays in any doubt, and does not wait for long', async (t) => {

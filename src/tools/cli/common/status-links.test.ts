@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { type ReportedLink, membersIn, pageOf } from './journal-page.js'
 import { LinkMap, type LinkedMember } from './status-links.js'
 import { replacingObstacles } from './status-replacing.js'
@@ -88,7 +89,7 @@ t.test('withholding reports never turns a no into a yes, or a yes into a no', as
 t.test('names broken and unknown links', async (t) => {
   const members = membersOf({ names: 'abcd', cut: ['bc'], changes: { a: ETCD, c: ETCD, d: ETCD } })
   const map = new LinkMap(members)
-  t.match(map.broken, [
+  matches(t, map.broken, [
     { from: 'b', to: 'c', urls: ['c'], error: 'refused', works: false },
     { from: 'c', to: 'b', urls: ['b'], error: /does not report/, works: false },
   ])
@@ -113,7 +114,8 @@ t.test('a member may be replaced only if nothing relies on it', async (t) => {
     ['b', { names: 'ab' }, /^the cluster depends on b: a quorum needs 2 of 2/],
     ['x', { names: 'abc' }, /^no member has this name/],
   ]
-  for (const [name, scene, expected] of cases) t.match(replacingObstacles(membersOf(scene), name).join('\n'), expected)
+  for (const [name, scene, expected] of cases)
+    matches(t, replacingObstacles(membersOf(scene), name).join('\n'), expected)
 })
 
 t.test('the links of an older release give the members', async (t) => {

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { containing } from '#support/match.js'
 import { type ClusterState, type MemberState, statusText } from './status-text.js'
 
 const AT_MS = Date.parse('2026-03-01T12:00:00Z')
@@ -97,14 +98,15 @@ t.test('fits into narrow terminals', async (t) => {
     const text = statusText(STATE, { columns, colours: false, nowMs: AT_MS })
     const widest = Math.max(...text.split('\n').map(({ length }) => length))
     t.ok(widest <= columns, `${widest} in ${columns}`)
-    for (const word of ['m1', 'm2', 'm3', 'leader', 'down', '1,234', 'NOSPACE', 'http://m3:2379']) t.match(text, word)
+    for (const word of ['m1', 'm2', 'm3', 'leader', 'down', '1,234', 'NOSPACE', 'http://m3:2379'])
+      t.match(text, containing(word))
   }
 })
 
 t.test('colours change nothing else', async (t) => {
   const terminal = { columns: 60, colours: true, nowMs: AT_MS }
   const coloured = statusText(STATE, terminal)
-  t.match(coloured, '\x1b[31mnot healthy\x1b[0m')
+  t.match(coloured, containing('\x1b[31mnot healthy\x1b[0m'))
   t.equal(coloured.replace(/\x1b\[\d+m/g, ''), statusText(STATE, { ...terminal, colours: false }))
 })
 

@@ -1,5 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
+import { rejects } from '#support/match.js'
 import { Backlog } from './backlog.js'
 
 t.test('the producer waits at the limit, and goes on as soon as there is room', async (t) => {
@@ -23,10 +24,11 @@ t.test('a failed job is the last one, and wakes the producer', async (t) => {
   const error = new Error('refused')
   let hasRun = false
   await backlog.add(10, () => turn().then(() => Promise.reject(error)))
-  await t.rejects(
+  await rejects(
+    t,
     backlog.add(100, async () => void (hasRun = true)),
     error,
   )
-  await t.rejects(backlog.drain(), error)
+  await rejects(t, backlog.drain(), error)
   t.same([hasRun, backlog.failed.reason], [false, error])
 })

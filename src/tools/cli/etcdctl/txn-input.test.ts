@@ -1,5 +1,6 @@
 import t from 'tap'
 import { type SeededRandom, seededRandom } from '#support/base.js'
+import { matches, throws } from '#support/match.js'
 import { etcdserverpb as pb, textOf } from '../../../proto/index.js'
 import { CommandFailed } from '../common/run.js'
 import { parse64, quoteBytes, wordsOf } from './go-text.js'
@@ -61,10 +62,10 @@ t.test('any line gives a request that can be sent, or a refusal with an exit cod
 
 t.test('a comparison names its target, operator and value', async (t) => {
   const { CompareTarget, CompareResult } = pb
-  t.match(parseComparison('lease("a") != "1f"'), { target: CompareTarget.LEASE, result: CompareResult.NOT_EQUAL })
+  matches(t, parseComparison('lease("a") != "1f"'), { target: CompareTarget.LEASE, result: CompareResult.NOT_EQUAL })
   t.equal(parseComparison('lease("a") = "1f"').lease, 31n)
-  t.match(parseComparison('c("a") < "10"'), { target: CompareTarget.CREATE, createRevision: 10, version: undefined })
-  t.throws(() => parseComparison('mod("a") >= "1"'), { message: /^malformed comparison/ })
+  matches(t, parseComparison('c("a") < "10"'), { target: CompareTarget.CREATE, createRevision: 10, version: undefined })
+  throws(t, () => parseComparison('mod("a") >= "1"'), { message: /^malformed comparison/ })
 })
 
 t.test('words end at spaces, unless they start with a quote', async (t) => {

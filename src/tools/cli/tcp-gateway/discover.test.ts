@@ -1,6 +1,7 @@
 import { type AddressInfo } from 'node:net'
 import { createServer } from 'node:tls'
 import t, { type Test } from 'tap'
+import { matches, rejects } from '#support/match.js'
 import type { Resolver } from '../../../env/index.js'
 import { recordingLogger } from '#support/server.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
@@ -33,7 +34,7 @@ const listen = async (t: Test, lab: CertificateLab, name: string): Promise<numbe
 t.test('insecure discovery uses the endpoints of both services', async (t) => {
   const services = { '_etcd-client-ssl-a._tcp.x.test': [1], '_etcd-client-a._tcp.x.test': [2, 3] }
   t.same((await find(services, { insecure: true, serviceName: 'a' })).ports, [1, 2, 3])
-  await t.rejects(find(services), {
+  await rejects(t, find(services), {
     message:
       'dns lookup errors: lookup _etcd-client-ssl._tcp.x.test: no such host and lookup _etcd-client._tcp.x.test: no such host',
   })
@@ -49,7 +50,7 @@ t.test('secure discovery needs certificates for the domain', async (t) => {
   const services = { '_etcd-client-ssl._tcp.x.test': [good, other], '_etcd-client._tcp.x.test': [2] }
   const { ports, lines } = await find(services, { caFile: lab.path('ca.crt') })
   t.same(ports, [good])
-  t.match(lines.at(-1), { level: 'warn', message: 'failed to validate discovered endpoints' })
+  matches(t, lines.at(-1), { level: 'warn', message: 'failed to validate discovered endpoints' })
   t.match(
     lines.at(-1)?.fields.error,
     /^"https:\/\/localhost:\d+" failed to dial \(.*\),"http:\/\/localhost:2" is insecure$/,

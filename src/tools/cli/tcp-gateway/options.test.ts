@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { GROUP_HELP, gatewayOptions, parseGatewayArgs } from './options.js'
 
 /** Parses the arguments after `start`. Returns the options, or the first printed line. */
@@ -25,7 +26,7 @@ t.test('accepts flags before the command', async (t) => {
     ['--endpoints=a:1', 'start'],
     ['--endpoints', 'a:1', 'start', '--retry-delay=1s'],
   ]) {
-    t.match(parseGatewayArgs(args), { kind: 'start', values: { endpoints: ['a:1'] } }, args.join(' '))
+    matches(t, parseGatewayArgs(args), { kind: 'start', values: { endpoints: ['a:1'] } }, args.join(' '))
   }
 })
 
@@ -47,9 +48,9 @@ t.test('parses values', async (t) => {
     ],
     retryDelayMs: 1500,
   })
-  t.match(read('--retry-delay=0'), { retryDelayMs: 300_000 }, 'no pause is none')
-  t.match(read('--retry-delay=-1s'), { retryDelayMs: 300_000 })
-  t.match(read('--retry-delay=9000h'), { retryDelayMs: 2 ** 31 - 1 }, 'a timer can wait no longer')
+  matches(t, read('--retry-delay=0'), { retryDelayMs: 300_000 }, 'no pause is none')
+  matches(t, read('--retry-delay=-1s'), { retryDelayMs: 300_000 })
+  matches(t, read('--retry-delay=9000h'), { retryDelayMs: 2 ** 31 - 1 }, 'a timer can wait no longer')
 })
 
 t.test('reports errors in the words of etcd', async (t) => {
@@ -78,11 +79,11 @@ t.test('discovery', async (t) => {
     return request.values
   }
   const none = { domain: '', serviceName: '', insecure: false, caFile: '' }
-  t.match(valuesOf(), { discovery: none })
+  matches(t, valuesOf(), { discovery: none })
   const given = ['--discovery-srv=a.test', '--discovery-srv-name', 'x', '--insecure-discovery', '--trusted-ca-file=f']
   const values = valuesOf(...given, '--endpoints=b:1')
-  t.match(values, { discovery: { domain: 'a.test', serviceName: 'x', insecure: true, caFile: 'f' } })
+  matches(t, values, { discovery: { domain: 'a.test', serviceName: 'x', insecure: true, caFile: 'f' } })
   const found = { hostname: 'c.test', port: 2, priority: 1, weight: 0 }
-  t.match(gatewayOptions(values, [found]), { value: { endpoints: [found] } })
-  t.match(gatewayOptions(values, []), { value: { endpoints: [{ hostname: 'b', port: 1 }] } }, 'nothing was found')
+  matches(t, gatewayOptions(values, [found]), { value: { endpoints: [found] } })
+  matches(t, gatewayOptions(values, []), { value: { endpoints: [{ hostname: 'b', port: 1 }] } }, 'nothing was found')
 })

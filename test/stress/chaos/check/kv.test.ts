@@ -2,6 +2,7 @@
 //
 // Runs: quick
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { HandMade } from './hand-made.js'
 import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime, countStaleReads } from './order.js'
 import { placeOperations } from './place.js'
@@ -183,7 +184,7 @@ for (const [name, [rule, history]] of Object.entries(illegal))
 t.test('counts lost writes and stale reads', async (t) => {
   const lost = writes().write('a=3', [4, 5], 4).write('a=4', [6, 7], 5)
   const placement = placeOperations(lost.operations, lost.truth)
-  t.match(placement, { acknowledgedWrites: 4, lostWrites: 2, unansweredApplied: 0 })
+  matches(t, placement, { acknowledgedWrites: 4, lostWrites: 2, unansweredApplied: 0 })
   const stale = writes().read('a', [4, 5], 2).read('a', [6, 7], 2)
   t.equal(countStaleReads(placeOperations(stale.operations, stale.truth).placed), 2)
 })
@@ -200,12 +201,14 @@ t.test('refuses final watches that no store can produce', async (t) => {
     broken(() => undefined),
     [],
   )
-  t.match(
+  matches(
+    t,
     broken((changes) => changes.splice(3, 1, ...changes.splice(2, 1))),
-    ['truth'],
+    ['truth', 'truth'],
     'order',
   )
-  t.match(
+  matches(
+    t,
     broken((changes) => changes.splice(1, 1)),
     ['truth'],
     'a gap',

@@ -2,6 +2,7 @@
 //
 // Runs: quick
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { HandMade, changesOf } from './hand-made.js'
 import { judge } from './index.js'
 import { checkHashes, checkSameHistory } from './members.js'
@@ -48,13 +49,13 @@ t.test('measures write gaps from the fault to the end of the round', async (t) =
   t.equal(longestWriteGap(new HandMade('a=1').read('a', [400, 500], 2).operations, 100, 1000), 900, 'reads are none')
   t.equal(longestWriteGap(new HandMade().write('a=1', [500]).operations, 100, 1000), 900, 'nor what failed')
   t.same(checkTimes([round], at(200, 600, 900), limits), [])
-  t.match(checkTimes([round], at(200, 900), limits), [{ rule: 'write gap' }], 'illegal: too long')
+  matches(t, checkTimes([round], at(200, 900), limits), [{ rule: 'write gap' }], 'illegal: too long')
 })
 
 t.test('judges elections', async (t) => {
   const quiet = { ...round, endMs: 200 }
   t.same(checkTimes([{ ...quiet, electionMs: 299 }], [], limits), [])
-  t.match(checkTimes([{ ...quiet, electionMs: 301 }], [], limits), [{ rule: 'election' }], 'illegal: too long')
+  matches(t, checkTimes([{ ...quiet, electionMs: 301 }], [], limits), [{ rule: 'election' }], 'illegal: too long')
 })
 
 t.test('computes percentiles', async (t) => {
@@ -71,6 +72,6 @@ t.test('runs all checkers together', async (t) => {
     writeGapMaxMs: Infinity,
     writeMaxMs: Infinity,
   })
-  t.match(verdict, { revision: 3, acknowledgedWrites: 2, lostWrites: 0, staleReads: 1, electionsMs: [250] })
-  t.match(verdict.violations, [{ rule: 'stale read' }])
+  matches(t, verdict, { revision: 3, acknowledgedWrites: 2, lostWrites: 0, staleReads: 1, electionsMs: [250] })
+  matches(t, verdict.violations, [{ rule: 'stale read' }, { rule: 'member went back' }])
 })

@@ -2,6 +2,7 @@
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { waitFor } from '../../../support/wait.js'
 import { Network } from './network.js'
 import { inodeOf } from './socket-owner.js'
@@ -78,10 +79,10 @@ t.test('open links transfer bytes and ends', async (t) => {
   const { near, far } = await joined()
   near.socket.end('bye')
   await waitFor('end', () => far.over)
-  t.match(far, { text: '?bye', over: 'end' })
+  matches(t, far, { text: '?bye', over: 'end' })
   far.socket.end('good bye')
   await waitFor('end', () => near.over)
-  t.match(near, { text: '!good bye', over: 'end' })
+  matches(t, near, { text: '!good bye', over: 'end' })
 })
 
 t.test('refuses a process that is not a member', async (t) => {
@@ -103,7 +104,7 @@ t.test('held bytes wait in one direction only, and arrive when the link heals', 
   near.socket.end()
   network.heal()
   await waitFor('end', () => far.over)
-  t.match(far, { text: '?late', over: 'end' })
+  matches(t, far, { text: '?late', over: 'end' })
 })
 
 t.test('a dead link allows no connection until it heals', async (t) => {
@@ -134,7 +135,7 @@ t.test('dropped bytes are lost, and their connection is reset when the link heal
   await waitFor('other direction', () => near.text === '!now')
   network.heal()
   await waitFor('reset', () => near.over !== undefined && far.over !== undefined)
-  t.match([near.over, far.over, far.text], ['reset', 'reset', '?'])
+  matches(t, [near.over, far.over, far.text], ['reset', 'reset', '?'])
   untouched.near.socket.write('fine')
   await waitFor('bytes', () => untouched.far.text === '?fine')
 })
