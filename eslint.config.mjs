@@ -10,14 +10,21 @@ const seams = [
   },
   { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: 'Take a Clock from env/.' },
 ]
-/** The pattern of an assertion of tap that accepts more than it lists. */
-const pattern =
-  "CallExpression[callee.object.name='t'][callee.property.name=/^(match|matchStrict|has|hasStrict|resolveMatch|rejects|throws)$/] > :nth-child(2)"
+/** Selects the calls of these assertions of tap. */
+const tap = (names) => `CallExpression[callee.object.name=/^(t|tap)$/][callee.property.name=/^(${names})$/]`
+const regExpPattern = '[arguments.1.regex], [arguments.1.callee.name=/^(RegExp|containing)$/]'
+const classPattern = '[arguments.1.name=/^[A-Z][a-z]/]'
+/** With any other pattern, tap accepts '14' for '4', and any longer array. */
+const loosePatterns = [
+  `${tap('match')}:not(${regExpPattern})`,
+  `${tap('rejects|throws')}[arguments.length>1]:not(${regExpPattern}, ${classPattern})`,
+  tap('has|hasStrict|matchStrict|matchOnly|matchOnlyStrict|resolveMatch'),
+].map((selector) => ({
+  selector,
+  message: 'Write a regular expression in place, or use matches, rejects or throws of test/support/unit/match.ts.',
+}))
 const everywhere = [
-  {
-    selector: `ArrayExpression[elements.length=0]:matches(${pattern}, ${pattern} *):not(${pattern} CallExpression *, ${pattern}:matches(CallExpression) *, SpreadElement *)`,
-    message: 'As a pattern, [] matches every array. Write { length: 0 }, or use t.same.',
-  },
+  ...loosePatterns,
   { selector: 'ObjectExpression > SpreadElement > ObjectExpression', message: 'Write the fields without a spread.' },
   {
     selector: "CallExpression[callee.name='invariant'] > TemplateLiteral",
