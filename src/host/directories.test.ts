@@ -4,6 +4,7 @@ import t from 'tap'
 import { nodeDirectories, permissionText } from './directories.js'
 import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
+import { rejects } from '#support/match.js'
 
 t.test('formats modes like ls', async (t) => {
   for (const [mode, text] of [
@@ -25,7 +26,7 @@ t.test('distinguishes a directory, a missing one and a file', { skip: lacks.mode
   t.same(await nodeDirectories.inspect(join(path, 'none')), { kind: 'missing' })
   const file = join(path, 'file')
   writeFileSync(file, '')
-  await t.rejects(nodeDirectories.inspect(file), { message: `open ${file}: not a directory` })
+  await rejects(t, nodeDirectories.inspect(file), { message: `open ${file}: not a directory` })
 })
 
 t.test('probing leaves no file', async (t) => {
@@ -33,5 +34,5 @@ t.test('probing leaves no file', async (t) => {
   await nodeDirectories.probe(path)
   t.notOk(existsSync(join(path, '.touch')))
   mkdirSync(join(path, '.touch'))
-  await t.rejects(nodeDirectories.probe(path), { message: `open ${join(path, '.touch')}: is a directory` })
+  await rejects(t, nodeDirectories.probe(path), { message: `open ${join(path, '.touch')}: is a directory` })
 })

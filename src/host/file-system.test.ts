@@ -8,6 +8,7 @@ import { lockByPidFile } from './file-lock.js'
 import { nodeFileSystem } from './file-system.js'
 import { temporaryDirectory } from '#support/host.js'
 import { hasMode } from '#support/host/platform.js'
+import { rejects } from '#support/match.js'
 
 const fs = nodeFileSystem()
 
@@ -47,8 +48,8 @@ t.test('creates, writes, reads, truncates and extends files', async (t) => {
   await file.close()
   await file.close()
 
-  await t.rejects(fs.open(path, 'create'), { code: 'EEXIST' })
-  await t.rejects(fs.open(join(dir, 'none'), 'edit'), { code: 'ENOENT' })
+  await rejects(t, fs.open(path, 'create'), { code: 'EEXIST' })
+  await rejects(t, fs.open(join(dir, 'none'), 'edit'), { code: 'ENOENT' })
   const edited = await fs.open(path, 'edit')
   await edited.write(Buffer.from('X'), 0)
   await edited.close()
@@ -99,7 +100,7 @@ for (const [name, lock] of [
   t.test(`${name}: one holder per file, until release`, async (t) => {
     const dir = temporaryDirectory(t)
     const path = join(dir, 'f')
-    await t.rejects(lock(path), { code: 'ENOENT' })
+    await rejects(t, lock(path), { code: 'ENOENT' })
     writeFileSync(path, '')
     writeFileSync(join(dir, 'g'), '')
     const held = await lock(path)
@@ -164,7 +165,7 @@ t.test('a copy is whole, private, and replaces a longer file; a failed one leave
     t.ok(bytes.equals(await fs.readFile(to)), `${size} bytes`)
   }
   hasMode(t, to, 0o600)
-  await t.rejects(fs.copy(dir, to), { code: 'EISDIR' })
+  await rejects(t, fs.copy(dir, to), { code: 'EISDIR' })
   t.notOk(existsSync(to))
 })
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { seededRandom, until } from '#support/base.js'
 import { TestNameServer, type Zone } from '#support/host/dns.js'
+import { matches, rejects } from '#support/match.js'
 import { NameResolver } from './name-resolver.js'
 import { candidatesOf, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
 
@@ -104,7 +105,7 @@ t.test('asks the next server after an empty referral, but not after a name witho
   t.same(server.asked, [])
   first.server.isLame = true
   t.equal(await outcome('a.test'), '192.0.2.1')
-  t.match(await lookup('s.test'), [{ host: 'a.test' }])
+  matches(t, await lookup('s.test'), [{ host: 'a.test' }])
   server.isLame = true
   t.equal(await outcome('b.test'), `EAI_AGAIN lookup b.test on ${address}: lame referral`)
 })
@@ -125,17 +126,17 @@ t.test('returns records by priority', async (t) => {
 
 t.test("reports failures with Go's texts", async (t) => {
   const { lookup, server, address, write } = await open(t, { hosts: { 'a.test': '127.0.0.1' } })
-  await t.rejects(lookup('_x._tcp.a.test'), { message: `lookup _x._tcp.a.test on ${address}: no such host` })
-  await t.rejects(lookup('a.test'), { message: `lookup a.test on ${address}: no such host` }, 'no record of the kind')
+  await rejects(t, lookup('_x._tcp.a.test'), { message: `lookup _x._tcp.a.test on ${address}: no such host` })
+  await rejects(t, lookup('a.test'), { message: `lookup a.test on ${address}: no such host` }, 'no record of the kind')
   server.answers = false
   write('resolv.conf', `search\n${IMPATIENT}`)
-  await t.rejects(lookup('b.test'), { message: `lookup b.test on ${address}: i/o timeout` })
+  await rejects(t, lookup('b.test'), { message: `lookup b.test on ${address}: i/o timeout` })
 })
 
 t.test('completes short names', async (t) => {
   const services = { '_x._tcp.a.svc.test': [{ host: 'h.test', port: 1 }] }
   const { lookup, server } = await open(t, { services, hosts: {} }, 'search other.test svc.test\noptions ndots:5\n')
-  t.match(await lookup('_x._tcp.a'), [{ host: 'h.test' }])
+  matches(t, await lookup('_x._tcp.a'), [{ host: 'h.test' }])
   t.same(server.asked, ['_x._tcp.a.other.test', '_x._tcp.a.svc.test'])
 })
 
@@ -147,9 +148,9 @@ t.test('a domain whose name server fails does not end the search', async (t) => 
     'search other.test svc.test\noptions ndots:5',
   )
   server.broken.add('_x._tcp.a.other.test')
-  t.match(await lookup('_x._tcp.a'), [{ host: 'h.test' }])
+  matches(t, await lookup('_x._tcp.a'), [{ host: 'h.test' }])
   server.broken.add('_x._tcp.b')
-  await t.rejects(lookup('_x._tcp.b'), { message: `lookup _x._tcp.b on ${address}: server misbehaving` })
+  await rejects(t, lookup('_x._tcp.b'), { message: `lookup _x._tcp.b on ${address}: server misbehaving` })
 })
 
 t.test('parses the search settings', async (t) => {
@@ -169,7 +170,7 @@ t.test('parses the search settings', async (t) => {
   const servers = ['192.0.2.1', 'name', '::1', '192.0.2.2', '192.0.2.3'].map((server) => `nameserver ${server}\n`)
   const settings = parseDnsSettings(`${servers.join('')}options timeout:0 attempts:3 no-aaaa`)
   t.same(settings.servers, ['192.0.2.1', '::1', '192.0.2.2'])
-  t.match(settings, { timeoutMs: 1000, attempts: 3, asksIpv6: false })
+  matches(t, settings, { timeoutMs: 1000, attempts: 3, asksIpv6: false })
 })
 
 t.test('any text gives usable settings, hosts and sources', async (t) => {

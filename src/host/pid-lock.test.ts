@@ -6,6 +6,7 @@ import { takePidLock } from './pid-lock.js'
 import { processStart } from './process-start.js'
 import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
+import { rejects } from '#support/match.js'
 
 /** A process that runs throughout the test and holds no lock. */
 const OTHER = process.ppid
@@ -27,7 +28,7 @@ t.test('takes over a lock whose pid was reused, or that is empty or corrupt', { 
     const path = fileWithLock(t, content)
     writeFileSync(`${path}.claim-${OTHER}-earlier-00`, '')
     const release = await takePidLock(path)
-    await t.rejects(takePidLock(path), { name: 'FileLocked' })
+    await rejects(t, takePidLock(path), { name: 'FileLocked' })
     await release()
     t.same(readdirSync(dirname(path)), ['f'])
   }
@@ -39,7 +40,7 @@ t.test(
   async (t) => {
     const held = `${OTHER} ${await processStart(OTHER)}\n`
     const path = fileWithLock(t, held)
-    await t.rejects(takePidLock(path), { message: `${path}: file already locked by process ${OTHER}` })
+    await rejects(t, takePidLock(path), { message: `${path}: file already locked by process ${OTHER}` })
     t.equal(readFileSync(`${path}.lock`, 'latin1'), held)
     await t.rejects(takePidLock(fileWithLock(t, `${OTHER}\n`)), /if that is not quorate, remove .*f\.lock/)
   },
@@ -55,13 +56,13 @@ t.test('a copy of a locked directory is free, and the original stays locked unde
   writeFileSync(join(copy, `f.claim-${process.pid}-${start}-00-${statSync(dirname(path), { bigint: true }).ino}`), '')
   await takePidLock(join(copy, 'f'))
   renameSync(copy, moved)
-  for (const each of [path, join(moved, 'f')]) await t.rejects(takePidLock(each), { name: 'FileLocked' })
+  for (const each of [path, join(moved, 'f')]) await rejects(t, takePidLock(each), { name: 'FileLocked' })
 })
 
 t.test('leaves the lock that 0.4.0 has taken in a copy', async (t) => {
   const path = fileWithLock(t, `${OTHER} ${await processStart(OTHER)}`.trim() + '\n')
   writeFileSync(`${path}.lock-dir`, `${process.pid} earlier 1\n`)
-  await t.rejects(takePidLock(path), { name: 'FileLocked' })
+  await rejects(t, takePidLock(path), { name: 'FileLocked' })
 })
 
 t.test('waits for a release that has just created the file to write its pid', async (t) => {
@@ -69,7 +70,7 @@ t.test('waits for a release that has just created the file to write its pid', as
   // It is the time of the file's last change.
   t.capture(Date, 'now', () => 1000)
   const locking = takePidLock(path, async () => writeFileSync(`${path}.lock`, `${OTHER}\n`))
-  await t.rejects(locking, { name: 'FileLocked' })
+  await rejects(t, locking, { name: 'FileLocked' })
 })
 
 t.test('exactly one of many takes over a stale lock', { skip: lacks.powerShell }, async (t) => {

@@ -9,6 +9,7 @@ import type { LogLevel } from './journal.js'
 import { loggerOver, openLogger } from './process-logger.js'
 import { temporaryDirectory } from '#support/host.js'
 import { hasMode } from '#support/host/platform.js'
+import { matches, throws } from '#support/match.js'
 
 class Memory {
   text = ''
@@ -61,7 +62,7 @@ t.test('a line is one JSON object that starts with level, ts, caller and msg', a
     'n',
     'error',
   ])
-  t.match(JSON.parse(line), {
+  matches(t, JSON.parse(line), {
     level: 'info',
     ts: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(?:Z|[+-]\d{4})$/,
     caller: /^host\/process-logger\.test\.[jt]s:\d+$/,
@@ -76,7 +77,7 @@ t.test('named loggers have their name before the caller', async (t) => {
   const { memory, logger } = make()
   logger.named('raft').warn('became follower')
   t.same(Object.keys(JSON.parse(memory.text) as object), ['level', 'ts', 'logger', 'caller', 'msg'])
-  t.match(JSON.parse(memory.text), { level: 'warn', logger: 'raft' })
+  matches(t, JSON.parse(memory.text), { level: 'warn', logger: 'raft' })
 })
 
 t.test('errors and above have a stack trace', async (t) => {
@@ -91,7 +92,7 @@ t.test('errors and above have a stack trace', async (t) => {
   for (const { stacktrace } of lines) t.match(stacktrace, /process-logger\.test/)
   const plain = new Memory()
   loggerOver([plain], { level: 'info', format: 'json', stackTraces: false }).error('broken')
-  t.match(JSON.parse(plain.text), { msg: 'broken', caller: /process-logger\.test/, stacktrace: undefined })
+  matches(t, JSON.parse(plain.text), { msg: 'broken', caller: /process-logger\.test/, stacktrace: undefined })
 })
 
 t.test('filters by level', async (t) => {
@@ -113,7 +114,7 @@ t.test('filters by level', async (t) => {
 t.test('fatal writes the line, then ends the process with code 1', async (t) => {
   const { memory, logger, codes } = make('fatal')
   logger.fatal('discovery failed', { error: 'x' })
-  t.match(JSON.parse(memory.text), { level: 'fatal', msg: 'discovery failed', error: 'x' })
+  matches(t, JSON.parse(memory.text), { level: 'fatal', msg: 'discovery failed', error: 'x' })
   t.same(codes, [1])
 })
 
@@ -140,7 +141,7 @@ t.test('unusual fields cannot break a line', async (t) => {
     date: new Date(0),
   })
   t.equal(memory.lines.length, 1)
-  t.match(JSON.parse(memory.text), { msg: 'odd', nan: null })
+  matches(t, JSON.parse(memory.text), { msg: 'odd', nan: null })
 })
 
 t.test("appends to files, which others may read; a missing directory gives etcd's error text", async (t) => {
@@ -156,7 +157,8 @@ t.test("appends to files, which others may read; a missing directory gives etcd'
     .map((line) => (JSON.parse(line) as { msg: string }).msg)
   t.same(messages, ['one', 'two'])
   hasMode(t, path, 0o644 & ~process.umask())
-  t.throws(
+  throws(
+    t,
     () => openLogger({ level: 'info', format: 'json', outputs: ['/no/such/x'], rotation: undefined }),
     new LogOutputFailed('open sink "/no/such/x": open /no/such/x: no such file or directory'),
   )

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { silentLogger } from '../env/index.js'
 import { warnOfHostLimits } from './process-setup.js'
 
@@ -31,5 +32,10 @@ t.test('a warning of Node.js becomes one log record, and no plain text', async (
     setTimeout(() => undefined, 2 ** 40)
     logRuntimeWarnings(openLogger(EARLY_LOGGING))`
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', code], { encoding: 'utf8' })
-  t.match(JSON.parse(stderr), { level: 'warn', msg: 'runtime warning', name: 'TimeoutOverflowWarning', warning: /32/ })
+  matches(t, JSON.parse(stderr), {
+    level: 'warn',
+    msg: 'runtime warning',
+    name: 'TimeoutOverflowWarning',
+    warning: /32/,
+  })
 })

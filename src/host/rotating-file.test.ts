@@ -5,6 +5,7 @@ import t from 'tap'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
+import { containing, matches } from '#support/match.js'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
   maxSizeBytes: 10,
@@ -137,7 +138,7 @@ t.test('a file that cannot be created is reported once, and takes lines as soon 
   file.write('kept\n')
   await file.close()
   file.write('late\n')
-  t.match(errors, { length: 1, 0: { message: obstacle } })
+  matches(t, errors, [{ message: containing(obstacle) }])
   t.equal(readFileSync(join(obstacle, 'etcd.log'), 'utf8'), 'kept\n')
   t.equal(file.droppedLines, 2)
 })

@@ -3,6 +3,7 @@ import t from 'tap'
 import { until } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
 import { DatagramReceiver, missingDatagrams as skip } from '#support/host/datagrams.js'
+import { throws } from '#support/match.js'
 import { silentLogger } from '../env/index.js'
 import { datagramSocket } from './libc.js'
 import { notifyReady } from './sd-notify.js'
@@ -37,7 +38,8 @@ t.test('waits while the queue of systemd is full', { skip }, async (t) => {
   const systemd = new DatagramReceiver(t, path)
   const other = datagramSocket(path)!
   t.teardown(() => other.close())
-  t.throws(
+  throws(
+    t,
     () => {
       for (;;) other.send(Buffer.from('other'))
     },

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { LoggedEventHistory } from '#src/server/event-history.js'
+import { matches } from '#support/match.js'
 import { KV, MAINTENANCE, rpcsOf } from './server/client.js'
 import { USUAL_WAL_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
@@ -197,4 +198,4 @@ for (const report of [
   /^bring members up to date: \w+ is \d+ entries behind, and cannot keep up/m,
   /^catch up with the leader: it is \d+ entries behind/m,
 ])
-  t.match(reports.join('\n'), report)
+  matches(t, reports.join('\n'), report)

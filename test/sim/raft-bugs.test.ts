@@ -2,6 +2,7 @@
 //
 // Runs: nightly, long, computing
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { PLANTED_BUGS } from './raft/bugs.js'
 import { PLAIN_RAFT } from './raft/options.js'
 import { simulate } from './raft/simulate.js'
@@ -16,7 +17,7 @@ for (const { name, finds, seeds, hooks } of PLANTED_BUGS) {
       const { world, error } = simulate(seed, STEPS, { ...hooks, options: { ...PLAIN_RAFT, ...hooks.options } })
       if (error === undefined) continue
       t.comment(`note: ${name}: seed ${seed}, step ${world.steps}: ${error.name}: ${error.message}`)
-      t.match(error.message, finds)
+      matches(t, error.message, finds)
       return
     }
     t.fail(`not found in ${seeds} seeds`)

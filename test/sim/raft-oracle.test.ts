@@ -7,6 +7,7 @@ import { index as toIndex, memberId } from '#src/base/index.js'
 import type { Index, MemberId, Term } from '#src/base/index.js'
 import type { AppendJob, PeerStatus, RaftStatus } from '#src/core/raft/index.js'
 import { ConfState, Entry, EntryType, HardState, Message, MessageType } from '#src/core/raft/pb.js'
+import { throws } from '#support/match.js'
 import { hashEntry } from './raft/member.js'
 import type { Applied } from './raft/member.js'
 import { Oracle } from './raft/oracle.js'
@@ -474,7 +475,7 @@ const RULES: readonly (readonly [rule: RegExp, name: string, right: Story, wrong
 for (const [rule, name, right, wrong] of RULES) {
   t.test(`${rule.source.slice(1).trim()}: ${name}`, async (t) => {
     t.doesNotThrow(right)
-    t.throws(wrong, { name: 'Violation', message: rule })
+    throws(t, wrong, { name: 'Violation', message: rule })
   })
 }
 

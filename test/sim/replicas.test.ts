@@ -4,6 +4,7 @@
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { raftpb } from '#src/proto/index.js'
 import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.js'
 
@@ -48,7 +49,7 @@ t.test('a replica learns of its removal, and a promoted one counts at once', asy
   const [removed, promoted] = [world.replicas[0]!, world.replicas[1]!]
   await cluster.drive(leader.member.cluster.remove(removed.member.id))
   await cluster.clock.until(() => removed.removals === 1)
-  t.match(await cluster.drive(leader.member.cluster.promote(promoted.member.id)), { kind: 'ok' })
+  matches(t, await cluster.drive(leader.member.cluster.promote(promoted.member.id)), { kind: 'ok' })
   cluster.kill(followers[0]!)
   await cluster.clock.advance(2 * LAG_MAX_MS)
   for (const call of [put, read]) t.ok((await measure(world, 20, () => call(leader))).ms < 1)

@@ -3,6 +3,7 @@
 //
 // Runs: nightly, long, computing
 import { readFileSync } from 'node:fs'
+import { matches } from '#support/match.js'
 import { BASE_FLAGS } from './server/scenario.js'
 import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
 
@@ -198,7 +199,7 @@ for (const options of SEARCHES) {
 
 // Loaded last, as in server.test.ts.
 const { default: t } = await import('tap')
-for (const [i, [command, violation]] of found.entries()) t.match(violation, SEARCHES[i]!.finding, command)
+for (const [i, [command, violation]] of found.entries()) matches(t, violation, SEARCHES[i]!.finding, command)
 
 const guarantees = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
 const checks = guarantees.split('\n').flatMap((line) => (line.startsWith('|') ? line.split('|').at(-2)! : []))

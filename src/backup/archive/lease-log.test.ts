@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { leaseId } from '../../base/index.js'
 import { decodeLeases, encodeLeases, leasesAt, type LeaseListing, ttlOf } from './lease-log.js'
 
@@ -36,5 +37,5 @@ t.test('takes the TTL from the last listing before the point in time, else from 
 t.test('rejects invalid lists', async (t) => {
   for (const length of [0, 7, 9, 16, 23, 25]) t.equal(decodeLeases(new Uint8Array(length), 1, true), undefined)
   t.equal(decodeLeases(Buffer.alloc(24, 0xff), 1, true), undefined, 'a negative time')
-  t.match(decodeLeases(new Uint8Array(8), 1, true), { ttls: new Map() })
+  matches(t, decodeLeases(new Uint8Array(8), 1, true), { ttls: new Map() })
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { matches } from '#support/match.js'
 import { fullName, isArchiveName, logName, timelinesOf } from './names.js'
 
 t.test('finds files by their names and ignores all others', async (t) => {
@@ -14,7 +15,7 @@ t.test('finds files by their names and ignores all others', async (t) => {
   ]
   t.same(names.map(isArchiveName), [true, true, true, true, false, false, false, false])
   const timelines = timelinesOf(names.map((name) => ({ name, sizeBytes: 1 })))
-  t.match(timelines, [
+  matches(t, timelines, [
     {
       id: '0000000a',
       fulls: [
@@ -23,6 +24,6 @@ t.test('finds files by their names and ignores all others', async (t) => {
       ],
       logs: [{ after: 6, timeMs: 1_000, writer: 'aaaaaaaa' }],
     },
-    { id: '0000000b', fulls: { length: 0 }, logs: [{ after: 4, timeMs: 2_000 }] },
+    { id: '0000000b', fulls: [], logs: [{ after: 4, timeMs: 2_000 }] },
   ])
 })

@@ -2,6 +2,7 @@ import t from 'tap'
 import { Archive } from './archive.js'
 import { cover, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
 import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
+import { rejects } from '#support/match.js'
 
 const [A, B] = ['0000000a', '0000000b']
 const [ONE, TWO] = ['00000001', '00000002']
@@ -54,7 +55,7 @@ t.test('logs of several archivers complement each other, and revisions in none a
     pieces.map(({ after, to, log }) => `${after}-${to} ${log.writer.slice(-1)}`),
     ['10-13 1', '13-17 2', '17-19 1'],
   )
-  await t.rejects(cover(archive, timeline!, timeline!.fulls[0]!, 23), { message: /revisions 20 to 21 are missing$/ })
+  await rejects(t, cover(archive, timeline!, timeline!.fulls[0]!, 23), { message: /revisions 20 to 21 are missing$/ })
 })
 
 t.test('a clock that was five years ahead for a while hides nothing', async (t) => {

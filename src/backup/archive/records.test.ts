@@ -1,5 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { matches } from '#support/match.js'
 import { memorySource } from '../../storage/index.js'
 import { encodeRecord, isCorruption, type LogItem, readRecords } from './records.js'
 
@@ -36,7 +37,8 @@ t.test('a truncated log gives all complete records and reports the rest as cut o
     const count = Math.floor(length / 50)
     const isCut = length % 50 > 0
     if (items.length !== count + (isCut ? 1 : 0)) t.fail(`${length} bytes`)
-    if (isCut) t.match(items.at(-1), { position: count * 50, sizeBytes: length % 50, isCut: true }, `${length} bytes`)
+    if (isCut)
+      matches(t, items.at(-1), { position: count * 50, sizeBytes: length % 50, isCut: true }, `${length} bytes`)
   }
 })
 

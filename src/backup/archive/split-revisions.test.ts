@@ -1,6 +1,7 @@
 import t from 'tap'
 import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { History, watchResponse } from '#support/backup/archive/history.js'
+import { matches, rejects } from '#support/match.js'
 import { KeyRefused, silentLogger } from '../../env/index.js'
 import { Archive } from './archive.js'
 import { prune } from './archiver/prune.js'
@@ -83,15 +84,15 @@ t.test('refuses a split revision with a corrupt fragment, and the archiver begin
   for (const fragments of ['4ab+!', '4a+! 4b+', '4a+ 4b+!', '4ab+/', '?300000']) {
     const files = await archiveOf(3, [`>2 3abc ${fragments} | >3 4c 5abc`])
     await pruneAll(files)
-    await t.rejects(newestOf(files), { message })
-    t.match((await resume(files, false)).gap, message)
+    await rejects(t, newestOf(files), { message })
+    matches(t, (await resume(files, false)).gap, message)
     const archive = await Archive.open(files)
     t.equal(await history.restore(archive, { kind: 'revision', revision: 3 }), 3)
     const problems: string[] = []
     for await (const { problem = '' } of verifyArchive(archive)) problems.push(problem)
     t.ok(problems.some((problem) => message.test(problem)))
     files.append(fullName(5, timeOf(1), TIMELINE), await history.snapshot(5))
-    await t.rejects(history.restore(await Archive.open(files), { kind: 'revision', revision: 4 }), {
+    await rejects(t, history.restore(await Archive.open(files), { kind: 'revision', revision: 4 }), {
       message: /and so can the snapshot of revision 5$/,
     })
     t.equal(await newestOf(files), 5)
@@ -99,7 +100,7 @@ t.test('refuses a split revision with a corrupt fragment, and the archiver begin
 })
 
 t.test('refuses a log that lacks its first revision', async (t) => {
-  await t.rejects(newestOf(await archiveOf(2, ['>2 3abc | >3 5abc'])), { message: /revisions 4 to 4 are missing$/ })
+  await rejects(t, newestOf(await archiveOf(2, ['>2 3abc | >3 5abc'])), { message: /revisions 4 to 4 are missing$/ })
 })
 
 t.test('a log that ends at the snapshot may be corrupt, or lack its key', async (t) => {

@@ -5,6 +5,7 @@ import { errors } from '../../proto/index.js'
 import { type LongBarrier, ReadBarrier } from './read-barrier.js'
 import { Told } from '#support/member.js'
 import { HandClock } from '#support/env.js'
+import { matches } from '#support/match.js'
 
 const setup = (options: { applied?: number; waitersMax?: number } = {}) => {
   const clock = new HandClock()
@@ -353,7 +354,8 @@ t.test('slow batches are reported before their readers continue', async (t) => {
   await clock.advance(150)
   barrier.onApplied(index(8))
   t.equal(appliedLate.last, 'ok')
-  t.match(
+  matches(
+    t,
     long.map(({ startedMs, confirmedMs, endedMs, ...indexes }) => ({
       confirmed: confirmedMs - startedMs,
       ended: endedMs - startedMs,

@@ -8,6 +8,7 @@ import { ANONYMOUS, type Caller, noMetrics, type Status } from '../../env/index.
 import { HandClock, quickClock } from '#support/env.js'
 import { finish } from '../../core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { matches } from '#support/match.js'
 import { errors, etcdserverpb, membershippb } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
 import { Reads } from '../reads.js'
@@ -107,7 +108,7 @@ t.test('a revision that is compacted before the entry applies is answered all th
 t.test('a range at revision -1 sees the writes before it', async (t) => {
   const { logged, propose } = await setUp('3.6.0')
   const found = propose(request.txn({ success: [op.put({ key: 'a' }), op.range({ key: 'a', revision: -1 })] }))!
-  t.match(plain(found), { responses: [{ revision: 2 }, { count: 1, kvs: ['a= 2/2/1'] }] })
+  matches(t, plain(found), { responses: [{ revision: 2 }, { count: 1, kvs: ['a= 2/2/1'] }] })
   t.equal(logged[0]!.txn!.success[1]!.requestRange!.revision, 0)
 })
 

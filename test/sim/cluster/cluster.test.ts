@@ -6,6 +6,7 @@ import t from 'tap'
 import type { LeaseId, MemberId } from '#src/base/index.js'
 import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
 import type { MembersOutcome } from '#src/member/api.js'
+import { matches, rejects } from '#support/match.js'
 import { Told, proposeAsMember } from '#support/member.js'
 import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.js'
 import { bootstrapFlags } from './server.js'
@@ -62,7 +63,7 @@ t.test('a member can be added through any member, joins, and can be removed agai
   const seconds = Math.floor(clock.wallMs() / 1000)
   const added = await cluster.drive(asked.member.cluster.add(['http://d:1'], false))
   if (added.kind !== 'ok') throw new Error(added.status.message)
-  t.match(added.member, { peerUrls: ['http://d:1'], name: '', isLearner: false })
+  matches(t, added.member, { peerUrls: ['http://d:1'], name: '', isLearner: false })
   t.equal(added.members.length, 4)
   t.ok(clock.wallMs() / 1000 - seconds < 2)
   for (const { network } of [leader, ...followers]) t.ok(network.peers.some(({ id }) => id === added.member.id))
@@ -87,7 +88,8 @@ t.test('a member can be added through any member, joins, and can be removed agai
   t.equal(fourth.removals, 1)
   t.equal(fourth.member.isClosing, true)
   t.same(put(fourth).answers, [errors.stopped.message])
-  t.match(
+  matches(
+    t,
     fourth.logger.lines.filter((line) => line.startsWith('warn')),
     [
       'warn simple token is not cryptographically signed',
@@ -113,7 +115,8 @@ t.test('a change rejected by apply is refused to the caller, on every member', a
   const moved = await cluster.drive(calls.update(id, ['http://moved:1', 'not checked']))
   t.equal(moved.kind, 'ok')
   await cluster.clock.advance(200)
-  t.match(
+  matches(
+    t,
     leader.network.peers.find((peer) => peer.id === id),
     { urls: ['http://moved:1', 'not checked'] },
   )
@@ -381,10 +384,10 @@ t.test("corrupt data is found by the leader's periodic check and by the initial 
   await clock.advance(100)
   t.equal(own.last, 'ok')
   await clock.advance(20_000)
-  t.match(leader.state.alarms.list(), [{ memberId: bad.member.id, alarm: etcdserverpb.AlarmType.CORRUPT }])
+  matches(t, leader.state.alarms.list(), [{ memberId: bad.member.id, alarm: etcdserverpb.AlarmType.CORRUPT }])
   t.equal(put(leader).last, undefined)
   await cluster.stop(bad)
   const again = await cluster.restart(bad)
-  await t.rejects(cluster.drive(again.open()), { name: 'DataInconsistent' })
+  await rejects(t, cluster.drive(again.open()), { name: 'DataInconsistent' })
   await cluster.stop(again)
 })

@@ -10,6 +10,7 @@ import { type ServerCall, silentLogger } from '#src/env/index.js'
 import type { MemberParts } from '#src/member/index.js'
 import { authpb, etcdserverpb as pb, v3electionpb, v3lockpb } from '#src/proto/index.js'
 import { bytes, make } from '#support/api/grpc.js'
+import { matches } from '#support/match.js'
 import { proposeAsMember } from '#support/member.js'
 import { SimCluster } from './cluster.js'
 
@@ -112,7 +113,7 @@ for (const tokenKind of ['simple', 'jwt'] as const) {
       t.test(`${method} with an expired ${tokenKind} token fails and leaves if its user ${title}`, async (t) => {
         const { apply, release } = await queued(tokenKind, method)
         await apply(revocation)
-        t.match(await release('m/1'), [/etcdserver: permission denied$/, /^ok$/])
+        matches(t, await release('m/1'), [/etcdserver: permission denied$/, /^ok$/])
       })
     }
   }

@@ -6,6 +6,7 @@ import { addUser, enableAuth, grantRole } from '#src/core/auth/index.js'
 import { EMPTY_BYTES as NOTHING, type MemberId } from '#src/base/index.js'
 import { MEMBER } from '#src/env/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
+import { matches, rejects } from '#support/match.js'
 import { errors, etcdserverpb } from '#src/proto/index.js'
 import { clusterVersionRequest, compactionRequest, noSpaceAlarmRequest, publishRequest } from '#src/member/requests.js'
 import { MemoryDirectories } from '#support/member/snapshot.js'
@@ -61,7 +62,7 @@ t.test(
     await open()
     t.ok(clock.monotonicMs() < 100, 'a single voter does not wait for an election timeout')
     t.equal(member.isLeader, true)
-    t.match(state.membership.get(member.id), { name: 'm', clientUrls: ['http://m:2'] })
+    matches(t, state.membership.get(member.id), { name: 'm', clientUrls: ['http://m:2'] })
     t.equal(state.membership.clusterVersion, '3.7.0')
     t.ok(logger.lines.includes('info published local member to cluster through raft'))
     await clock.advance(200)
@@ -86,7 +87,7 @@ t.test('a restarted member keeps ids, version and data, and publishes again', as
   t.equal(again.state.store.revision, 2)
   t.equal(again.member.id, first.member.id)
   t.equal(again.member.term, first.member.term + 1)
-  t.match(again.state.membership.get(again.member.id), { name: 'renamed' })
+  matches(t, again.state.membership.get(again.member.id), { name: 'renamed' })
   t.equal(again.log.entries.length, first.member.applied.index + 2, 'an empty entry and the publication')
   await again.stop()
 })
@@ -281,7 +282,8 @@ t.test(
       t.equal(log.entries.length, entries + 1, 'only the permitted request is logged')
       const { data } = log.entries.at(-1)!
       const { header } = etcdserverpb.InternalRaftRequestCodec.decode(data, 0, data.length)
-      t.match(
+      matches(
+        t,
         header,
         { username: 'root', authRevision: revision },
         'members of earlier releases authorize this name again',
@@ -498,7 +500,7 @@ t.test('a member whose version is below the cluster version does not open', asyn
   await first.drive(proposeAsMember(first.member, clusterVersionRequest('3.8.0')))
   await first.stop()
   const again = await setup({}, first.disk)
-  await t.rejects(again.open(), { name: 'VersionTooLow' })
+  await rejects(t, again.open(), { name: 'VersionTooLow' })
   await again.stop()
   t.equal(again.clock.timers, 0)
   const newer = await setup({ options: { serverVersion: '3.8.4' } }, first.disk)
@@ -507,9 +509,9 @@ t.test('a member whose version is below the cluster version does not open', asyn
 })
 
 t.test('encodes the requests of the member itself', async (t) => {
-  t.match(publishRequest(5n as MemberId, 'n', ['u']).clusterMemberAttrSet, {
+  matches(t, publishRequest(5n as MemberId, 'n', ['u']).clusterMemberAttrSet, {
     memberId: 5n,
     memberAttributes: { name: 'n', clientUrls: ['u'] },
   })
-  t.match(noSpaceAlarmRequest(5n as MemberId).alarm, { action: 1, memberId: 5n, alarm: 1 })
+  matches(t, noSpaceAlarmRequest(5n as MemberId).alarm, { action: 1, memberId: 5n, alarm: 1 })
 })

@@ -6,6 +6,7 @@ import { leaseId } from '#src/base/index.js'
 import { MEMBER, sleep } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { memberHealth } from '#src/server/ports/endpoints.js'
+import { matches } from '#support/match.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
 const MIB = 2 ** 20
@@ -232,7 +233,7 @@ t.test('a follower whose store hangs cannot serve', async (t) => {
   slowStore(follower, 1e8)
   write(leader, 200, 200_000)
   await clock.advance(8000)
-  t.match(follower.member, { isolation: 'disk', diskStall: /a write to the store/ })
+  matches(t, follower.member, { isolation: 'disk', diskStall: /a write to the store/ })
 })
 
 t.test('a follower whose log stalls for long queues a bounded number of writes, and catches up', async (t) => {

@@ -4,6 +4,7 @@ import { keyOf, NO_LEASE } from '../../../base/index.js'
 import { type Clock, type FileSystem, noMetrics, silentLogger } from '../../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
+import { matches } from '#support/match.js'
 import { encodeKeyValue, etcdserverpb, mvccpb } from '../../../proto/index.js'
 import { Archive } from '../archive.js'
 import { DirectoryStore } from '../directory-store.js'
@@ -96,7 +97,7 @@ t.test('a full disk delays the log and loses nothing', async (t) => {
   for (const file of timeline!.logs) {
     const { runs, corruptions } = await (await Archive.open(store)).scan(file)
     t.same(corruptions, [])
-    t.match(runs, [{ after }])
+    matches(t, runs, [{ after }])
     after = runs[0]!.to
   }
   t.equal(after, 50)
@@ -129,7 +130,7 @@ t.test('adding waits while too much is unwritten, unless the archiver stops', as
   const [timeline] = (await Archive.open(store)).timelines
   t.equal(timeline!.logs.length, 1)
   const { runs, corruptions } = await (await Archive.open(store)).scan(timeline!.logs[0]!)
-  t.match(runs, [{ after: 1 }])
+  matches(t, runs, [{ after: 1 }])
   t.ok(runs[0]!.to < 99, `up to ${runs[0]!.to}: what the last write has left`)
   t.ok(
     corruptions.every(({ isCut }) => isCut),

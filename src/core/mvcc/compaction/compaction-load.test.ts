@@ -10,6 +10,7 @@ import { scanRevisions } from '../log/revision-rows.js'
 import type { Store, StoreOptions } from '../store.js'
 import { commit, key, MemoryBackend, openStore, RowList, rangeOf } from '#support/core/mvcc.js'
 import { coldBackend } from '#support/core/mvcc/cold.js'
+import { matches } from '#support/match.js'
 
 const MIB = 1024 * 1024
 
@@ -187,7 +188,7 @@ t.test('compactions that queue up share one pass, as far as reads allow', async 
   resume()
   await rig.finish(Promise.all(swept))
   t.equal(rig.passes, 3)
-  t.match(store.compactionHashes(), { length: 1, 0: { hashRevision: 100 } })
+  matches(t, store.compactionHashes(), [{ hashRevision: 100 }])
   const single = await new Rig().open()
   await history(single)
   await single.finish(single.store.compact(400).swept)
@@ -221,7 +222,7 @@ t.test('a hash takes a turn for each MiB of large values', async (t) => {
   let turns = 0
   while (await rig.clock.turn()) turns++
   t.ok(turns >= 7, `${turns} turns`)
-  t.match(await hash, { kind: 'ok' })
+  matches(t, await hash, { kind: 'ok' })
 })
 
 t.test('drops a fetched row whose chunk was extended meanwhile', async (t) => {
@@ -252,7 +253,7 @@ t.test('a missing cold row fails the pass and the hash', async (t) => {
   await rig.rows.write([{ bucket: 'key', key: revisionKey(2, 0), value: undefined }])
   await rig.finish(t.rejects(rig.store.hashKv(0), /row of chunk 2.0 is missing/))
   await rig.finish(rig.store.compact(500).swept)
-  t.match(rig.failures, [{ name: 'CorruptStore' }])
+  matches(t, rig.failures, [{ name: 'CorruptStore' }])
 })
 
 t.test('closing waits for the rows that a pass or a hash fetches ahead', async (t) => {

@@ -4,6 +4,7 @@ import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
 import type { Store } from '../store.js'
 import { scanRevisions } from '../log/revision-rows.js'
 import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
+import { matches } from '#support/match.js'
 
 const put = (store: Store, name: string, text: string): void => {
   const txn = store.beginWrite()
@@ -52,7 +53,7 @@ t.test("HashKV equals etcd's at every revision", async (t) => {
       hashRevision: i + 2,
     })
   }
-  t.match(await store.hashKv(0), { hash: VECTORS[5], hashRevision: 7 })
+  matches(t, await store.hashKv(0), { hash: VECTORS[5], hashRevision: 7 })
   t.same(await store.hashKv(8), { kind: 'future' })
 })
 
@@ -61,11 +62,11 @@ t.test('keeps the hash of a compaction until the restart', async (t) => {
   const store = await openStore(backend)
   writeVectors(store)
   await sweep(store, backend, store.compact(7).swept)
-  t.match(await store.hashKv(7), { hash: 1779460965, compactRevision: -1, hashRevision: 7 }, 'from the cache')
-  t.match(await store.hashKv(0), { hash: 1469481360, compactRevision: 7, hashRevision: 7 }, 'revision 0 never is')
+  matches(t, await store.hashKv(7), { hash: 1779460965, compactRevision: -1, hashRevision: 7 }, 'from the cache')
+  matches(t, await store.hashKv(0), { hash: 1469481360, compactRevision: 7, hashRevision: 7 }, 'revision 0 never is')
   t.same(await store.hashKv(6), { kind: 'compacted' })
   const again = await openStore(backend)
-  t.match(await again.hashKv(7), { hash: 1469481360, compactRevision: 7, hashRevision: 7 }, 'gone after a restart')
+  matches(t, await again.hashKv(7), { hash: 1469481360, compactRevision: 7, hashRevision: 7 }, 'gone after a restart')
 })
 
 t.test('a put that etcd loses in a compaction stays readable, but is in no hash and no export', async (t) => {
@@ -89,11 +90,11 @@ t.test('a put that etcd loses in a compaction stays readable, but is in no hash 
   put(store, 'z', '9')
   // Hashes of etcd 3.5.30, 3.6.14 and 3.7.1 for this history.
   const expected = { hash: 696561697, wholeHash: 3301399840 }
-  t.match(await store.hashKv(0), expected)
+  matches(t, await store.hashKv(0), expected)
   await commit(store, backend)
   t.same(await exported(), ['2.0', '4.0t', '5.0'])
   store = await openStore(backend)
-  t.match(await store.hashKv(0), expected, 'after a restart')
+  matches(t, await store.hashKv(0), expected, 'after a restart')
   await sweep(store, backend, store.compact(5).swept)
   t.same(await exported(), ['2.0', '5.0'], 'after the next compaction')
   t.ok(store.tryPrevious({ key: key('k'), main: 6 }))
@@ -102,7 +103,7 @@ t.test('a put that etcd loses in a compaction stays readable, but is in no hash 
   await sweep(store, backend, store.compact(6).swept)
   t.same(await exported(), ['2.0', '5.0', '6.0'], 'put again')
   t.equal(backend.get('meta', LOST_PUTS_KEY), undefined)
-  t.match(await store.hashKv(0), { wholeHash: undefined })
+  matches(t, await store.hashKv(0), { wholeHash: undefined })
 })
 
 t.test('notes what a compaction of an earlier release has lost', async (t) => {
@@ -116,5 +117,5 @@ t.test('notes what a compaction of an earlier release has lost', async (t) => {
   await sweep(store, backend, store.compact(2).swept)
   const { hash } = (await store.hashKv(0)) as { hash: number }
   await backend.write([{ bucket: 'meta', key: LOST_PUTS_KEY, value: undefined }])
-  t.match(await (await openStore(backend)).hashKv(0), { hash })
+  matches(t, await (await openStore(backend)).hashKv(0), { hash })
 })

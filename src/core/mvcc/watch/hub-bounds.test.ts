@@ -11,6 +11,7 @@ import type { WatchHubLimits } from './registry.js'
 import { STALLED_MS } from './stream.js'
 import { Bench, type Client } from '#support/core/mvcc/watch/bench.js'
 import { bytes, del, type Operation, put, readEvent } from '#support/core/mvcc/watch.js'
+import { matches } from '#support/match.js'
 
 const UNITS = 100
 /** Changes and previous values read, events encoded for a watcher, responses sent and watchers moved in one call. */
@@ -208,7 +209,7 @@ t.test('a client that stops reading delays a compaction until the pin expires', 
   meter.source.expirePins()
   t.same(meter.source.pins, [])
   t.same(await meter.finish(), [[]])
-  t.match(client.sink.failure, { message: /compacted while it was sent/ })
+  matches(t, client.sink.failure, { message: /compacted while it was sent/ })
 })
 
 t.test('small revisions reach very many watchers in slices, and progress waits for them', async (t) => {
@@ -336,7 +337,7 @@ t.test('watchers count with their keys, and are refused until others are cancele
     .open()
     .watch({ on: 'k'.repeat(10_000) })
     .watch({ on: 'a' })
-  t.match(client.read()[1], 'canceled etcdserver: no memory for another watcher')
+  t.match(client.read()[1], /canceled etcdserver: no memory for another watcher/)
   client.stream.cancel(0n)
   t.equal(bench.hub.watcherBytes, 0)
   t.equal(client.watch({ on: 'a' }).read()[1], 'id=1 rev=1 created')
