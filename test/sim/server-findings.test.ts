@@ -94,6 +94,21 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     finding: /^stale read/,
   },
   {
+    bug: 'a leader confirms reads without a quorum',
+    scenario: { ...TRIAL, leftBehind: ['cut-off leader'] },
+    finding: /^stale read/,
+  },
+  {
+    bug: 'one follower confirms reads among five voters',
+    scenario: { ...TRIAL, members: 5, leftBehind: ['cut-off leader'] },
+    finding: /^stale read/,
+  },
+  {
+    bug: 'a read joins the batch in flight',
+    scenario: { ...TRIAL, leftBehind: ['lagging follower'] },
+    finding: /^stale read/,
+  },
+  {
     bug: 'writes the applied index after the effects',
     scenario: { ...SINGLE, faultGapMs: 3000, features: ['power loss'] },
     finding: /^wrong answer/,

@@ -2,7 +2,7 @@
 //
 // Runs: long, computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { BASE_FLAGS, FAULTS, type FixedScenario, OUTAGES, RUNBOOKS } from './server/scenario.js'
+import { BASE_FLAGS, FAULTS, type FixedScenario, LEFT_BEHIND, OUTAGES, RUNBOOKS } from './server/scenario.js'
 import { RARE_PATHS, Sweep, simulate } from './server/simulate.js'
 import { TALLIED, Tally, marksOf } from './server/tally.js'
 
@@ -12,9 +12,14 @@ const DRAWN = hasFixedSeeds() ? 4 : 40
 const TRIES_MAX = 30
 
 const TRIAL = { members: 3, durationMs: 1000, hasAuth: false, flags: BASE_FLAGS, features: [] }
+/** Few drawn scenarios have five members, so a search adds this one to every fourth seed. */
+const MINORITY: FixedScenario = { ...TRIAL, members: 5, leftBehind: LEFT_BEHIND }
 
-/** Short scenarios, each with the rare paths that it must reach and the faults that it must judge, at any timing. */
-const AIMED: readonly [FixedScenario, readonly string[]][] = [
+/**
+ * Short scenarios, each with the rare paths that it must reach and the faults that it must judge, at any timing. A
+ * number is the first seed to try, where the earlier ones are known to miss those paths.
+ */
+const AIMED: readonly [FixedScenario, readonly string[], number?][] = [
   [
     {
       members: 3,
@@ -66,7 +71,10 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [{ ...TRIAL, durationMs: 15_000, priorities: [0, 1, 2] }, ['handed over for a priority']],
   [{ ...TRIAL, outage: 'leader freezes' }, ['took over from a silent leader']],
   [{ ...TRIAL, outage: 'links are cut' }, ['handed over from bad links']],
-  [{ ...TRIAL, members: 5, outage: 'leader loses packets' }, ['resigned']],
+  [
+    { ...MINORITY, outage: 'leader loses packets' },
+    ['resigned', 'read at a deposed leader', 'read beside a deposed leader', 'renewal at a deposed leader'],
+  ],
   [{ ...TRIAL, outage: 'leader crashes', hasOldMember: true }, ['without fast failover']],
   [{ members: 1, tearsWrites: true, features: ['power loss', 'large values'] }, ['tail cut']],
   [
@@ -97,7 +105,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [{ members: 1, durationMs: 10_000, log: 'usual', features: ['mislaid log'] }, ['log moved', 'earlier --wal-dir']],
   [{ ...TRIAL, state: 'new', features: ['empty start'] }, ['lost disk noticed', 'refused: already bootstrapped']],
   [{ ...TRIAL, features: ['old copy'] }, ['old copy noticed']],
-  [{ ...TRIAL, features: ['divergence'] }, ['diverged member rebuilt']],
+  [{ ...TRIAL, features: ['divergence'] }, ['diverged member rebuilt'], 6],
   [
     {
       members: 3,
@@ -137,22 +145,25 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
 const seeds = seedsToRun(DRAWN)
 const sweep = new Sweep()
 const traces = []
-for (const seed of seeds) {
+for (const [i, seed] of seeds.entries()) {
+  if (!hasFixedSeeds() && i % 4 === 0) await sweep.run(seed, { scenario: MINORITY })
+  // The search learns of a failure only when this file ends.
+  if (sweep.failed.length > 0) break
   const { traceHash, counts } = await sweep.run(seed)
   traces.push(traceHash)
   // The search sums these up.
   if (!hasFixedSeeds()) console.log(`# marks: ${JSON.stringify(marksOf(counts))}`)
 }
-const again = await simulate(seeds[0]!)
+const again = sweep.failed.length === 0 ? await simulate(seeds[0]!) : undefined
 const isMissing = (name: string): boolean => !sweep.reached.has(name) && sweep.tally.runsOf('judged', name) === 0
-for (const [fixed, paths] of hasFixedSeeds() ? AIMED : [])
-  for (let seed = 1; seed <= TRIES_MAX && paths.some(isMissing); seed++)
+for (const [fixed, paths, first = 1] of hasFixedSeeds() ? AIMED : [])
+  for (let seed = first; seed < first + TRIES_MAX && paths.some(isMissing); seed++)
     await sweep.run(seed, { scenario: { durationMs: 15_000, ...fixed } })
 
 // Loaded last: its hooks slow every promise down, and take the exceptions that simulated processes do not catch.
 const { default: t } = await import('tap')
 t.same(sweep.failed, [], `${seeds.length} seeds keep the guarantees`)
-t.equal(again.traceHash, traces[0], 'a seed repeats its run')
+if (again !== undefined) t.equal(again.traceHash, traces[0], 'a seed repeats its run')
 if (hasFixedSeeds()) {
   t.same(Object.keys(RARE_PATHS).filter(isMissing), [], 'every rare path is reached')
   t.same(TALLIED.filter(isMissing), [], 'every fault, runbook and outage is judged')

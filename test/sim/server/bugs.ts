@@ -14,7 +14,9 @@ import { Lessor } from '#src/core/lease/lessor.js'
 import { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
 import { RawNode } from '#src/core/raft/index.js'
+import { ReadQueue } from '#src/core/raft/read-index.js'
 import { Preference } from '#src/member/placement/preference.js'
+import type { ReadWaiter } from '#src/member/api.js'
 import { Cooldown } from '#src/member/placement/cooldown.js'
 import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
@@ -173,6 +175,21 @@ const PLANTED = {
         },
     ),
   'reads skip their barrier': () => patch(ReadBarrier.prototype, 'wait', () => (waiter) => waiter.onReady()),
+  'a leader confirms reads without a quorum': () => confirmReadsWith(0),
+  'one follower confirms reads among five voters': () => confirmReadsWith(1),
+  'a read joins the batch in flight': () =>
+    patch(ReadBarrier.prototype, 'wait', (wait) => {
+      const batches = new Map<ReadBarrier, ReadWaiter[]>()
+      return function (this: ReadBarrier, waiter) {
+        const batch = batches.get(this) ?? []
+        batches.set(this, batch)
+        if (batch.push(waiter) > 1) return
+        wait.call(this, {
+          onReady: () => batch.splice(0).forEach((each) => each.onReady()),
+          onFailed: (status) => batch.splice(0).forEach((each) => each.onFailed(status)),
+        })
+      }
+    }),
   'a renewal does not extend its lease': () =>
     patch(
       Lessor.prototype,
@@ -293,6 +310,34 @@ const ALL = { ...PAST_FAULTS, ...PLANTED, ...STORAGE_BUGS }
 
 /** Each plants its bug until the returned function is called. */
 export const BUGS: Readonly<Record<keyof typeof ALL, (world: World) => () => void>> = ALL
+
+/** Lets a leader take the acknowledgement of that many followers for one of all voters. */
+function confirmReadsWith(followers: 0 | 1): () => void {
+  const acknowledged = new Map<ReadQueue, number>()
+  const restores = [
+    patch(
+      ReadQueue.prototype,
+      'acknowledge',
+      (original) =>
+        function (this: ReadQueue, from, position) {
+          acknowledged.set(this, position)
+          original.call(this, from, position)
+        },
+    ),
+    patch(
+      ReadQueue.prototype,
+      'takeConfirmed',
+      (original) =>
+        function (this: ReadQueue, voters, self) {
+          const position = followers === 0 ? this.newest : (acknowledged.get(this) ?? 0)
+          for (const id of voters.voters) this.acknowledge(id, position)
+          acknowledged.delete(this)
+          return original.call(this, voters, self)
+        },
+    ),
+  ]
+  return () => restores.forEach((restore) => restore())
+}
 
 /** Replaces each response of a watch stream for which `change` returns a list. */
 function changeResponses(change: (response: WatchResponse) => WatchResponse[] | undefined): () => void {

@@ -87,6 +87,9 @@ export const OUTAGES = [
   'disks all stall',
 ] as const
 
+/** Members at which clients keep reading while the others take writes (left-behind.ts). */
+export const LEFT_BEHIND = ['cut-off leader', 'frozen leader', 'lagging follower'] as const
+
 /** Limits that a bulk load reaches. */
 const LIMITS = ['full key index', 'full disk'] as const
 
@@ -104,6 +107,7 @@ const SHRUNK = [
 export type Fault = (typeof FAULTS)[number]
 export type Runbook = (typeof RUNBOOKS)[number]
 export type Outage = (typeof OUTAGES)[number]
+export type LeftBehind = (typeof LEFT_BEHIND)[number]
 type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
 
 export interface Scenario {
@@ -143,6 +147,8 @@ export interface Scenario {
   readonly redirects: boolean
   /** Leader priorities of the first machines. */
   readonly priorities: readonly number[]
+  /** Scenes that follow the outages. */
+  readonly leftBehind: readonly LeftBehind[]
 }
 
 /** Parts of a scenario that a run does not draw. `features` includes the faults. */
@@ -216,6 +222,7 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     hasOldMember: isFree && random.chance(slowFailoverPercent),
     redirects: isFree && random.chance(40),
     priorities: isFree && random.chance(30) ? Array.from({ length: 5 }, () => random.below(3)) : [],
+    leftBehind: isFree ? some(LEFT_BEHIND, 25) : [],
     ...fixed,
     flags: [
       ...(fixed.flags ?? flags),

@@ -15,6 +15,7 @@ import { Client, LEASE, MAINTENANCE } from './client.js'
 import { injectFaults } from './faults.js'
 import { execute, get } from './kv.js'
 import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
+import { leaveBehind } from './left-behind.js'
 import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
@@ -161,6 +162,7 @@ export class World {
     this.beginLedger(undefined, 1)
     await operator.run()
     await tryOutages(operator)
+    await leaveBehind(operator)
     operator.task = 'the final checks'
     await Workloads.tour(this)
     await this.#checkSettled()
