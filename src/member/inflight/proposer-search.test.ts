@@ -1,53 +1,38 @@
 // Random runs of a proposer through all stages. Its memory is small, so that a few writes fill the places in flight.
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { type LeaseId, type MemberId, NO_MEMBER, NO_TERM, RingQueue, type Term } from '../../base/index.js'
-import { MEMBER, noMetrics } from '../../env/index.js'
-import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { type MemberId, NO_MEMBER, NO_TERM, RingQueue, type Term } from '../../base/index.js'
+import { MEMBER, type Status, noMetrics } from '../../env/index.js'
+import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { Told } from '#support/member.js'
-import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
+import { type Write, Writes, addsData, mustFollow } from '#support/member/writes.js'
+import { errors, etcdserverpb } from '../../proto/index.js'
+import { Conflicts } from './conflicts.js'
+import { Pending } from './pending.js'
 import { PendingProposals } from './pending-proposals.js'
 import { Proposer, type ProposerOptions } from './proposer.js'
 import { RequestDurations } from './request-durations.js'
 import { RequestIds } from './request-ids.js'
+import type { Tally } from './waiting-writes.js'
 
-const { InternalRaftRequest, InternalRaftRequestCodec, RequestOp, TxnRequest } = etcdserverpb
+const { InternalRaftRequest, InternalRaftRequestCodec } = etcdserverpb
 const OUTCOME = { response: undefined, status: undefined, swept: undefined }
 const LEADER = 2n as MemberId
+const REQUEST_BYTES_MAX = 100_000
+const SMALL_BYTES = 64 * 1024
 
-interface Write {
-  readonly fields: Partial<etcdserverpb.InternalRaftRequest>
-  /** Keys and leases that it names, and those for which it follows earlier writes that add data. */
-  readonly uses: readonly string[]
-  readonly orders: readonly string[]
-}
+/** Memory for proposals, sizes of values, most writes at once and in all, and steps of a run. */
+const LOADS = [
+  { bytesMax: 200, valueBytes: [0, 30, 100], burst: 6, pendingMax: 150, steps: 300 },
+  { bytesMax: 1000, valueBytes: [0, 30, 100], burst: 6, pendingMax: 10, steps: 300 },
+  // So many writes wait that deletes look up their conflicts, and the index of those has memory.
+  { bytesMax: 60_000, valueBytes: [0, 0, 10_000], burst: 80, pendingMax: 400, steps: 60 },
+  // Large writes meet the memory that is reserved for small ones.
+  { bytesMax: 200_000, valueBytes: [0, 0, 0, 20_000, 66_000, 90_000, 100_000], burst: 3, pendingMax: 4, steps: 100 },
+]
 
-function drawWrite(random: SeededRandom): Write {
-  const [name, other, id] = [random.below(6), random.below(6), BigInt(1 + random.below(3)) as LeaseId]
-  const [key, keys, lease] = [Uint8Array.of(name + 1), [`${name}`], `lease ${id}`]
-  const range = [...keys, `${name + 1}`]
-  const put = messageOf(etcdserverpb.PutRequest, { key, lease: id, value: new Uint8Array(random.below(100)) })
-  const deleteRange = messageOf(etcdserverpb.DeleteRangeRequest, { key, rangeEnd: Uint8Array.of(name + 3) })
-  const nested = (op: Partial<etcdserverpb.RequestOp>): Write['fields'] => {
-    const compare = [messageOf(etcdserverpb.Compare, { key: Uint8Array.of(other + 1) })]
-    const requestTxn = messageOf(TxnRequest, { compare, success: [messageOf(RequestOp, op)] })
-    return { txn: messageOf(TxnRequest, { failure: [messageOf(RequestOp, { requestTxn })] }) }
-  }
-  const adding = (fields: Write['fields'], ...uses: string[]): Write => ({ fields, uses, orders: [] })
-  const deleting = (fields: Write['fields'], ...uses: string[]): Write => ({ fields, uses, orders: uses })
-  return random.weighted([
-    [8, adding({ put }, ...keys, lease)],
-    [2, adding(nested({ requestPut: put }), ...keys, `${other}`, lease)],
-    [1, adding({ leaseGrant: messageOf(etcdserverpb.LeaseGrantRequest, { id }) }, lease)],
-    [1, deleting({ deleteRange: messageOf(etcdserverpb.DeleteRangeRequest, { key }) }, ...keys)],
-    [1, deleting({ deleteRange }, ...range)],
-    [1, deleting(nested({ requestDeleteRange: deleteRange }), ...range, `${other}`)],
-    [1, deleting({ leaseRevoke: messageOf(etcdserverpb.LeaseRevokeRequest, { id }) }, lease)],
-  ])
-}
-
-type Call = Told & Write & { readonly peer: string }
+type Call = Told & Write & { readonly peer: string | undefined }
 interface Recorded {
   readonly id: bigint
   readonly stage: string
@@ -56,8 +41,11 @@ interface Recorded {
 
 const isWaiting = ({ stage }: Recorded): boolean => stage === 'held' || stage === 'following'
 const bytesOf = (records: readonly Recorded[]): number => records.reduce((sum, one) => sum + one.sizeBytes, 0)
-const mustFollow = (later: Call, earlier: Call): boolean =>
-  later.peer === earlier.peer && earlier.orders.length === 0 && later.orders.some((name) => earlier.uses.includes(name))
+
+function assertTally({ count, bytes }: Readonly<Tally>, records: readonly Recorded[]): void {
+  assert.equal(count, records.length)
+  assert.equal(bytes, bytesOf(records))
+}
 
 class Run {
   readonly records = new Set<Recorded>()
@@ -67,7 +55,11 @@ class Run {
   readonly #proposer: Proposer
   readonly #calls = new Map<bigint, Call>()
   readonly #leadership = { leader: LEADER }
+  readonly #writes: Writes
+  readonly #load: (typeof LOADS)[number]
   readonly #proposed = new Set<bigint>()
+  /** The deletes among those. */
+  readonly #deletes = new Map<bigint, Call>()
   readonly #log = new Set<bigint>()
   readonly #onTheWay: bigint[] = []
   readonly #delayed: bigint[] = []
@@ -77,9 +69,14 @@ class Run {
   #isFull = false
   #accepts = true
   #term = 1
+  /** Callbacks that wait for the backend while it is far behind. */
+  #resumes: Set<() => void> | undefined
+  #isClosed = false
 
-  constructor(seed: number) {
-    const random = (this.#random = seededRandom(seed))
+  constructor(random: SeededRandom, load: (typeof LOADS)[number]) {
+    this.#random = random
+    this.#load = load
+    this.#writes = new Writes(random, random.pick([6, 6 * load.burst]))
     this.#mayFill = random.chance(30)
     const disk = { isActive: this.#mayFill, admits: () => !this.#isFull, tick: () => undefined }
     this.#proposer = new Proposer({
@@ -87,13 +84,14 @@ class Run {
       clock: this.#clock,
       ids: new RequestIds(1n as MemberId, 0),
       timeoutMs: random.pick([1500, 7000]),
-      requestBytesMax: 1000,
-      bytesMax: random.pick([200, 1000]),
-      overflow: { fits: () => this.#proposer.pending < 150 } as unknown as ProposerOptions['overflow'],
+      requestBytesMax: REQUEST_BYTES_MAX,
+      bytesMax: load.bytesMax,
+      leaseOf: this.#writes.leaseOf,
+      overflow: { fits: () => this.#proposer.pending < load.pendingMax } as unknown as ProposerOptions['overflow'],
       admission: { throttles: [['disk', disk]], count: () => undefined },
       driver: { propose: (batch) => this.#propose(batch) },
       leadership: this.#leadership,
-      committer: { overloaded: () => false },
+      committer: { overloaded: (resume) => this.#resumes?.add(resume) !== undefined },
       causes: { of: () => errors.timeout },
       durations: new RequestDurations(noMetrics),
       authStore: { enabled: false, revision: 0 },
@@ -103,13 +101,14 @@ class Run {
   async step(): Promise<void> {
     const random = this.#random
     random.weighted<() => unknown>([
-      [8, () => Array.from({ length: 1 + random.below(6) }, () => this.#submit())],
-      [6, () => this.#apply(random.below(8))],
+      [8, () => Array.from({ length: 1 + random.below(this.#load.burst) }, () => this.#submit())],
+      [6, () => this.#apply(random.below(2 + this.#load.burst))],
       [3, () => this.#tick()],
       [2, () => this.#cancel(random.chance(50) ? this.#onTheWay : [...this.#calls.keys()].slice(-5))],
       [1, () => this.#delayed.push(...this.#onTheWay.splice(0, 2))],
       [1, () => this.#onTheWay.push(...this.#delayed.splice(0, 1))],
       [1, () => this.#elect()],
+      [1, () => (random.chance(20) ? (this.#resumes ??= new Set()) : this.#resume())],
       [1, () => (this.#accepts = random.chance(80))],
       [1, () => (this.#leadership.leader = random.chance(80) ? LEADER : NO_MEMBER)],
       [1, () => (this.#isFull = this.#mayFill && random.chance(50))],
@@ -125,6 +124,8 @@ class Run {
     this.#accepts = true
     this.#isFull = false
     this.#leadership.leader = LEADER
+    if (this.#random.chance(25)) await this.#close()
+    this.#resume()
     for (const { id, stage } of this.records) if (stage === 'sent' || stage === 'lost') this.#unresolved.push(id)
     for (let i = 0; i < 500 && this.#proposer.pending > 0; i++) {
       this.#apply(Infinity)
@@ -138,11 +139,45 @@ class Run {
     }
   }
 
+  async #close(): Promise<void> {
+    this.#isClosed = true
+    this.#proposer.close()
+    for (let i = 0; i < 5; i++) await this.step()
+    this.#proposer.failAll(errors.stopped)
+    this.#recount()
+    assert.equal(this.records.size, 0)
+  }
+
+  #resume(): void {
+    const resumes = this.#resumes ?? []
+    this.#resumes = undefined
+    for (const resume of resumes) {
+      resume()
+      const mayPropose = this.#accepts && this.#leadership.leader === LEADER && !this.#isClosed
+      assert(!mayPropose || !this.table!.hasUnsent, 'proposals still wait for the backend')
+    }
+  }
+
   #submit(): void {
-    const call = Object.assign(new Told(), drawWrite(this.#random), { peer: this.#random.pick(['a', 'a', 'a', 'b']) })
+    const { pick } = this.#random
+    const write = this.#writes.draw(pick(this.#load.valueBytes))
+    const call = Object.assign(new Told(), write, { peer: pick(['a', 'a', 'a', 'a', 'b', undefined]) })
     const request = Object.assign(new InternalRaftRequest(), call.fields)
+    const before = [...this.records]
     this.#proposer.submit(request, MEMBER, call)
-    this.#calls.set(request.header!.id, call)
+    assert.equal(call.last, this.#refusalOf(call, InternalRaftRequestCodec.encode(request).length, before)?.message)
+    if (call.last === undefined) this.#calls.set(request.header!.id, call)
+  }
+
+  #refusalOf(write: Write, sizeBytes: number, pending: readonly Recorded[]): Status | undefined {
+    const { bytesMax, pendingMax } = this.#load
+    if (this.#isClosed) return errors.stopped
+    if (sizeBytes > REQUEST_BYTES_MAX) return errors.requestTooLarge
+    if (pending.length < pendingMax) return undefined
+    const largeBytes = bytesOf(pending.filter((one) => one.sizeBytes > SMALL_BYTES))
+    const takesReserve = sizeBytes > SMALL_BYTES && largeBytes > 0 && largeBytes + sizeBytes > (bytesMax * 7) / 8
+    const rivals = pending.filter(({ stage }) => addsData(write) || stage !== 'held')
+    return takesReserve || bytesOf(rivals) >= bytesMax ? errors.tooManyRequests : undefined
   }
 
   #cancel(ids: readonly bigint[]): void {
@@ -155,6 +190,7 @@ class Run {
   }
 
   #propose(batch: readonly Uint8Array[]): Term | undefined {
+    assert(!this.#isClosed && this.#resumes === undefined && this.#leadership.leader === LEADER, 'it must not propose')
     if (!this.#accepts) return undefined
     const ids = batch.map((data) => InternalRaftRequestCodec.decode(data).header!.id)
     for (const id of ids) {
@@ -162,9 +198,10 @@ class Run {
       if (call === undefined) continue
       assert(!call.canceled && call.answers.length === 0, 'nobody waits for a proposal')
       if (this.#proposed.has(id) || this.#mayFill) continue
-      for (const before of this.#proposed)
-        assert(before < id || !mustFollow(this.#calls.get(before)!, call), 'a write has passed one that it must follow')
+      for (const [otherId, other] of this.#deletes)
+        assert(otherId < id || other.peer !== call.peer || !mustFollow(other, call), 'a delete has passed its write')
       this.#proposed.add(id)
+      if (!addsData(call) && call.peer !== undefined) this.#deletes.set(id, call)
     }
     this.#onTheWay.push(...ids)
     return this.#random.chance(5) ? NO_TERM : (this.#term as Term)
@@ -209,14 +246,13 @@ class Run {
     const all = [...records]
     const released = all.filter((one) => !isWaiting(one))
     const at = (wanted: string): Recorded[] => all.filter(({ stage }) => stage === wanted)
-    assert.deepEqual(
-      [table.count, table.bytes, table.releasedBytes, table.inFlightCount],
-      [all.length, bytesOf(all), bytesOf(released), released.length - at('lost').length],
-    )
-    assert.deepEqual(
-      [table.waiting.all, table.waiting.held],
-      [all.filter(isWaiting), at('held')].map((some) => ({ count: some.length, bytes: bytesOf(some) })),
-    )
+    assert.equal(table.releasedBytes, bytesOf(released))
+    assert.equal(table.inFlightCount, released.length - at('lost').length)
+    assertTally(table, all)
+    assertTally(table.waiting.all, all.filter(isWaiting))
+    assertTally(table.waiting.held, at('held'))
+    assert.equal(this.#proposer.overflowBytes, 2 * Math.max(0, table.bytes - this.#load.bytesMax))
+    assert.equal(this.#proposer.isIdle, released.length === 0)
     assert(table.hasSent || at('sent').length === 0)
     assert(table.hasUnsent || at('unsent').length === 0)
     assert(all.length > 0 || !(table.hasSent || table.hasUnsent))
@@ -239,16 +275,77 @@ t.test('counters and the stated order hold in all stages', async (t) => {
     add.apply(this, args)
   }
   const stages = new Set<string>()
-  for (const seed of seedsToRun(40)) {
-    const play = async (): Promise<void> => {
-      run = new Run(seed)
-      for (let i = 0; i < 300; i++) {
-        await run.step()
-        for (const { stage } of run.records) if (stage !== 'none') stages.add(stage)
-      }
-      await run.finish()
+  await forSeeds(seedsToRun(hasFixedSeeds() ? 16 : 120), async (random, seed) => {
+    const load = LOADS[seed % LOADS.length]!
+    run = new Run(random, load)
+    for (let i = 0; i < load.steps; i++) {
+      await run.step()
+      for (const { stage } of run.records) if (stage !== 'none') stages.add(stage)
     }
-    await t.resolves(play, `seed ${seed}`)
-  }
+    await run.finish()
+  })
   if (hasFixedSeeds()) t.same([...stages].sort(), ['applied', 'following', 'held', 'lost', 'sent', 'unsent'])
 })
+
+t.test('the index of conflicts finds the same writes as a scan', () =>
+  forSeeds(seedsToRun(hasFixedSeeds() ? 8 : 120), (random) => {
+    const writes = new Writes(random, random.pick([6, 40]))
+    const [spansMax, waitingMax] = [random.pick([20, 1000]), random.pick([5, 60])]
+    const conflicts = new Conflicts({ spansMax, leaseOf: writes.leaseOf, nowMs: () => 1 })
+    const waiting = new Set<Pending & Write>()
+    for (let id = 1n; id < 100n; id++) {
+      const write = writes.draw(0)
+      const data = InternalRaftRequestCodec.encode(Object.assign(new InternalRaftRequest(), write.fields))
+      const pending = Object.assign(new Pending(id, data, new Told(), 0, undefined), write)
+      pending.stage = addsData(write) ? 'held' : 'following'
+      waiting.add(pending)
+      for (const gone of [...waiting].splice(random.below(waitingMax), 2)) {
+        conflicts.remove(gone, waiting)
+        waiting.delete(gone)
+      }
+      const all = [...waiting]
+      const deletion = all.findLast((one) => !addsData(one) && random.chance(50))
+      if (deletion === undefined) continue
+      conflicts.refill()
+      if (!conflicts.prepare(deletion, waiting)) {
+        assert(all.flatMap(({ spans }) => spans ?? []).length >= spansMax, 'the index has lost memory')
+        continue
+      }
+      const found = conflicts.find(deletion, waiting)!.map((one) => one.id)
+      const isOwed = (one: Pending & Write) => mustFollow(deletion, one) || (!writes.isExact && found.includes(one.id))
+      assert.equal(found.join(), all.flatMap((one) => (one.id < deletion.id && isOwed(one) ? one.id : [])).join())
+    }
+  }),
+)
+
+t.test('a flood is proposed once and in order, in batches that are bounded', () =>
+  forSeeds(seedsToRun(hasFixedSeeds() ? 1 : 20), (random) => {
+    const table = new PendingProposals({ timeoutMs: 1, countMax: Infinity, bytesMax: Infinity, nowMs: () => 0 })
+    const block = new Uint8Array(random.pick([1, 3000]))
+    const followingPercent = random.pick([0, 30, 99])
+    const flood = Array.from({ length: 2100 + random.below(3000) }, (_, i) => {
+      const [data, told] = [block.subarray(0), Object.assign(new Told(), { peer: 'a', canceled: random.chance(5) })]
+      table.add(
+        BigInt(i + 1),
+        data,
+        told,
+        0,
+        undefined,
+        i > 0 && random.chance(followingPercent) ? 'following' : 'held',
+      )
+      return told.canceled ? [] : [data]
+    }).flat()
+    let next = 0
+    for (let turn = 0; turn < 20; turn++) {
+      assert(table.waiting.release(() => true))
+      assert(table.inFlightCount - next <= 2048, 'more than a batch is released')
+      table.handOver((batch) => {
+        assert((batch.length - 1) * block.length < 4 * 2 ** 20, 'a batch is too large')
+        if (turn < 10 && random.chance(30)) return undefined
+        for (const data of batch) assert(data === flood[next++], 'a proposal is out of order')
+        return 1 as Term
+      })
+    }
+    assert.deepEqual([next, table.count], [flood.length, flood.length])
+  }),
+)

@@ -1,19 +1,20 @@
 // Transactions logged without some of their ranges must look to their clients as if they were whole.
+import assert from 'node:assert/strict'
 import t from 'tap'
-import { type ApplyOutcome, NEWEST_RELEASE } from '../../core/apply/index.js'
+import { type ApplyOutcome, NEWEST_RELEASE, refused as refusal } from '../../core/apply/index.js'
 import { RequestGenerator } from '#support/core/apply/generator.js'
 import { TestMachine, account, make, op, plain, request, stateOf } from '#support/core/apply.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { forSeeds, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { ANONYMOUS, type Caller, noMetrics, type Status } from '../../env/index.js'
 import { HandClock, quickClock } from '#support/env.js'
-import { finish } from '../../core/mvcc/index.js'
+import { finish, type Store } from '../../core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
-import { errors, etcdserverpb, membershippb } from '../../proto/index.js'
-import type { ReadWaiter } from '../api.js'
+import { closeResponse, errors, etcdserverpb, membershippb } from '../../proto/index.js'
+import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import { Reads } from '../reads.js'
 import { TxnRanges } from './txn-ranges.js'
 
-const SEEDS = 32
+const SEEDS = hasFixedSeeds() ? 16 : 60
 const STEPS = 120
 
 const setUp = async (ver: string) => {
@@ -23,7 +24,15 @@ const setUp = async (ver: string) => {
   machine.apply(version)
   const logged: etcdserverpb.InternalRaftRequest[] = []
   const held: ReadWaiter[] = []
-  const state = { beforeApply: (): void => undefined }
+  const state = {
+    beforeApply: (): void => undefined,
+    /** Entries that this member applies only before it passes a barrier, or applies a later one. */
+    unapplied: [] as etcdserverpb.InternalRaftRequest[],
+    /** Error of barriers and proposals. */
+    failure: undefined as Status | undefined,
+  }
+  const catchUp = (): void => state.unapplied.splice(0).forEach((one) => machine.apply(one))
+  let client: ProposalWaiter
   const ranges = new TxnRanges({
     store: machine.store,
     alarms: machine.alarms,
@@ -38,7 +47,10 @@ const setUp = async (ver: string) => {
     runner: { run: (steps, done) => done!(finish(steps)) },
     barrier: { wait: (waiter) => void held.push(waiter) },
     submit: (one, caller, waiter) => {
+      assert(waiter.peer === client.peer && waiter.canceled === client.canceled, 'the proposal has lost its client')
+      if (state.failure !== undefined) return waiter.onFailed(state.failure)
       logged.push(one)
+      catchUp()
       state.beforeApply()
       const user = caller.kind === 'user' ? ([caller.name, caller.authRevision] as const) : undefined
       waiter.onApplied(machine.apply(one, 1, user))
@@ -47,11 +59,30 @@ const setUp = async (ver: string) => {
   const propose = (one: etcdserverpb.InternalRaftRequest, caller: Caller = ANONYMOUS): ApplyOutcome | undefined => {
     let answer: ApplyOutcome | undefined
     const onFailed = (status: Status): void => void (answer = { response: undefined, status, swept: undefined })
-    ranges.propose(one, caller, { onApplied: (outcome) => void (answer = outcome), onFailed })
-    for (const waiter of held.splice(0)) waiter.onReady()
+    const canceled = state.failure === errors.contextCanceled
+    client = { peer: 'a', canceled, onApplied: (outcome) => void (answer = outcome), onFailed }
+    ranges.propose(one, caller, client)
+    catchUp()
+    for (const waiter of held.splice(0)) {
+      if (state.failure === undefined) waiter.onReady()
+      else waiter.onFailed(state.failure)
+    }
     return answer
   }
   return { machine, logged, propose, state }
+}
+
+/** Returns the set of pinned views that are not released. */
+const openViewsOf = (store: Store): ReadonlySet<object> => {
+  const [views, pin] = [new Set<object>(), store.pin.bind(store)]
+  store.pin = (...args) => {
+    const view = pin(...args)
+    const release = view.release.bind(view)
+    view.release = () => (views.delete(view), release())
+    views.add(view)
+    return view
+  }
+  return views
 }
 
 const textOf = (value: unknown): string =>
@@ -60,18 +91,29 @@ const textOf = (value: unknown): string =>
 t.test('clients see no difference between releases', async (t) => {
   let [answered, refused, shortened] = [0, 0, 0]
   for (const seed of seedsToRun(SEEDS)) {
-    const generator = new RequestGenerator(seededRandom(seed))
+    const random = seededRandom(seed)
+    const generator = new RequestGenerator(random)
+    const [isBehind, failurePercent] = [random.chance(50), random.pick([0, 20])]
     const whole = (await setUp('3.7.0')).machine
-    const { machine, logged, propose } = await setUp('3.6.0')
-    t.equal(whole.membership.release, NEWEST_RELEASE)
+    const { machine, logged, propose, state } = await setUp('3.6.0')
+    assert.equal(whole.membership.release, NEWEST_RELEASE)
     for (let step = 0; step < STEPS; step++) {
       const one = generator.next(whole.store.revision)
-      const expected = whole.apply(one)
       const { txn } = one
-      const found = txn === undefined ? machine.apply(one) : propose(one)!
-      if (txn !== undefined && expected.status === undefined) answered++
-      if (txn !== undefined && expected.status !== undefined) refused++
-      if (txn !== undefined && logged.at(-1)?.txn !== txn) shortened++
+      if (txn === undefined) {
+        whole.apply(one)
+        state.unapplied.push(one)
+        // A member that has not applied a compaction or an alarm rightly answers as before it.
+        if (!isBehind || (one.compaction ?? one.alarm) !== undefined)
+          for (const entry of state.unapplied.splice(0)) machine.apply(entry)
+        continue
+      }
+      state.failure = random.chance(failurePercent) ? random.pick([errors.timeout, errors.contextCanceled]) : undefined
+      const expected = state.failure === undefined ? whole.apply(one) : refusal(state.failure)
+      const found = propose(one)!
+      if (expected.status === undefined) answered++
+      else if (state.failure === undefined) refused++
+      if (one.txn !== txn && logged.at(-1) === one) shortened++
       const isSame =
         textOf(stateOf(machine)) === textOf(stateOf(whole)) &&
         // The first of several errors may be another one.
@@ -85,6 +127,22 @@ t.test('clients see no difference between releases', async (t) => {
   if (hasFixedSeeds())
     t.ok(answered > SEEDS && refused > SEEDS && shortened > SEEDS, `${answered}, ${refused}, ${shortened}`)
 })
+
+t.test('no large range stays pinned, whichever branch runs or fails', () =>
+  forSeeds(seedsToRun(hasFixedSeeds() ? 1 : 10), async (random) => {
+    const { machine, propose, state } = await setUp('3.6.0')
+    const views = openViewsOf(machine.store)
+    for (const key of ['a', 'b']) machine.apply(request.put({ key, value: 'v'.repeat(40_000) }))
+    const range = () => op.range({ key: 'a', rangeEnd: 'c', revision: random.pick([2, 3, 3, 3, 1000]) })
+    const branch = () => [range(), op.put({ key: 'c', ignoreValue: random.chance(20) }), range()]
+    for (let step = 0; step < 15; step++) {
+      state.failure = random.chance(30) ? errors.timeout : undefined
+      const compare = [{ key: 'a', version: random.below(2) }]
+      closeResponse(propose(request.txn({ compare, success: branch(), failure: branch() }))!.response)
+      assert.equal(views.size, 0)
+    }
+  }),
+)
 
 t.test('a revision that is compacted before the entry applies is answered all the same', async (t) => {
   const { machine, logged, propose, state } = await setUp('3.6.0')

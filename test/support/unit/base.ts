@@ -44,6 +44,20 @@ export const seedsToRun = (count: number, failed: readonly number[] = []): numbe
   return seeds
 }
 
+/** Plays each seed with a generator of its own. Rejects at the first failure, and names its seed. */
+export async function forSeeds(
+  seeds: readonly number[],
+  play: (random: SeededRandom, seed: number) => unknown,
+): Promise<void> {
+  for (const seed of seeds) {
+    try {
+      await play(seededRandom(seed), seed)
+    } catch (cause) {
+      throw new Error(`seed ${seed}: ${String(cause)}`, { cause })
+    }
+  }
+}
+
 /**
  * Returns a generator (sfc32), by default for the run's seed. A fixed seed is for sample data and for regression cases.
  * The sequences must not change: test/sim/raft/regression-seeds.ts depends on them.
