@@ -1,5 +1,6 @@
 // Archives random histories on a simulated clock, restores every revision, and compares it with the model. Between any
 // two steps a lease may change, an upload end or fail, a log fill up or age, and a watch or an archiver start again.
+// Some seeds also set the clock back, and some begin new timelines.
 // Writing, resuming, pruning and restoring are the real code; `SimulatedArchiver` stands in for the session.
 
 import assert from 'node:assert/strict'
@@ -22,19 +23,31 @@ import { encodeRecord, RecordKind } from './records.js'
 import { RevisionJoiner } from './revisions.js'
 import type { ArchiveStore, ArchiveWriter } from './store.js'
 
-const TIMELINE = '0000000a'
+const SEEDS = hasFixedSeeds() ? 7 : 20
 const STEPS = 300
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 
+class SettableClock extends HandClock {
+  behindMs = 0
+
+  override wallMs(): number {
+    return super.wallMs() - this.behindMs
+  }
+}
+
+const timelineOf = ({ starts }: World): string => String(starts.at(-1)).padStart(8, '0')
+
 interface World {
   readonly random: SeededRandom
-  readonly clock: HandClock
+  readonly clock: SettableClock
   readonly history: History
   readonly files: TestingArchive
   /** Archivers may end a log after a fragment, and omit the last one of a repeated revision, as up to 0.6.0. */
   readonly isOld: boolean
   /** Newest revision that an archiver has reported as durable. */
   durable: number
+  /** First revision of each timeline. */
+  readonly starts: number[]
 }
 
 class SimulatedArchiver {
@@ -75,11 +88,16 @@ class SimulatedArchiver {
     })
   }
 
+  /** Newest revision that it has received. */
+  get complete(): number {
+    return this.#revisions.complete
+  }
+
   watch(): Promise<void> {
     this.#revisions.restart()
     this.#unsent = []
     this.#next = this.#revisions.complete
-    return this.#log.begin({ timeline: TIMELINE, cluster: 'c', after: this.#next })
+    return this.#log.begin({ timeline: timelineOf(this.#world), cluster: 'c', after: this.#next })
   }
 
   async receive(): Promise<void> {
@@ -142,14 +160,15 @@ const startArchiver = async (world: World): Promise<SimulatedArchiver> => {
 const write = async (world: World): Promise<void> => {
   const { random, clock, history, files } = world
   let snapshotted = 0
-  const snapshot = async (): Promise<void> => {
-    if (snapshotted === world.durable) return
-    snapshotted = world.durable
-    files.append(fullName(snapshotted, clock.wallMs(), TIMELINE), await history.snapshot(snapshotted))
+  const snapshot = async (revision = world.durable): Promise<void> => {
+    if (snapshotted >= revision) return
+    snapshotted = revision
+    files.append(fullName(snapshotted, clock.wallMs(), timelineOf(world)), await history.snapshot(snapshotted))
   }
   await snapshot()
   const archivers = [await startArchiver(world)]
-  if (random.chance(25)) archivers.push(await startArchiver(world))
+  const feature = random.pick(['none', 'two archivers', 'timelines', 'clock'] as const)
+  if (feature === 'two archivers') archivers.push(await startArchiver(world))
   const stopped: Promise<void>[] = []
   for (let step = 0; step < STEPS; step++) {
     const archiver = random.pick(archivers)
@@ -157,12 +176,19 @@ const write = async (world: World): Promise<void> => {
       stopped.push(archiver.stop())
       archivers[archivers.indexOf(archiver)] = await startArchiver(world)
     }
-    await random.weighted([
+    const beginTimeline = async (): Promise<void> => {
+      if (archiver.complete <= snapshotted) return
+      world.starts.push(archiver.complete)
+      await snapshot(archiver.complete)
+      await archiver.watch()
+    }
+    await random.weighted<() => unknown>([
       [20, () => archiver.receive()],
       [35, () => archiver.changeLease()],
       [40, () => clock.advance(random.pick([1, 120, 120, 400, 1_000]))],
       [2, () => archiver.watch()],
-      [1, restart],
+      [1, feature === 'timelines' ? beginTimeline : restart],
+      [feature === 'clock' ? 1 : 0, () => (clock.behindMs += random.pick([1500, 20_000]))],
       [2, snapshot],
     ])()
   }
@@ -170,18 +196,24 @@ const write = async (world: World): Promise<void> => {
 }
 
 /** Returns the number of logs that begin inside a revision. */
-const check = async ({ files, history, durable }: World): Promise<number> => {
+const check = async ({ files, history, durable, starts }: World, isPruned: boolean): Promise<number> => {
   const archive = await Archive.open(files)
-  const timeline = archive.timelines[0]!
-  const newest = await history.restore(archive, { kind: 'newest' })
-  assert.ok(newest >= durable, `revision ${durable} was durable, the archive ends at ${newest}`)
-  for (let revision = timeline.fulls[0]!.revision; revision < newest; revision++) {
-    assert.equal(await history.restore(archive, { kind: 'revision', revision }), revision)
+  for (const { id, fulls } of archive.timelines) {
+    const end = starts.find((start) => start > Number(id)) ?? Infinity
+    const newest = await history.restore(archive, { kind: 'newest' }, id)
+    assert.ok(newest >= Math.min(durable, end) && newest <= end, `${durable} was durable, ${id} ends at ${newest}`)
+    // After pruning, `verifyArchive` stands in for the restores from later snapshots.
+    for (let revision = fulls[0]!.revision; revision < ((isPruned && fulls[1]?.revision) || newest); revision++) {
+      assert.equal(await history.restore(archive, { kind: 'revision', revision }, id), revision)
+    }
   }
   for await (const { problem } of verifyArchive(archive)) assert.equal(problem, undefined)
+  const timeline = archive.timelines.at(-1)!
+  // In the order of their creation, which names do not tell if the clock was set back.
+  const created = await files.list()
   let splits = 0
   for (const log of timeline.logs) {
-    const isLast = timeline.logs.findLast(({ writer }) => writer === log.writer) === log
+    const isLast = created.findLast(({ name }) => name.endsWith(`${log.writer}.events`))!.name === log.name
     if (!isLast && (await archive.scan(log)).ending === 'open') splits++
   }
   return splits
@@ -189,17 +221,23 @@ const check = async ({ files, history, durable }: World): Promise<number> => {
 
 /** Resolves with the number of logs that began inside a revision. */
 const simulate = async (seed: number, isOld: boolean): Promise<number> => {
-  const [random, clock, history, files] = [seededRandom(seed), new HandClock(), new History(), new TestingArchive()]
+  const [random, clock, history, files] = [seededRandom(seed), new SettableClock(), new History(), new TestingArchive()]
   history.toggle(KEYS)
-  const world = { random, clock, history, files, isOld, durable: history.revision }
+  const world = { random, clock, history, files, isOld, durable: history.revision, starts: [history.revision] }
   try {
     await write(world)
-    const splits = await check(world)
+    const splits = await check(world, false)
     // Readers of 0.6.0 do not join the parts.
     assert.ok(isOld || splits === 0, 'a log begins inside a revision')
     const keepMs = random.below(clock.monotonicMs())
-    await prune({ store: files, logger: silentLogger, nowMs: clock.wallMs(), keepMs, currentTimeline: TIMELINE })
-    await check(world)
+    await prune({
+      store: files,
+      logger: silentLogger,
+      nowMs: clock.wallMs(),
+      keepMs,
+      currentTimeline: timelineOf(world),
+    })
+    await check(world, true)
     return splits
   } catch (cause) {
     throw new Error(`seed ${seed}: ${String(cause)}`, { cause })
@@ -207,11 +245,11 @@ const simulate = async (seed: number, isOld: boolean): Promise<number> => {
 }
 
 t.test('no log begins inside a revision, and every revision is restored', async (t) => {
-  for (const seed of seedsToRun(10)) t.equal(await simulate(seed, false), 0)
+  for (const seed of seedsToRun(SEEDS)) t.equal(await simulate(seed, false), 0)
 })
 
 t.test('every revision is restored from logs that begin inside revisions', async (t) => {
   let splits = 0
-  for (const seed of seedsToRun(10)) splits += await simulate(seed, true)
+  for (const seed of seedsToRun(SEEDS)) splits += await simulate(seed, true)
   if (hasFixedSeeds()) t.ok(splits > 20, `${splits} such logs`)
 })

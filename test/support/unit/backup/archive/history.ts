@@ -2,30 +2,58 @@
 
 import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.js'
 import { bucketOf } from '#src/backup/snapshot/index.js'
-import { concatBytes, EMPTY_BYTES, keyOf, NO_LEASE } from '#src/base/index.js'
+import { concatBytes, EMPTY_BYTES, keyOf, type LeaseId, NO_LEASE } from '#src/base/index.js'
 import { encodeKeyValue, encodeTombstone, etcdserverpb, mvccpb } from '#src/proto/index.js'
 import { encodeRevisionKey, type LeafRow, planSnapshotFile } from '#src/storage/index.js'
 
+interface Change {
+  readonly main: number
+  readonly name: string
+  readonly isDelete: boolean
+  readonly lease: LeaseId
+  readonly event: Uint8Array
+  readonly row: LeafRow
+}
+
 export class History {
   revision = 1
-  readonly #changes: { readonly main: number; readonly event: Uint8Array; readonly row: LeafRow }[] = []
-  readonly #live = new Set<string>()
+  readonly #changes: Change[] = []
+  readonly #live = new Map<string, { readonly created: number; readonly version: number }>()
 
   /** Adds a revision that deletes those of the keys that exist, and creates the others. */
   toggle(names: readonly string[]): void {
-    const main = ++this.revision
-    for (const [sub, name] of names.entries()) {
-      const key = keyOf(Buffer.from(name))
-      const isDelete = this.#live.delete(name)
-      if (!isDelete) this.#live.add(name)
-      const event = new mvccpb.Event()
-      event.type = isDelete ? 1 : 0
-      event.kv = isDelete
-        ? encodeKeyValue(key, 0, main, 0, EMPTY_BYTES, NO_LEASE)
-        : encodeKeyValue(key, main, main, 1, Buffer.from(`v${main}`), NO_LEASE)
-      const row = { key: encodeRevisionKey(main, sub, isDelete), value: isDelete ? encodeTombstone(key) : event.kv }
-      this.#changes.push({ main, event: mvccpb.EventCodec.encode(event), row })
-    }
+    this.revision++
+    for (const [sub, name] of names.entries()) this.#add(sub, name, this.#live.delete(name), NO_LEASE)
+  }
+
+  /** Adds a revision that writes the keys. */
+  put(names: readonly string[], lease: LeaseId): void {
+    this.revision++
+    for (const [sub, name] of names.entries()) this.#add(sub, name, false, lease)
+  }
+
+  #add(sub: number, name: string, isDelete: boolean, lease: LeaseId): void {
+    const [main, key] = [this.revision, keyOf(Buffer.from(name))]
+    const { created = main, version = 0 } = this.#live.get(name) ?? {}
+    if (!isDelete) this.#live.set(name, { created, version: version + 1 })
+    const event = new mvccpb.Event()
+    event.type = isDelete ? 1 : 0
+    event.kv = isDelete
+      ? encodeKeyValue(key, 0, main, 0, EMPTY_BYTES, NO_LEASE)
+      : encodeKeyValue(key, created, main, version + 1, Buffer.from(`v${main}`), lease)
+    const row = { key: encodeRevisionKey(main, sub, isDelete), value: isDelete ? encodeTombstone(key) : event.kv }
+    this.#changes.push({ main, name, isDelete, lease, event: mvccpb.EventCodec.encode(event), row })
+  }
+
+  /** All changes up to a revision. */
+  changes(revision: number): Change[] {
+    return this.#changes.filter(({ main }) => main <= revision)
+  }
+
+  /** The last change of each key that exists at a revision. */
+  live(revision: number): Change[] {
+    const last = new Map(this.changes(revision).map((change) => [change.name, change]))
+    return [...last.values()].filter(({ isDelete }) => !isDelete)
   }
 
   /** Events of the revisions `[from, to]`. */
@@ -33,8 +61,8 @@ export class History {
     return this.#changes.filter(({ main }) => main >= from && main <= to).map(({ event }) => event)
   }
 
-  async snapshot(revision: number): Promise<Uint8Array> {
-    const file = await planSnapshotFile([bucketOf('key', this.#rows(revision)), bucketOf('meta', [])])
+  async snapshot(revision: number, rows = this.#rows(revision)): Promise<Uint8Array> {
+    const file = await planSnapshotFile([bucketOf('key', rows), bucketOf('meta', [])])
     const chunks: Uint8Array[] = []
     for await (const chunk of file.chunks()) chunks.push(Buffer.from(chunk))
     return concatBytes(chunks)
@@ -44,11 +72,17 @@ export class History {
    * Restores the target and returns its revision.
    * @throws if the restore is refused, or its rows are not those of the history
    */
-  async restore(archive: Archive, target: RecoveryTarget): Promise<number> {
+  async restore(archive: Archive, target: RecoveryTarget, timeline?: string): Promise<number> {
     const onCorruption = (error: Error): never => {
       throw error
     }
-    const { state, revision, close } = await openPointInTime({ archive, target, bumpRevision: 0, onCorruption })
+    const { state, revision, close } = await openPointInTime({
+      archive,
+      target,
+      timeline,
+      bumpRevision: 0,
+      onCorruption,
+    })
     const rows: string[] = []
     for await (const slice of state.buckets.find(({ name }) => name === 'key')!.rows()) rows.push(...slice.map(textOf))
     await close()
@@ -58,11 +92,11 @@ export class History {
   }
 
   #rows(revision: number): LeafRow[] {
-    return this.#changes.filter(({ main }) => main <= revision).map(({ row }) => row)
+    return this.changes(revision).map(({ row }) => row)
   }
 }
 
 export const watchResponse = (events: Uint8Array[], fragment: boolean): Uint8Array =>
   etcdserverpb.WatchResponseCodec.encode(Object.assign(new etcdserverpb.WatchResponse(), { events, fragment }))
 
-const textOf = ({ key, value }: LeafRow): string => Buffer.concat([key, value]).toString('hex')
+export const textOf = ({ key, value }: LeafRow): string => Buffer.concat([key, value]).toString('hex')
