@@ -41,6 +41,9 @@ const outdated = async (
   const first = timeline.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
   if (first === undefined) return []
   const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
+  // Until the next log begins, only the one that ends at the snapshot tells the revision of a time. Names round down.
+  const isFollowed = timeline.logs.some(({ after, timeMs }) => after >= first.revision && timeMs + 1000 <= oldestMs)
+  const outdatedRevision = isFollowed ? first.revision : first.revision - 1
   for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
       // Logs that begin at one revision are in the wrong order if the clock was set back.
@@ -50,11 +53,11 @@ const outdated = async (
       if (log.after >= first.revision) break
       if (next?.after === first.revision && (await endsInsideRevision(archive, log))) continue
       // The last log of an archiver may still grow.
-      if (next !== undefined && next.after <= first.revision) names.push(log.name)
+      if (next !== undefined && next.after <= outdatedRevision) names.push(log.name)
       else if (
         next === undefined &&
         log.timeMs < oldestMs &&
-        (await isBefore(archive, log, first.revision, oldestMs))
+        (await isBefore(archive, log, outdatedRevision, oldestMs))
       ) {
         names.push(log.name)
       }
