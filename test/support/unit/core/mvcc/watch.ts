@@ -1,6 +1,6 @@
 // A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this directory.
 
-import { bytesOfKey, type Key, NO_LEASE } from '#src/base/index.js'
+import { bytesOfKey, type Key, type LentBytes, NO_LEASE } from '#src/base/index.js'
 import { closeSource, type Status } from '#src/env/index.js'
 import { encodeDeletion, encodeKeyValue, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '#src/proto/index.js'
 import type { PinHolder } from '#src/core/mvcc/read/read-pins.js'
@@ -21,6 +21,8 @@ export const bytes = (text: string): Uint8Array => bytesOfKey(key(text))
 export interface Operation {
   readonly kind: 'put' | 'delete'
   readonly key: Key
+  /** Replaces the value of the transaction for this put. */
+  readonly value?: Uint8Array
 }
 export const put = (name: string): Operation => ({ kind: 'put', key: key(name) })
 export const del = (name: string): Operation => ({ kind: 'delete', key: key(name) })
@@ -56,10 +58,10 @@ export class MemorySource implements WatchSource {
    * Applies one transaction; deletes of missing keys are left out. Returns no changes, and makes no revision, when
    * nothing changed.
    */
-  commit(operations: readonly Operation[], value: Uint8Array = bytes('v')): Change[] {
+  commit(operations: readonly Operation[], common: Uint8Array = bytes('v')): Change[] {
     const main = this.revision + 1
     const changes: Change[] = []
-    for (const { kind, key: name } of operations) {
+    for (const { kind, key: name, value = common } of operations) {
       const lives = this.#lives.get(name) ?? []
       const last = lives.at(-1)
       const alive = last?.kv !== undefined
@@ -180,6 +182,10 @@ export class TestSink implements WatchSink {
   overflows = 0
   /** Set when the source of a large response has failed. */
   failure: Status | undefined
+  /** Number of blocks of large responses that the client takes before it pauses. */
+  blocksLeft = Infinity
+  /** Called with all that the source of a large response yields. */
+  onPulled: ((item: LentBytes | Promise<void> | undefined) => void) | undefined
   /** Pieces of the first response, if that is a large one. */
   #pieces: Uint8Array[] = []
   #pulledBytes = 0
@@ -233,8 +239,10 @@ export class TestSink implements WatchSink {
   #pull({ source }: LargeWatchResponse): etcdserverpb.WatchResponse | undefined {
     // Polls instead of waiting for a promise, so that tests can stay synchronous.
     while (this.#pulledBytes < source.sizeBytes) {
+      if (this.blocksLeft-- <= 0) return undefined
       const { done, value } = source.blocks.next()
       if (done === true && (this.failure ??= value) === undefined) throw new Error('a source gave less than its size')
+      if (done !== true) this.onPulled?.(value)
       this.#isPulling = !(value instanceof Uint8Array)
       if (!(value instanceof Uint8Array)) return undefined
       this.#pieces.push(value)

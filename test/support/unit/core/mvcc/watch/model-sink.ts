@@ -1,0 +1,149 @@
+// One stream of hub-property.test.ts. It checks each response at the moment when the hub sends it, and the memory that
+// the stream takes. The client checks the events later, when it reads them.
+
+import { SMALL_BYTES } from '#src/core/mvcc/watch/backlog.js'
+import type { WatchHub } from '#src/core/mvcc/watch/hub.js'
+import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
+import { type HubStream, STALLED_MS } from '#src/core/mvcc/watch/stream.js'
+import type { etcdserverpb } from '#src/proto/index.js'
+import type { SeededRandom } from '../../../base.js'
+import { check } from '../search/check.js'
+import { sizeOf, TestSink } from '../watch.js'
+import type { ModelMemory } from './model-memory.js'
+
+export interface SinkRun {
+  readonly random: SeededRandom
+  readonly hub: WatchHub
+  readonly memory: ModelMemory
+  readonly nowMs: number
+  readonly controlWhileFullMax: number
+  /** Chance that a call ends within `send`. */
+  readonly breakPercent: number
+  /** Users who may not watch now. */
+  readonly denied: ReadonlySet<string | undefined>
+  count(what: 'sent' | 'large' | 'waited' | 'called' | 'stalled' | 'overflows' | 'broken' | 'revoked'): void
+}
+
+export class ModelSink extends TestSink {
+  readonly stream: HubStream
+  /** The users of the stream's watchers, by watch ID. A watcher that a compaction has canceled has none. */
+  readonly users = new Map<bigint, string | undefined>()
+  readonly #run: SinkRun
+  readonly #end: () => void
+  readonly #receive: (response: etcdserverpb.WatchResponse) => void
+  /** Granted claims of more than `SMALL_BYTES` that no response has used. */
+  #grants = 0
+  #controlWhileFull = 0
+  /** `heldBytes` at each rest of the hub, and the number of responses that were sent before it. */
+  readonly #rests: { nowMs: number; heldBytes: number; sent: number }[] = []
+  #sent = 0
+
+  /** `end` closes the stream. `receive` takes the answers that leave within `send`, as on an idle connection. */
+  constructor(
+    run: SinkRun,
+    markBytes: number,
+    end: () => void,
+    receive: (response: etcdserverpb.WatchResponse) => void,
+  ) {
+    super(markBytes)
+    const { hub, memory } = run
+    const stream = hub.openStream(this, run.nowMs)
+    const [claim, onTurn] = [stream.claim.bind(stream), stream.onTurn.bind(stream)]
+    stream.claim = (sizeBytes) => {
+      const isGranted = memory.claim(this, sizeBytes, hub.backlogBytes)
+      check(claim(sizeBytes) === isGranted, 'a claim of memory got the wrong answer')
+      if (!isGranted) run.count('waited')
+      else if (sizeBytes > SMALL_BYTES) this.#grants++
+      return isGranted
+    }
+    stream.onTurn = () => {
+      memory.onCalled(this, hub.backlogBytes)
+      run.count('called')
+      onTurn()
+    }
+    this.stream = stream
+    this.#run = run
+    this.#end = end
+    this.#receive = receive
+  }
+
+  /** Size of the unread responses that are in memory, which large ones are not. */
+  get heldBytes(): number {
+    return this.responses.reduce((sum, one) => sum + (one instanceof LargeWatchResponse ? 0 : sizeOf(one)), 0)
+  }
+
+  override send(response: etcdserverpb.WatchResponse): boolean {
+    const run = this.#run
+    const { watchId, created, canceled, cancelReason, compactRevision } = response
+    check(!this.stream.closed, 'a closed stream was sent a response')
+    const isAnswer = created || (canceled && compactRevision === 0 && cancelReason === '')
+    if (response instanceof LargeWatchResponse || response.events.length > 0) this.#checkEvents(response)
+    else if (!created && cancelReason !== '') {
+      check(run.denied.has(this.users.get(watchId)), 'a watcher with permission was canceled')
+      run.count('revoked')
+    } else check(isAnswer || !this.full, 'a full stream was sent something that can wait')
+    if (compactRevision > 0) this.users.set(watchId, undefined)
+    else if (canceled) this.users.delete(watchId)
+
+    if (!this.full) this.#controlWhileFull = 0
+    check(this.#controlWhileFull <= run.controlWhileFullMax, 'a stream outlived its limit of unread answers')
+    const hasRoom = super.send(response)
+    if (isAnswer && !hasRoom) this.#controlWhileFull++
+    this.#sent++
+    run.count('sent')
+    if (isAnswer && this.responses.length === 1 && run.random.chance(50)) this.#receive(this.read()[0]!)
+    if (run.random.chance(run.breakPercent)) {
+      run.count('broken')
+      this.#end()
+    }
+    return hasRoom
+  }
+
+  override onOverflow(): void {
+    check(this.#controlWhileFull > this.#run.controlWhileFullMax, 'a stream overflowed below its limit')
+    this.#run.count('overflows')
+    this.#end()
+  }
+
+  onStalled(): void {
+    const { nowMs, memory } = this.#run
+    const recent = this.#rests.filter((rest) => nowMs - rest.nowMs < STALLED_MS)
+    check(this.stream.closed, 'a stalled stream is still open')
+    check(this.heldBytes > 0 && memory.waiting.size > 0, 'a stream was ended although nobody waits for its memory')
+    check(
+      recent.every((rest) => rest.heldBytes === this.heldBytes),
+      'a stream was ended before it had stalled for long',
+    )
+    this.#run.count('stalled')
+    this.#end()
+  }
+
+  /** Called after a tick, when the hub has no work left. */
+  checkAtRest(): void {
+    const { nowMs, memory, denied } = this.#run
+    const { stream, heldBytes } = this
+    const large = this.responses.filter((one) => one instanceof LargeWatchResponse)
+    check(stream.largeCount === large.length, 'large responses are miscounted')
+    check(stream.unpulledBytes === this.bufferedBytes - heldBytes, 'unpulled bytes are miscounted')
+    check(stream.watcherCount === this.users.size, 'the watchers of a stream are miscounted')
+    for (const user of this.users.values()) check(!denied.has(user), 'a watcher outlived its permission')
+    const old = this.#rests.findLast((rest) => nowMs - rest.nowMs >= STALLED_MS)
+    const isStalled = heldBytes > 0 && old?.heldBytes === heldBytes && old.sent === this.#sent
+    check(!isStalled || memory.waiting.size === 0, 'a stalled stream keeps memory that others wait for')
+    this.#rests.push({ nowMs, heldBytes, sent: this.#sent })
+  }
+
+  #checkEvents(response: etcdserverpb.WatchResponse): void {
+    const { memory, denied } = this.#run
+    check(!denied.has(this.users.get(response.watchId)), 'events were sent without permission')
+    const previous = this.responses.at(-1)
+    if (previous?.fragment === true) return check(previous.watchId === response.watchId, 'fragments were interrupted')
+    if (response instanceof LargeWatchResponse) {
+      this.#run.count('large')
+      if (this.responses.some((other) => other instanceof LargeWatchResponse)) return
+    } else if (response.events[0]!.length > SMALL_BYTES) check(this.#grants-- > 0, 'a large event has no claim')
+    check(!this.full, 'a full stream was sent events')
+    const bytesMax = Math.max(SMALL_BYTES, Math.min(memory.backlogBytes, memory.ceilingBytes))
+    check(this.heldBytes <= bytesMax, 'a stream that fills the backlog was sent events')
+  }
+}
