@@ -109,6 +109,11 @@ export class Model {
     return this.changes.filter((change) => change.main > compactRevision || available.has(change))
   }
 
+  /** Returns the rows of etcd's bucket `key`. */
+  etcdRows(): { key: Uint8Array; value: Uint8Array }[] {
+    return this.#rowsIn(this.compactRevision, false).map((row) => ({ key: storedKey(row), value: storedValue(row) }))
+  }
+
   /** `isWhole` counts the puts that etcd loses. */
   hashKv(at: number, isWhole: boolean): number {
     const kept = new Set(this.live(at))

@@ -17,6 +17,8 @@ const NOISE = Buffer.alloc(2 * PIECE_BYTES, seededRandom(1).bytes(65_537))
 const FRAMING_BYTES = 64
 
 export class Draws {
+  /** Whether the run begins with more keys than one step of a walk, count, ranking or deletion takes. */
+  readonly isCrowded: boolean
   readonly #random: SeededRandom
   readonly #keysPerLetter: number
   /** Without wide deletions keys live long, so that rows lose their revisions one by one. */
@@ -25,6 +27,7 @@ export class Draws {
   /** What is left for values above a block, and for transactions of many keys. They make all later steps slow. */
   #hugeBytes: number
   #bulkKeys: number
+  #bursts: number
 
   /** `isLarge`: the run may have values of a MiB, or thousands of keys. */
   constructor(random: SeededRandom, isLarge: boolean) {
@@ -38,6 +41,8 @@ export class Draws {
     this.#widePercent = pick([0, 5, 100])
     this.#hugeBytes = isLarge && chance(5) ? 6 * PIECE_BYTES : pick([0, 0, 2 * BLOCK_BYTES])
     this.#bulkKeys = isLarge && chance(10) ? 1500 : 0
+    this.#bursts = isLarge && chance(20) ? 2 : 0
+    this.isCrowded = isLarge && chance(10)
     this.#sizes = [
       [pick([10, 60]), () => below(20)],
       [pick([0, 40, 80]), () => below(3000)],
@@ -60,6 +65,21 @@ export class Draws {
     const prefix = this.name()
     this.#bulkKeys -= length
     return Array.from({ length }, (_, i) => key(`${prefix}/${i}`))
+  }
+
+  /** Returns the keys that a crowded run begins with: many short ones, or fewer long ones. Some are repeated. */
+  crowd(): Key[] {
+    const { below, chance } = this.#random
+    const [length, padding] = chance(50) ? [3000, ''] : [1000, '.'.repeat(600)]
+    return Array.from({ length }, () => below(2 * length)).map((n) => key(`${'abcde'[n % 5]!}${n}${padding}`))
+  }
+
+  /** Returns the values of a revision that a watcher receives in several blocks; mostly none. */
+  burst(): Uint8Array[] {
+    const { below, chance } = this.#random
+    if (this.#bursts === 0 || !chance(10)) return []
+    this.#bursts--
+    return Array.from({ length: 16 }, () => NOISE.subarray(below(1000), 1000 + below(40_000)))
   }
 
   value(): Uint8Array {
@@ -92,11 +112,15 @@ export class Draws {
   }
 
   query({ revision, compactRevision }: Model): RangeQuery {
-    const query = new RangeQuery(this.#random.chance(20) ? key('\0') : this.name(), this.end())
+    const query =
+      this.isCrowded && this.#random.chance(60)
+        ? new RangeQuery(key('\0'), this.#random.pick([OPEN_END, key('e5')]))
+        : new RangeQuery(this.#random.chance(20) ? key('\0') : this.name(), this.end())
     if (this.#random.chance(60))
       query.revision = Math.max(compactRevision, 0) + this.#random.below(revision - compactRevision + 2)
     if (this.#random.chance(5)) query.revision = this.#random.below(revision + 3) - 1
     if (this.#random.chance(40)) query.limit = this.#random.below(5) - 1
+    if (this.isCrowded && this.#random.chance(70)) query.limit = this.#random.pick([2, 30, 100, 600])
     query.countOnly = this.#random.chance(10)
     query.keysOnly = this.#random.chance(25)
     query.order = this.#random.below(3) as SortOrder

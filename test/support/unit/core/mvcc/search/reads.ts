@@ -16,6 +16,8 @@ export function range(run: Run, query = run.draws.query(run.model)): void {
   const expected = run.model.range(query)
   run.await(read(run, query, expected, false))
   run.await(read(run, query, expected, true))
+  const atOnce = expected.kind === 'ok' ? run.store.tryGet(query) : undefined
+  if (atOnce !== undefined) sameRange(run, { kind: 'ok', revision: run.store.revision, ...atOnce }, expected, 'get')
   if (run.backend.fetch === undefined) sameRange(run, rangeOf(run.store, query), expected, 'range in one go')
 }
 
@@ -63,7 +65,13 @@ export async function list(run: Run): Promise<void> {
   for (let from = key('\0'); !store.isClosed && store === run.store; await run.clock.yieldTurn()) {
     const query = Object.assign(new RangeQuery(from, OPEN_END), { limit, revision })
     const expected = model.range(query)
-    await read(run, query, expected, random.chance(80))
+    const page = read(run, query, expected, random.chance(80))
+    if (random.chance(store.aheadBytes > 0 ? 30 : 5)) {
+      const bytesMax = random.below(store.aheadBytes || 20_000)
+      run.log.pageLists.resize(bytesMax)
+      check(store.aheadBytes <= bytesMax, 'values that were read ahead yield to a lower limit')
+    }
+    await page
     if (expected.kind !== 'ok' || !expected.more) return
     from = nextKey(keyOfKeyValue(expected.kvs.at(-1)!))
   }

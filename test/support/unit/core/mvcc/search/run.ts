@@ -144,6 +144,7 @@ export class Run {
     }
     await this.#until(isQuiet, 'reads and background work end', true)
     await this.#until(() => watchers.areCurrent, 'watchers get all events', true)
+    await this.#until(() => watchers.backlogBytes === 0, 'the hub frees its memory', true)
     check(store.writingBytes === 0, 'nothing is left to be written')
     this.#lookAgain()
   }
@@ -287,6 +288,7 @@ export class Run {
     this.backend = backend
     // On a low disk a compaction only marks revisions, and leaves the rest to a defragmentation.
     if (random.chance(30)) backend.spareBytes = async () => random.pick([0, 0, 10_000])
+    if (random.chance(30)) this.#misread(backend)
     if (random.chance(15)) return
     // A defragmentation then has many passes, as that of a large store.
     const makeRoom = backend.makeRoom?.bind(backend)
@@ -294,6 +296,20 @@ export class Run {
     backend.makeRoom = async () => {
       for (let turns = random.below(12); turns > 0; turns--) await clock.yieldTurn()
       return Math.min((await makeRoom?.()) ?? Infinity, 1 + random.below(bytesMax))
+    }
+  }
+
+  /** Has some reads of single values fail, or return a wrong bit. The store must then read the whole row. */
+  #misread(backend: Backend): void {
+    const { below, chance } = this.random
+    const readAt = backend.readAt?.bind(backend)
+    if (readAt === undefined) return
+    backend.readAt = (address, target) => {
+      const isRead = readAt(address, target)
+      if (!isRead || chance(80)) return isRead
+      this.count('misread')
+      target[below(target.length)]! ^= 1
+      return chance(50)
     }
   }
 
@@ -306,7 +322,7 @@ export class Run {
       cacheBytes: this.draws.cacheBytes(),
       indexesAtOnce: random.chance(50),
       compactionBatchLimit: 1 + random.below(random.pick([30, 30, 2000])),
-      compactionSleepMs: random.pick([0, 10]),
+      compactionSleepMs: random.pick([0, 0, 10, 100]),
       onLeasedKey: (name: Key, lease: LeaseId) => leases.set(name, lease),
       onFailure: this.#fail,
     }

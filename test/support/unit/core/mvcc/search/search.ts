@@ -2,17 +2,27 @@
 // in later turns, among the next steps. Each run draws its own weights of the steps, so that rare meetings are frequent
 // in some.
 
+import { equalBytes } from '#src/base/index.js'
 import { isDeadRowKey } from '#src/core/mvcc/log/chunk.js'
+import { measureRevisions, type RevisionRow, RevisionRows, scanRevisions } from '#src/core/mvcc/log/revision-rows.js'
 import { NoRoom } from '#src/storage/values/disk-room.js'
 import { type SeededRandom, seededRandom } from '../../../base.js'
-import { MemoryBackend, openStore, rangeOf } from '../../mvcc.js'
+import { MemoryBackend, openStore, rangeOf, RowList } from '../../mvcc.js'
 import { check } from './check.js'
 import { allKeys, compare, gets, hash, history, list, range, sameRange } from './reads.js'
 import { revisionId } from './rows.js'
 import { Run, type SearchOptions } from './run.js'
-import { compact, fill, txn } from './writes.js'
+import { conditions, slowRange } from './views.js'
+import { compact, fill, thinOut, txn } from './writes.js'
 
 const STEPS_PER_RUN = 200
+/** Steps are slow among thousands of keys. */
+const STEPS_PER_CROWDED_RUN = 50
+/**
+ * Counted beside the steps: hashes that met a put which etcd loses, views whose pin expired or whose client left, and
+ * faulty reads of single values.
+ */
+const EVENTS = ['lost', 'revoked', 'canceled', 'misread']
 
 /** The steps, with their usual weights. */
 const STEPS: Record<string, readonly [number, (run: Run) => Promise<void> | void]> = {
@@ -20,6 +30,8 @@ const STEPS: Record<string, readonly [number, (run: Run) => Promise<void> | void
   range: [20, range],
   gets: [10, gets],
   compare: [3, compare],
+  slowRange: [4, slowRange],
+  conditions: [2, conditions],
   list: [2, (run) => run.await(list(run))],
   hash: [7, hash],
   history: [4, history],
@@ -52,11 +64,13 @@ const PARTS = [
   ['compact', 'defragment', 'collect', 'write', 'overlap', 'crash'],
   ['compact', 'reclaim', 'wait', 'space', 'send', 'work', 'crash'],
   ['watch', 'install', 'commit', 'turn'],
-  ['gets', 'list', 'compare', 'watch', 'commit', 'age', 'resize'],
+  ['gets', 'list', 'compare', 'conditions', 'watch', 'commit', 'age', 'resize'],
+  ['slowRange', 'conditions', 'compact', 'install', 'restart', 'wait', 'work'],
 ]
+const CROWDED_PART = ['range', 'slowRange', 'list', 'commit']
 
-function drawWeights({ chance, pick }: SeededRandom): [number, string][] {
-  const part = chance(80) ? pick(PARTS) : undefined
+function drawWeights({ chance, pick }: SeededRandom, isCrowded: boolean): [number, string][] {
+  const part = isCrowded ? CROWDED_PART : chance(80) ? pick(PARTS) : undefined
   const factorOf = (name: string): number => {
     if (name === 'txn') return 4
     if (part === undefined) return pick([0, 4, 4, 8])
@@ -66,24 +80,25 @@ function drawWeights({ chance, pick }: SeededRandom): [number, string][] {
 }
 
 /**
- * Returns how often each step was taken, and under `lost` the hashes that met a put which etcd loses.
+ * Returns how often each step was taken, and each of `EVENTS` happened.
  * @throws Error with the seed that has failed
  */
 export async function searchStore(seeds: readonly number[], options: SearchOptions): Promise<Record<string, number>> {
-  const counts = Object.fromEntries([...Object.keys(STEPS), 'lost'].map((name) => [name, 0]))
+  const counts = Object.fromEntries([...Object.keys(STEPS), ...EVENTS].map((name) => [name, 0]))
   for (const seed of seeds) {
     const random = seededRandom(seed)
     const run = new Run(random, options, (what) => counts[what]!++)
-    const weights = drawWeights(random)
+    const weights = drawWeights(random, run.draws.isCrowded)
     let step = 0
     try {
       await run.open()
       fill(run)
-      for (; step < STEPS_PER_RUN; step++) {
+      for (; step < (run.draws.isCrowded ? STEPS_PER_CROWDED_RUN : STEPS_PER_RUN); step++) {
         const name = random.weighted(weights)
         run.count(name)
         await STEPS[name]![1](run)
       }
+      if (run.draws.isCrowded) await thinOut(run)
       await end(run)
     } catch (cause) {
       throw new Error(`SEED=${seed}, step ${step}: ${String(cause)}`, { cause })
@@ -136,7 +151,7 @@ async function reopen(run: Run): Promise<void> {
 async function install(run: Run): Promise<void> {
   const { below, chance, pick } = run.random
   for (let count = below(6); count > 0; count--) {
-    await STEPS[pick(['watch', 'watch', 'watch', 'range', 'list'])]![1](run)
+    await STEPS[pick(['watch', 'watch', 'watch', 'range', 'slowRange', 'list'])]![1](run)
     await run.turn()
   }
   if (chance(70)) run.watchers.stall()
@@ -172,11 +187,31 @@ async function settle(run: Run): Promise<void> {
   sameRange(run, rangeOf(restarted, allKeys()), model.range(allKeys()), 'after a start')
 }
 
+/** Exports the rows in etcd's form, and imports them again. */
+async function checkExport({ model, rows }: Run): Promise<void> {
+  const expected = model.etcdRows()
+  const [source, imported] = [new MemoryBackend(), new MemoryBackend()]
+  await source.write(rows.all)
+  const [packer, sink] = [new RevisionRows(), new RowList()]
+  for await (const slice of scanRevisions(source)) for (const row of slice) packer.add(sink, row)
+  packer.finish(sink)
+  await imported.write(sink.rows)
+  const found: RevisionRow[] = []
+  for await (const slice of scanRevisions(imported)) found.push(...slice)
+  const isSame = ({ key, value }: RevisionRow, i: number): boolean =>
+    equalBytes(key, found[i]!.key) && equalBytes(value, found[i]!.value)
+  check(found.length === expected.length && expected.every(isSame), 'an export and an import keep the rows of etcd')
+  const sizes: number[][] = []
+  await measureRevisions(source, (...pair) => sizes.push(pair))
+  check(sizes.join() === expected.map(({ key, value }) => [key.length, value.length]).join(), 'sizes of an export')
+}
+
 /** Checks that a defragmentation leaves no dead revision, and frees the bytes that were not in use. */
 async function end(run: Run): Promise<void> {
   const { store } = run
   run.freeBytes = Infinity
   await settle(run)
+  await checkExport(run)
   const { inUseBytes } = store
   run.await(store.defragment())
   await settle(run)

@@ -32,6 +32,8 @@ interface Client {
   readonly sink: TestSink
   readonly stream: HubStream
   readonly readPercent: number
+  /** Blocks of large responses that it takes in one turn. */
+  readonly blocksMax: number
   readonly watchers: Map<bigint, Watcher>
 }
 
@@ -61,6 +63,7 @@ export class Watchers {
       revisionBytes: bytes(),
       backlogBytes: pick([bytes(), 2 ** 28]),
     }
+    const memoryBytes = pick([bytes(), Infinity])
     this.#model = model
     this.#random = random
     this.#fetchPercent = pick(FETCH_PERCENTS)
@@ -70,9 +73,14 @@ export class Watchers {
       scheduler: schedulerOf(clock),
       fragmentBytes: bytes(),
       progressIntervalMs: 100,
+      memory: { outputFloorBytes: memoryBytes, outputBytesMax: () => memoryBytes, hasRoomFor: () => true },
       limits: chance(80) ? limits : {},
     })
     store.onCommit({ onTxn: (revision, changes) => this.#hub.publish(revision, changes) })
+  }
+
+  get backlogBytes(): number {
+    return this.#hub.backlogBytes
   }
 
   /** Whether each watcher has all its events. */
@@ -116,6 +124,7 @@ export class Watchers {
     for (const client of this.#clients) {
       if (!isEager && !chance(client.readPercent)) continue
       const { sink, stream } = client
+      sink.blocksLeft = isEager ? Infinity : client.blocksMax
       const wasFull = sink.full
       for (const response of sink.read(isEager ? undefined : 1 + below(4))) this.#receive(client, response)
       if (sink.failure !== undefined) {
@@ -152,6 +161,7 @@ export class Watchers {
       sink,
       stream: this.#hub.openStream(sink, this.#nowMs),
       readPercent: pick([2, 30, 100]),
+      blocksMax: pick([1, Infinity]),
       watchers: new Map(),
     }
     this.#clients.add(client)

@@ -1,7 +1,9 @@
 // The transactions and compactions of the search.
 
 import { type Key, NO_LEASE } from '#src/base/index.js'
-import { value } from '../../mvcc.js'
+import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
+import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
+import { key, value } from '../../mvcc.js'
 import { storedValue } from '../model.js'
 import { check } from './check.js'
 import { checkChange, range } from './reads.js'
@@ -17,6 +19,11 @@ export async function txn(run: Run): Promise<void> {
     txn.put(name, value(name), NO_LEASE)
     model.put(main, sub++, name, value(name), NO_LEASE)
   }
+  for (const bytes of run.draws.burst()) {
+    const name = run.draws.name()
+    txn.put(name, bytes, NO_LEASE)
+    model.put(main, sub++, name, bytes, NO_LEASE)
+  }
   for (let i = run.random.chance(60) ? 1 : run.random.below(6); i > 0; i--) {
     if (run.random.chance(run.putPercent)) {
       const last = model.changes.at(-1)
@@ -28,12 +35,7 @@ export async function txn(run: Run): Promise<void> {
       model.put(main, sub++, name, bytes, lease)
     } else {
       const name = run.draws.name()
-      const end = run.draws.deletionEnd(name)
-      const expected = model.inRange(main, name, end).map((change) => change.key)
-      const deleted: Key[] = []
-      await run.complete(txn.deleteSteps(name, end, (gone) => deleted.push(gone)))
-      check(deleted.join() === expected.join(), `deleted ${deleted.join()}, not ${expected.join()}`)
-      for (const gone of deleted) model.delete(main, sub++, gone)
+      sub += await deleteRange(run, txn, sub, name, run.draws.deletionEnd(name))
     }
     if (run.random.chance(5)) range(run)
     if (run.random.chance(20)) await run.turn()
@@ -56,12 +58,42 @@ export async function txn(run: Run): Promise<void> {
 
 /** Puts many keys, with nothing in between. */
 export function fill({ store, model, draws, random }: Run): void {
+  for (const names = draws.isCrowded ? draws.crowd() : []; names.length > 0;) {
+    const [txn, main] = [store.beginWrite(), ++model.revision]
+    for (const [sub, name] of names.splice(0, 1 + random.below(20)).entries()) {
+      const [bytes, lease] = [random.bytes(random.below(3)), draws.lease()]
+      txn.put(name, bytes, lease)
+      model.put(main, sub, name, bytes, lease)
+    }
+    txn.end()
+  }
   for (let count = random.pick([0, 40, 80]); count > 0; count--) {
     const [txn, name, bytes] = [store.beginWrite(), draws.name(), draws.value()]
     txn.put(name, bytes, NO_LEASE)
     model.put(++model.revision, 0, name, bytes, NO_LEASE)
     txn.end()
   }
+}
+
+/** Deletes most keys of a crowded run, which takes several steps. */
+export async function thinOut(run: Run): Promise<void> {
+  const { model } = run
+  const txn = run.store.beginWrite()
+  const count = await deleteRange(run, txn, 0, key('b'), OPEN_END)
+  txn.end()
+  if (count > 0) model.revision++
+}
+
+/** Returns the number of deleted keys. The first one gets the sub revision `sub`. */
+async function deleteRange(run: Run, txn: WriteTxn, sub: number, from: Key, end: Key | undefined): Promise<number> {
+  const { model } = run
+  const main = model.revision + 1
+  const expected = model.inRange(main, from, end).map((change) => change.key)
+  const deleted: Key[] = []
+  await run.complete(txn.deleteSteps(from, end, (gone) => deleted.push(gone)))
+  check(deleted.join() === expected.join(), `deleted ${deleted.length} keys, not the ${expected.length} of the range`)
+  for (const [i, gone] of deleted.entries()) model.delete(main, sub + i, gone)
+  return deleted.length
 }
 
 export function compact(run: Run): void {
