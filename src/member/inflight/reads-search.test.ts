@@ -23,7 +23,7 @@ interface Request {
 }
 
 interface Reader {
-  readonly isProbe: boolean
+  readonly readsNoData: boolean
   /** Requests that were sent for it. */
   readonly requests: Request[]
   /** Its confirmed read index. */
@@ -98,7 +98,7 @@ class BarrierRun {
 
   #read(): void {
     const [random, committed] = [this.#random, this.#committed]
-    const reader: Reader = { isProbe: random.chance(25), requests: [] }
+    const reader: Reader = { readsNoData: random.chance(25), requests: [] }
     if (this.#refuses) reader.due = errors.stopped
     else if (this.#readers.size >= this.#limits.waitersMax) reader.due = errors.tooManyRequests
     this.#readers.add(reader)
@@ -107,12 +107,12 @@ class BarrierRun {
       assert.equal(result, reader.due)
     }
     const onReady = (): void => {
-      assert(reader.isProbe || this.#applied >= committed, 'a read is stale')
+      assert(reader.readsNoData || this.#applied >= committed, 'a read is stale')
       end('ready')
       if (random.chance(this.#slowPercent)) this.#clock.skip(REQUEST_MS)
       if (random.chance(15)) this.#read()
     }
-    this.#barrier.wait({ isProbe: reader.isProbe, onReady, onFailed: end })
+    this.#barrier.wait({ readsNoData: reader.readsNoData, onReady, onFailed: end })
   }
 
   #onRequest(context: Uint8Array): void {
@@ -135,7 +135,7 @@ class BarrierRun {
 
   #expectReady(withProbes: boolean): void {
     for (const reader of this.#undecided)
-      if (reader.index !== undefined && (reader.index <= this.#applied || (withProbes && reader.isProbe)))
+      if (reader.index !== undefined && (reader.index <= this.#applied || (withProbes && reader.readsNoData)))
         reader.due = 'ready'
   }
 
@@ -217,7 +217,7 @@ function playReplicaLag(random: SeededRandom): void {
   for (let step = 0; step < STEPS; step++) {
     clock.skip(10)
     random.weighted<() => unknown>([
-      [probes, () => lag.probe()],
+      [probes, () => lag.measure()],
       [1, answer],
       [1, () => committed++],
       [1, () => (machine.appliedIndex = index(Math.min(committed, machine.appliedIndex + random.below(4))))],
