@@ -53,7 +53,7 @@ export class Bystander {
         this.#stream('Watch/Watch', { create_request: { key } }, async (next) => {
           const reason = (await next())?.cancel_reason
           if (reason !== '') throw new Error(reason)
-          await call('KV/Put', { key })
+          await call('KV/Put', { key, value: VALUE })
           if ((await next())?.events.length !== 1) throw new Error('no event')
         }),
       delete: () => call('KV/DeleteRange', { key }),

@@ -43,6 +43,8 @@ export class Bystander {
   readonly calls: Call[] = []
   /** Member that gets the next calls. */
   to: Machine
+  /** Whether its watches get a value of 100 kB. Beside a slow disk, those puts would be a pressure of their own. */
+  watchesLarge = false
   readonly #world: World
   readonly #client: Client
   /** The ledger expects no record of the writes below `queue/`. */
@@ -170,8 +172,9 @@ export class Bystander {
     const options = { patienceMs: CALL_MS }
     return this.#record('watch', async (to) => {
       let outcome: Outcome<object> | undefined
+      const value = Buffer.alloc(this.watchesLarge ? LARGE_BYTES : 0, 'b')
       const write = async (): Promise<void> => {
-        const put = await this.#client.call(to, KV.put, messageOf(PutRequest, { key }), options)
+        const put = await this.#client.call(to, KV.put, messageOf(PutRequest, { key, value }), options)
         if (typeof put === 'string') outcome ??= put
       }
       const end = await this.#client.stream(to, WATCH.watch, request, options, (response) => {

@@ -209,6 +209,7 @@ class Scene {
     const { stalledDisks, crowd, slowWatchers, slowReaders } = (this.#conditions = conditions)
     const lasts = (name: keyof Conditions) => () => this.#conditions[name] === conditions[name]
     this.#setSpeeds(conditions)
+    this.#bystanders[this.#plan.busy]!.watchesLarge = crowd === undefined && (slowWatchers ?? slowReaders) !== undefined
     for (const [i, machine] of this.#machines.entries()) {
       const end = this.#stalls.get(machine)
       if (stalledDisks?.of.includes(i)) this.#stalls.set(machine, end ?? machine.disks.stall())

@@ -3,6 +3,9 @@
 // At `bytesMax` nothing is dropped and no client waits for another. Every stream and response becomes small instead, and
 // the events wait in the history. One event cannot be made smaller, so large ones borrow memory. When that is used up
 // too, their streams wait in order of arrival, and those whose clients read nothing are ended.
+//
+// A stream that keeps up passes that queue with one event at a time. All such events share a reserve of
+// `outputFloorBytes` beyond the limit. Rejected: one event for every empty stream. Thousands may stall at once.
 
 /** Size of a response, and of a stream's unsent responses, while the backlog is at its limit. */
 export const SMALL_BYTES = 32 * 1024
@@ -24,6 +27,8 @@ export interface Claimant {
 export class Backlog {
   readonly bytesMax: number
   bytes = 0
+  /** Size of the events that use the reserve. They count in `bytes` too. */
+  passingBytes = 0
   readonly #memory: WatchMemory | undefined
   /** Streams that wait for memory, oldest first, with the size of their event. */
   readonly #waiting = new Map<Claimant, number>()
@@ -43,6 +48,11 @@ export class Backlog {
   /** Reading ahead only saves time, so it leaves half of all that the backlog may borrow to responses. */
   get allowsReadAhead(): boolean {
     return this.bytes < this.#roomBytes
+  }
+
+  /** Unused part of the reserve. */
+  get reserveBytes(): number {
+    return (this.#memory?.outputFloorBytes ?? 0) - this.passingBytes
   }
 
   get hasWaiting(): boolean {
@@ -81,6 +91,6 @@ export class Backlog {
   }
 
   get #roomBytes(): number {
-    return (this.#memory?.outputBytesMax() ?? Infinity) - this.bytes
+    return (this.#memory?.outputBytesMax() ?? Infinity) - this.bytes + this.passingBytes
   }
 }

@@ -156,7 +156,7 @@ class Pass {
     const { backlog, limits } = this.#host
     const { stream } = watcher
     const { length } = event
-    if (watcher.batch === undefined && !stream.claim(length)) {
+    if (watcher.batch === undefined && !stream.claim(watcher, length)) {
       this.delete(watcher)
       return this.#host.park(watcher)
     }
@@ -164,7 +164,8 @@ class Pass {
     const sizeBytes = batch.sizeBytes + length
     if (batch.lastRevision !== main) {
       const hasRoom = batch.events.length < BATCH_EVENTS && sizeBytes <= backlog.allow(this.#batchBytes)
-      if (!hasRoom || batch.revisions >= limits.batchRevisions || !stream.claim(length)) return this.#leave(watcher)
+      if (!hasRoom || batch.revisions >= limits.batchRevisions || !stream.claim(watcher, length))
+        return this.#leave(watcher)
       batch.revisions++
       batch.lastRevision = main
       batch.lastRevisionAt = batch.events.length

@@ -143,7 +143,7 @@ export class FanOut {
         if (!receives(watcher, change)) continue
         if (watcher.stream.full) registry.fallBehind(watcher, revision)
         else if (watcher.prevKv && !event.loadPrevious(registry.history)) registry.delay(watcher, revision)
-        else if (!watcher.stream.claim(event.bytes(watcher.prevKv).length)) registry.delay(watcher, revision)
+        else if (!watcher.stream.claim(watcher, event.bytes(watcher.prevKv).length)) registry.delay(watcher, revision)
         else {
           const events = event.list(watcher.prevKv)
           cost += events[0]!.length * UNITS_PER_BYTE
@@ -214,7 +214,7 @@ export class FanOut {
           events === undefined ||
           watcher.stream.full ||
           !this.#fits(events, sizeBytes) ||
-          !watcher.stream.claim(sizeBytes)
+          !watcher.stream.claim(watcher, sizeBytes)
         ) {
           registry.delay(watcher, firstRevision)
           if (this.#registry.cost.add(1)) yield

@@ -313,6 +313,52 @@ t.test('the backlog stops below its own limit while other holders have the memor
   t.ok(meter.mostBacklogBytes < 600_000, `at most ${meter.mostBacklogBytes} bytes`)
 })
 
+/** Returns a hub whose memory a stalled watcher has taken, with a reserve for two events of `LARGE`. */
+function besideStalled() {
+  const meter = new Meter({ backlogBytes: 50_000 }, { ...TIGHT, outputFloorBytes: 250_000 })
+  const watch = (on: string): Client => meter.watchers(1, () => ({ on }), 1 << 20)
+  watch('huge')
+  meter.write([put('huge')], new Uint8Array(1_000_000))
+  /** Returns the number of events that `readers` take. */
+  const run = async (ticks: number, readers: Client[]): Promise<number> => {
+    let count = 0
+    for (let i = 0; i < ticks; i++) {
+      meter.hub.tick(0)
+      count += (await meter.finish(readers)).flat().flatMap(({ events }) => events).length
+    }
+    return count
+  }
+  return { meter, watch, run }
+}
+
+t.test('streams that keep up get their events while a stalled one holds all memory', async (t) => {
+  const { meter, watch, run } = besideStalled()
+  const readers = Array.from({ length: 10 }, () => watch('k'))
+  for (let i = 0; i < 3; i++) meter.write([put('k')], LARGE)
+  t.equal(await run(30, readers), 30)
+})
+
+t.test('streams that stall together take no more than the reserve, and return it when they close', async (t) => {
+  const { meter, watch, run } = besideStalled()
+  const stalled = Array.from({ length: 2000 }, () => watch('k'))
+  meter.write([put('k')], LARGE)
+  await run(20, [])
+  t.equal(stalled.filter(({ sink }) => sink.bufferedBytes > 0).length, 2)
+  const reader = watch('other')
+  meter.write([put('other')], LARGE)
+  for (const { stream } of stalled) stream.close()
+  t.equal(await run(2, [reader]), 1)
+})
+
+t.test('streams that took their last event slowly leave the reserve to others', async (t) => {
+  const { meter, watch, run } = besideStalled()
+  const [slow, reader] = [[watch('k'), watch('k')], watch('other')]
+  for (const key of ['k', 'k', 'other']) meter.write([put(key)], LARGE)
+  t.equal(await run(10, [reader]), 0)
+  for (const { sink } of slow) sink.read()
+  t.equal(await run(2, [reader]), 1)
+})
+
 t.test('a stream that reads nothing is ended only while others wait for its memory', async (t) => {
   const meter = new Meter({ backlogBytes: 50_000 }, TIGHT)
   const stalled = Array.from({ length: 3 }, () => meter.watchers(1, () => ALL, 1 << 20))

@@ -189,13 +189,16 @@ export class WatchHub {
   }
 
   *#tickStreams(nowMs: number): Steps<void> {
+    const { backlog } = this.#registry
+    let offeredBytes = 0
     for (const stream of this.#registry.streams) {
       stream.refresh()
+      offeredBytes += stream.offerReserve(backlog.reserveBytes - offeredBytes)
       stream.endIfStalled(nowMs)
       if (stream.takeDue(nowMs)) yield* stream.sendNotices()
       if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
     }
-    this.#registry.backlog.callWaiting()
+    backlog.callWaiting()
     this.#isTicking = false
   }
 }

@@ -54,6 +54,10 @@ const NO_WATCH = -1n
 const THROTTLED_TURNS = 3
 /** Longer than HTTP/2 waits for such a client: it sees more exactly what a connection takes. */
 export const STALLED_MS = 30_000
+/** Ticks within which a client that keeps up takes an event. */
+const KEEPS_UP_TICKS = 10
+/** Largest event that may use the backlog's reserve. Above 256 KiB, it could wait for memory in the transport too. */
+const PASSING_BYTES_MAX = 250 * 1024
 
 export class HubStream implements Claimant, EventStream {
   readonly sink: WatchSink
@@ -76,6 +80,12 @@ export class HubStream implements Claimant, EventStream {
   #heldBytes = 0
   /** Time since which `#heldBytes` has not changed; undefined until the next tick after a change. */
   #unchangedSinceMs: number | undefined
+  /** Ticks that have found unsent bytes since the last event. */
+  #heldTicks = 0
+  /** The event that uses the backlog's reserve, until the client has taken all of it. */
+  #passing: { readonly watcher: Watcher; readonly sizeBytes: number } | undefined
+  /** Size of the smallest event that was refused since the last turn. */
+  #refusedBytes: number | undefined
   #isThrottled = false
   /** Turns in which a stream that the backlog has just throttled is still looked at. */
   #throttledTurns = 0
@@ -248,11 +258,39 @@ export class HubStream implements Claimant, EventStream {
     this.#host.onDrained(this)
   }
 
-  claim(sizeBytes: number): boolean {
-    return this.#host.backlog.claim(this, sizeBytes)
+  claim(watcher: Watcher, sizeBytes: number): boolean {
+    const { backlog } = this.#host
+    if (!backlog.claim(this, sizeBytes)) {
+      if (!this.#mayPass(sizeBytes, backlog.reserveBytes)) {
+        this.#refusedBytes = Math.min(sizeBytes, this.#refusedBytes ?? sizeBytes)
+        return false
+      }
+      // The stream keeps its place in the queue, since its other watchers may wait there.
+      this.#passing = { watcher, sizeBytes }
+      backlog.passingBytes += sizeBytes
+    }
+    this.#heldTicks = 0
+    return true
+  }
+
+  /** Called at each tick. Retries a refused event that may pass within `reserveBytes`, and returns its size or 0. */
+  offerReserve(reserveBytes: number): number {
+    // A pass may have dropped the event without sending it.
+    if (this.#passing !== undefined) this.#countHeld()
+    if (this.#heldBytes > 0) this.#heldTicks++
+    const sizeBytes = this.#refusedBytes
+    if (sizeBytes === undefined || this.full || !this.#mayPass(sizeBytes, reserveBytes)) return 0
+    this.onTurn()
+    return sizeBytes
+  }
+
+  #mayPass(sizeBytes: number, reserveBytes: number): boolean {
+    const keepsUp = this.#passing === undefined && this.#heldTicks < KEEPS_UP_TICKS
+    return keepsUp && sizeBytes <= Math.min(reserveBytes, PASSING_BYTES_MAX)
   }
 
   onTurn(): void {
+    this.#refusedBytes = undefined
     this.#host.onDrained(this)
   }
 
@@ -394,6 +432,10 @@ export class HubStream implements Claimant, EventStream {
     backlog.bytes += heldBytes - this.#heldBytes
     if (heldBytes !== this.#heldBytes) this.#unchangedSinceMs = undefined
     this.#heldBytes = heldBytes
+    if (this.#passing !== undefined && heldBytes === 0 && (this.#closed || this.#passing.watcher.batch === undefined)) {
+      backlog.passingBytes -= this.#passing.sizeBytes
+      this.#passing = undefined
+    }
     return heldBytes > SMALL_BYTES && backlog.isFull
   }
 

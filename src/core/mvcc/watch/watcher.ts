@@ -39,7 +39,7 @@ export interface EventStream {
   /** Number of its large responses that are not sent completely. */
   largeCount: number
   /** Reports whether there is memory for an event. Otherwise the stream's parked watchers continue when there is. */
-  claim(sizeBytes: number): boolean
+  claim(watcher: Watcher, sizeBytes: number): boolean
   /** Cancels a watcher whose permission is gone, and returns false for it. */
   confirm(watcher: Watcher): boolean
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void
