@@ -12,7 +12,7 @@ interface ClientMemory {
   /** Limit of all queued responses. Beyond: large ones wait, and streams whose clients read nothing are reset. */
   outputBytesMax(): number
   /** Reports whether there is memory for another connection, or streaming call. Otherwise it is refused. */
-  hasRoomFor(kind: 'connection' | 'stream'): boolean
+  hasRoomFor(kind: 'connection' | 'stream' | 'request'): boolean
   /** Lowers `partialRequestBytes` while memory is short. */
   readonly partialRequests?: Allowance
   /** Lowers `largeRequestBytes` while memory is short. */

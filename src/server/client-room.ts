@@ -2,6 +2,7 @@
 
 import { WaitingRoom } from '../env/index.js'
 import type { ServerEnvironment } from './environment.js'
+import type { ClientKind } from './memory/memory-budget.js'
 
 export type RoomEnvironment = Pick<ServerEnvironment, 'memory' | 'metrics'>
 
@@ -14,11 +15,11 @@ const KINDS = {
   connections: 'connection',
 } as const
 
-/** Returns a function that reports whether there is memory for one more of `resource`. */
-export function roomCheck(env: RoomEnvironment, resource: keyof typeof KINDS): () => boolean {
+/** Returns a function that reports whether there is memory for one more of `resource`, or of a given kind. */
+export function roomCheck(env: RoomEnvironment, resource: keyof typeof KINDS): (kind?: ClientKind) => boolean {
   const count = refusalCounter(env, 'memory', resource)
-  return () => {
-    if (env.memory.hasRoomFor(KINDS[resource])) return true
+  return (kind = KINDS[resource]) => {
+    if (env.memory.hasRoomFor(kind)) return true
     count()
     return false
   }

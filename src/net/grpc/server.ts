@@ -53,7 +53,7 @@ class OwnGrpcServer implements GrpcServer {
       openCalls: 0,
       openStreams: 0,
       keptBytes: 0,
-      hasRoomToKeep: () => options.memory?.hasRoomFor('stream') !== false,
+      hasRoomToKeep: () => options.memory?.hasRoomFor('request') !== false,
     }
   }
 

@@ -236,7 +236,7 @@ void t.test('keys, clients, requests and deletions have the capacity of 0.3.0', 
           same('requests', budget.accounts.partial_requests.bytesMax, was.partial)
           same('output', budget.accounts.send_queues.bytesMax, was.output)
         }
-        for (const [kind, part] of Object.entries({ watcher: 0.85, stream: 0.9, connection: 1 })) {
+        for (const [kind, part] of Object.entries({ request: 0.8, watcher: 0.85, stream: 0.9, connection: 1 })) {
           for (const offset of [-1, 1]) {
             used.watchers = was.clients * part + offset
             same(kind, budget.hasRoomFor(kind as 'watcher'), offset < 0)

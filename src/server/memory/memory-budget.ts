@@ -39,9 +39,11 @@ const FLOOR_PART_MIN = 1 / 4
 const OUTPUT_PART = 1 / 3
 /**
  * For each kind, the part of the clients' ceiling from which it is refused, and the memory that it leaves free.
- * Watchers are refused first and connections last, so that an operator can still connect.
+ * Large requests that a call keeps are refused first, since a few of them would keep all watchers and streams out.
+ * Connections are refused last, so that an operator can still connect.
  */
 const CLIENT_KINDS = {
+  request: { part: 0.8, spareBytes: 3 * MIB },
   watcher: { part: 0.85, spareBytes: MIB },
   stream: { part: 0.9, spareBytes: MIB / 2 },
   connection: { part: 1, spareBytes: 32 * 1024 },
@@ -86,6 +88,7 @@ const TRANSIENT = [
   'connections',
 ] as const
 
+export type ClientKind = keyof typeof CLIENT_KINDS
 export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
 export type Shares = Readonly<Record<Holder, number>>
 /** Holders without a share: they borrow what the key index leaves, in the account `clients`. */
@@ -239,8 +242,8 @@ export class MemoryBudget {
     return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
 
-  /** Reports whether there is memory for another watcher, streaming call or connection. Idle connections give way. */
-  hasRoomFor(kind: keyof typeof CLIENT_KINDS): boolean {
+  /** Reports whether there is memory for one more of `kind`. Idle connections give way. */
+  hasRoomFor(kind: ClientKind): boolean {
     this.closeIdleFor(kind)
     return this.#fits(kind)
   }
@@ -256,13 +259,13 @@ export class MemoryBudget {
   }
 
   /** Closes idle connections until there is memory for one more of `kind`. */
-  closeIdleFor(kind: keyof typeof CLIENT_KINDS): void {
+  closeIdleFor(kind: ClientKind): void {
     const idle = this.#idle
     if (idle === undefined) return
     for (let i = 0; i < IDLE_CLOSES_MAX && idle.closableBytes > 0 && !this.#fits(kind); i++) idle.closeOldest()
   }
 
-  #fits(kind: keyof typeof CLIENT_KINDS): boolean {
+  #fits(kind: ClientKind): boolean {
     const { clients } = this.accounts
     const { part, spareBytes } = CLIENT_KINDS[kind]
     const usedBytes = clients.terms.heldBytes()

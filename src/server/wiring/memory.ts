@@ -104,11 +104,12 @@ export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: La
 
 export function clientMemory(env: ServerEnvironment): GrpcServerOptions['memory'] {
   const { send_queues: output, proposals, partial_requests: partial } = env.memory.accounts
-  const checks = { stream: roomCheck(env, 'streams'), connection: roomCheck(env, 'connections') }
+  const stream = roomCheck(env, 'streams')
+  const checks = { request: stream, stream, connection: roomCheck(env, 'connections') }
   return {
     outputFloorBytes: output.terms.floorBytes,
     outputBytesMax: () => output.bytesMax,
-    hasRoomFor: (kind) => checks[kind](),
+    hasRoomFor: (kind) => checks[kind](kind),
     largeRequests: proposals,
     partialRequests: partial,
   }

@@ -17,8 +17,6 @@ export interface Shape {
   readonly doneWith?: DoneWith
   /** The status of all calls that do not succeed. */
   readonly fails?: RegExp
-  /** Failures of the bystander that docs/reference/limits.md states. */
-  readonly bystanderFails?: RegExp
 }
 
 /** Stored values by prefix: their number and size. Together they are far larger than the caches. */
@@ -53,8 +51,6 @@ const ONE_LARGE = { calls: 200, responseBytes: LARGE.length }
 const NO_MEMORY = /incomplete requests|no memory for another|too many requests/
 const IDLE = { calls: 200, doneWith: 'response' } as const
 const WAITING = { calls: LEASES, doneWith: 'request', fails: NO_MEMORY } as const
-/** Large requests that wait take all memory for streaming calls. */
-const KEPT = { ...WAITING, bystanderFails: /^(?:watch|renewal): .*no memory for another/ }
 const leader = { name: key, key, rev: 1, lease: 1 }
 
 type Method = ClientMethod | `Health${'Check' | 'List' | 'Watch'}`
@@ -169,9 +165,9 @@ export const ON_FILLED_STORE: Record<Exclude<Method, keyof typeof ON_EMPTY_STORE
     { request: { name: key }, ...WAITING },
     { title: 'large values', request: { name: bytes('large') }, ...IDLE, responseBytes: 1 },
   ],
-  Lock: [{ request: (i) => ({ name: bytes('lock'), lease: i + 1 }), ...KEPT }],
+  Lock: [{ request: (i) => ({ name: bytes('lock'), lease: i + 1 }), ...WAITING }],
   Campaign: [
-    { request: (i) => ({ name: bytes('election'), lease: i + 1, value: LARGE }), ...KEPT },
+    { request: (i) => ({ name: bytes('election'), lease: i + 1, value: LARGE }), ...WAITING },
     {
       title: 'behind a large value',
       request: (i) => ({ name: bytes('large'), lease: i + 1 }),

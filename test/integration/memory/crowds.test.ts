@@ -78,8 +78,7 @@ async function observe(scene: Scene, name: string, work: Promise<unknown>, shape
   const uncountedBytes = await peakUncounted(server, Promise.all([work, failures]))
   if (!server.running) throw new Error(`${name}: the member has ended: ${server.log.slice(-500)}`)
   t.ok(uncountedBytes < UNCOUNTED_BYTES_MAX, `${name}: ${Math.ceil(uncountedBytes / MIB)} MiB beside the ledger`)
-  const unexpected = (await failures).filter((text) => shape.bystanderFails?.test(text) !== true)
-  t.same(unexpected, [], `${name}: the bystander is served`)
+  t.strictSame(await failures, [], `${name}: the bystander is served`)
 }
 
 async function checkStalled(scene: Scene, client: GrpcClient, shape: StalledShape): Promise<void> {
