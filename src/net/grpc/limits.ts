@@ -9,6 +9,8 @@ export const GRPC_LIMITS = {
   partialRequestBytes: 256 * 1024 * 1024,
   /** Size above which a unary request needs a reservation (large-requests.ts). */
   largeRequestBytes: 16 * 1024,
+  /** While calls keep fewer bytes of such requests, one more is admitted like a stream. Beyond, it is refused sooner. */
+  fewKeptBytes: 1024 * 1024,
   /** First window of a stream on a server with such reservations: the most that a waiting request has sent. */
   firstWindowBytes: 64 * 1024,
   /** Time after which an incomplete request loses its reservation to those that wait. */

@@ -53,7 +53,8 @@ class OwnGrpcServer implements GrpcServer {
       openCalls: 0,
       openStreams: 0,
       keptBytes: 0,
-      hasRoomToKeep: () => options.memory?.hasRoomFor('request') !== false,
+      hasRoomToKeep: () =>
+        options.memory?.hasRoomFor(this.#context.keptBytes < GRPC_LIMITS.fewKeptBytes ? 'stream' : 'request') !== false,
     }
   }
 
