@@ -2,8 +2,9 @@
 
 import { type Key, NO_LEASE } from '#src/base/index.js'
 import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
+import { RangeQuery } from '#src/core/mvcc/read/range.js'
 import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
-import { key, value } from '../../mvcc.js'
+import { key, rangeOf, value } from '../../mvcc.js'
 import { storedValue } from '../model.js'
 import { check } from './check.js'
 import { checkChange, range } from './reads.js'
@@ -14,6 +15,7 @@ export async function txn(run: Run): Promise<void> {
   const txn = run.store.beginWrite()
   const main = model.revision + 1
   let sub = 0
+  const deletions = []
   check(txn.beginRevision === model.revision, 'begin revision')
   for (const name of run.random.chance(4) ? run.draws.bulk() : []) {
     txn.put(name, value(name), NO_LEASE)
@@ -35,7 +37,10 @@ export async function txn(run: Run): Promise<void> {
       model.put(main, sub++, name, bytes, lease)
     } else {
       const name = run.draws.name()
-      sub += await deleteRange(run, txn, sub, name, run.draws.deletionEnd(name))
+      const end = run.draws.deletionEnd(name)
+      const count = await deleteRange(run, txn, sub, name, end)
+      if (count > 1) deletions.push({ name, end, subLimit: sub, count })
+      sub += count
     }
     if (run.random.chance(5)) range(run)
     if (run.random.chance(20)) await run.turn()
@@ -50,6 +55,12 @@ export async function txn(run: Run): Promise<void> {
   const changes = run.published as Run['published']
   if (sub > 0) model.revision = main
   check(revision === model.revision && run.store.revision === revision, 'revision after the transaction')
+  for (const { name, end, subLimit, count } of deletions) {
+    // The filter leaves out all values, so the read never waits for the disk.
+    const query = Object.assign(new RangeQuery(name, end), { revision: main, subLimit, minModRevision: main + 1 })
+    const before = rangeOf(run.store, query)
+    check(before.kind === 'ok' && before.count === count, 'a range sees the keys that a later operation deletes')
+  }
   if (changes === undefined) return check(sub > 1000, 'only many changes are left to the history')
   check(changes.length === sub, 'all changes are published')
   const made = model.changes.slice(model.changes.length - sub)

@@ -49,9 +49,9 @@ export class ModelSink extends TestSink {
     const { hub, memory } = run
     const stream = hub.openStream(this, run.nowMs)
     const [claim, onTurn] = [stream.claim.bind(stream), stream.onTurn.bind(stream)]
-    stream.claim = (sizeBytes) => {
+    stream.claim = (watcher, sizeBytes) => {
       const isGranted = memory.claim(this, sizeBytes, hub.backlogBytes)
-      check(claim(sizeBytes) === isGranted, 'a claim of memory got the wrong answer')
+      check(claim(watcher, sizeBytes) === isGranted, 'a claim of memory got the wrong answer')
       if (!isGranted) run.count('waited')
       else if (sizeBytes > SMALL_BYTES) this.#grants++
       return isGranted
