@@ -109,7 +109,7 @@ class Programs {
       this.#start('backup run', at, `--to=${file('archive')}`, `--metrics-listen=${archiver}`),
     ]
     await pageWith(`http://${archiver}/metrics`, /^quorate_backup_full_snapshot_timestamp_seconds [1-9]/m)
-    await this.#run('put', at, 'k3', 'v')
+    await post(server, 'kv/put', { key: btoa('k3'), value: btoa('v') })
     names.push(
       ...metricsIn(await pageWith(`http://${archiver}/metrics`, /^quorate_backup_revision 6$/m)),
       ...(await this.#routes('archiver', archiver)),
@@ -131,10 +131,8 @@ class Programs {
 
   async #keyCommands(server: Server): Promise<string[]> {
     const at = `--endpoints=${server.endpoint}`
-    const post = (path: string, body: object): Promise<string> =>
-      fetch(`${server.url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) }).then((one) => one.text())
-    await post('lease/grant', { ID: 1, TTL: 3600 })
-    for (const key of ['k1', 'k2']) await post('kv/put', { key: btoa(key), value: btoa('v'), lease: 1 })
+    await post(server, 'lease/grant', { ID: 1, TTL: 3600 })
+    for (const key of ['k1', 'k2']) await post(server, 'kv/put', { key: btoa(key), value: btoa('v'), lease: 1 })
     const names = [
       ...(await this.#json('put', at, 'k1', 'w', '--lease=1', '--prev-kv')),
       ...(await this.#json('get', at, 'k', '--prefix', '--limit=1')),
@@ -145,7 +143,7 @@ class Programs {
       detail: () => watch.stdout + watch.stderr,
     })
     await watch.kill()
-    await post('kv/compaction', { revision: 4, physical: true })
+    await post(server, 'kv/compaction', { revision: 4, physical: true })
     const { code } = await quorateCommand(this.#workbench, ['watch', at, 'k1', '--rev=1'])
     return [...names, ...jsonIn('watch', watch.stdout), `exit ${code} watch of a compacted revision`]
   }
@@ -182,6 +180,12 @@ async function oneByOne(items: readonly string[], namesOf: (item: string) => Pro
   const names = []
   for (const item of items) names.push(...(await namesOf(item)))
   return names
+}
+
+async function post({ url }: Server, path: string, body: object): Promise<void> {
+  const response = await fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })
+  const text = await response.text()
+  if (!response.ok) throw new Error(`${path}: ${text}`)
 }
 
 async function pageWith(url: string, pattern: RegExp): Promise<string> {
