@@ -69,20 +69,23 @@ async function runSetup({ members, run, syncDelayMs }, contender) {
 
 async function threeMembers(cluster) {
   await traffic.send(cluster, ['-create'])
-  const first = await traffic.send(cluster, [lasting(8)])
-  const next = await traffic.send(cluster, [lasting(10)], measure)
-  const paced = await traffic.send(cluster, [lasting(14), '-rate=300'], measure)
+  const first = await traffic.send(cluster, [lasting(8)], measure)
+  const next = await traffic.send(cluster, [lasting(60)], measure)
+  const paced = await traffic.send(cluster, [lasting(60), '-rate=300'], measure)
   const [leader] = await cluster.leaderFirst()
   const failover = await traffic.send(cluster, [lasting(10), `-kill=${leader.pid}`])
   return {
     [`updates/s, the first ${seconds(8)} after loading`]: first.rate,
-    [`updates/s, the next ${seconds(10)}`]: next.rate,
+    [`updates/s, the next ${seconds(60)}`]: next.rate,
     '... p99 of updates, ms': next.updateP99Ms,
     '... p99 of watch events, ms': next.eventP99Ms,
     '... p99 of pages, ms': next.pageP99Ms,
     "... the leader's main thread per update, µs": next.mainThreadUs,
-    [`300 updates/s: CPU in ${seconds(14)}, s`]: paced.cpuSeconds,
-    '... anonymous memory of all three, MiB': paced.peakMib,
+    '... CPU per update, µs': (next.cpuSeconds * 1e6) / next.updates,
+    'peak of anonymous memory of all three at full load, MiB': Math.max(first.peakMib, next.peakMib),
+    [`300 updates/s: CPU in ${seconds(60)}, s`]: paced.cpuSeconds,
+    '... p99 of updates at that rate, ms': paced.updateP99Ms,
+    '... anonymous memory of all three at its end, MiB': paced.endMib,
     "... the leader's main thread per update at that rate, µs": paced.mainThreadUs,
     [`updates in the ${seconds(10)} after the leader's death`]: failover.inTime,
     '... longest time without an update, ms': failover.gapMs,

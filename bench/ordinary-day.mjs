@@ -2,8 +2,9 @@
 // limit, within a memory limit and beside busy processes. All contenders run at the same time, so that a noisy host
 // slows them alike. docs/bench.md has the method. Needs Go, and root for the cgroups:
 //
-//   npm run bench -- ordinary-day [--contender etcd,quorate] [--only day,first,limit,memory,busy,busy-groups]
-//                                 [--rounds 3] [--members 3] [--record FILE] [--cores 0.25] [--limited-rate 100]
+//   npm run bench -- ordinary-day [--contender etcd,quorate] [--rounds 3] [--members 3] [--record FILE]
+//                                 [--only day,first,limit,memory,busy,busy-groups,busy-weight,busy-nice]
+//                                 [--cores 0.25] [--limited-rate 100]
 //
 // A contender is etcd, quorate for this build on this Node.js, or the path of an executable from a release archive.
 import { spawn } from 'node:child_process'
@@ -25,7 +26,7 @@ const HALVES = ['the first 30 s', 'the next 30 s']
 
 const options = readOptions({
   contender: sized('etcd,quorate', 'quorate'),
-  only: sized('day,first,limit,memory,busy,busy-groups', 'day,first'),
+  only: sized('day,first,limit,memory,busy,busy-groups,busy-weight,busy-nice', 'day,first'),
   rounds: sized(3, 1),
   members: 3,
   cores: 0.25,
@@ -42,12 +43,15 @@ const SETUPS = {
   memory: { title: 'Full load with lists, 256 MiB for each', run: squeezed, memoryMib: 256 },
   busy: { title: '40 updates/s beside eight busy processes', run: crowded },
   'busy-groups': { title: 'The same, with a cgroup for each member', run: crowded, cores: cpus().length },
+  'busy-weight': { title: 'The same, with CPUWeight=1000', run: crowded, cores: cpus().length, weight: 1000 },
+  'busy-nice': { title: 'The same, with nice -n -10 and no cgroup', run: crowded, nice: -10 },
 }
 const contenders = options.contender.split(',')
 const setups = choices(options, 'only', Object.keys(SETUPS)).map((name) => SETUPS[name])
 needPositive(options, 'members', 'cores', 'limited-rate')
 needTools('go', contenders.includes('etcd') && 'etcd 3.7')
 if (setups.some(({ cores }) => cores) && missingCpuGroup()) refuse(missingCpuGroup())
+if (setups.some(({ nice }) => nice) && process.getuid() !== 0) refuse('a higher priority needs root')
 
 const workbench = new Workbench()
 const traffic = new KubernetesTraffic(workbench, STORE_SCALE)
@@ -69,11 +73,12 @@ async function runTogether({ run, ...setup }) {
   }
 }
 
-function sideOf(contender, { cores, memoryMib, isFirst }) {
+function sideOf(contender, { cores, weight, nice, memoryMib, isFirst }) {
   const { lab } = traffic
   const groups = []
   const prefixOf = () => [
-    ...(cores ? groups[groups.push(new CpuGroup(cores)) - 1].prefix : []),
+    ...(cores ? groups[groups.push(new CpuGroup(cores, weight)) - 1].prefix : []),
+    ...(nice ? ['nice', `-n${nice}`] : []),
     ...(isFirst ? ['env', `XDG_CACHE_HOME=${workbench.directory()}`] : []),
     ...(memoryMib ? ['env', `GOMEMLIMIT=${memoryMib}MiB`, `ETCD_QUORATE_MEMORY_LIMIT=${memoryMib}MiB`] : []),
   ]

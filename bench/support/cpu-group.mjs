@@ -9,14 +9,19 @@ let groups = 0
 export class CpuGroup {
   #directory
 
-  /** @throws Error if this machine or user cannot have one */
-  constructor(cores) {
+  /**
+   * `weight` is its share of busy processors, as systemd's CPUWeight.
+   * @throws Error if this machine or user cannot have one
+   */
+  constructor(cores, weight = 100) {
     const isV1 = existsSync(`${V1}/cpu.cfs_quota_us`)
     this.#directory = `${isV1 ? V1 : V2}/quorate-bench-${process.pid}-${groups++}`
     mkdirSync(this.#directory)
     try {
       if (isV1) writeFileSync(`${this.#directory}/cpu.cfs_quota_us`, `${cores * PERIOD_US}`)
       else writeFileSync(`${this.#directory}/cpu.max`, `${cores * PERIOD_US} ${PERIOD_US}`)
+      if (isV1) writeFileSync(`${this.#directory}/cpu.shares`, `${Math.round(weight * 10.24)}`)
+      else writeFileSync(`${this.#directory}/cpu.weight`, `${weight}`)
     } catch (error) {
       this.close()
       throw error

@@ -74,7 +74,7 @@ export function urlOf({ port }) {
   return `https://127.0.0.1:${port}`
 }
 
-/** Adds to the figures of `load` the CPU time and peak anonymous memory of all members, and the leader's busy time. */
+/** Adds to the figures of `load` the CPU time and anonymous memory of all members, and the leader's busy time. */
 export async function measure(servers, load) {
   const sum = (of) => servers.reduce((total, server) => total + of(server), 0)
   const [leader] = servers
@@ -98,6 +98,7 @@ export async function measure(servers, load) {
   return {
     ...figures,
     peakMib,
+    endMib: sum((server) => server.memory().ownMib),
     cpuSeconds: sum((server) => server.cpuSeconds()) - cpuBefore,
     // Go spreads etcd's work over its threads.
     mainThreadUs: leader.kind === 'etcd' ? undefined : busyUs,
