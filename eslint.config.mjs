@@ -25,6 +25,10 @@ const loosePatterns = [
 }))
 const everywhere = [
   ...loosePatterns,
+  {
+    selector: "MethodDefinition[kind=/^[gs]et$/][key.type='PrivateIdentifier']",
+    message: 'V8 calls its runtime for each use of a private accessor. Write a method.',
+  },
   { selector: 'ObjectExpression > SpreadElement > ObjectExpression', message: 'Write the fields without a spread.' },
   {
     selector: "CallExpression[callee.name='invariant'] > TemplateLiteral",

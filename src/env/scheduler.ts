@@ -180,7 +180,7 @@ class Scheduler {
     this.#acceptUntilMs = undefined
     this.#isRunning = true
     try {
-      if (this.#hasWork) this.#divide()
+      if (this.#hasWork()) this.#divide()
     } finally {
       this.#isRunning = false
       this.#leftMs = REQUEST_MS
@@ -191,11 +191,11 @@ class Scheduler {
         this.#lentUntilMs = this.#lentFromMs + this.#lentMs
         this.#lentMs = 0
       }
-      if (this.#hasWork) this.#schedule(this.#clock.monotonicMs())
+      if (this.#hasWork()) this.#schedule(this.#clock.monotonicMs())
     }
   }
 
-  get #hasWork(): boolean {
+  #hasWork(): boolean {
     const { request, large, background } = this.#lanes
     return request.length + large.length + background.length > 0
   }

@@ -129,20 +129,20 @@ export class SpaceGuard implements Throttle {
 
   /** Whether the headroom is at least `DISARM_UNITS`, so that an alarm that ended now would not come back at once. */
   get hasHeadroom(): boolean {
-    return this.#headroomUnits >= DISARM_UNITS
+    return this.#headroomUnits() >= DISARM_UNITS
   }
 
   /** Whether a compaction must free its space now: the writes since it began might not fit a second time. */
   get isShort(): boolean {
     return (
-      !this.hasHeadroom || this.#headroomBytes < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
+      !this.hasHeadroom || this.#headroomBytes() < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
     )
   }
 
   /** The members for which there is space to keep segments of the log. */
   get keepsLogFor(): 'all' | 'catching up' | 'none' {
-    if (!this.#options.disk.isLogTight || this.#headroomUnits >= ABSENT_UNITS) return 'all'
-    return this.#headroomUnits < RESUME_UNITS ? 'none' : 'catching up'
+    if (!this.#options.disk.isLogTight || this.#headroomUnits() >= ABSENT_UNITS) return 'all'
+    return this.#headroomUnits() < RESUME_UNITS ? 'none' : 'catching up'
   }
 
   get marginBytes(): number {
@@ -152,19 +152,19 @@ export class SpaceGuard implements Throttle {
   /** Reports whether the disk would still keep the log for an absent member after this many bytes of entries. */
   canKeep(logBytes: number): boolean {
     const { disk } = this.#options
-    return !disk.isLogTight && this.#headroomBytes - writeBytesOf(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
+    return !disk.isLogTight && this.#headroomBytes() - writeBytesOf(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
   }
 
   roomBytesFor(use: DiskUse): number {
     return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes, use)
   }
 
-  get #headroomBytes(): number {
+  #headroomBytes(): number {
     return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes) - this.#excessBytes
   }
 
-  get #headroomUnits(): number {
-    return this.#headroomBytes / this.#options.disk.unitBytes
+  #headroomUnits(): number {
+    return this.#headroomBytes() / this.#options.disk.unitBytes
   }
 
   open(): void {
@@ -213,7 +213,7 @@ export class SpaceGuard implements Throttle {
       return false
     }
     // The other members may have as much in flight.
-    const headroomBytes = this.#headroomBytes
+    const headroomBytes = this.#headroomBytes()
     if (DISK_USES.data.growth * bytes * membership.size < headroomBytes) return true
     if (headroomBytes <= 0) void this.#check()
     else if (this.#excessBytes === 0 || committer.unflushedBytes === 0) return proposer().isIdle
@@ -228,10 +228,10 @@ export class SpaceGuard implements Throttle {
     this.#options.disk.reserveTombstones(this.#options.store.tombstoneBytes)
     this.#options.disk.noteUnflushed(this.#options.committer.unflushedBytes)
     if (this.#excessBytes > 0 && this.#options.proposer().pending === 0) this.#excessBytes = 0
-    const isNewlyUsedUp = !this.#isLow && this.#headroomBytes <= 0
+    const isNewlyUsedUp = !this.#isLow && this.#headroomBytes() <= 0
     const isUrgent = isNewlyUsedUp && this.#options.membership.size > 1 && this.#lacks(-URGENT_UNITS)
     if (isUrgent && this.#checking !== undefined) this.#raise()
-    if (isNewlyUsedUp || this.#isShorteningDue) void this.#check()
+    if (isNewlyUsedUp || this.#isShorteningDue()) void this.#check()
   }
 
   /**
@@ -267,10 +267,10 @@ export class SpaceGuard implements Throttle {
   #lacks(units: number): boolean {
     const { committer, disk, isReceiving, isCatchingUp } = this.#options
     const passingUnits = Math.min(1, this.#reclaims) + committer.landingBytes / disk.unitBytes
-    return !isReceiving() && !isCatchingUp() && this.#headroomUnits + passingUnits < units
+    return !isReceiving() && !isCatchingUp() && this.#headroomUnits() + passingUnits < units
   }
 
-  get #isShorteningDue(): boolean {
+  #isShorteningDue(): boolean {
     const { disk } = this.#options
     return disk.isLogTight && disk.logWrittenUnits - this.#shortenedAt >= SHORTEN_UNITS
   }
@@ -291,13 +291,13 @@ export class SpaceGuard implements Throttle {
   async #assess(): Promise<void> {
     const { disk, logger, proposer, isCatchingUp } = this.#options
     await disk.measure()
-    const isUsedUp = this.#headroomBytes <= 0 && !isCatchingUp()
+    const isUsedUp = this.#headroomBytes() <= 0 && !isCatchingUp()
     if (isUsedUp && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
-    else if (this.#isShorteningDue) await this.#shorten()
+    else if (this.#isShorteningDue()) await this.#shorten()
     if (this.#timer === undefined) return
     // Writes that got in during the shortening are in the log too. The next check removes them.
-    if (isUsedUp && this.#lacks(RESUME_UNITS)) return this.#isShorteningDue ? undefined : this.#raise()
-    if (this.#headroomBytes <= 0) return
+    if (isUsedUp && this.#lacks(RESUME_UNITS)) return this.#isShorteningDue() ? undefined : this.#raise()
+    if (this.#headroomBytes() <= 0) return
     if (this.#isLow) logger.info('the disk has room again', disk.shortage())
     this.#isLow = false
     proposer().flush()

@@ -109,11 +109,11 @@ export class ClusterMember {
   }
 
   get pid(): number {
-    return this.#started.pid
+    return this.#started().pid
   }
 
   get exited(): Promise<Exit> {
-    return this.#started.exited
+    return this.#started().exited
   }
 
   /** Output of the current process, without the oldest part when it is long. */
@@ -188,13 +188,13 @@ export class ClusterMember {
 
   /** Sends SIGKILL. */
   async kill(): Promise<Exit> {
-    this.#stopped = this.#started
+    this.#stopped = this.#started()
     return this.#stopped.kill()
   }
 
   /** Sends SIGTERM. */
   async terminate(): Promise<Exit> {
-    this.#stopped = this.#started
+    this.#stopped = this.#started()
     return this.#stopped.terminate()
   }
 
@@ -205,12 +205,12 @@ export class ClusterMember {
   /** Sends SIGSTOP: its connections stay open, but are not read. */
   pause(): void {
     this.isPaused = true
-    this.#started.signal('SIGSTOP')
+    this.#started().signal('SIGSTOP')
   }
 
   resume(): void {
     this.isPaused = false
-    this.#started.signal('SIGCONT')
+    this.#started().signal('SIGCONT')
   }
 
   /** Deletes its data; the process must have ended. */
@@ -249,7 +249,7 @@ export class ClusterMember {
     ]
   }
 
-  get #started(): Child {
+  #started(): Child {
     if (this.#child === undefined) throw new Error(`${this.name} was never started`)
     return this.#child
   }

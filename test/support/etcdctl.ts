@@ -82,7 +82,7 @@ export class EtcdctlSession {
   /** Interrupts it like Ctrl-C once the output is complete: etcdctl writes one event in several pieces. */
   async interrupt(): Promise<CommandResult> {
     let printed = -1
-    for (let length = this.#printed; length !== printed; length = this.#printed) {
+    for (let length = this.#printed(); length !== printed; length = this.#printed()) {
       printed = length
       await delay(QUIET_MS)
     }
@@ -94,7 +94,7 @@ export class EtcdctlSession {
     await this.#child.kill()
   }
 
-  get #printed(): number {
+  #printed(): number {
     return this.stdout.length + this.stderr.length
   }
 

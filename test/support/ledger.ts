@@ -93,7 +93,7 @@ export class Ledger {
    */
   async write({ client }: Pick<ClusterMember, 'client'>, count: number): Promise<void> {
     const put: Put = async (pair) =>
-      Number((await client.call<PutResponse>('KV/Put', putRequest(pair), this.#callOptions)).header.revision)
+      Number((await client.call<PutResponse>('KV/Put', putRequest(pair), this.#callOptions())).header.revision)
     await this.#inLanes(async () => {
       while (count-- > 0) await this.#writeOne(put)
     })
@@ -104,7 +104,7 @@ export class Ledger {
     let sent = 0
     return this.startWritingWith(async (pair) => {
       const { client } = members[sent++ % members.length]!
-      const outcome = await client.attempt<PutResponse>('KV/Put', putRequest(pair), this.#callOptions)
+      const outcome = await client.attempt<PutResponse>('KV/Put', putRequest(pair), this.#callOptions())
       return outcome.ok ? Number(outcome.value.header.revision) : undefined
     })
   }
@@ -151,7 +151,7 @@ export class Ledger {
     )
   }
 
-  get #callOptions(): { timeoutMs: number } {
+  #callOptions(): { timeoutMs: number } {
     return { timeoutMs: this.#options.timeoutMs ?? 15_000 }
   }
 

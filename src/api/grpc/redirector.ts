@@ -92,7 +92,7 @@ export class Redirector implements CallRedirector {
     if (!this.#options.redirectsGoClients && this.#isolatedSinceMs === undefined) return false
     const { isLocal = false, isRead = false } = methodKindOf(service, method, request)
     if (isLocal) return false
-    if (this.#isIsolated && this.#follows(call)) {
+    if (this.#isIsolated() && this.#follows(call)) {
       this.#options.clock.after(PAUSE_MS, () => this.#refuse(call))
       return true
     }
@@ -115,7 +115,7 @@ export class Redirector implements CallRedirector {
   }
 
   /** An isolation begins with the next check, and ends at once. */
-  get #isIsolated(): boolean {
+  #isIsolated(): boolean {
     return this.#isolatedSinceMs !== undefined && this.#options.member.isolation !== undefined
   }
 
@@ -157,7 +157,7 @@ export class Redirector implements CallRedirector {
     const nowMs = this.#options.clock.monotonicMs()
     const pauseMs = Math.min(Math.max(PAUSE_MS, STREAM_PAUSE_SHARE * (nowMs - sinceMs)), STREAM_PAUSE_MS_MAX)
     for (const [call, { handler, service, openedMs }] of this.#streams) {
-      if (!this.#isIsolated) return
+      if (!this.#isIsolated()) return
       const isDue = nowMs - openedMs >= (service === KVService.name ? PAUSE_MS : pauseMs)
       const moves = isDue && this.#follows(call) && !this.#isForGate(call, service)
       if (moves && handler.hasMoreToSend?.() !== true && call.bufferedBytes === 0) {
@@ -167,7 +167,7 @@ export class Redirector implements CallRedirector {
       yield
     }
     for (const call of this.#reads) {
-      if (!this.#isIsolated) return
+      if (!this.#isIsolated()) return
       this.#reads.delete(call)
       if (this.#follows(call)) this.#refuse(call)
       yield

@@ -100,19 +100,19 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   open(): void {
     if (!this.armCancellation()) return
     const handler = this.#invoker.open(this.#endpoint, this)
-    if (!this.#isOver) this.#handler = handler
+    if (!this.#isOver()) this.#handler = handler
   }
 
   /** `sizeBytes`: size in which the client sent the message, if there is a client. */
   request(message: unknown, sizeBytes = 0): void {
-    if (this.#isOver) return
+    if (this.#isOver()) return
     this.#invoker.received(this.#endpoint, this, message, sizeBytes)
     this.#handler?.onMessage(message)
   }
 
   send(message: unknown): boolean {
     const { response } = this.#endpoint.method
-    if (this.#isOver) {
+    if (this.#isOver()) {
       closeSource(response.source?.(message))
       return true
     }
@@ -131,7 +131,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   }
 
   fail(status: Status): void {
-    if (this.#isOver) return
+    if (this.#isOver()) return
     this.#handler = undefined
     if (this.#sourceCount > 0) this.#lastStatus = status
     else this.#finish(status)
@@ -176,7 +176,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   }
 
   /** Whether the service can send nothing more. */
-  get #isOver(): boolean {
+  #isOver(): boolean {
     return this.isEnded || this.#lastStatus !== undefined
   }
 

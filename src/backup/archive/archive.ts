@@ -109,7 +109,7 @@ export class Archive {
   logsUntil({ logs }: Timeline, pointMs: number): readonly ArchiveLog[] {
     const begun = logs.filter(({ timeMs }) => timeMs <= pointMs)
     const newest = begun.filter(({ after }) => after === begun.at(-1)!.after)
-    return begun.filter(({ timeMs }) => timeMs >= earliestMs(newest) - this.#openMs)
+    return begun.filter(({ timeMs }) => timeMs >= earliestMs(newest) - this.#openMs())
   }
 
   /**
@@ -118,7 +118,7 @@ export class Archive {
    */
   logsAfter({ logs }: Timeline, { revision, timeMs: fullMs }: FullFile): readonly (readonly ArchiveLog[])[] {
     // The clock may have been ahead when the snapshot was named.
-    const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs
+    const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs()
     return logsByWriter(logs.filter(({ timeMs }) => timeMs >= sinceMs))
   }
 
@@ -141,7 +141,7 @@ export class Archive {
   }
 
   /** Age at which no log gets events any more: twice the store's limit, since archivers may have different clocks. */
-  get #openMs(): number {
+  #openMs(): number {
     return 2 * this.store.logAgeMaxMs
   }
 

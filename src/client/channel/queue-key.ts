@@ -142,7 +142,7 @@ class SharedKey {
     const done = this.#delete().then(
       () => {
         this.#withdrawnKeys++
-        if (this.#isSuspect) this.#wait('suspect', CHECK_MS_MAX)
+        if (this.#isSuspect()) this.#wait('suspect', CHECK_MS_MAX)
         else this.#forget()
       },
       (error: unknown) => {
@@ -154,7 +154,7 @@ class SharedKey {
     return done
   }
 
-  get #isSuspect(): boolean {
+  #isSuspect(): boolean {
     return this.#channel.clock.monotonicMs() < this.#suspectUntilMs
   }
 

@@ -108,7 +108,7 @@ export class Servers {
     return this.#inUse
   }
 
-  get #demands(): Readonly<Record<string, string>> {
+  #demands(): Readonly<Record<string, string>> {
     return this.#links.length > 1 ? HAS_CHOICE : REQUIRE_LEADER
   }
 
@@ -142,7 +142,7 @@ export class Servers {
     const { clock } = this.#options
     const untilMs = clock.monotonicMs() + timeoutMs
     shared(signal)
-    const headers = { ...given, ...(local ? ANY_MEMBER : this.#demands) }
+    const headers = { ...given, ...(local ? ANY_MEMBER : this.#demands()) }
     const isLarge = repeatable && mayBeLarge(request)
     /** Attempts without an outcome, with the means to cancel those that may get a rival. */
     const open = new Map<Promise<AttemptOutcome<Res>>, AbortController | undefined>()
@@ -354,7 +354,7 @@ export class Servers {
     { signal, headers, onOpen, onBytes, isBackground }: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
     try {
-      const options = { signal, headers: { ...headers, ...this.#demands }, onBytes, isBackground }
+      const options = { signal, headers: { ...headers, ...this.#demands() }, onBytes, isBackground }
       yield* link.stream(service, method, request, options, onOpen)
     } catch (error) {
       signal.throwIfAborted()

@@ -120,7 +120,7 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   get isPaused(): boolean {
-    return this.#session === this.#own && this.#isFull
+    return this.#session() === this.#own && this.#isFull()
   }
 
   async next(): Promise<IteratorResult<WatchEvent, undefined>> {
@@ -195,7 +195,7 @@ export class ClientWatch implements Watch, Watcher {
     const reached = response.created ? this.#onConfirmed(position) : this.#onEvents(response, position)
     const { clusterId, revision } = this.#known
     this.#known = { clusterId: clusterId || position.clusterId, revision: Math.max(revision, reached) }
-    if (response.events.length > 0 && this.#session !== this.#own) this.#moveIfDue()
+    if (response.events.length > 0 && this.#session() !== this.#own) this.#moveIfDue()
     if (response.created || this.#later.length > 0) this.#wake()
   }
 
@@ -260,9 +260,9 @@ export class ClientWatch implements Watch, Watcher {
   #moveIfDue(): void {
     const { watches } = this.#channel
     if (this.#own === undefined) {
-      if (!this.#isFull && this.#recentBytes <= UNREAD_BYTES_MAX) return
-      const own = watches.separate(this.#isFull)
-      if (own === undefined) return this.#isFull ? this.#leave('full') : undefined
+      if (!this.#isFull() && this.#recentBytes <= UNREAD_BYTES_MAX) return
+      const own = watches.separate(this.#isFull())
+      if (own === undefined) return this.#isFull() ? this.#leave('full') : undefined
       // A watch that reads the history gains nothing by a scout.
       if (this.#from <= this.#confirmedAt) return this.#resumeOn(own)
       this.#own = own
@@ -284,11 +284,11 @@ export class ClientWatch implements Watch, Watcher {
     if (compactRevision > 0 || cancelReason === COMPACTED) {
       return this.#end({ error: new EtcdError('OUT_OF_RANGE', COMPACTED, compactRevision) })
     }
-    const session = this.#session
+    const session = this.#session()
     void this.#rejoinAfter(async (revision) => {
       if (NEEDS_LOGIN.test(cancelReason)) return session.reopen(stream, revision)
       const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
-      if (this.#isEstablished && text.includes('too many requests')) return
+      if (this.#isEstablished() && text.includes('too many requests')) return
       this.#end({ error: errorOf(Code.unknown, text || 'the server canceled the watch') })
     })
   }
@@ -312,34 +312,34 @@ export class ClientWatch implements Watch, Watcher {
     this.#join()
   }
 
-  get #session(): WatchSession {
+  #session(): WatchSession {
     return (this.#scout === undefined ? this.#own : undefined) ?? this.#channel.watches.shared
   }
 
   /** A reader that waits takes all events at once. */
-  get #isFull(): boolean {
+  #isFull(): boolean {
     return this.#laterBytes > UNREAD_BYTES_MAX && this.#waiting.length === 0
   }
 
   /** Set once the user was allowed to read the keys. */
-  get #isEstablished(): boolean {
+  #isEstablished(): boolean {
     return this.#isCreated || this.#internal.after !== undefined
   }
 
   #outlasts(error: unknown): boolean {
     if (hasCode(error, 'PERMISSION_DENIED')) return this.#internal.isPatient === true
-    return this.#isEstablished ? isRecoverable(error) : isInterruption(error)
+    return this.#isEstablished() ? isRecoverable(error) : isInterruption(error)
   }
 
   #join(): void {
     if (this.#state === 'ended') return
     this.#state = 'joined'
-    this.#session.add(this)
+    this.#session().add(this)
   }
 
   #leave(state: 'away' | 'full' | 'ended'): void {
     this.#state = state
-    this.#session.remove(this)
+    this.#session().remove(this)
     if (this.#scout !== undefined) this.#own?.remove(this.#scout)
     this.#scout = undefined
   }

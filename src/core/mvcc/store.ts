@@ -220,7 +220,7 @@ export class Store implements WatchSource {
   beginWrite(): WriteTxn {
     invariant(this.#txn === undefined, 'one write transaction at a time')
     invariant(!this.#closed, 'the store is open')
-    this.#tombstonePeaks.pending = Math.max(this.#tombstonePeaks.pending, this.#liveTombstoneBytes)
+    this.#tombstonePeaks.pending = Math.max(this.#tombstonePeaks.pending, this.#liveTombstoneBytes())
     this.#txn = new WriteTxn(this.#state.index, this.#state.log, this.#meters, this.#revision, this.#finishTxn)
     return this.#txn
   }
@@ -445,7 +445,7 @@ export class Store implements WatchSource {
 
   /** Size of the rows that deleting all keys would write. A deletion lowers it only when the backend has its rows. */
   get tombstoneBytes(): number {
-    return Math.max(this.#liveTombstoneBytes, this.#tombstonePeaks.pending, this.#tombstonePeaks.writing)
+    return Math.max(this.#liveTombstoneBytes(), this.#tombstonePeaks.pending, this.#tombstonePeaks.writing)
   }
 
   /** Passes the size of the tombstone of each live key in [lo, hi) to `visit`; `hi` may be OPEN_END. */
@@ -458,7 +458,7 @@ export class Store implements WatchSource {
   }
 
   /** Size of the rows that deleting the keys that are live now would write. */
-  get #liveTombstoneBytes(): number {
+  #liveTombstoneBytes(): number {
     return deletionBytes(this.#state.index.records)
   }
 

@@ -56,7 +56,7 @@ class Pair {
     this.#check()
   }
 
-  get #last(): number {
+  #last(): number {
     return this.#base.index + this.#model.length
   }
 
@@ -82,7 +82,7 @@ class Pair {
   }
 
   #append(): void {
-    const entries = this.#fresh(this.#last + 1, 1 + this.#random.below(150))
+    const entries = this.#fresh(this.#last() + 1, 1 + this.#random.below(150))
     this.#log.append(entries)
     this.#model.push(...entries)
   }
@@ -90,7 +90,7 @@ class Pair {
   /** Appends another leader's entries, sometimes with a repeated part of this log, applied entries included. */
   #replaceTail(): void {
     this.#term++
-    const first = this.#committed + 1 + this.#random.below(this.#last - this.#committed + 1)
+    const first = this.#committed + 1 + this.#random.below(this.#last() - this.#committed + 1)
     const prev = first - 1 - this.#random.below(Math.min(first - this.#base.index, 600))
     const fresh = this.#fresh(first, 1 + this.#random.below(20))
     const position = { index: index(prev), term: term(this.#termAt(prev)!) }
@@ -102,13 +102,13 @@ class Pair {
 
   #write(): void {
     const { entries } = this.#log.takeUnwritten()
-    truth(isSame(entries, this.#range(this.#handedOut + 1, this.#last + 1)), 'entries to write')
-    this.#handedOut = this.#last
+    truth(isSame(entries, this.#range(this.#handedOut + 1, this.#last() + 1)), 'entries to write')
+    this.#handedOut = this.#last()
     this.#log.onStable(this.#log.stableMark())
   }
 
   #commit(): void {
-    this.#committed += this.#random.below(this.#last - this.#committed + 1)
+    this.#committed += this.#random.below(this.#last() - this.#committed + 1)
     this.#log.commitTo(index(this.#committed))
   }
 
@@ -130,12 +130,12 @@ class Pair {
     const to = Math.min(this.#applied, this.#base.index + this.#random.below(this.#random.pick([3, 300, 3000])))
     this.#log.compact(index(to))
     const base = { index: index(to), term: term(this.#termAt(to)!) }
-    this.#model = this.#range(to + 1, this.#last + 1)
+    this.#model = this.#range(to + 1, this.#last() + 1)
     this.#base = base
   }
 
   #restore(): void {
-    const at = this.#committed + 1 + this.#random.below(this.#last - this.#committed + 500)
+    const at = this.#committed + 1 + this.#random.below(this.#last() - this.#committed + 500)
     const snapshot = new Snapshot()
     snapshot.metadata = new SnapshotMetadata()
     this.#base = { index: (snapshot.metadata.index = index(at)), term: (snapshot.metadata.term = term(++this.#term)) }
@@ -151,20 +151,20 @@ class Pair {
   #check(): void {
     const log = this.#log
     equal(log.firstIndex, this.#base.index + 1, 'first index')
-    equal(log.lastIndex, this.#last, 'last index')
-    equal(log.lastTerm, this.#termAt(this.#last), 'last term')
+    equal(log.lastIndex, this.#last(), 'last index')
+    equal(log.lastTerm, this.#termAt(this.#last()), 'last term')
     equal(log.bytes, sumBytes(this.#model), 'bytes')
-    for (const at of [this.#base.index - 1, this.#base.index, this.#last, this.#last + 1, this.#somewhere()]) {
+    for (const at of [this.#base.index - 1, this.#base.index, this.#last(), this.#last() + 1, this.#somewhere()]) {
       equal(log.term(index(at)), this.#termAt(at), `term at ${at}`)
     }
     const unapplied = this.#range(Math.max(this.#applied, this.#base.index) + 1, log.committed + 1)
     equal(log.hasUnappliedConfChange, unapplied.some(({ type }) => type !== EntryType.EntryNormal), 'pending change') // prettier-ignore
     this.#checkAgreement(this.#somewhere(), Math.max(0, this.#term - this.#random.below(10)))
     const lo = Math.max(this.#somewhere(), this.#base.index + 1)
-    this.#checkSlice(lo, lo + this.#random.below(Math.min(this.#last + 1 - lo, 500) + 1))
+    this.#checkSlice(lo, lo + this.#random.below(Math.min(this.#last() + 1 - lo, 500) + 1))
     // Near the end of the applied entries.
     const applied = Math.max(this.#applied, this.#base.index)
-    this.#checkSlice(Math.max(applied - 300, this.#base.index + 1), Math.min(applied + 20, this.#last + 1))
+    this.#checkSlice(Math.max(applied - 300, this.#base.index + 1), Math.min(applied + 20, this.#last() + 1))
   }
 
   #somewhere(): number {

@@ -70,12 +70,12 @@ export class CatchUpReport {
     }
     this.#reported = lags
     this.#reportedMs = nowMs
-    this.#reportedCommit = this.#committed
+    this.#reportedCommit = this.#committed()
     eventHistory.waits(OWN_TASK, own[0])
     eventHistory.waits(LEADER_TASK, others.length === 0 ? undefined : others.join('; '))
   }
 
-  get #committed(): number {
+  #committed(): number {
     const { driver, catchUp } = this.#parts
     return Math.max(driver.node.committed, catchUp.leaderCommit)
   }
@@ -84,7 +84,7 @@ export class CatchUpReport {
     const { driver, network, snapshots } = this.#parts
     const { node } = driver
     const behind = (id: MemberId, index: Index): Lag[] => {
-      const left = this.#committed - index
+      const left = this.#committed() - index
       return index < this.#reportedCommit ? [{ id, unit: 'entries', left, text: `is ${left} entries behind` }] : []
     }
     if (snapshots.incoming !== undefined) return [transferLag(node.id, snapshots.incoming)]

@@ -90,7 +90,7 @@ export class CatchUp {
     return this.#isMakingRoom
   }
 
-  get #hasCompacted(): boolean {
+  #hasCompacted(): boolean {
     return this.#options.store.compactRevision !== this.#tidyRevision
   }
 
@@ -123,13 +123,13 @@ export class CatchUp {
     if (node.role === 'leader') this.#endIndex = Math.min(this.#endIndex, node.lastIndex)
     else if (clock.monotonicMs() < this.#doubtsUntilMs) return
     if (node.applied < this.#endIndex) return
-    if (this.#hasCompacted && space()?.hasHeadroom === false && this.#tidiedIndex !== this.#endIndex) {
+    if (this.#hasCompacted() && space()?.hasHeadroom === false && this.#tidiedIndex !== this.#endIndex) {
       this.#tidiedIndex = this.#endIndex
       return this.makeRoom()
     }
     this.#endIndex = 0
     const isFull = store.allocatedBytes + requestBytesMax >= FULL_FROM * quotaBytes
-    if (isFull && this.#hasCompacted) void this.#reclaim()
+    if (isFull && this.#hasCompacted()) void this.#reclaim()
   }
 
   /**
@@ -148,7 +148,7 @@ export class CatchUp {
   async #freeDisk(): Promise<void> {
     const { space } = this.#options
     await space()?.shortenLog()
-    if (this.#hasCompacted && space()?.hasHeadroom === false) await this.#reclaim()
+    if (this.#hasCompacted() && space()?.hasHeadroom === false) await this.#reclaim()
   }
 
   #replayTo(index: number): void {

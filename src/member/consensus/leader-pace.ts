@@ -170,10 +170,10 @@ export class LeaderPace {
       if (isSlow) return 'the log is far slower than that of the followers'
     }
     const isFull = this.writingBytes > WRITING_BYTES_MAX
-    return isSlower && isFull && this.#isStuck ? 'writers wait for the log' : undefined
+    return isSlower && isFull && this.#isStuck() ? 'writers wait for the log' : undefined
   }
 
-  get #isStuck(): boolean {
+  #isStuck(): boolean {
     return this.#stuckTicks >= this.#behindTicks + this.#graceTicks
   }
 
@@ -185,7 +185,7 @@ export class LeaderPace {
     const { stable } = this.#options.node
     if (stable === this.#stable && stable < this.#sampled) return
     const graceTicks = this.#graceTicks + PACED_FACTOR * this.#stuckTicks - 1
-    this.#graceTicks = this.#isStuck ? 0 : Math.max(0, Math.min(graceTicks, (PACED_FACTOR - 1) * this.#behindTicks))
+    this.#graceTicks = this.#isStuck() ? 0 : Math.max(0, Math.min(graceTicks, (PACED_FACTOR - 1) * this.#behindTicks))
     this.#stuckTicks = 0
     this.#stable = stable
   }

@@ -103,7 +103,7 @@ export class StoredLog implements EntrySource {
     const { clock, driver, membership } = this.#options
     const { node } = driver()
     const history = this.#history
-    const earlier = history.length === 0 ? this.#origin : history.at(history.length - 1).index
+    const earlier = history.length === 0 ? this.#origin() : history.at(history.length - 1).index
     const atMs = clock.monotonicMs()
     history.push({ atMs, index: node.applied })
     while (history.peek()!.atMs < atMs - KEEP_MS) this.#aged = history.shift()!.index
@@ -140,7 +140,7 @@ export class StoredLog implements EntrySource {
     await Promise.all(this.#reads)
   }
 
-  get #origin(): Index {
+  #origin(): Index {
     return toIndex(Math.max(1, this.#options.startIndex))
   }
 
@@ -160,7 +160,7 @@ export class StoredLog implements EntrySource {
   #otherOf(id: MemberId): Other {
     let other = this.#others.get(id)
     if (other === undefined)
-      this.#others.set(id, (other = { index: this.#origin, absence: 0, readsUntilMs: -Infinity }))
+      this.#others.set(id, (other = { index: this.#origin(), absence: 0, readsUntilMs: -Infinity }))
     return other
   }
 }

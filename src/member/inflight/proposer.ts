@@ -162,7 +162,7 @@ export class Proposer {
     return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
   }
 
-  get #hasEnoughInFlight(): boolean {
+  #hasEnoughInFlight(): boolean {
     const pending = this.#pending
     return pending.isFullWithout(this.#waiting.all) || pending.inFlightCount >= IN_FLIGHT_MIN + this.#completedLately
   }
@@ -180,7 +180,7 @@ export class Proposer {
    */
   #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
     const hasWaiting = this.#waiting.all.count > 0
-    if (!hasWaiting && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return 'unsent'
+    if (!hasWaiting && !this.#hasEnoughInFlight() && !this.#throttles.some(isActive)) return 'unsent'
     if (costOf(request) === 0)
       return mayDelete(request) && this.#waiting.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
@@ -188,7 +188,7 @@ export class Proposer {
   }
 
   readonly #admits = (sizeBytes: number): boolean => {
-    if (this.#hasEnoughInFlight) {
+    if (this.#hasEnoughInFlight()) {
       this.#heldBy = 'in_flight'
       return false
     }

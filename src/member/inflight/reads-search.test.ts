@@ -88,12 +88,12 @@ class BarrierRun {
     assert.equal(this.#barrier.waiting, 0)
   }
 
-  get #undecided(): Reader[] {
+  #undecided(): Reader[] {
     return [...this.#readers].filter(({ due }) => due === undefined)
   }
 
-  get #asking(): Reader[] {
-    return this.#undecided.filter((reader) => reader.requests.length > 0 && reader.index === undefined)
+  #asking(): Reader[] {
+    return this.#undecided().filter((reader) => reader.requests.length > 0 && reader.index === undefined)
   }
 
   #read(): void {
@@ -117,8 +117,8 @@ class BarrierRun {
 
   #onRequest(context: Uint8Array): void {
     const request = { context, index: index(this.#committed), askedMs: this.#clock.monotonicMs() }
-    const asking = this.#asking
-    const batch = asking.length > 0 ? asking : this.#undecided.filter(({ requests }) => requests.length === 0)
+    const asking = this.#asking()
+    const batch = asking.length > 0 ? asking : this.#undecided().filter(({ requests }) => requests.length === 0)
     assert(batch.length > 0, 'nobody waits for a request')
     for (const { requests } of batch) requests.push(request)
     this.#requests.push(request)
@@ -127,14 +127,14 @@ class BarrierRun {
 
   #answer(request: Request | undefined): void {
     if (request === undefined) return
-    const batch = this.#asking.filter(({ requests }) => requests.includes(request))
+    const batch = this.#asking().filter(({ requests }) => requests.includes(request))
     for (const reader of batch) reader.index = request.index
     this.#expectReady(batch.length > 0 && this.#isMidEntry)
     this.#barrier.onReadIndex(request.context, request.index)
   }
 
   #expectReady(withProbes: boolean): void {
-    for (const reader of this.#undecided)
+    for (const reader of this.#undecided())
       if (reader.index !== undefined && (reader.index <= this.#applied || (withProbes && reader.readsNoData)))
         reader.due = 'ready'
   }
@@ -146,25 +146,25 @@ class BarrierRun {
   }
 
   #changeLeader(): void {
-    for (const reader of this.#asking) reader.due = errors.leaderChanged
+    for (const reader of this.#asking()) reader.due = errors.leaderChanged
     this.#barrier.onLeaderChanged()
   }
 
   #tick(): void {
     this.#clock.skip(this.#random.pick([100, 500]))
-    const [nowMs, [asker], sent] = [this.#clock.monotonicMs(), this.#asking, this.#requests.length]
+    const [nowMs, [asker], sent] = [this.#clock.monotonicMs(), this.#asking(), this.#requests.length]
     this.#expectReady(this.#isMidEntry)
-    for (const reader of this.#undecided)
+    for (const reader of this.#undecided())
       if (nowMs - (reader.requests[0]?.askedMs ?? nowMs) >= this.#limits.timeoutMs) reader.due = errors.timeout
-    const repeats = this.#asking.some(({ requests }) => nowMs - requests.at(-1)!.askedMs >= 500)
+    const repeats = this.#asking().some(({ requests }) => nowMs - requests.at(-1)!.askedMs >= 500)
     assert.equal(this.#barrier.tick(nowMs), asker?.due === errors.timeout)
     assert.equal(this.#requests.length - sent, Number(repeats))
   }
 
   async #settle(): Promise<void> {
     await this.#clock.settle()
-    assert.equal(this.#undecided.length, this.#readers.size, 'a result is overdue')
-    assert(this.#asking.length > 0 || this.#undecided.every(({ requests }) => requests.length > 0), 'nobody asks')
+    assert.equal(this.#undecided().length, this.#readers.size, 'a result is overdue')
+    assert(this.#asking().length > 0 || this.#undecided().every(({ requests }) => requests.length > 0), 'nobody asks')
   }
 }
 

@@ -59,8 +59,8 @@ export class Probes {
   /** `voters` are the others. */
   tick(voters: readonly MemberId[], hasPaused: boolean): void {
     const seq = this.#tick++
-    if (this.#hopLimit < 0 && !this.isRunning) return
-    const measured = this.#hopLimit < 0 ? [] : voters
+    if (this.#hopLimit() < 0 && !this.isRunning) return
+    const measured = this.#hopLimit() < 0 ? [] : voters
     this.#gauges = new Map(measured.map((id) => [id, this.#gauges.get(id) ?? new LinkGauge(this.#limits, seq)]))
     for (const gauge of this.#gauges.values()) gauge.tick(hasPaused)
     for (const id of this.#heard.keys()) if (!voters.includes(id)) this.#heard.delete(id)
@@ -72,14 +72,14 @@ export class Probes {
     const probe = {
       ...view,
       seq: this.#tick,
-      hopLimit: this.#hopLimit,
+      hopLimit: this.#hopLimit(),
       cleanIds: ids.filter((id) => this.gradeOf(id) === 'clean'),
     }
     return ids.map((id) => [id, { ...probe, echo: this.#heard.get(id)?.probe.seq ?? 0 }])
   }
 
   /** -1 while no probes are wanted. */
-  get #hopLimit(): number {
+  #hopLimit(): number {
     return this.#untilTicks.findLastIndex((tick) => tick >= this.#tick)
   }
 }

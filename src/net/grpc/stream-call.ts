@@ -97,7 +97,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
 
   onData(bytes: Buffer, start: number, end: number): void {
     if (this.isEnded) return
-    if (this.#isPaused || this.#isReading) this.#keep(Buffer.from(bytes.subarray(start, end)))
+    if (this.#isPaused() || this.#isReading) this.#keep(Buffer.from(bytes.subarray(start, end)))
     else this.#read(bytes, start, end)
   }
 
@@ -145,7 +145,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   }
 
   /** Reading pauses while a request waits for its slice, requests are held, or the client reads no responses. */
-  get #isPaused(): boolean {
+  #isPaused(): boolean {
     if (this.#isInflating || this.#isHeldByService || this.#isHeldForCaller) return true
     return this.#isBlocked && this.#method.kind === 'bidi_stream'
   }
@@ -154,7 +154,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     const reader = this.#reader
     this.#isReading = true
     while (start < end && !this.isEnded) {
-      if (this.#isPaused) {
+      if (this.#isPaused()) {
         this.#keepFirst(bytes.subarray(start, end))
         break
       }
@@ -173,13 +173,13 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   /** Reads held requests while the client reads the responses. */
   #readOn(): void {
     if (this.#isReading) return
-    while (!this.isEnded && !this.#isPaused) {
+    while (!this.isEnded && !this.#isPaused()) {
       const bytes = this.#unread.shift()
       if (bytes === undefined) break
       this.#unreadBytes -= bytes.length
       this.#read(bytes, 0, bytes.length)
     }
-    if (this.isEnded || this.#isPaused) return
+    if (this.isEnded || this.#isPaused()) return
     this.stream.release()
     if (this.#isEndedByClient) this.#endRequests()
   }

@@ -133,7 +133,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     // The client needs no further credit.
     this.stream.hold()
     const isReserved = this.#reserve(end - start)
-    if (flag === 0 && isReserved && !this.#mustWaitForOutput) {
+    if (flag === 0 && isReserved && !this.#mustWaitForOutput()) {
       this.#invoke(flag, bytes, start, end)
       return
     }
@@ -144,13 +144,13 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     if (isReserved) this.#startLater()
   }
 
-  get #mustWaitForOutput(): boolean {
+  #mustWaitForOutput(): boolean {
     return this.stream.isAdmitted && this.connection.isFull
   }
 
   /** One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices. */
   #startLater(): void {
-    if (!this.#mustWaitForOutput) return this.server.slices.soon(() => this.start())
+    if (!this.#mustWaitForOutput()) return this.server.slices.soon(() => this.start())
     // A client that does not read must not hold up the requests of others.
     if (this.#isLarge) this.server.clock.soon(() => this.#release())
     this.connection.waiting.add(this)

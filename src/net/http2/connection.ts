@@ -341,7 +341,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       const hasPulled = sender.pull()
       // Behind a blocked socket the buffer stays free for small messages.
       const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
-      const goesOn = (hasPulled || writtenBytes > 0) && this.#hasLargeWork
+      const goesOn = (hasPulled || writtenBytes > 0) && this.#hasLargeWork()
       this.#sliceDue = goesOn
       this.#afterWriting()
       if (!goesOn) return
@@ -349,7 +349,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     }
   }
 
-  get #hasLargeWork(): boolean {
+  #hasLargeWork(): boolean {
     return this.sender.canPull || (this.sender.canPumpLarge && !this.#output.isBlocked)
   }
 
@@ -363,7 +363,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     const { sender } = this
     const { isBlocked } = this.#output
     if (this.#unended.length > 0 || (sender.canPumpSmall && !isBlocked)) this.onQueued()
-    if (!this.#sliceDue && this.#hasLargeWork) {
+    if (!this.#sliceDue && this.#hasLargeWork()) {
       this.#sliceDue = true
       this.#batcher.slices.add(this.#largeSteps())
     }

@@ -289,16 +289,16 @@ export class Sender implements SourceWriter {
 
   get canPull(): boolean {
     if (!this.#order.wantsPull || this.#pulls >= HTTP2_LIMITS.pulls) return false
-    return this.#mayPullAny || this.#mayPullRead
+    return this.#mayPullAny() || this.#mayPullRead()
   }
 
   /** A read waits for no watch, whether of this connection or of another. */
-  get #mayPullRead(): boolean {
+  #mayPullRead(): boolean {
     if (!this.#order.hasStarvedRead || this.#readBytes > 0) return false
     return this.#total.areReadsBelowFloor || (this.#pulls === 0 && !this.#total.stopsPulls)
   }
 
-  get #mayPullAny(): boolean {
+  #mayPullAny(): boolean {
     // Clients that do not read must not stop the others.
     if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
@@ -311,7 +311,7 @@ export class Sender implements SourceWriter {
 
   /** Pulls the next large source, if one may be pulled. False if it needs another turn. */
   pull(): boolean {
-    return this.canPull && this.#pull(this.#order.nextStarved(this.#mayPullAny)!)
+    return this.canPull && this.#pull(this.#order.nextStarved(this.#mayPullAny())!)
   }
 
   /** Pulls a bounded number of small sources. */

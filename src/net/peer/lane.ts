@@ -217,7 +217,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   flush(): void {
     if (this.#state !== 'open') return
     const call = this.#call!
-    while (this.#hasOutput && call.isWritable) {
+    while (this.#hasOutput() && call.isWritable) {
       if (this.#isPingDue) this.#ping(call)
       else if (this.#probe !== undefined) this.#writeProbe(call, this.#probe)
       else if (this.#traced.length > 0) this.#writeTraced(call)
@@ -226,7 +226,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     }
   }
 
-  get #hasOutput(): boolean {
+  #hasOutput(): boolean {
     if (this.#isPingDue || this.#probe !== undefined || this.#traced.length > 0) return true
     return this.#urgent.length > 0 || (this.#queue.length > 0 && this.#creditBytes > 0)
   }

@@ -51,10 +51,10 @@ export class Routes {
 
   /** Reason why the listed URLs do not lead to the member; empty when one does, or may. */
   get failure(): string {
-    return this.#isLost ? [...this.#failures.values()].join('; ') : ''
+    return this.#isLost() ? [...this.#failures.values()].join('; ') : ''
   }
 
-  get #isLost(): boolean {
+  #isLost(): boolean {
     return this.#listed.every(({ url }) => this.#failures.has(url))
   }
 
@@ -76,7 +76,7 @@ export class Routes {
     if (route === this.#detour) return this.#take(undefined)
     if (!this.#listed.includes(route)) return
     this.#failures.set(route.url, reason)
-    if (this.#isLost && this.#detour === undefined) this.#take(this.#owner.callback())
+    if (this.#isLost() && this.#detour === undefined) this.#take(this.#owner.callback())
   }
 
   /** Ends a detour, and discards the probe under way. */
@@ -87,7 +87,7 @@ export class Routes {
 
   /** Called periodically. */
   check(nowMs: number): void {
-    if (this.#detour === undefined && (this.#failures.size === 0 || !this.#isLost)) return
+    if (this.#detour === undefined && (this.#failures.size === 0 || !this.#isLost())) return
     if (this.#isProbing || nowMs - this.#probedMs < PEER_LIMITS.probeMs) return
     const better = this.#better()
     if (better.length === 0) return
@@ -112,7 +112,7 @@ export class Routes {
     this.#isProbing = false
     if (listed !== this.#listed) return
     if (route.isDetour) {
-      if (failure === undefined && (this.#detour !== undefined || this.#isLost)) this.#take(route)
+      if (failure === undefined && (this.#detour !== undefined || this.#isLost())) this.#take(route)
     } else if (failure === undefined) {
       this.#failures.clear()
       this.#take(undefined)

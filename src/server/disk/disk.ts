@@ -105,21 +105,21 @@ export class Disk implements DiskSizes {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
   }
 
-  get #comingHeadroomBytes(): number {
+  #comingHeadroomBytes(): number {
     return this.headroomBytes - this.unflushedBytes
   }
 
-  get #pieceBytes(): number {
+  #pieceBytes(): number {
     return Math.min(PIECE_BYTES, this.unitBytes / 4)
   }
 
   /** Size of the complete reserve file. It grows in whole pieces, so that a few new keys cost no write. */
-  get #fullReserveBytes(): number {
-    return this.workBytes + this.tombstoneBytes - (this.tombstoneBytes % this.#pieceBytes)
+  #fullReserveBytes(): number {
+    return this.workBytes + this.tombstoneBytes - (this.tombstoneBytes % this.#pieceBytes())
   }
 
   /** Size of a reserve which shows that a quota leaves room again. */
-  get #proofBytes(): number {
+  #proofBytes(): number {
     return this.neededBytes + this.unitBytes
   }
 
@@ -133,7 +133,7 @@ export class Disk implements DiskSizes {
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
     const sinceBytes = this.#writtenBytes - this.#measuredAtBytes
-    if (this.#isMeasuring || sinceBytes < this.#comingHeadroomBytes / 4 || sinceBytes < this.unitBytes / 16) return
+    if (this.#isMeasuring || sinceBytes < this.#comingHeadroomBytes() / 4 || sinceBytes < this.unitBytes / 16) return
     this.#isMeasuring = true
     void this.measure().then(() => (this.#isMeasuring = false))
   }
@@ -169,11 +169,13 @@ export class Disk implements DiskSizes {
     const hasReleased = this.#hasReleased
     this.#hasReleased = false
     if (this.#isAtQuota && hasReleased) return
-    if (this.#isAtQuota ? this.#reserveBytes >= this.#proofBytes : this.#reserveBytes > 2 * this.#fullReserveBytes) {
+    if (
+      this.#isAtQuota ? this.#reserveBytes >= this.#proofBytes() : this.#reserveBytes > 2 * this.#fullReserveBytes()
+    ) {
       this.#isAtQuota = false
-      await this.#inOrder(() => this.#cut(this.#fullReserveBytes))
+      await this.#inOrder(() => this.#cut(this.#fullReserveBytes()))
     }
-    const pieceBytes = this.#pieceBytes
+    const pieceBytes = this.#pieceBytes()
     // Eight pieces of the smallest disk, and 8 MiB of a large one.
     for (let left = Math.max(8 * pieceBytes, this.unitBytes / 8); left > 0; left -= pieceBytes) {
       if (!(await this.#inOrder(() => this.#grow(pieceBytes)))) return
@@ -202,7 +204,7 @@ export class Disk implements DiskSizes {
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
     this.#resize()
-    this.#isTight = this.#comingHeadroomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+    this.#isTight = this.#comingHeadroomBytes() < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
   }
 
   async #noteQuota(): Promise<void> {
@@ -249,7 +251,7 @@ export class Disk implements DiskSizes {
   /** Appends one piece, if it is missing and leaves the margin free. */
   async #grow(pieceBytes: number): Promise<boolean> {
     const offset = this.#reserveBytes
-    const length = Math.min(pieceBytes, (this.#isAtQuota ? this.#proofBytes : this.#fullReserveBytes) - offset)
+    const length = Math.min(pieceBytes, (this.#isAtQuota ? this.#proofBytes() : this.#fullReserveBytes()) - offset)
     const isNeeded = this.#isAtQuota ? this.#hasReleased : this.availableBytes - offset - length < marginBytesOf(this)
     if (length <= 0 || isNeeded) return false
     try {

@@ -92,13 +92,13 @@ export class Limits {
 
   states(): quoratepb.LimitState[] {
     const shown = (level: number): number => (level === Infinity ? -1 : level)
-    return this.#limits.map(({ rule, resource, levels, used, refused }) => {
+    return this.#limits().map(({ rule, resource, levels, used, refused }) => {
       const amounts = { used: used(), soft: shown(levels.soft), hard: shown(levels.hard), refused }
       return messageOf(quoratepb.LimitState, { rule, resource, ...amounts })
     })
   }
 
-  get #limits(): readonly Limit[] {
+  #limits(): readonly Limit[] {
     return [...(this.#prefixes?.limits ?? []), ...this.#clients.limits]
   }
 
@@ -120,13 +120,13 @@ export class Limits {
 
   #apply(rules: Rules): void {
     const { clock, logger } = this.#env
-    const before = new Map(this.#limits.map((limit) => [`${limit.rule} ${limit.resource}`, limit.refused]))
+    const before = new Map(this.#limits().map((limit) => [`${limit.rule} ${limit.resource}`, limit.refused]))
     this.#rules = rules
     this.#prefixes = new PrefixLimits(this.#store!, clock, rules.prefixes)
     this.#clients = new ClientLimits(clock, rules.clients)
     this.#measuredMs = clock.monotonicMs()
     this.#unmatchedMs = this.#measuredMs + UNMATCHED_MS
-    for (const limit of this.#limits) {
+    for (const limit of this.#limits()) {
       limit.refused = before.get(`${limit.rule} ${limit.resource}`) ?? 0
       this.#warned.set(limit, { soft: -Infinity, hard: -Infinity, refused: limit.refused })
     }
@@ -143,7 +143,7 @@ export class Limits {
   }
 
   #report(eventHistory: Pick<EventHistory, 'waits'>): void {
-    const limits = this.#limits
+    const limits = this.#limits()
     for (const limit of limits) limit.update(this.#env.clock.monotonicMs())
     const reached = (isRate: boolean, remedy: string): string | undefined => {
       const texts = limits
@@ -172,7 +172,7 @@ export class Limits {
   #warn(): void {
     const { clock, logger } = this.#env
     const nowMs = clock.monotonicMs()
-    for (const limit of this.#limits) {
+    for (const limit of this.#limits()) {
       const { rule, resource, levels, refused } = limit
       const warned = this.#warned.get(limit)!
       const used = limit.used()
@@ -190,7 +190,7 @@ export class Limits {
     const { metrics } = this.#env
     const labels = ['rule', 'resource']
     const each = (read: (limit: Limit) => number) => () =>
-      this.#limits
+      this.#limits()
         .map((limit) => [[limit.rule, limit.resource], read(limit)] as const)
         .filter(([, value]) => value < Infinity)
     const valid = '0 if the limits file cannot be read or is wrong, so that earlier limits still apply.'

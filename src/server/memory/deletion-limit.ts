@@ -38,7 +38,7 @@ export class DeletionLimit {
     if (deleteRange?.rangeEnd.length === 0 || (txn !== undefined && !deletesRange(txn))) return undefined
     const { store, memory } = this.#options
     const freeRowBytes = memory.freeBytes / MEMORY_GROWTH
-    if (store.tombstoneBytes <= Math.min(freeRowBytes, this.#memoryRowBytes, this.#diskRowBytes)) return undefined
+    if (store.tombstoneBytes <= Math.min(freeRowBytes, this.#memoryRowBytes(), this.#diskRowBytes())) return undefined
     const ranges = [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]
       .filter((range) => range !== undefined)
       .filter((range) => range.rangeEnd.length > 0)
@@ -46,20 +46,20 @@ export class DeletionLimit {
   }
 
   /** Size of the rows that fit into memory. */
-  get #memoryRowBytes(): number {
+  #memoryRowBytes(): number {
     return this.#options.memory.deletionBytesMax / MEMORY_GROWTH
   }
 
   /** Size of the rows that fit on the disk. */
-  get #diskRowBytes(): number {
+  #diskRowBytes(): number {
     const { disk } = this.#options
     return disk === undefined ? Infinity : roomFor('deletion', disk.data) / disk.tombstoneGrowth
   }
 
   *#checkSteps(ranges: readonly etcdserverpb.DeleteRangeRequest[]): Steps<Status | undefined> {
     const { store, memory, disk } = this.#options
-    const onDisk = Math.max(0, this.#diskRowBytes - store.pendingBytes - store.writingBytes)
-    const roomBytes = Math.min(onDisk, this.#memoryRowBytes)
+    const onDisk = Math.max(0, this.#diskRowBytes() - store.pendingBytes - store.writingBytes)
+    const roomBytes = Math.min(onDisk, this.#memoryRowBytes())
     const keys = { all: 0, fitting: 0, advised: 0 }
     let bytes = 0
     for (const range of ranges) {

@@ -193,13 +193,13 @@ export class MemoryBudget {
     }
     const queue = (holder: Holder & keyof Floors, ceilingBytes = (): number => shares[holder]): Account =>
       open(Rank.waits, floors[holder], ceilingBytes, holder)
-    const output = (): number => shares.send_queues + shares.watch_backlogs + this.#clientBytes * OUTPUT_PART
+    const output = (): number => shares.send_queues + shares.watch_backlogs + this.#clientBytes() * OUTPUT_PART
     // Incomplete requests are refused at their ceiling, not delayed: so that a burst passes, it is above their share.
     const partial = (): number => shares.partial_requests + Math.floor(shares.snapshots / 2)
-    const index = (): number => this.indexMax.bytes - this.#borrowedBytes
+    const index = (): number => this.indexMax.bytes - this.#borrowedBytes()
     return {
       key_index: open(Rank.stays, 0, index, 'key_index'),
-      clients: open(Rank.stays, MIB, () => this.#clientBytes * (1 - OUTPUT_PART), 'watchers', 'connections'),
+      clients: open(Rank.stays, MIB, () => this.#clientBytes() * (1 - OUTPUT_PART), 'watchers', 'connections'),
       deletions: open(Rank.refuses, 0, () => this.deletionBytesMax),
       snapshots: open(Rank.refuses, 0, () => this.twoIndexesMax.bytes, 'snapshots'),
       partial_requests: open(Rank.refuses, floors.partial_requests, partial, 'partial_requests'),
@@ -363,13 +363,13 @@ export class MemoryBudget {
   }
 
   /** Memory that clients may borrow: what the key index and snapshots do not use. */
-  get #clientBytes(): number {
+  #clientBytes(): number {
     const idleBytes = this.twoIndexesMax.bytes - this.heldBy('key_index') - this.heldBy('snapshots')
     return Math.max(idleBytes, this.limitBytes * CLIENTS_PART_MIN)
   }
 
   /** Memory that clients have borrowed beyond their least part. The key index cannot take it back. */
-  get #borrowedBytes(): number {
+  #borrowedBytes(): number {
     const leastBytes = this.limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART)
     return Math.max(0, this.accounts.clients.terms.heldBytes() - leastBytes)
   }

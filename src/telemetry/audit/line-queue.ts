@@ -101,7 +101,7 @@ export class LineQueue {
     // A gap lasts until the output has made room, so that one line reports it.
     if (this.#gap > 0 || this.#bytes + this.#writer.length - this.#linePos > this.#bytesMax) this.#drop()
     else this.#keep()
-    if (this.#isBehind && !this.#isFailing) this.#writeNow()
+    if (this.#isBehind() && !this.#isFailing) this.#writeNow()
     else this.#schedule(GATHER_MS)
   }
 
@@ -110,7 +110,7 @@ export class LineQueue {
     return this.#bytes > this.#bytesMax / 2
   }
 
-  get #isBehind(): boolean {
+  #isBehind(): boolean {
     return this.#bytes > Math.min(PACED_BYTES, this.#bytesMax / 4)
   }
 
@@ -120,7 +120,7 @@ export class LineQueue {
 
   /** Waits until most of the buffer is free, but not beyond `untilMs` and not for an output that has stopped. */
   *roomSteps(untilMs: number): Steps<void> {
-    while (this.#state === 'open' && this.#isBehind) {
+    while (this.#state === 'open' && this.#isBehind()) {
       const waitMs = Math.min(untilMs, this.#movedMs + STALL_MS) - this.nowMs
       if (waitMs <= 0) return
       this.#writeNow()

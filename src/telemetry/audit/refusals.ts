@@ -53,7 +53,7 @@ export class Refusals {
   /** Calls `write`, which makes the line of a refusal, or counts the refusal instead. */
   admit(isUnauthenticated: boolean, write: () => void): void {
     const allowance = isUnauthenticated ? this.#ofUnauthenticated : this.#ofUsers
-    const earnedBytes = this.#earnedBytes
+    const earnedBytes = this.#earnedBytes()
     allowance.leftBytes = Math.min(this.#fileBytes / 8, allowance.leftBytes + earnedBytes - allowance.earnedBytes)
     allowance.earnedBytes = earnedBytes
     if (allowance.leftBytes > 0 && !this.#lines.isCrowded) return this.#spend(allowance, write)
@@ -76,7 +76,7 @@ export class Refusals {
   }
 
   /** Growth of each half since the start. */
-  get #earnedBytes(): number {
+  #earnedBytes(): number {
     return (this.#lines.totalBytes - this.#spentBytes) / 8 + (this.#lines.nowMs / MONTH_MS) * (this.#fileBytes / 2)
   }
 

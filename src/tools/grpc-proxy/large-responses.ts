@@ -55,18 +55,18 @@ export class LargeResponses {
   }
 
   get isFull(): boolean {
-    return this.#count >= PROXY_LIMITS.largeResponses
+    return this.#count() >= PROXY_LIMITS.largeResponses
   }
 
   get defersReads(): boolean {
-    return this.#deferred.size > 0 || this.#count >= PROXY_LIMITS.largeReads
+    return this.#deferred.size > 0 || this.#count() >= PROXY_LIMITS.largeReads
   }
 
   get waitingCalls(): number {
     return this.#waiting.size + this.#deferred.size
   }
 
-  get #count(): number {
+  #count(): number {
     return this.#granted.size + this.#waiting.size
   }
 
@@ -124,7 +124,7 @@ export class LargeResponses {
 
   #grant(): void {
     for (const share of this.#deferred) {
-      if (this.#count >= PROXY_LIMITS.largeReads) break
+      if (this.#count() >= PROXY_LIMITS.largeReads) break
       this.#deferred.delete(share)
       this.add(share)
       share.onGranted?.()
@@ -197,7 +197,7 @@ export class RelayedResponse implements MessageSource {
 
   *#blocks(): Blocks {
     const { clock } = this.#budget
-    while (!this.#hasFailed && this.#heldBytes + this.#missingBytes > 0) {
+    while (!this.#hasFailed() && this.#heldBytes + this.#missingBytes > 0) {
       this.#widen()
       this.#pulledMs = clock.monotonicMs()
       if (this.#heldBytes === 0) this.#pullTimer = clock.after(PULL_MS, () => this.#wake())
@@ -209,18 +209,18 @@ export class RelayedResponse implements MessageSource {
         yield piece
       }
       // The client gets what there is.
-      if (this.#heldBytes === 0 && this.#missingBytes > 0 && !this.#hasFailed) yield
+      if (this.#heldBytes === 0 && this.#missingBytes > 0 && !this.#hasFailed()) yield
     }
     return this.#failure
   }
 
-  get #hasFailed(): boolean {
+  #hasFailed(): boolean {
     return this.#failure !== undefined
   }
 
   /** Gives the response a wider window if there was no memory for it at its start. */
   #widen(): void {
-    if (this.#share.sizeBytes > 0 || this.#hasFailed) return
+    if (this.#share.sizeBytes > 0 || this.#hasFailed()) return
     const spareBytes = this.#budget.spareBytes(this.#missingBytes)
     if (spareBytes === 0) return
     this.#budget.remove(this.#share)
@@ -230,7 +230,7 @@ export class RelayedResponse implements MessageSource {
   }
 
   #abandon(status: Status): void {
-    if (this.#hasFailed) return
+    if (this.#hasFailed()) return
     this.#failure = status
     this.#pieces.clear()
     this.#budget.remove(this.#share)

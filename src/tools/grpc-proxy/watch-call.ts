@@ -69,7 +69,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
 
   onDrain(): void {
     for (const watcher of this.#paused) {
-      if (this.#isFull || this.#catchingUp.size >= PROXY_LIMITS.catchingUp) return
+      if (this.#isFull() || this.#catchingUp.size >= PROXY_LIMITS.catchingUp) return
       this.#paused.delete(watcher)
       this.#catchingUp.add(watcher)
       this.#feeds.add(watcher, true)
@@ -104,7 +104,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   }
 
   onEvents(watcher: ProxyWatcher, pieces: readonly WatchResponse[], lastRevision: number): boolean {
-    const isTaken = !this.#isFull
+    const isTaken = !this.#isFull()
     if (isTaken) {
       this.#lastEventRevision = Math.max(this.#lastEventRevision, lastRevision)
       for (const piece of pieces) this.#send(watcher.id, piece)
@@ -121,7 +121,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
     if (response.watchId === NO_WATCH) {
       this.#header = response.header ?? this.#header
       this.#onReported(watcher)
-    } else if (watcher.progressNotify && !this.#isFull) this.#send(watcher.id, response)
+    } else if (watcher.progressNotify && !this.#isFull()) this.#send(watcher.id, response)
   }
 
   /** After a compaction the id stays in use until the client cancels it, as on a member. */
@@ -133,7 +133,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
     this.#onReported(watcher)
   }
 
-  get #isFull(): boolean {
+  #isFull(): boolean {
     return this.#call.bufferedBytes > PROXY_LIMITS.unreadBytes
   }
 

@@ -67,7 +67,7 @@ export class Party {
     if (run.includes('lease grant')) this.#firstGrantMs ??= performance.now()
     const result =
       tool === undefined
-        ? await etcdctl(this.#server.endpoint, [...this.#flags, ...words], {
+        ? await etcdctl(this.#server.endpoint, [...this.#flags(), ...words], {
             version: this.#version,
             ...(stdin === undefined ? {} : { stdin }),
           })
@@ -84,7 +84,11 @@ export class Party {
   }
 
   async startSession({ session, say = [] }: Session): Promise<EtcdctlSession> {
-    const running = new EtcdctlSession(this.#server.endpoint, [...this.#flags, ...this.#words(session)], this.#version)
+    const running = new EtcdctlSession(
+      this.#server.endpoint,
+      [...this.#flags(), ...this.#words(session)],
+      this.#version,
+    )
     for (const [line, until] of say) {
       running.say(line)
       await running.expect(until, SESSION_TIMEOUT_MS)
@@ -102,7 +106,7 @@ export class Party {
     }
   }
 
-  get #flags(): string[] {
+  #flags(): string[] {
     return [...PATIENT, ...(this.#server.flags ?? [])]
   }
 

@@ -36,7 +36,7 @@ export class Operator {
   attempt(...args: readonly string[]): Promise<CommandResult> {
     // These two show the last seconds, and the start of the thread would delay them.
     const run = args[0] === 'top' || args[0] === 'status' ? quorateCommand : frequentCommand
-    return run(this.#workbench, args, this.#env)
+    return run(this.#workbench, args, this.#env())
   }
 
   /** Returns the output of a command that must succeed. */
@@ -57,14 +57,14 @@ export class Operator {
       'Object.assign(process.stdin.pause(),{isTTY:true,setRawMode(on){process.stderr.write(`raw=${on};`)}})'
     const env = {
       ...cleanEnvironment(),
-      ...this.#env,
+      ...this.#env(),
       TERM: 'xterm',
       ...(rows !== undefined && { NODE_OPTIONS: terminal }),
     }
     return this.#workbench.spawn(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...args], { env })
   }
 
-  get #env(): Record<string, string> {
+  #env(): Record<string, string> {
     return {
       ETCDCTL_ENDPOINTS: this.#endpoint,
       ETCDCTL_DIAL_TIMEOUT: '20s',

@@ -61,7 +61,7 @@ export class Meter {
       )
     const nowMs = this.#clock.monotonicMs.bind(this.#clock)
     this.#undo.push(
-      replace(this.#clock, 'monotonicMs', () => () => Math.max(nowMs(), this.#turnStartMs) + this.#workMs),
+      replace(this.#clock, 'monotonicMs', () => () => Math.max(nowMs(), this.#turnStartMs) + this.#workMs()),
     )
     count(KeyRecord.prototype, 'moveTo', 'items', () => 1)
     const typedArrays = Object.getPrototypeOf(Uint8Array.prototype) as object
@@ -76,7 +76,7 @@ export class Meter {
 
   stop(): void {
     while (this.#undo.length > 0) this.#undo.pop()!()
-    this.#clock.skip(Math.max(0, this.#turnStartMs - this.#clock.monotonicMs()) + this.#workMs)
+    this.#clock.skip(Math.max(0, this.#turnStartMs - this.#clock.monotonicMs()) + this.#workMs())
     this.#endTurn()
   }
 
@@ -93,7 +93,7 @@ export class Meter {
 
   /** One turn: the timers that came due during the last one, then all that waits for a turn. */
   async turn(idleMs = MS_PER_TURN): Promise<void> {
-    const tookMs = this.#workMs + idleMs
+    const tookMs = this.#workMs() + idleMs
     this.#turnStartMs = this.#clock.monotonicMs() + idleMs
     this.#endTurn()
     this.#clock.tick(tookMs)
@@ -117,14 +117,14 @@ export class Meter {
     return work
   }
 
-  get #workMs(): number {
+  #workMs(): number {
     const { items, bytes, reads } = this.work
     return items * MS_PER_ITEM + bytes * MS_PER_BYTE + reads * MS_PER_READ
   }
 
   #endTurn(): void {
     const { work, worst } = this
-    this.longestTurnMs = Math.max(this.longestTurnMs, this.#workMs)
+    this.longestTurnMs = Math.max(this.longestTurnMs, this.#workMs())
     worst.items = Math.max(worst.items, work.items)
     worst.bytes = Math.max(worst.bytes, work.bytes)
     worst.reads = Math.max(worst.reads, work.reads)

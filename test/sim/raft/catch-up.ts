@@ -39,7 +39,7 @@ export class CatchUp implements EntrySource {
   read(read: EntryRead): void {
     const { follower, lo, hi } = read
     const peer = this.#peer(follower)!
-    const { node, origin } = this.#member
+    const { node, origin } = this.#member()
     if (lo <= origin || lo >= hi || hi > node.status().firstIndex || !this.log.serves(toIndex(lo - 1), true))
       this.#violate(`reads [${lo}, ${hi}), which storage does not serve`)
     if (peer.state !== 'replicate' || !peer.isCatchingUp)
@@ -51,7 +51,7 @@ export class CatchUp implements EntrySource {
   /** Ends any one of the reads. */
   finishRead(): void {
     const world = this.#world
-    const { node } = this.#member
+    const { node } = this.#member()
     const i = world.random.below(this.reads.length)
     const { read, peer } = this.reads[i]!
     const current = this.#peer(read.follower)
@@ -64,7 +64,7 @@ export class CatchUp implements EntrySource {
     world.note(0x5e4d, read.lo, () => `${this.#id} ends ${what}`)
     world.count(isAwaited ? `stored read ${kind}` : 'stored read outlives its term')
     if (isAwaited && (peer.state !== 'replicate' || peer.next !== read.lo)) world.count('stored read overtaken')
-    world.act(this.#member, () => {
+    world.act(this.#member(), () => {
       const isAccepted = node.onEntriesRead(read, entries)
       if (isAccepted !== (kind === 'intact' || !isAwaited))
         this.#violate(`${isAccepted ? 'accepts' : 'refuses'} ${what}`)
@@ -78,7 +78,10 @@ export class CatchUp implements EntrySource {
 
   /** Returns `fresh`, or sometimes the last snapshot again, which may have fallen behind. */
   offer(floor: Index, fresh: Snapshot | undefined): Snapshot | undefined {
-    if (this.#member.node['raft'].config.unreadableIndex === undefined && this.#canSendAfter(toIndex(floor - 1), false))
+    if (
+      this.#member().node['raft'].config.unreadableIndex === undefined &&
+      this.#canSendAfter(toIndex(floor - 1), false)
+    )
       this.#violate(`wants a snapshot, but has the entries from ${floor} on`)
     const snapshot = !this.#world.healed && this.#world.random.chance(30) ? (this.#offered?.snapshot ?? fresh) : fresh
     this.#offered = { floor, snapshot }
@@ -87,7 +90,7 @@ export class CatchUp implements EntrySource {
 
   onSnapshotSent(at: Index): void {
     if (at < this.#offered!.floor || !this.#canSendAfter(at, true)) this.#violate(`sends the outdated snapshot ${at}`)
-    if (this.#member.node.termAt(at) === undefined) this.#world.count('snapshot that stored entries follow')
+    if (this.#member().node.termAt(at) === undefined) this.#world.count('snapshot that stored entries follow')
   }
 
   // --- Appends ---
@@ -95,7 +98,7 @@ export class CatchUp implements EntrySource {
   onSent(message: Message): void {
     if (message.type !== MessageType.MsgApp) return
     const { index, logTerm, entries, commit } = message
-    const { node, config, origin } = this.#member
+    const { node, config, origin } = this.#member()
     // An append may have waited while its sender was deposed.
     const isKnown = (at: Index): boolean => node.term === message.term || at <= Math.min(commit, node.applied)
     for (const [i, sent] of [{ index, term: logTerm }, ...entries].entries()) {
@@ -118,7 +121,7 @@ export class CatchUp implements EntrySource {
 
   /** Steps `message`. After a rejected probe, the next one must go to the highest index where the logs may agree. */
   step(message: Message): void {
-    const { node, origin } = this.#member
+    const { node, origin } = this.#member()
     const { type, reject, term, index, logTerm, rejectHint } = message
     if (type === MessageType.MsgAppResp && !reject) return this.#acknowledge(message)
     const isRejection = type === MessageType.MsgAppResp && reject && node.role === 'leader' && term === node.term
@@ -134,7 +137,7 @@ export class CatchUp implements EntrySource {
 
   /** A peer that has reached the entries in memory is no longer served from storage at any lag. */
   #acknowledge(message: Message): void {
-    const { node } = this.#member
+    const { node } = this.#member()
     const peer = this.#peer(message.from)
     const before = peer?.match ?? 0
     node.step(message)
@@ -142,22 +145,22 @@ export class CatchUp implements EntrySource {
       this.#violate(`takes ${message.from} to be catching up at ${peer.match}, which is in memory`)
   }
 
-  get #member(): SimMember {
+  #member(): SimMember {
     return this.#world.members.get(this.#id)!
   }
 
   #peer(id: MemberId): Progress | undefined {
-    return this.#member.node['raft'].peers.get(id)
+    return this.#member().node['raft'].peers.get(id)
   }
 
   /** Returns a term of this member's log, without asking the node about entries that have left its memory. */
   #termAt(at: Index): Term | undefined {
-    const known = this.#member.node.termAt(at) ?? this.#world.oracle.appliedAt(at)?.term
+    const known = this.#member().node.termAt(at) ?? this.#world.oracle.appliedAt(at)?.term
     return known ?? (at <= FOUNDED_AT ? (Math.min(at, 1) as Term) : undefined)
   }
 
   #canSendAfter(prev: Index, isCatchingUp: boolean): boolean {
-    const { node, origin } = this.#member
+    const { node, origin } = this.#member()
     return node.termAt(prev) !== undefined || (prev >= origin && this.log.serves(prev, isCatchingUp))
   }
 

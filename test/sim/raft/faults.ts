@@ -56,7 +56,7 @@ class Faults {
     this.#world = world
   }
 
-  get #members(): SimMember[] {
+  #members(): SimMember[] {
     return [...this.#world.members.values()]
   }
 
@@ -137,10 +137,10 @@ class Faults {
   spurt(): void {
     const world = this.#world
     const { random, network } = world
-    const absent = random.pick(this.#members)
+    const absent = random.pick(this.#members())
     const isPresent = (member?: SimMember): boolean =>
       member !== undefined && member !== absent && world.isRunning(member)
-    const leader = this.#members.find((member) => isPresent(member) && member.node.role === 'leader')
+    const leader = this.#members().find((member) => isPresent(member) && member.node.role === 'leader')
     if (leader === undefined) this.campaign()
     // The same member often wins again, while its reads are still under way.
     else if (random.chance(20))
@@ -151,7 +151,7 @@ class Faults {
     else if (random.chance(50))
       this.withSome(({ id }) => world.act(leader, () => leader.node.transferLeader(id)), isPresent)
     for (let round = 0; round < 8; round++) {
-      for (const member of this.#members) {
+      for (const member of this.#members()) {
         if (isPresent(member) && member.node.role === 'leader' && round % 3 === 0) world.propose(member)
         if (isPresent(member) && round === 0) world.tick(member)
         while (isPresent(member) && member.jobs.length > 0) world.finishJob(member)
@@ -171,7 +171,7 @@ class Faults {
     const kind = random.below(12)
     if (kind === 0) {
       this.#world.count('crash of all at once')
-      for (const member of this.#members) if (member.up) this.#world.crash(member)
+      for (const member of this.#members()) if (member.up) this.#world.crash(member)
     } else if (kind === 1) {
       this.withSome((member) => this.#crashLoop(member))
     } else {
@@ -190,7 +190,7 @@ class Faults {
   }
 
   restart(): void {
-    const down = this.#members.filter(({ up, retired }) => !up && !retired)
+    const down = this.#members().filter(({ up, retired }) => !up && !retired)
     if (down.length > 0) this.#world.restart(this.#world.random.pick(down))
   }
 
@@ -230,7 +230,7 @@ class Faults {
       return
     }
     const kind = random.pick(PARTITION_KINDS)
-    const leaders = this.#members.filter((member) => member.up && member.node.role === 'leader')
+    const leaders = this.#members().filter((member) => member.up && member.node.role === 'leader')
     const leader = leaders.length === 0 ? undefined : random.pick(leaders)
     network.cuts = drawPartition(random, kind, [...this.#world.members.keys()], leader?.id)
     this.#world.count(`partition ${kind}`)
@@ -287,14 +287,14 @@ class Faults {
 
   #addMember(): MemberId | undefined {
     const { members } = this.#world
-    const live = this.#members.filter(({ retired }) => !retired).length
+    const live = this.#members().filter(({ retired }) => !retired).length
     if (live >= MAX_LIVE_MEMBERS || members.size >= MAX_MEMBERS) return undefined
     return this.#world.start(memberId(BigInt(members.size + 1))).id
   }
 
   /** Stops a removed member for good, once no remaining member could need its vote any more. */
   retire(): void {
-    const leader = this.#members.find(({ up, node }) => up && node.role === 'leader')
+    const leader = this.#members().find(({ up, node }) => up && node.role === 'leader')
     if (leader === undefined) return
     const stay = allOf(leader.image.confState)
     for (const id of leader.image.removed) {

@@ -47,16 +47,16 @@ export class CostMeter {
 
   /** Charges the member whose code runs. */
   add(name: string, amount: number): void {
-    const at = this.#running
+    const at = this.#running()
     if (at >= 0) (this.#costs[name] ??= [0, 0, 0])[at]! += amount
   }
 
   /** Whether the code that runs is that of a measured member. */
   get isMeasuring(): boolean {
-    return this.#running >= 0
+    return this.#running() >= 0
   }
 
-  get #running(): number {
+  #running(): number {
     const running = this.#stage?.world.timeline.running
     return this.#members.findIndex(({ process }) => process?.clock === running)
   }

@@ -113,7 +113,7 @@ class Scene {
     world.note('pressure', JSON.stringify(conditions))
     this.#change(conditions)
     const [fromMs, toMs] = [timeline.nowMs, timeline.nowMs + forMs]
-    const healthy = this.#healthyQuorum
+    const healthy = this.#healthyQuorum()
     if (healthy.length === 0 && this.#stalls.size < this.#machines.length / 2) this.#overloads.push({ fromMs, toMs })
     let leader = 0
     for (; timeline.nowMs < toMs; await timeline.sleep(LOOK_MS)) {
@@ -157,7 +157,7 @@ class Scene {
   }
 
   /** Members whose disks work and have capacity left; none unless they are a quorum. */
-  get #healthyQuorum(): Machine[] {
+  #healthyQuorum(): Machine[] {
     const offeredBytesPerMs = [this.#steady, this.#conditions.crowd].reduce(
       (sum, writers) => sum + (writers === undefined ? 0 : (writers.perSecond * writers.valueBytes) / 1000),
       0,
@@ -172,7 +172,7 @@ class Scene {
   /** Holds all exemptions from the rule `bystander`. */
   #excuse(): void {
     const { leader, timeline } = this.#stage.world
-    const healthy = this.#healthyQuorum
+    const healthy = this.#healthyQuorum()
     for (const bystander of this.#bystanders) {
       const { to } = bystander
       if (healthy.length === 0 || healthy.includes(to) || this.#stalls.has(to)) this.#pacers.delete(to)
@@ -188,7 +188,7 @@ class Scene {
   #checkPlacement(): void {
     const { leader, timeline } = this.#stage.world
     const allow = (ms: number): void => void (this.#transferDueMs = Math.max(this.#transferDueMs, timeline.nowMs + ms))
-    if (this.#healthyQuorum.length === 0) return allow(CHANGE_MS)
+    if (this.#healthyQuorum().length === 0) return allow(CHANGE_MS)
     if (leader === undefined || !this.#stalls.has(leader) || timeline.nowMs < this.#cooledMs) return allow(TRANSFER_MS)
     if (timeline.nowMs <= this.#transferDueMs) return
     this.failures.push(`placement: ${leader.name} still leads with a stalled disk at ${Math.round(timeline.nowMs)} ms`)

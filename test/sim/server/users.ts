@@ -57,7 +57,7 @@ export class Guest {
     await this.#try(keys, permType)
     await this.#try({ key: `${keys.key}~`, end: `${keys.key}~~` }, undefined)
     if (!(await this.#revoke(parts))) return
-    await execute(world, this.#admin, this.#anyMember, { steps: [put(world, `${keys.key}secret`)] })
+    await execute(world, this.#admin, this.#anyMember(), { steps: [put(world, `${keys.key}secret`)] })
     await this.#try(keys, undefined)
     await watched
   }
@@ -84,7 +84,7 @@ export class Guest {
   }
 
   async #change<Req>(rpc: Rpc<Req, object>, request: Req): Promise<boolean> {
-    const outcome = await this.#admin.call(this.#anyMember, rpc, request)
+    const outcome = await this.#admin.call(this.#anyMember(), rpc, request)
     if (typeof outcome === 'string' && /not found|not granted|already exists/.test(outcome))
       this.#world.violate('permission', `${rpc.path} of ${this.#name}: ${outcome}`)
     return typeof outcome !== 'string'
@@ -97,7 +97,7 @@ export class Guest {
       const needsRead = step.type !== 'put' || step.isBlind !== true
       const isAllowed =
         permType === READWRITE || (step.type === 'put' ? permType === WRITE && !needsRead : permType === READ)
-      const to = this.#anyMember
+      const to = this.#anyMember()
       const outcome = await execute(world, this.#client, to, { steps: [step] })
       if (typeof outcome === 'string' ? isAllowed && /permission denied/.test(outcome) : !isAllowed)
         world.violate('permission', `${to.name} ${isAllowed ? 'refuses' : 'serves'} a ${step.type} of ${key}`)
@@ -109,7 +109,7 @@ export class Guest {
     const world = this.#world
     const createRequest = messageOf(etcdserverpb.WatchCreateRequest, bytesOf(keys))
     const request = messageOf(etcdserverpb.WatchRequest, { createRequest })
-    await this.#client.stream(this.#anyMember, WATCH.watch, request, { patienceMs: 5000 }, (response) => {
+    await this.#client.stream(this.#anyMember(), WATCH.watch, request, { patienceMs: 5000 }, (response) => {
       if (response.events.some((event) => eventOf(event).kv.key === secret))
         world.violate('permission', `a watcher gets ${secret} after the revocation`)
       if (!response.created && /permission denied/.test(response.cancelReason)) world.count('watch: permission lost')
@@ -117,7 +117,7 @@ export class Guest {
     })
   }
 
-  get #anyMember(): Machine {
+  #anyMember(): Machine {
     return this.#world.random.pick(this.#world.machines)
   }
 }

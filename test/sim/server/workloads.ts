@@ -46,8 +46,9 @@ export class Workloads {
     // As in etcd, a member waits without a limit for the login of a token that it does not know yet.
     run('patient client', world.scenario.hasAuth ? 0 : 2, (client) => loads.#awaitAnswer(client))
     if (features.has('watches'))
-      run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
-    if (features.has('queries')) run('reader', 2, (client) => query(world, client, loads.#anyMember, loads.#options()))
+      run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember()).run(loads.#options()))
+    if (features.has('queries'))
+      run('reader', 2, (client) => query(world, client, loads.#anyMember(), loads.#options()))
     if (features.has('bursts')) run('uploader', 1, (client) => loads.#burst(client))
     if (features.has('users')) run('admin', 1, (client) => new Guest(world, client).visit())
     if (features.has('leases')) run('tenant', 3, (client) => loads.#useLease(client))
@@ -89,7 +90,7 @@ export class Workloads {
     }
   }
 
-  get #anyMember(): Machine {
+  #anyMember(): Machine {
     return this.#world.random.pick(this.#world.machines)
   }
 
@@ -112,7 +113,7 @@ export class Workloads {
       const isLarge = scenario.features.has('large values') && random.chance(15)
       return put(world, at, random.below(isLarge ? random.pick([4000, 100_000]) : 100), random.pick([0, 0x61]))
     }
-    const to = this.#anyMember
+    const to = this.#anyMember()
     const swap = async (): Promise<Plan> => {
       const [at, other] = [`k/one/${random.below(6)}`, `k/many/${random.below(6)}`]
       const read = await execute(world, client, to, { steps: [get({ key: at })] }, this.#options())
@@ -145,7 +146,7 @@ export class Workloads {
   /** A member that runs answers within its request timeout, also without a quorum. A read may wait for two. */
   async #awaitAnswer(client: Client): Promise<void> {
     const world = this.#world
-    const to = this.#anyMember
+    const to = this.#anyMember()
     // The rule is about this member, so the call must not be repeated at another.
     client.isGo = false
     const { process, stalls, isServing } = to
@@ -161,17 +162,17 @@ export class Workloads {
   }
 
   #grant(client: Client, ttl: number): Promise<LeaseRecord | undefined> {
-    return grant(this.#world, client, this.#anyMember, ttl)
+    return grant(this.#world, client, this.#anyMember(), ttl)
   }
 
   async #keepSessions(client: Client): Promise<void> {
     const world = this.#world
     const sessions = new Sessions(world, client)
-    await sessions.grant(this.#anyMember, world.random.pick([10, 120]))
+    await sessions.grant(this.#anyMember(), world.random.pick([10, 120]))
     for (let streams = 0; streams < 3 && world.hasFaults && sessions.leases.length > 0; streams++) {
       const until = world.timeline.until(() => !world.hasFaults, world.random.below(10_000))
       await sessions.renew(
-        this.#anyMember,
+        this.#anyMember(),
         until.then(() => undefined),
       )
     }
@@ -179,7 +180,7 @@ export class Workloads {
 
   async #revoke(client: Client, lease: LeaseRecord): Promise<void> {
     for (;;) {
-      const outcome = await revoke(this.#world, client, this.#anyMember, lease)
+      const outcome = await revoke(this.#world, client, this.#anyMember(), lease)
       if (typeof outcome !== 'string' || /lease not found/.test(outcome)) return
       await client.sleep(300)
     }
@@ -193,17 +194,17 @@ export class Workloads {
     if (lease === undefined) return
     const keys = ['a', 'b'].map((name) => `lease/${lease.id}/${name}`)
     const steps = keys.map((key) => put(world, key, 0, 0, lease.id))
-    const hasKeys = typeof (await execute(world, client, this.#anyMember, { steps })) !== 'string'
+    const hasKeys = typeof (await execute(world, client, this.#anyMember(), { steps })) !== 'string'
     // An eager client renews often at one member, and dies at its first failure.
     const isEager = random.chance(50)
-    const home = random.pick([world.leader, undefined]) ?? this.#anyMember
+    const home = random.pick([world.leader, undefined]) ?? this.#anyMember()
     for (let renewals = random.below(isEager ? 60 : 8); renewals > 0 && world.hasFaults; renewals--) {
       await client.sleep(random.below(isEager ? 300 : ttl * 1100))
       if (!isEager || random.chance(10)) await this.#moveKey(client, lease)
       if (random.chance(isEager ? 3 : 30)) await this.#inspect(client, lease, hasKeys ? keys : [])
       const renewal = beginRenewal(world, lease)
       const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: idOf(lease) })
-      const [to, patienceMs] = [isEager ? home : this.#anyMember, random.pick([500, 3000, 10_000])]
+      const [to, patienceMs] = [isEager ? home : this.#anyMember(), random.pick([500, 3000, 10_000])]
       const renewed = await client.call(to, LEASE.leaseKeepAlive, request, { patienceMs })
       judgeRenewal(world, to, renewal, renewed)
       if (typeof renewed === 'string' ? isEager : renewed.ttl <= 0) return
@@ -212,7 +213,7 @@ export class Workloads {
   }
 
   /** A lease that is still promised is listed, with its keys and at least that time. */
-  async #inspect(client: Client, lease: LeaseRecord, keys: readonly string[], to = this.#anyMember): Promise<void> {
+  async #inspect(client: Client, lease: LeaseRecord, keys: readonly string[], to = this.#anyMember()): Promise<void> {
     const world = this.#world
     const { random, timeline } = world
     const [id, options] = [idOf(lease), { patienceMs: random.pick([500, 3000]) }]
@@ -236,7 +237,7 @@ export class Workloads {
     const world = this.#world
     const lease = world.random.pick([id, id, 'kept', undefined] as const)
     const step = put(world, `lease/shared/${world.random.below(3)}`, 0, 0, lease)
-    const outcome = await execute(world, client, this.#anyMember, { steps: [step] }, { patienceMs: 500 })
+    const outcome = await execute(world, client, this.#anyMember(), { steps: [step] }, { patienceMs: 500 })
     const before = typeof outcome === 'string' ? undefined : outcome.results[0]![0]?.lease
     if (lease === id && before !== undefined && before !== id) world.count('key changed its lease')
   }
@@ -247,9 +248,9 @@ export class Workloads {
     const { random, ledger } = world
     const lease = await this.#grant(client, LONG_SECONDS)
     if (lease === undefined) return
-    let to = this.#anyMember
+    let to = this.#anyMember()
     while (world.hasFaults) {
-      if (random.chance(30) || !world.machines.includes(to)) to = this.#anyMember
+      if (random.chance(30) || !world.machines.includes(to)) to = this.#anyMember()
       const held = await this.#acquire(client, to, name, idOf(lease), {
         patienceMs: random.below(random.pick([100, 3000, 10_000])),
       })
@@ -286,14 +287,14 @@ export class Workloads {
       )
       if (typeof held === 'string') return held
       const request = messageOf(v3lockpb.UnlockRequest, { key: held.key })
-      return { revision: held.header!.revision, release: () => client.call(this.#anyMember, LOCK.unlock, request) }
+      return { revision: held.header!.revision, release: () => client.call(this.#anyMember(), LOCK.unlock, request) }
     }
     const campaign = messageOf(v3electionpb.CampaignRequest, { name: bytes(name), lease, value: bytes(client.name) })
     const elected = await client.call(to, ELECTION.campaign, campaign, options)
     if (typeof elected === 'string') return elected
     if (this.#world.random.chance(50)) await this.#proclaim(client, elected.leader!)
     const request = messageOf(v3electionpb.ResignRequest, { leader: elected.leader })
-    return { revision: elected.leader!.rev, release: () => client.call(this.#anyMember, ELECTION.resign, request) }
+    return { revision: elected.leader!.rev, release: () => client.call(this.#anyMember(), ELECTION.resign, request) }
   }
 
   /** Every member names the leader of an election, with the value that it has proclaimed. */
@@ -301,11 +302,11 @@ export class Workloads {
     const world = this.#world
     const [value, options] = [`p${world.nextId()}`, { patienceMs: 1000 }]
     const proclaim = messageOf(v3electionpb.ProclaimRequest, { leader, value: bytes(value) })
-    const proclaimed = await client.call(this.#anyMember, ELECTION.proclaim, proclaim, options)
+    const proclaimed = await client.call(this.#anyMember(), ELECTION.proclaim, proclaim, options)
     const request = messageOf(v3electionpb.LeaderRequest, { name: leader.name })
     const rpc = world.random.pick([ELECTION.leader, ELECTION.observe])
     const found =
-      typeof proclaimed === 'string' ? proclaimed : await client.call(this.#anyMember, rpc, request, options)
+      typeof proclaimed === 'string' ? proclaimed : await client.call(this.#anyMember(), rpc, request, options)
     if (
       typeof found === 'string' ? /not leader|election: no leader/.test(found) : keyValueOf(found.kv!).value !== value
     )
@@ -317,7 +318,7 @@ export class Workloads {
     const world = this.#world
     const { random, ledger, scenario } = world
     await client.sleep(random.below(scenario.durationMs / 2))
-    const [to, startRevision] = [this.#anyMember, ledger.revision + 1]
+    const [to, startRevision] = [this.#anyMember(), ledger.revision + 1]
     const steps = Array.from({ length: 6 }, () => put(world, 'burst', 800_000))
     await Promise.all(steps.map((step) => execute(world, client, to, { steps: [step] })))
     await execute(world, client, to, { steps: [remove({ key: 'burst' })] })
@@ -333,7 +334,7 @@ export class Workloads {
     const revision = ledger.drawRevision()
     this.#world.compacted = Math.max(this.#world.compacted, revision)
     const outcome = await client.call(
-      this.#anyMember,
+      this.#anyMember(),
       KV.compact,
       messageOf(etcdserverpb.CompactionRequest, { revision, physical: random.chance(50) }),
     )
@@ -342,7 +343,7 @@ export class Workloads {
 
   async #defragment(client: Client): Promise<void> {
     await client.sleep(this.#world.random.below(this.#world.scenario.durationMs / 2))
-    await client.call(this.#anyMember, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
+    await client.call(this.#anyMember(), MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
   }
 
   /** Writes many keys, with or without leases, until a limit refuses them. Then the leases end. */
@@ -360,7 +361,7 @@ export class Workloads {
       const key = (): string =>
         `${lease === undefined ? 'bulk' : `lease/${lease.id}`}/${String(world.nextId()).padEnd(nameBytes, '.')}`
       const steps = Array.from({ length: 100 }, () => put(world, key(), valueBytes, 0x61, lease?.id))
-      const outcome = await execute(world, client, this.#anyMember, { steps })
+      const outcome = await execute(world, client, this.#anyMember(), { steps })
       if (typeof outcome === 'string' && /space exceeded|no memory|limit "/.test(outcome)) break
       await client.sleep(random.below(200))
     }

@@ -77,15 +77,15 @@ export class ClientWatcher {
       const { revision, digest, prevDigest } = change
       const found = this.revisions[at]
       if (found !== revision)
-        throw new Error(`${this.#name}: found revision ${found}, expected ${revision} (${change.key})`)
-      if (this.digests[at] !== digest) throw new Error(`${this.#name}: wrong event at ${revision} (${change.key})`)
+        throw new Error(`${this.#name()}: found revision ${found}, expected ${revision} (${change.key})`)
+      if (this.digests[at] !== digest) throw new Error(`${this.#name()}: wrong event at ${revision} (${change.key})`)
       const prevExpected = this.spec.prevKv ? prevDigest : 0
       const prevFound = this.prevDigests[at]
       if (prevFound !== prevExpected && !(revision === forgiving && prevFound === 0))
-        throw new Error(`${this.#name}: wrong previous value at ${revision} (${change.key})`)
+        throw new Error(`${this.#name()}: wrong previous value at ${revision} (${change.key})`)
       at++
     }
-    if (at !== this.revisions.length) throw new Error(`${this.#name}: ${this.revisions.length - at} events too many`)
+    if (at !== this.revisions.length) throw new Error(`${this.#name()}: ${this.revisions.length - at} events too many`)
   }
 
   #wants({ key, isDelete }: LoggedChange): boolean {
@@ -95,7 +95,7 @@ export class ClientWatcher {
     return key >= lo && (end === '\0' || key < end)
   }
 
-  get #name(): string {
+  #name(): string {
     return `watcher of [${this.spec.lo}, ${JSON.stringify(this.spec.end)}) from ${this.from}`
   }
 }

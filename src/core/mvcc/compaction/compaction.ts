@@ -117,7 +117,7 @@ export class Compactor {
    */
   constructor(parts: CompactorParts, scheduled: number, finished: number) {
     this.#parts = parts
-    this.#runner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.#isBehind })
+    this.#runner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.#isBehind() })
     this.#defragmentRunner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.isBusy })
     this.#postponement = new Postponement(parts.pins, parts.clock, (at) => {
       void this.#enqueue(undefined, () => (this.#finished < at ? this.#steps(at, undefined) : undefined))
@@ -137,12 +137,12 @@ export class Compactor {
     return this.#parts.log.rowBytes - this.#baseBytes
   }
 
-  get #isBehind(): boolean {
+  #isBehind(): boolean {
     return this.#isHurried || this.#visitedBytes < LEAD * this.addedBytes
   }
 
   /** The newest compaction that is finished or postponed. */
-  get #settled(): number {
+  #settled(): number {
     return Math.max(this.#finished, this.#postponement.revision)
   }
 
@@ -159,7 +159,7 @@ export class Compactor {
    * unless that is postponed, or when the compactor stops.
    */
   schedule(at: number, previous: number): Promise<void> {
-    const storesHash = this.#scheduled === this.#settled
+    const storesHash = this.#scheduled === this.#settled()
     if (this.#scheduled === this.#finished) this.#beginCounting()
     this.#scheduled = at
     const { index, log, pins } = this.#parts
@@ -169,7 +169,7 @@ export class Compactor {
     log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(at, 0))
     if (index.lost.compact(at)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     return this.#enqueue(unblocked, () => {
-      if (this.#settled >= at) return undefined
+      if (this.#settled() >= at) return undefined
       const [to, from] = storesHash ? [at, previous] : [this.#unblocked, undefined]
       return pins.hasBelow(to) ? this.#postponeSteps(to, from) : this.#steps(to, from)
     })
@@ -364,7 +364,7 @@ export class Compactor {
       // A batch of large values takes several steps.
       const isBatchOver = sweep.visited >= batchEnd
       if (isBatchOver) batchEnd = sweep.visited + batchLimit
-      yield isBatchOver && sleepMs > 0 && !this.#isBehind ? this.#pause() : undefined
+      yield isBatchOver && sleepMs > 0 && !this.#isBehind() ? this.#pause() : undefined
     }
   }
 

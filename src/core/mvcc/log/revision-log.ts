@@ -69,7 +69,7 @@ export class RevisionLog {
 
   /** Size of all rows, keys and values, including those not written yet. */
   get rowBytes(): number {
-    return this.#rowBytes + this.#tailRowBytes
+    return this.#rowBytes + this.#tailRowBytes()
   }
 
   /** Part of `rowBytes` that removed revisions and their lists take. */
@@ -78,7 +78,7 @@ export class RevisionLog {
   }
 
   /** Estimated size of the tail once it is packed in chunks. */
-  get #tailRowBytes(): number {
+  #tailRowBytes(): number {
     return this.#tail.bytes + (CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES) * this.#tail.length
   }
 
@@ -179,7 +179,7 @@ export class RevisionLog {
   #reopenLast(): Chunk | undefined {
     const last = this.#directory.last
     if (last?.view === undefined || last.rowBytes >= SMALL_CHUNK_BYTES) return undefined
-    if (last.batch !== this.nextBatch && last.rowBytes + this.#tailRowBytes > CHUNK_BYTES) return undefined
+    if (last.batch !== this.nextBatch && last.rowBytes + this.#tailRowBytes() > CHUNK_BYTES) return undefined
     const { view } = last
     for (let i = 0; i < view.count; i++) this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
     return last

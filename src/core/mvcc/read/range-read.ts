@@ -153,7 +153,7 @@ export class RangeRead {
   /** Returns the next pairs: at least one, else up to `bytesMax`. Pass them to `readSteps` before the next call. */
   *batchSteps(bytesMax: number): Steps<PairBatch> {
     invariant(this.#done < this.length, 'a pair is left')
-    if (this.#done === 0 && this.#readsAhead) yield* this.#continueListSteps()
+    if (this.#done === 0 && this.#readsAhead()) yield* this.#continueListSteps()
     const batch: PairBatch = this.#query.keysOnly ? new KeyBatch() : new PairBatch()
     const add = (record: Named, state: KeyState): boolean => {
       const sizeBytes = this.#sizeOf(record, state)
@@ -185,7 +185,7 @@ export class RangeRead {
   *readSteps(batch: PairBatch, isLong: boolean, onPair: OnPair, placeOf: PlaceOf): Steps<void> {
     yield* batch.readSteps(this.#log, this.#style(isLong), onPair, placeOf)
     this.#rowsRead += batch.rowsRead
-    if (this.#done === this.length && this.#readsAhead) this.#notePage()
+    if (this.#done === this.length && this.#readsAhead()) this.#notePage()
   }
 
   #walk(matchesMax: number, from?: Key): MatchWalk {
@@ -246,7 +246,7 @@ export class RangeRead {
 
   // Lists that are read page by page
 
-  get #readsAhead(): boolean {
+  #readsAhead(): boolean {
     return this.#query.isPage && !this.#log.rows.readsValues
   }
 

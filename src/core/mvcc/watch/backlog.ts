@@ -42,7 +42,7 @@ export class Backlog {
 
   get isFull(): boolean {
     if (this.bytes >= this.bytesMax) return true
-    return this.bytes >= (this.#memory?.outputFloorBytes ?? Infinity) && this.#roomBytes <= 0
+    return this.bytes >= (this.#memory?.outputFloorBytes ?? Infinity) && this.#roomBytes() <= 0
   }
 
   /**
@@ -50,7 +50,7 @@ export class Backlog {
    * saves time, so it is allowed only while the backlog holds less than half of `outputBytesMax`.
    */
   get allowsReadAhead(): boolean {
-    return this.bytes < this.#roomBytes
+    return this.bytes < this.#roomBytes()
   }
 
   /** Unused part of the reserve. */
@@ -72,7 +72,7 @@ export class Backlog {
   /** Reports whether there is memory for an event of this size. If not, the stream's `onTurn` is called later. */
   claim(stream: Claimant, sizeBytes: number): boolean {
     if (sizeBytes <= SMALL_BYTES || !this.isFull) return true
-    if (this.#roomBytes > 0 && (this.#called.delete(stream) || this.#waiting.size === 0)) return true
+    if (this.#roomBytes() > 0 && (this.#called.delete(stream) || this.#waiting.size === 0)) return true
     this.#waiting.set(stream, sizeBytes)
     return false
   }
@@ -80,7 +80,7 @@ export class Backlog {
   /** Serves the oldest waiting streams, as far as their events fit. */
   callWaiting(): void {
     if (this.#waiting.size === 0) return
-    let roomBytes = this.#roomBytes
+    let roomBytes = this.#roomBytes()
     for (const [stream, sizeBytes] of this.#waiting) {
       if (roomBytes <= 0) return
       roomBytes -= sizeBytes
@@ -95,7 +95,7 @@ export class Backlog {
     this.#called.delete(stream)
   }
 
-  get #roomBytes(): number {
+  #roomBytes(): number {
     return (this.#memory?.outputBytesMax() ?? Infinity) - this.bytes + this.passingBytes
   }
 }

@@ -66,7 +66,7 @@ export class SharedEvent {
   loadPrevious(history: RetainedHistory): boolean {
     if (this.#withPrev !== undefined) return true
     const { change } = this
-    const previous = this.#isCreation || change.main <= history.floor ? undefined : history.source.tryPrevious(change)
+    const previous = this.#isCreation() || change.main <= history.floor ? undefined : history.source.tryPrevious(change)
     if (previous === COLD) return false
     this.setPrevious(previous)
     return true
@@ -75,7 +75,7 @@ export class SharedEvent {
   setPrevious(previous: Uint8Array | undefined): void {
     const { kind, kv } = this.change
     this.#withPrev =
-      previous === undefined || this.#isCreation ? this.#encodePlain() : encodeEvent(kind, kv, previous, this.#isKept)
+      previous === undefined || this.#isCreation() ? this.#encodePlain() : encodeEvent(kind, kv, previous, this.#isKept)
   }
 
   /** Returns the encoded event; frozen. With `prevKv`, the previous value must be loaded or set. */
@@ -96,7 +96,7 @@ export class SharedEvent {
   }
 
   /** A key created in this revision has no previous state, even if an earlier generation ended in the same revision. */
-  get #isCreation(): boolean {
+  #isCreation(): boolean {
     const { kind, main, kv } = this.change
     return kind === 'put' && createRevisionOf(kv) === main
   }

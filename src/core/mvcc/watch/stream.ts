@@ -232,7 +232,7 @@ export class HubStream implements Claimant, EventStream {
     while (this.#progressRequests > 0) {
       const { size } = this.#watchers
       if (this.#closed || this.#full || size === 0 || this.syncedCount < size || (this.#early?.size ?? 0) > 0) break
-      if (!this.#mayTellProgress) {
+      if (!this.#mayTellProgress()) {
         host.awaitingProgress.add(this)
         if (this.#host.cost.add(UNITS_PER_EVENT)) yield
         return
@@ -330,7 +330,7 @@ export class HubStream implements Claimant, EventStream {
     for (const watcher of this.#watchers.values()) {
       const revision = this.#host.sentRevision
       const isCovered = watcher.state === WatcherState.synced && watcher.startRevision <= revision
-      const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress
+      const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress()
       watcher.gotEvents = false
       if (isDue) this.#send(this.#response(watcher.id, revision))
       if (this.#host.cost.add(isDue ? 1 : UNITS_PER_EVENT)) yield
@@ -446,7 +446,7 @@ export class HubStream implements Claimant, EventStream {
   }
 
   /** Reports whether a progress notice for the synced watchers may be sent now. */
-  get #mayTellProgress(): boolean {
+  #mayTellProgress(): boolean {
     return !this.#full && this.#host.sentRevision >= this.#headerRevision
   }
 

@@ -211,7 +211,7 @@ export class Formation {
     }
   }
 
-  get #bootstrap(): Bootstrap | undefined {
+  #bootstrap(): Bootstrap | undefined {
     return this.#stage !== undefined && 'bootstrap' in this.#stage ? this.#stage.bootstrap : undefined
   }
 
@@ -237,11 +237,11 @@ export class Formation {
     if (this.#stage?.kind !== 'begun') {
       const listing = await this.#lister.read()
       if ('unknown' in listing) return { kind: 'wait', why: listing.unknown }
-      if (this.#bootstrap === undefined) await this.#plan(listing)
+      if (this.#bootstrap() === undefined) await this.#plan(listing)
       for (const slot of listing.slots) others.add(slot)
       names = listing.names
     }
-    for (const { slot } of this.#bootstrap?.initialMembers ?? []) others.add(slot)
+    for (const { slot } of this.#bootstrap()?.initialMembers ?? []) others.add(slot)
     others.delete(this.#urls)
     const seen = await this.#probeAll(others, names)
     const decision = decide(this.#describe()!, seen)

@@ -80,7 +80,7 @@ export class Authority {
   get warnings(): string[] {
     const { ca } = this
     const warnings: string[] = []
-    if (this.#endMs < this.#nowMs + this.#days * DAY_MS) {
+    if (this.#endMs() < this.#nowMs + this.#days * DAY_MS) {
       const validity = validityText(ca.certificate, this.#nowMs)
       warnings.push(`${ca.stem}.crt is ${validity}, and no certificate for longer. ${remedyFor(ca)}`)
     }
@@ -123,12 +123,12 @@ export class Authority {
     return { ...withCertificate(pair, await this.#sign(pair.stem, pair.certificate, key, changed)), key }
   }
 
-  get #endMs(): number {
+  #endMs(): number {
     return Math.min(this.#nowMs + this.#days * DAY_MS, Date.parse(this.ca.certificate.validTo))
   }
 
   async #sign(stem: string, holder: Profile | X509Certificate, key: KeyObject, hosts?: readonly string[]) {
-    const validity = { notBefore: new Date(this.#nowMs - BACKDATE_MS), notAfter: new Date(this.#endMs) }
+    const validity = { notBefore: new Date(this.#nowMs - BACKDATE_MS), notAfter: new Date(this.#endMs()) }
     const certificate = await issueCertificate({ holder, hosts, publicKey: createPublicKey(key), ...validity }, this.ca)
     const refusal = this.#refusalOf(certificate)
     if (refusal === undefined) return certificate

@@ -220,7 +220,7 @@ class Run {
 
   /** Returns the revision of the deletion. */
   async deleteKeys(timeoutMs: number): Promise<number> {
-    const request = requestOf(methods.deleteRange, this.#range)
+    const request = requestOf(methods.deleteRange, this.#range())
     const options = { timeoutMs, repeatable: true }
     return (await this.#clients[0]!.any(KVService, methods.deleteRange, request, options)).header!.revision
   }
@@ -242,12 +242,12 @@ class Run {
     }
   }
 
-  get #range(): ReturnType<typeof rangeOf> {
+  #range(): ReturnType<typeof rangeOf> {
     return rangeOf('check', [this.#prefix], true)
   }
 
   async #refuseKeys(client: Endpoints): Promise<void> {
-    const request = requestOf(methods.range, { ...this.#range, limit: 1, keysOnly: true })
+    const request = requestOf(methods.range, { ...this.#range(), limit: 1, keysOnly: true })
     if ((await client.any(KVService, methods.range, request)).kvs.length === 0) return
     const message = `prefix ${quote(this.#prefix)} has keys. Choose another --prefix, or delete them if a check left them`
     throw new CommandFailed(message, Exit.badInput)
