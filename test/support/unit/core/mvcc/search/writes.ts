@@ -57,7 +57,7 @@ export async function txn(run: Run): Promise<void> {
   check(revision === model.revision && run.store.revision === revision, 'revision after the transaction')
   for (const { name, end, subLimit, count } of deletions) {
     // The filter leaves out all values, so the read never waits for the disk.
-    const query = Object.assign(new RangeQuery(name, end), { revision: main, subLimit, minModRevision: main + 1 })
+    const query = Object.assign(new RangeQuery(name, end), { revision: main, subLimit, minMod: main + 1 })
     const before = rangeOf(run.store, query)
     check(before.kind === 'ok' && before.count === count, 'a range sees the keys that a later operation deletes')
   }
