@@ -20,6 +20,8 @@ export interface WatchMemory {
 }
 
 export interface Claimant {
+  /** Whether it has all its events. The reserve may have served it while it waited. */
+  readonly isSynced: boolean
   /** Called when a stream that `Backlog.claim` has refused may try again. */
   onTurn(): void
 }
@@ -83,7 +85,7 @@ export class Backlog {
     let roomBytes = this.#roomBytes()
     for (const [stream, sizeBytes] of this.#waiting) {
       if (roomBytes <= 0) return
-      roomBytes -= sizeBytes
+      if (!stream.isSynced) roomBytes -= sizeBytes
       this.#waiting.delete(stream)
       this.#called.add(stream)
       stream.onTurn()

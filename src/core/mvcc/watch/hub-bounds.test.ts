@@ -315,8 +315,8 @@ t.test('the backlog stops below its own limit while other holders have the memor
 })
 
 /** Returns a hub whose memory a stalled watcher has taken, with a reserve for two events of `LARGE`. */
-function besideStalled() {
-  const meter = new Meter({ backlogBytes: 50_000 }, { ...TIGHT, outputFloorBytes: 250_000 })
+function besideStalled(outputBytesMax = () => TIGHT.outputBytesMax()) {
+  const meter = new Meter({ backlogBytes: 50_000 }, { ...TIGHT, outputFloorBytes: 250_000, outputBytesMax })
   const watch = (on: string): Client => meter.watchers(1, () => ({ on }), 1 << 20)
   watch('huge')
   meter.write([put('huge')], new Uint8Array(1_000_000))
@@ -358,6 +358,18 @@ t.test('streams that took their last event slowly leave the reserve to others', 
   t.equal(await run(10, [reader]), 0)
   for (const { sink } of slow) sink.read()
   t.equal(await run(2, [reader]), 1)
+})
+
+t.test('streams that the reserve has served do not delay those behind them in the queue', async (t) => {
+  let bytesMax = 250_000
+  const { meter, watch, run } = besideStalled(() => bytesMax)
+  const served = Array.from({ length: 40 }, () => watch('k'))
+  const last = watch('other')
+  meter.write([put('k')], LARGE)
+  meter.write([put('other')], new Uint8Array(300_000))
+  t.equal(await run(40, [...served, last]), 40)
+  bytesMax = 1_050_000
+  t.equal(await run(1, [last]), 1)
 })
 
 t.test('a stream that reads nothing is ended only while others wait for its memory', async (t) => {

@@ -120,9 +120,13 @@ export class HubStream implements Claimant, EventStream {
     return this.#closed
   }
 
+  get isSynced(): boolean {
+    return this.syncedCount === this.#watchers.size
+  }
+
   /** Whether a watcher has yet to receive some of the history. */
   get isCatchingUp(): boolean {
-    if (this.syncedCount === this.#watchers.size) return false
+    if (this.isSynced) return false
     for (const { state } of this.#watchers.values())
       if (state !== WatcherState.synced && state !== WatcherState.compacted) return true
     return false
