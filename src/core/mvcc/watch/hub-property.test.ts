@@ -29,7 +29,7 @@ import { ModelMemory } from '#support/core/mvcc/watch/model-memory.js'
 import { ModelSink } from '#support/core/mvcc/watch/model-sink.js'
 import { HubTurns } from '#support/core/mvcc/watch/turns.js'
 
-const SEEDS = 55
+const SEEDS = 70
 const STEPS = 500
 const ROUNDS_MAX = 10_000
 /** Size of the events of one block, as in large-response.ts. */
@@ -56,6 +56,9 @@ const COUNTS_MIN = {
   /** Claims of memory that were refused, and streams that were called after that. */
   waited: 20,
   called: 20,
+  /** Events that used the reserve, and streams that a tick woke for it. */
+  passed: 20,
+  offered: 5,
   /** Streams that ended: their client read nothing, sent too many requests, or left within `send`. */
   stalled: 2,
   overflows: 2,
@@ -101,6 +104,8 @@ class Run {
   readonly watchersMax: number
   readonly controlWhileFullMax: number
   breakPercent: number
+  /** Whether single large events are frequent, and compete for a reserve that holds few of them. */
+  readonly #isCrowded: boolean
   readonly #permissionsChange: boolean
   /** Zero in some runs, so that the hub's work piles up. */
   readonly #restPercent: number
@@ -118,7 +123,8 @@ class Run {
     const coldPercent = pick([0, 10, 60])
     this.source.isCold = () => chance(coldPercent)
     this.holdsEnd = chance(30)
-    this.hasLargeValues = chance(40)
+    this.#isCrowded = seed % 5 === 0
+    this.hasLargeValues = chance(40) || this.#isCrowded
     /** Returns a limit of bytes. Beside large values, it is often of their size. */
     const scaled = (bytes: number): number => (this.hasLargeValues && chance(50) ? 1500 * bytes : bytes)
     this.fragmentBytes = scaled(120)
@@ -129,7 +135,8 @@ class Run {
     this.#restPercent = pick([0, 30, 100])
     const isTight = chance(this.hasLargeValues ? 90 : 70)
     const backlogBytes = !isTight ? 2 ** 28 : 1 + below(this.hasLargeValues ? pick([4000, 200_000, 2 ** 20]) : 4000)
-    this.memory = new ModelMemory(this.random, backlogBytes, chance(this.hasLargeValues ? 80 : 30))
+    const floors = chance(this.hasLargeValues ? 80 : 30) ? [100, 40_000, 150_000] : []
+    this.memory = new ModelMemory(this.random, backlogBytes, this.#isCrowded ? [40_000, 80_000] : floors)
     this.turns = new HubTurns(isTight ? 1 + below(60) : Infinity)
     this.hub = new WatchHub(this.source, {
       random: this.random,
@@ -169,6 +176,8 @@ class Run {
   }
 
   commit(): Change[] {
+    if (this.#isCrowded && this.chance(40))
+      return this.source.commit([{ kind: 'put', key: key(this.name()), value: this.#largeValue() }])
     const operations: Operation[] = []
     const isLarge = this.hasLargeValues && this.#valueBytesLeft > 0 && this.hub.watcherCount > 2 && this.chance(15)
     const more = this.chance(isLarge ? 40 : 5) ? 40 : this.chance(40) ? 5 : 1
@@ -274,7 +283,7 @@ class Run {
     const largeBytes = hub.backlogBytes - sum((sink) => sink.heldBytes)
     const largeBytesMax = sum((sink) => sink.stream.largeCount) > 0 ? memory.largeBytesMax : 0
     check(largeBytes >= 0 && largeBytes <= largeBytesMax, `${largeBytes} bytes are counted for large responses`)
-    check(memory.waiting.size === 0 || hub.backlogBytes >= memory.outputBytesMax(), 'streams wait for free memory')
+    check(memory.waiting.size === 0 || hub.backlogBytes >= memory.usableBytes, 'streams wait for free memory')
     check(hub.watcherCount === sum((sink) => sink.users.size), 'watchers are miscounted')
     check(hub.streamCount === clients.length, 'streams are miscounted')
   }
@@ -304,6 +313,9 @@ class Run {
     while (this.turns.run(1000));
     check(this.hub.backlogBytes === 0 && this.hub.watcherCount === 0, 'bytes or watchers are left')
     check(this.hub.watcherBytes === 0, 'bytes of watchers are left')
+    // A new stream must be offered the whole reserve.
+    this.clients.push(new ModelClient(this))
+    await this.#rest()
   }
 }
 

@@ -4,12 +4,17 @@
 import { SMALL_BYTES } from '#src/core/mvcc/watch/backlog.js'
 import type { WatchHub } from '#src/core/mvcc/watch/hub.js'
 import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
-import { type HubStream, STALLED_MS } from '#src/core/mvcc/watch/stream.js'
+import { type HubStream, STALLED_MS, type WatchSink } from '#src/core/mvcc/watch/stream.js'
+import type { Watcher } from '#src/core/mvcc/watch/watcher.js'
 import type { etcdserverpb } from '#src/proto/index.js'
 import type { SeededRandom } from '../../../base.js'
 import { check } from '../search/check.js'
 import { sizeOf, TestSink } from '../watch.js'
 import type { ModelMemory } from './model-memory.js'
+
+/** Conditions for the use of the reserve, as in stream.ts. */
+const KEEPS_UP_TICKS = 10
+const PASSING_BYTES_MAX = 250 * 1024
 
 export interface SinkRun {
   readonly random: SeededRandom
@@ -21,7 +26,10 @@ export interface SinkRun {
   readonly breakPercent: number
   /** Users who may not watch now. */
   readonly denied: ReadonlySet<string | undefined>
-  count(what: 'sent' | 'large' | 'waited' | 'called' | 'stalled' | 'overflows' | 'broken' | 'revoked'): void
+  count(
+    what:
+      'sent' | 'large' | 'waited' | 'called' | 'passed' | 'offered' | 'stalled' | 'overflows' | 'broken' | 'revoked',
+  ): void
 }
 
 export class ModelSink extends TestSink {
@@ -37,6 +45,16 @@ export class ModelSink extends TestSink {
   /** `heldBytes` at each rest of the hub, and the number of responses that were sent before it. */
   readonly #rests: { nowMs: number; heldBytes: number; sent: number }[] = []
   #sent = 0
+  /** Ticks that found unread bytes since the last granted claim. */
+  #heldTicks = 0
+  /** The smallest claim that was refused since the stream was last woken. */
+  #refusedBytes = Infinity
+  /** The watcher that last used the reserve. */
+  #passingWatcher: Watcher | undefined
+  /** The free reserve that the last tick offered. */
+  #offeredBytes = 0
+  /** The most reserve in use at any `#look` since the last response. Only a response starts the throttling. */
+  #seenPassingBytes = 0
 
   /** `end` closes the stream. `receive` takes the answers that leave within `send`, as on an idle connection. */
   constructor(
@@ -46,25 +64,88 @@ export class ModelSink extends TestSink {
     receive: (response: etcdserverpb.WatchResponse) => void,
   ) {
     super(markBytes)
-    const { hub, memory } = run
-    const stream = hub.openStream(this, run.nowMs)
-    const [claim, onTurn] = [stream.claim.bind(stream), stream.onTurn.bind(stream)]
-    stream.claim = (watcher, sizeBytes) => {
-      const isGranted = memory.claim(this, sizeBytes, hub.backlogBytes)
-      check(claim(watcher, sizeBytes) === isGranted, 'a claim of memory got the wrong answer')
-      if (!isGranted) run.count('waited')
-      else if (sizeBytes > SMALL_BYTES) this.#grants++
-      return isGranted
+    const look = (): number => this.#look()
+    const sink: WatchSink = {
+      send: (response) => this.send(response),
+      onOverflow: () => this.onOverflow(),
+      onStalled: () => this.onStalled(),
+      get bufferedBytes() {
+        return look()
+      },
     }
-    stream.onTurn = () => {
-      memory.onCalled(this, hub.backlogBytes)
-      run.count('called')
-      onTurn()
-    }
-    this.stream = stream
+    this.stream = run.hub.openStream(sink, run.nowMs)
     this.#run = run
     this.#end = end
     this.#receive = receive
+    this.#observeClaims()
+    this.#observeTurns()
+  }
+
+  #observeClaims(): void {
+    const [run, stream] = [this.#run, this.stream]
+    const { hub, memory } = run
+    const [claim, close] = [stream.claim.bind(stream), stream.close.bind(stream)]
+    stream.claim = (watcher, sizeBytes) => {
+      const hasMemory = memory.claim(this, sizeBytes, hub.backlogBytes)
+      const isGranted = hasMemory || this.#mayPass(sizeBytes)
+      check(claim(watcher, sizeBytes) === isGranted, 'a claim of memory got the wrong answer')
+      if (!isGranted) {
+        this.#refusedBytes = Math.min(this.#refusedBytes, sizeBytes)
+        run.count('waited')
+        return false
+      }
+      if (!hasMemory) {
+        memory.passing.set(this, sizeBytes)
+        this.#passingWatcher = watcher
+        run.count('passed')
+      }
+      if (sizeBytes > SMALL_BYTES) this.#grants++
+      this.#heldTicks = 0
+      return true
+    }
+    stream.close = () => {
+      memory.passing.delete(this)
+      close()
+    }
+  }
+
+  #observeTurns(): void {
+    const [run, stream] = [this.#run, this.stream]
+    const [offerReserve, onTurn] = [stream.offerReserve.bind(stream), stream.onTurn.bind(stream)]
+    let isOffer = false
+    stream.offerReserve = (reserveBytes) => {
+      this.#offeredBytes = reserveBytes
+      if (this.heldBytes > 0) this.#heldTicks++
+      isOffer = true
+      const sizeBytes = offerReserve(reserveBytes)
+      isOffer = false
+      const isLeft = !stream.full && this.#refusedBytes <= reserveBytes && this.#mayPass(this.#refusedBytes)
+      check(!isLeft, 'a tick did not wake a stream that may use the reserve')
+      return sizeBytes
+    }
+    stream.onTurn = () => {
+      if (isOffer) check(this.#mayPass(this.#refusedBytes), 'a stream was woken for a reserve that it cannot use')
+      else run.memory.onCalled(this, run.hub.backlogBytes, stream.syncedCount === stream.watcherCount)
+      run.count(isOffer ? 'offered' : 'called')
+      isOffer = false
+      this.#refusedBytes = Infinity
+      onTurn()
+    }
+  }
+
+  #mayPass(sizeBytes: number): boolean {
+    const { passing, reserveBytes } = this.#run.memory
+    const fits = sizeBytes <= Math.min(reserveBytes, PASSING_BYTES_MAX)
+    return fits && !passing.has(this) && this.#heldTicks < KEEPS_UP_TICKS
+  }
+
+  /** Returns `bufferedBytes` to the hub, which learns only here that the client has taken an event. */
+  #look(): number {
+    const { memory } = this.#run
+    const isTaken = memory.passing.has(this) && this.heldBytes === 0 && this.#passingWatcher?.batch === undefined
+    if (isTaken) memory.passing.delete(this)
+    this.#seenPassingBytes = Math.max(this.#seenPassingBytes, memory.passingBytes)
+    return this.bufferedBytes
   }
 
   /** Size of the unread responses that are in memory, which large ones are not. */
@@ -90,6 +171,7 @@ export class ModelSink extends TestSink {
     const hasRoom = super.send(response)
     if (isAnswer && !hasRoom) this.#controlWhileFull++
     this.#sent++
+    this.#seenPassingBytes = 0
     run.count('sent')
     if (isAnswer && this.responses.length === 1 && run.random.chance(50)) this.#receive(this.read()[0]!)
     if (run.random.chance(run.breakPercent)) {
@@ -127,6 +209,9 @@ export class ModelSink extends TestSink {
     check(stream.unpulledBytes === this.bufferedBytes - heldBytes, 'unpulled bytes are miscounted')
     check(stream.watcherCount === this.users.size, 'the watchers of a stream are miscounted')
     for (const user of this.users.values()) check(!denied.has(user), 'a watcher outlived its permission')
+    check(heldBytes > 0 || !memory.passing.has(this), 'an empty stream keeps a part of the reserve')
+    check(this.#offeredBytes === memory.reserveBytes, 'the reserve is miscounted')
+    check(stream.full || !this.#mayPass(this.#refusedBytes), 'a stream that keeps up waits beside a free reserve')
     const old = this.#rests.findLast((rest) => nowMs - rest.nowMs >= STALLED_MS)
     const isStalled = heldBytes > 0 && old?.heldBytes === heldBytes && old.sent === this.#sent
     check(!isStalled || memory.waiting.size === 0, 'a stalled stream keeps memory that others wait for')
@@ -143,7 +228,7 @@ export class ModelSink extends TestSink {
       if (this.responses.some((other) => other instanceof LargeWatchResponse)) return
     } else if (response.events[0]!.length > SMALL_BYTES) check(this.#grants-- > 0, 'a large event has no claim')
     check(!this.full, 'a full stream was sent events')
-    const bytesMax = Math.max(SMALL_BYTES, Math.min(memory.backlogBytes, memory.ceilingBytes))
+    const bytesMax = Math.max(SMALL_BYTES, Math.min(memory.backlogBytes, memory.ceilingBytes + this.#seenPassingBytes))
     check(this.heldBytes <= bytesMax, 'a stream that fills the backlog was sent events')
   }
 }
