@@ -90,6 +90,30 @@ t.test('without memory one request passes at a time, and only a slow sender is r
   t.equal(slow.exchange.end, 'status 8')
 })
 
+t.test('a few kept requests are admitted like streams, and further ones need room for requests', async (t) => {
+  let full = 'request'
+  const memory = { outputBytesMax: () => Infinity, hasRoomFor: (kind: string) => kind !== full }
+  const bench = new Bench({ receiveBytesMax: 1 << 20, memory })
+  const client = bench.connect()
+  const sizeBytes = 32 * 1024
+  const bytes = framed(Buffer.alloc(sizeBytes))
+  const pieces = [0, 1, 2].map((i) => bytes.subarray(i * PIECE_BYTES, (i + 1) * PIECE_BYTES))
+  const lock = async () => {
+    const exchange = client.call('Lock', {}, [], false)
+    client.send(...pieces.map((piece) => frame(0, 0, exchange.id, piece)))
+    await bench.clock.settle()
+    return exchange
+  }
+  const few = []
+  while (few.length * sizeBytes < GRPC_LIMITS.fewKeptBytes) few.push(await lock())
+  t.ok(few.every(({ end }) => end === undefined))
+  t.equal((await lock()).end, 'status 8')
+  for (const exchange of few.slice(0, 2)) client.cancel(exchange)
+  t.equal((await lock()).end, undefined, 'calls that have ended do not count')
+  full = 'stream'
+  t.equal((await lock()).end, 'status 8')
+})
+
 t.test('a request waits for memory that other holders have', async (t) => {
   const state = { fits: false }
   const largeRequests = { fits: () => state.fits }

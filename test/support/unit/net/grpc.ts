@@ -61,6 +61,13 @@ export class Bench {
           this.lists.push(call)
         },
       }),
+      unaryMethod<Message, Message>({
+        name: 'Lock',
+        endless: true,
+        request: BYTES,
+        response: BYTES,
+        handle: () => undefined,
+      }),
       streamMethod<Message, Message>({
         name: 'Watch',
         kind: 'bidi_stream',
