@@ -194,11 +194,11 @@ await t.test('members and maintenance', async (t) => {
   await read(t, 'downgrade validate 3.1; downgrade validate; downgrade enable a b; downgrade cancel; alarm list x')
   const { header } = (await post(ours, 'maintenance/status', {})) as { header: { member_id: string } }
   const own = BigInt(header.member_id).toString(16)
-  await read(t, `move-leader ${own}; member update ${own} --peer-urls=http://127.0.0.1:2380`, [
-    ...FORMATS,
-    '--hex -w json',
-  ])
-  await read(t, `move-leader 1; move-leader x; move-leader; member remove 1; member remove x; member promote ${own}`)
+  await read(t, `move-leader ${own}`, [...FORMATS, '--hex -w json'])
+  // These change nothing, but need a server each: etcd drops a membership change while another is in flight.
+  await write(t, `member update ${own} --peer-urls=http://127.0.0.1:2380`, [...FORMATS, '--hex -w json'])
+  await write(t, 'member remove 1')
+  await read(t, `move-leader 1; move-leader x; move-leader; member remove x; member promote ${own}`)
   await read(t, 'member add a; member add a http://a:1; member add a --peer-urls=a; member update 1; member update')
 
   // The ID of a new member depends on the time.
