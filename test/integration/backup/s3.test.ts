@@ -353,7 +353,10 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       ['AccessDenied', 's3://backups/x: the user may not list the bucket (AccessDenied)'],
       ['InvalidAccessKeyId', 's3://backups/x: the credentials are wrong (InvalidAccessKeyId)'],
       ['RequestTimeTooSkewed', 's3://backups/x: the clock of this machine is wrong (RequestTimeTooSkewed)'],
-      ['InvalidObjectState', 'the object is in a storage class that cannot be read at once'],
+      [
+        'InvalidObjectState',
+        's3://backups/x: the object is in a storage class that cannot be read at once (InvalidObjectState)',
+      ],
       ['ExpiredToken', 's3://backups/x: the credentials have expired'],
     ] as const) {
       storage.fault = () => ({ status: 403, code })
