@@ -36,6 +36,8 @@ const COOLDOWN_MS = 10_000
 /** "About as well": this share of the puts, and at most twice the median latency plus a margin. */
 const THROUGHPUT_SHARE = 0.75
 const LATENCY_MARGIN_MS = 250
+/** The margin while slow disks still store what a larger crowd has left in memory (limits.md, "Overload"). */
+const BACKLOG_MARGIN_MS = 2000
 
 /** Service in the compared phase, once the members have had their time to adapt. */
 interface Service {
@@ -279,9 +281,9 @@ class Scene {
   }
 }
 
-function compare(changed: Service, fresh: Service): string[] {
+function compare(changed: Service, fresh: Service, marginMs: number): string[] {
   const slower = [...changed.latenciesMs]
-    .filter(([call, ms]) => ms > 2 * (fresh.latenciesMs.get(call) ?? Infinity) + LATENCY_MARGIN_MS)
+    .filter(([call, ms]) => ms > 2 * (fresh.latenciesMs.get(call) ?? Infinity) + marginMs)
     .map(([call, ms]) => `${call} takes ${ms} ms, and ${fresh.latenciesMs.get(call)}`)
   const fewer = changed.puts < THROUGHPUT_SHARE * fresh.puts ? [`${changed.puts} puts succeed, and ${fresh.puts}`] : []
   return [...fewer, ...slower.slice(0, 1)].map((text) => `adaptation: ${text} after a start under the same conditions`)
@@ -312,10 +314,13 @@ export async function playPressures(seed: number): Promise<readonly string[]> {
     await scene.judge()
     failures.push(...scene.failures)
   })
+  const earlier = plan.phases[plan.phases.indexOf(plan.compared) - 1]?.conditions.crowd
+  const hasBacklog = (earlier?.perSecond ?? 0) > (plan.compared.conditions.crowd?.perSecond ?? Infinity)
+  const marginMs = hasBacklog ? BACKLOG_MARGIN_MS : LATENCY_MARGIN_MS
   for (const changed of measured)
     await run(async (scene) => {
       await scene.open(plan.compared.conditions, changed.leader)
-      failures.push(...compare(changed, await scene.play(plan.compared)))
+      failures.push(...compare(changed, await scene.play(plan.compared), marginMs))
     })
   return failures
 }
