@@ -136,6 +136,11 @@ export class GrpcChannel {
     return this.#state() === connectivityState.READY
   }
 
+  /** Like `connect`, but starts none. */
+  get isConnected(): boolean {
+    return stateOf(this.#client) === connectivityState.READY
+  }
+
   /** Bytes that the newest connection has received. */
   get received(): number {
     return this.#socket?.bytesRead ?? 0

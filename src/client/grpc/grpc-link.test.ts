@@ -44,16 +44,18 @@ async function heldCall(t: Test, request = '') {
   far.unpipe(near)
   await until(() => old.bytesRead === near.bytesWritten)
   link.redial()
-  await until(() => relayed.length === 2)
   const isOpenAfter = (ms: number): boolean => {
     for (let i = 0; i < ms; i += 100) clock.tick(100)
     return !old.destroyed
   }
   const answerNew = async (): Promise<void> => {
+    const dialed = link.dial(FAR_MS, true)
+    await until(() => relayed.length === 2)
     pass(1)
+    await dialed
     await until(() => events.length === 3)
   }
-  return { old, stream, outcome, events, isOpenAfter, answerNew, answerOld: () => pass(0) }
+  return { old, stream, outcome, events, isOpenAfter, answerNew, answerOld: () => pass(0), relayed }
 }
 
 t.test('closes a silent connection once the new one answers, and reports both', async (t) => {
@@ -76,6 +78,16 @@ t.test('keeps it through a pause of the server, after which it answers a ping', 
   t.ok(isOpenAfter(60_000))
   stream.respond({ 'grpc-status': '5' }, { endStream: true })
   t.equal(await outcome, 'NOT_FOUND')
+})
+
+t.test('dials no new connection until one is needed', async (t) => {
+  const { stream, outcome, isOpenAfter, answerOld, relayed } = await heldCall(t)
+  t.ok(isOpenAfter(60_000))
+  answerOld()
+  // A dial would reach the relay within these round trips.
+  for (let i = 0; i < 20; i++) await new Promise((resolve) => stream.session!.ping(resolve))
+  stream.respond({ 'grpc-status': '5' }, { endStream: true })
+  t.same([await outcome, relayed.length], ['NOT_FOUND', 1])
 })
 
 t.test('gives a large request the time to cross a slow link', async (t) => {

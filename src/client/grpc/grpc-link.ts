@@ -179,7 +179,7 @@ export class GrpcLink implements Link {
     const replaced = this.#channel.redial()
     if (replaced === undefined) return
     this.#calls.abandonLogin()
-    closeIfDead(replaced, () => this.#channel.connect(), this.#clock)
+    closeIfDead(replaced, () => this.#channel.isConnected, this.#clock)
   }
 
   close(): void {

@@ -31,13 +31,14 @@ const SLOWEST_BYTES_PER_MS = 4
 
 /**
  * Closes a replaced connection if the server answers on the new one, but sends no byte on the old one despite a ping.
- * After a pause of the server both answer. `connect` dials the new one, and tells whether the server has answered.
+ * After a pause of the server both answer. The next call or probe dials the new one: a dial to a host that has vanished
+ * cannot be cancelled, and would keep the process alive for minutes.
  */
-export function closeIfDead(old: ReplacedConnection, connect: () => boolean, clock: Pick<Clock, 'after'>): void {
+export function closeIfDead(old: ReplacedConnection, isConnected: () => boolean, clock: Pick<Clock, 'after'>): void {
   const { socket, requestBytes } = old
   const awaitNew = (): void => {
     if (socket.destroyed) return
-    if (!connect()) return void clock.after(CHECK_MS, awaitNew)
+    if (!isConnected()) return void clock.after(CHECK_MS, awaitNew)
     old.ping()
     awaitByte(socket.bytesRead, REPLACED_PING_MS + requestBytes / SLOWEST_BYTES_PER_MS)
   }
