@@ -9,6 +9,7 @@ import { resume } from './archiver/resume.js'
 import { verifyArchive } from './inspect.js'
 import { fullName, logName } from './names.js'
 import { encodeRecord, encodeStart, RecordKind } from './records.js'
+import { plainError } from './s3/errors.js'
 
 const TIMELINE = '0000000a'
 const KEYS = ['a', 'b', 'c']
@@ -110,4 +111,19 @@ t.test('a log that ends at the snapshot may be corrupt, or lack its key', async 
   files.open = (name) => (name.startsWith('log-3-') ? Promise.reject(new KeyRefused('no key')) : open(name))
   t.equal(await newestOf(files), 4)
   t.equal((await pruneAll(files)).length, 1)
+})
+
+t.test('a log that ends at the snapshot may be cold, if it is too old for a split', async (t) => {
+  const failing = async (name: string, stepMs: number): Promise<TestingArchive> => {
+    const files = await archiveOf(3, ['>1 2abc | >2 3abc | >3 4abc'], stepMs)
+    const open = files.open.bind(files)
+    files.open = (file) => (file.startsWith('log-3-') ? Promise.reject(plainError(file, 'read', { name })) : open(file))
+    return files
+  }
+  const files = await failing('InvalidObjectState', 9 * HOUR_MS)
+  t.equal(await newestOf(files), 4)
+  t.equal((await resume(files, false)).position?.revisions.complete, 4)
+  matches(t, await pruneAll(files), [/^log-2-/])
+  await rejects(t, newestOf(await failing('InvalidObjectState', 1000)), { message: /InvalidObjectState/ })
+  await rejects(t, newestOf(await failing('SlowDown', 9 * HOUR_MS)), { message: /SlowDown/ })
 })

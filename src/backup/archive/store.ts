@@ -60,3 +60,6 @@ export interface ArchiveStore extends ArchiveSource {
   /** Ends the connections to a remote store. */
   close?(): void
 }
+
+/** A file is in a storage class, such as Glacier, from which it must be restored before it can be read. */
+export class ColdFile extends Error {}

@@ -74,8 +74,8 @@ const endsInsideRevision = async (archive: Archive, log: Timeline['logs'][number
     const { ending = 'whole' } = await archive.scan(log)
     return ending !== 'whole'
   } catch (error) {
-    if (error instanceof KeyRefused) return false
-    throw error
+    // A log that cannot be read now stays, and the other files are removed.
+    return !(error instanceof KeyRefused)
   }
 }
 

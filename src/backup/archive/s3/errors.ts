@@ -1,5 +1,7 @@
 // Explains errors of an object store and how to fix them.
 
+import { ColdFile } from '../store.js'
+
 interface ServiceError {
   readonly name?: string
   readonly message?: string
@@ -15,7 +17,8 @@ export const plainError = (url: string, permission: string, cause: unknown, hasC
   const error = cause as ServiceError
   const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 501) || error.name === 'SignatureDoesNotMatch')
   const advice = isUnknown ? CHECKSUM_ADVICE : isUnreached(error) ? PROXY_ADVICE : ''
-  return new Error(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
+  const Kind = error.name === 'InvalidObjectState' ? ColdFile : Error
+  return new Kind(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
 }
 
 const CHECKSUM_ADVICE =

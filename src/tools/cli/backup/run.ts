@@ -28,7 +28,7 @@ export const run: Subcommand = {
   environment: 'ETCDCTL',
   hasAllVariables: true,
   flags: [
-    textFlag('endpoints', '127.0.0.1:2379', 'comma-separated members to start with; the others are discovered'),
+    textFlag('endpoints', '127.0.0.1:2379', 'comma-separated members, preferably several; others are discovered'),
     TO_FLAG,
     KEYS_FLAG,
     ...CONNECTION_FLAGS,
