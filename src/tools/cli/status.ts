@@ -11,7 +11,7 @@ import { type FlagValues, textFlag } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, eventHistoryAt, healthAt, matchedAt, membersIn } from './common/journal-page.js'
 import { clientUrlsOf, isLinkedIn } from './common/member-urls.js'
-import { ANOTHER_MEMBER, askAt, membersOf, statusOf, statusOfMember } from './common/members.js'
+import { ANOTHER_MEMBER, askAt, isWrongAddress, membersOf, statusOf, statusOfMember } from './common/members.js'
 import { type ChosenServers, chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { LinkMap, type LinkedMember } from './common/status-links.js'
@@ -112,7 +112,7 @@ class Survey {
     )
     // A silent member counts as running on the word of its peers, so they must have had the time to miss it.
     const mayBeFrozen = ({ isSilent, eventHistory, reason }: Probe): boolean =>
-      isSilent && !eventHistory && !/ECONNREFUSED|ENOTFOUND/.test(reason)
+      isSilent && !eventHistory && !isWrongAddress(reason)
     if (probes.some((probe, i) => mayBeFrozen(probe) && isLinked(members[i]!, probes))) {
       await delay(Math.max(0, beganMs + LINK_TIMEOUT_MS - performance.now()))
       probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))

@@ -1,0 +1,26 @@
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
+import t from 'tap'
+import { FAR_MS } from '#support/env.js'
+import { systemClock } from '../../../host/index.js'
+import { ANOTHER_MEMBER, askAt, isWrongAddress, statusOf } from './members.js'
+
+const isWrong = async (url: string, timeoutMs = FAR_MS): Promise<boolean | undefined> => {
+  const response = await askAt(
+    [url],
+    { clock: systemClock, dialTimeoutMs: timeoutMs, redials: false },
+    timeoutMs,
+    statusOf,
+  )
+  return response.kind === 'failed' ? isWrongAddress(response.reason) : undefined
+}
+
+t.test('tells an address that does not lead to a member from a silent member', async (t) => {
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume())
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void silent.close())
+  t.equal(await isWrong(`127.0.0.1:${(silent.address() as AddressInfo).port}`, 100), false)
+  // This label is too long for a DNS query.
+  t.equal(await isWrong(`${'a'.repeat(64)}:2379`), true)
+  t.ok(isWrongAddress(ANOTHER_MEMBER))
+})
