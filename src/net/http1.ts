@@ -13,6 +13,8 @@ import { HEADER_BYTES_MAX, RefusedRequest, RequestText } from './request-text.js
 const IDLE_CHECK_MS = 50
 /** A connection is in use for this time after a response: closing it could fail a request that is on its way. */
 const IN_USE_MS = 5000
+/** The same once its client has returned from such a pause. Of clients that poll, the longest idle sends next. */
+const POLLING_MS = 300_000
 const TIMEOUT = '408 Request Timeout'
 
 interface HttpServerOptions {
@@ -147,6 +149,7 @@ class Activity {
   readonly #text: RequestText
   readonly #options: HttpServerOptions
   #openResponses = 0
+  #inUseMs = IN_USE_MS
   #timer: Timer | undefined
 
   constructor(socket: Socket, text: RequestText, options: HttpServerOptions) {
@@ -171,9 +174,10 @@ class Activity {
     this.endIdle()
     if (this.#openResponses > 0 || !this.#text.isBetweenRequests || socket.readableLength > 0 || socket.destroyed)
       return
-    this.#timer = clock.after(IN_USE_MS, () => {
+    this.#timer = clock.after(this.#inUseMs, () => {
       if (idleTimeoutMs !== undefined)
-        this.#timer = clock.after(Math.max(0, idleTimeoutMs - IN_USE_MS), () => socket.destroy())
+        this.#timer = clock.after(Math.max(0, idleTimeoutMs - this.#inUseMs), () => socket.destroy())
+      this.#inUseMs = POLLING_MS
       idle?.add(socket)
     })
   }

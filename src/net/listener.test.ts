@@ -71,11 +71,12 @@ t.test('only the peer port closes an idle connection, and none with an open resp
       clock.tick(600_000)
       t.same([accepted.destroyed, idle.bytes], [false, 0])
       await once(responses[i]!.end(), 'close')
-      clock.tick(4999)
+      const inUseMs = i === 0 ? 5000 : 300_000
+      clock.tick(inUseMs - 1)
       t.equal(idle.bytes, 0, 'it may still be in use')
       clock.tick(1)
       t.ok(idle.bytes > 0)
-      clock.tick(idleMs - 5000)
+      clock.tick(idleMs - inUseMs)
       t.equal(accepted.destroyed, endpoint === 'peer' && i === 1, `${endpoint} after ${idleMs} ms`)
     }
     socket.destroy()
