@@ -339,6 +339,21 @@ t.test('streams that keep up get their events while a stalled one holds all memo
   t.equal(await run(30, readers), 30)
 })
 
+t.test(
+  'a stream with many watchers that are behind waits for memory, instead of reading again and again',
+  async (t) => {
+    for (const [watchers, events] of [
+      [16, 16],
+      [40, 1],
+    ] as const) {
+      const { meter, run } = besideStalled()
+      const reader = meter.watchers(watchers, () => ({ on: 'k' }), 1 << 20)
+      meter.write([put('k')], LARGE)
+      t.equal(await run(100, [reader]), events)
+    }
+  },
+)
+
 t.test('streams that stall together take no more than the reserve, and return it when they close', async (t) => {
   const { meter, watch, run } = besideStalled()
   const stalled = Array.from({ length: 2000 }, () => watch('k'))

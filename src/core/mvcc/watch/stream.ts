@@ -64,6 +64,8 @@ export const STALLED_MS = 30_000
 const KEEPS_UP_TICKS = 10
 /** Largest event that may use the backlog's reserve. Above 256 KiB, it could wait for memory in the transport too. */
 const PASSING_BYTES_MAX = 250 * 1024
+/** Most watchers of a stream that may be behind if it uses the reserve. Each event that passes makes all read again. */
+const PASSING_WATCHERS_MAX = 16
 
 export class HubStream implements Claimant, EventStream {
   readonly sink: WatchSink
@@ -295,6 +297,7 @@ export class HubStream implements Claimant, EventStream {
   }
 
   #mayPass(sizeBytes: number, reserveBytes: number): boolean {
+    if (this.#watchers.size - this.syncedCount > PASSING_WATCHERS_MAX) return false
     const keepsUp = this.#passing === undefined && this.#heldTicks < KEEPS_UP_TICKS
     return keepsUp && sizeBytes <= Math.min(reserveBytes, PASSING_BYTES_MAX)
   }
