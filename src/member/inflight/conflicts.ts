@@ -1,11 +1,11 @@
-// Finds the held writes of a connection that a delete must follow, because they use the same keys or lease.
+// Finds the waiting writes of a connection that a delete must follow, because they use the same keys or lease.
 //
 // The index is built from the encoded requests, and only for a connection whose delete waits under overload. Rejected:
 // indexing each write as it arrives. That makes a burst of plain puts a third dearer.
 
 import type { Key, LeaseId } from '../../base/index.js'
 import { etcdserverpb, operationsOf } from '../../proto/index.js'
-import { type Footprint, footprintOf } from './footprint.js'
+import { type Footprint, deleteFootprintOf, footprintOf } from './footprint.js'
 import type { Pending } from './pending.js'
 import { SpanTree } from './span-tree.js'
 
@@ -66,7 +66,6 @@ export class Conflicts {
       const next = index.rest.next().value!
       index.lastId = next.id
       index.count++
-      if (next.stage !== 'held') continue
       next.spans = this.#footprintOf(next).uses
       this.#spans += next.spans.length
       index.tree.add(next, next.spans)
@@ -74,10 +73,19 @@ export class Conflicts {
     return this.#steps > 0
   }
 
-  /** Returns the writes that a prepared `deletion` must follow, oldest first; undefined if there are hundreds. */
-  find(deletion: Pending, writes: Writes): Pending[] | undefined {
-    const found = this.#indexes.get(writes)!.tree.find(this.#footprintOf(deletion).removes)
-    return found?.filter(({ id }) => id < deletion.id).sort((a, b) => (a.id < b.id ? -1 : 1))
+  /**
+   * Returns the writes that a prepared `deletion` must follow, and those that the deletes among them must follow, oldest
+   * first. Undefined if there are more than `max`, or if hundreds overlap one span.
+   */
+  find(deletion: Pending, writes: Writes, max: number): Pending[] | undefined {
+    const all = new Set([deletion])
+    for (const later of all) {
+      if (later.stage === 'held') continue
+      const found = this.#indexes.get(writes)!.tree.find(this.#footprintOf(later).removes)
+      for (const each of found ?? []) if (each.id < later.id) all.add(each)
+      if (found === undefined || all.size - 1 > max) return undefined
+    }
+    return [...all].slice(1).sort((a, b) => (a.id < b.id ? -1 : 1))
   }
 
   remove(pending: Pending, writes: Writes): void {
@@ -93,9 +101,9 @@ export class Conflicts {
     pending.spans = undefined
   }
 
-  #footprintOf({ data }: Pending): Footprint {
+  #footprintOf({ data, stage }: Pending): Footprint {
     const request = etcdserverpb.InternalRaftRequestCodec.decode(data!)
     this.#steps -= 1 + operationsOf(request.txn).length + (request.txn?.compare.length ?? 0)
-    return footprintOf(request, this.#options.leaseOf)
+    return (stage === 'held' ? footprintOf : deleteFootprintOf)(request, this.#options.leaseOf)
   }
 }

@@ -10,6 +10,9 @@ const SPANS_MAX = 8
 /** A longer key stands for all keys that begin with the same bytes. */
 const KEY_BYTES_MAX = 256
 const ALL_LEASES: Span = { lo: OPEN_END, hi: OPEN_END + OPEN_END }
+/** Prefixes of the spans that a delete reads, and of those that it removes. They sort after all leases. */
+const READ = `${ALL_LEASES.hi}r`
+const GONE = `${ALL_LEASES.hi}g`
 
 /** A delete follows the earlier writes of its connection that use something which it removes. */
 export interface Footprint {
@@ -19,8 +22,12 @@ export interface Footprint {
   readonly removes: readonly Span[]
 }
 
-/** `leaseOf` returns the lease that a key has now. */
-export function footprintOf(request: etcdserverpb.InternalRaftRequest, leaseOf?: (key: Key) => LeaseId): Footprint {
+/** `leaseOf` returns the lease that a key has now. `only` leaves out the other kind of access. */
+export function footprintOf(
+  request: etcdserverpb.InternalRaftRequest,
+  leaseOf?: (key: Key) => LeaseId,
+  only?: 'read' | 'write',
+): Footprint {
   const keys: Span[] = []
   const leases: Span[] = []
   const addLease = (id = NO_LEASE): true => {
@@ -29,11 +36,12 @@ export function footprintOf(request: etcdserverpb.InternalRaftRequest, leaseOf?:
   }
   const body = bodyOf(request) ?? request
   requestKindOf(body).visitKeys?.(body, {
-    range: (_right, key, rangeEnd) => {
+    range: (right, key, rangeEnd) => {
+      if (right !== (only ?? right)) return true
       cover(keys, spanOf(key, rangeEnd))
       return addLease(leaseOf?.(keyOf(key)))
     },
-    lease: (_right, id) => addLease(id),
+    lease: (right, id) => right !== (only ?? right) || addLease(id),
     leases: () => true,
   })
   addLease(request.leaseGrant?.id)
@@ -43,6 +51,25 @@ export function footprintOf(request: etcdserverpb.InternalRaftRequest, leaseOf?:
     cover(leases, ALL_LEASES)
   return { uses: keys.concat(leases), removes: request.leaseRevoke === undefined ? keys : leases }
 }
+
+/**
+ * Like `footprintOf`, for a write that only deletes. Two such writes keep their order only if one removes what the
+ * other reads. So repeated deletes of one key, or those under one lock, do not wait for each other.
+ */
+export function deleteFootprintOf(
+  request: etcdserverpb.InternalRaftRequest,
+  leaseOf?: (key: Key) => LeaseId,
+): Footprint {
+  const read = footprintOf(request, leaseOf, 'read').uses
+  const gone = footprintOf(request, undefined, 'write').removes
+  return {
+    uses: [...under(READ, read), ...under(GONE, gone)],
+    removes: [...footprintOf(request).removes, ...under(READ, gone), ...under(GONE, read)],
+  }
+}
+
+const under = (prefix: string, spans: readonly Span[]): Span[] =>
+  spans.map(({ lo, hi }) => ({ lo: prefix + lo, hi: prefix + hi }))
 
 const needsKey = (put: etcdserverpb.PutRequest | undefined): boolean =>
   put !== undefined && (put.ignoreLease || put.ignoreValue)

@@ -311,9 +311,13 @@ t.test('the index of conflicts finds the same writes as a scan', () =>
         assert(all.flatMap(({ spans }) => spans ?? []).length >= spansMax, 'the index has lost memory')
         continue
       }
-      const found = conflicts.find(deletion, waiting)!.map((one) => one.id)
-      const isOwed = (one: Pending & Write) => mustFollow(deletion, one) || (!writes.isExact && found.includes(one.id))
-      assert.equal(found.join(), all.flatMap((one) => (one.id < deletion.id && isOwed(one) ? one.id : [])).join())
+      const found = conflicts.find(deletion, waiting, Infinity)!.map((one) => one.id)
+      const owed: typeof all = []
+      for (const one of all.slice(0, all.indexOf(deletion)).reverse()) {
+        const isOwed = [deletion, ...owed].some((later) => !addsData(later) && mustFollow(later, one))
+        if (isOwed || (!writes.isExact && found.includes(one.id))) owed.unshift(one)
+      }
+      assert.equal(found.join(), owed.map((one) => one.id).join())
     }
   }),
 )

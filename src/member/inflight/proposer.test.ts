@@ -250,6 +250,11 @@ t.test('deletes that wait count against the memory', async (t) => {
   t.same(resultsOf(deletes), ['applied', errors.tooManyRequests.message])
 })
 
+const guarded = (lock: string, key: string): Partial<Request> => {
+  const { txn } = txnOf(deleteOf(key))
+  txn!.compare = [messageOf(etcdserverpb.Compare, { key: Buffer.from(lock) })]
+  return { txn }
+}
 const UNRELATED = grant(99n as LeaseId)
 const LONG = 'k'.repeat(300)
 const manyPuts = txnOf(...Array.from({ length: 30 }, (_, i) => putOf(`k${i}`)))
@@ -266,6 +271,9 @@ for (const [name, earlier, later, waits] of [
   ['a put that takes a key off its lease', putOf('leased'), revocation(), true],
   ['a put that keeps an unknown lease', putOf('a', { ignoreLease: true }), revocation(), true],
   ['a transaction that keeps a value', txnOf(putOf('a', { ignoreValue: true })), revocation(), true],
+  ['a delete that compares its key', guarded('lock', 'a'), deleteOf('lock'), true],
+  ['a delete that compares a key of its lease', guarded('leased', 'a'), revocation(), true],
+  ['a delete that compares another key', guarded('lock', 'a'), deleteOf('a'), false],
   ['a put with another lease', put(), revocation(77n as LeaseId), false],
 ] as const) {
   t.test(
@@ -273,6 +281,7 @@ for (const [name, earlier, later, waits] of [
     async (t) => {
       const follower = new Follower()
       await follower.overload()
+      await follower.send(UNRELATED, 100)
       await follower.send(earlier)
       await follower.send(UNRELATED, 100)
       await follower.send(later)
@@ -363,6 +372,7 @@ for (const [name, gone, count, stallMs] of [
 const CROWDS: Record<string, (i: number) => Partial<Request>> = {
   'only puts': (i) => putOf(`k${i}`),
   'deletes as much as it puts': (i) => (i % 2 === 0 ? deleteOf(`j${i}`) : putOf(`k${i}`)),
+  'deletes under one lock': (i) => (i % 4 === 0 ? guarded('lock', `j${i}`) : putOf(`k${i}`)),
   'deletes ranges between its puts': (i) => (i % 9 === 0 ? deleteOf(`k${i}/`, `k${i}0`) : putOf(`k${i}`)),
   'puts and deletes one key': (i) => (i % 20 === 0 ? deleteOf('k') : putOf('k')),
   'deletes the prefix of its puts': (i) => (i % 1000 === 0 ? deleteOf('k', 'l') : putOf(`k${i}`)),

@@ -137,8 +137,8 @@ export class WaitingWrites {
       if (deletion.stage !== 'following') continue
       const ofPeer = this.#heldByPeer.get(deletion.peer!)!
       if (!this.#conflicts.prepare(deletion, ofPeer)) break
-      const earlier = this.#conflicts.find(deletion, ofPeer)
-      if (earlier === undefined || earlier.length > HURRIED_MAX) continue
+      const earlier = this.#conflicts.find(deletion, ofPeer, HURRIED_MAX)
+      if (earlier === undefined) continue
       for (const each of [...earlier, deletion]) this.#hurried.add(each)
       this.#owed = earlier.length + (deletion.id < newest.id ? 1 : 0)
       return true

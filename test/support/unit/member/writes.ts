@@ -13,12 +13,16 @@ export interface Write {
   /** Numbers of the keys and IDs of the leases that it uses, and those for which it follows earlier writes. */
   readonly uses: readonly (number | LeaseId)[]
   readonly orders: readonly (number | LeaseId)[]
+  /** What a delete removes. Its `uses` are what it compares. */
+  readonly removes?: readonly (number | LeaseId)[]
 }
 
 export const addsData = ({ orders }: Write): boolean => orders.length === 0
 
+const meets = ({ uses }: Write, names: Write['uses'] = []): boolean => names.some((name) => uses.includes(name))
+
 export const mustFollow = (later: Write, earlier: Write): boolean =>
-  addsData(earlier) && later.orders.some((name) => earlier.uses.includes(name))
+  addsData(earlier) ? meets(earlier, later.orders) : meets(earlier, later.removes) || meets(later, earlier.removes)
 
 export class Writes {
   readonly #random: SeededRandom
@@ -48,7 +52,8 @@ export class Writes {
     const key = this.#bytesOf(name)
     const kind = random.below(15)
     if (kind === 0) return { fields: { leaseGrant: messageOf(LeaseGrantRequest, { id }) }, uses: [id], orders: [] }
-    if (kind === 1) return { fields: { leaseRevoke: messageOf(LeaseRevokeRequest, { id }) }, uses: [], orders: [id] }
+    if (kind === 1)
+      return { fields: { leaseRevoke: messageOf(LeaseRevokeRequest, { id }) }, uses: [], orders: [id], removes: [id] }
     const compared = Array.from({ length: random.chance(25) ? this.#comparesMax : 0 }, () => random.below(this.#keys))
     const nested = (op: Partial<etcdserverpb.RequestOp>): Write['fields'] | undefined => {
       if (compared.length === 0) return undefined
@@ -60,8 +65,10 @@ export class Writes {
       const length = random.pick([1, 1, 2, 3, this.#keys])
       const deleteRange = messageOf(DeleteRangeRequest, { key })
       if (length > 1) deleteRange.rangeEnd = length === this.#keys ? Uint8Array.of(0) : this.#bytesOf(name + length)
-      const orders = [...compared, ...Array.from({ length }, (_, i) => name + i)]
-      return { fields: nested({ requestDeleteRange: deleteRange }) ?? { deleteRange }, uses: [], orders }
+      const removes = Array.from({ length }, (_, i) => name + i)
+      const uses = compared.some((each) => each % 4 === 0) ? [...compared, LEASES[0]!] : compared
+      const orders = [...compared, ...removes]
+      return { fields: nested({ requestDeleteRange: deleteRange }) ?? { deleteRange }, uses, orders, removes }
     }
     const [lease, ignoreLease, ignoreValue] = [random.pick([id, NO_LEASE]), random.chance(5), random.chance(5)]
     const put = messageOf(PutRequest, { key, lease, ignoreLease, ignoreValue, value: new Uint8Array(valueBytes) })
