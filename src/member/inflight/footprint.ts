@@ -54,7 +54,7 @@ export function footprintOf(
 
 /**
  * Like `footprintOf`, for a write that only deletes. Two such writes keep their order only if one removes what the
- * other reads. So repeated deletes of one key, or those under one lock, do not wait for each other.
+ * other reads. So plain deletes of one key, or deletes under one lock, do not wait for each other.
  */
 export function deleteFootprintOf(
   request: etcdserverpb.InternalRaftRequest,
