@@ -395,20 +395,6 @@ t.test('handles late frames on closed streams', async (t) => {
   })
 })
 
-t.test('a late frame that arrives in pieces gets one reset', async (t) => {
-  await withServer(t, async (_server, connect) => {
-    const client = connect()
-    client.start(get(1))
-    await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
-    const late = frame(DATA, 0, 1, Buffer.alloc(16_384))
-    client.send(late.subarray(0, 1000))
-    await client.until(({ texts }) => texts.includes(`RST 1 ${E.streamClosed}`))
-    client.send(late.subarray(1000))
-    await client.settled()
-    t.same(client.texts.slice(3), [`RST 1 ${E.streamClosed}`, 'PING ack'])
-  })
-})
-
 t.test('a response before the end of the request makes the client stop', async (t) => {
   await withServer(t, async (_server, connect) => {
     const client = connect()

@@ -46,8 +46,6 @@ export class Receiver implements FrameSink {
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
   readonly #requests = new BlockCache<Http2Request>()
   readonly #closedStreams = new ClosedStreams()
-  /** Closed stream whose DATA was last answered with a reset. A frame may come in many pieces (frame-reader.ts). */
-  #lateId = 0
   readonly #guard: FloodGuard
   readonly #openedMs: number
   #hasSettings = false
@@ -221,8 +219,7 @@ export class Receiver implements FrameSink {
   /** Handles DATA on a stream that has ended. */
   #onLateData(id: number): void {
     const end = this.#closedStreams.endOf(id)
-    if (end === StreamEnd.resetByUs || id > this.streamIdLimit || id === this.#lateId) return
-    this.#lateId = id
+    if (end === StreamEnd.resetByUs || id > this.streamIdLimit) return
     this.#host.control.rstStream(id, Http2Error.streamClosed)
     this.#countReset(end === StreamEnd.unknown ? 1 : HTTP2_LIMITS.errorResetCost)
   }
