@@ -395,6 +395,22 @@ t.test('handles late frames on closed streams', async (t) => {
   })
 })
 
+t.test('each late frame gets one reset, even if it arrives in pieces', async (t) => {
+  await withServer(t, async (_server, connect) => {
+    const client = connect()
+    client.start(get(1))
+    await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
+    const late = frame(DATA, 0, 1, Buffer.alloc(16_384))
+    const reset = `RST 1 ${E.streamClosed}`
+    // The first reset shows that the server has read the beginning of the second frame.
+    client.send(Buffer.concat([frame(DATA, 0, 1, Buffer.of(1)), late.subarray(0, 1000)]))
+    await client.until(({ texts }) => texts.includes(reset))
+    client.send(late.subarray(1000))
+    await client.settled()
+    t.same(client.texts.slice(3), [reset, reset, 'PING ack'])
+  })
+})
+
 t.test('a response before the end of the request makes the client stop', async (t) => {
   await withServer(t, async (_server, connect) => {
     const client = connect()

@@ -4,6 +4,9 @@
 
 import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
 
+/** Flags of each piece of a DATA frame but the last. No frame on the wire has this bit. */
+export const EARLY_PIECE = 0x100
+
 export interface FrameSink {
   /** Receives a frame with the payload `bytes[start, end)`, frozen. False stops the reader for good. */
   onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean
@@ -94,7 +97,8 @@ export class FrameReader {
     this.#missingBytes -= end - pos
     const isLast = this.#missingBytes === 0
     if (isLast) this.#partial = undefined
-    if (!this.#sink.onFrame(FrameType.data, isLast ? head[4]! : 0, readUint31(head, 5), chunk, pos, end)) this.stop()
+    const flags = isLast ? head[4]! : EARLY_PIECE
+    if (!this.#sink.onFrame(FrameType.data, flags, readUint31(head, 5), chunk, pos, end)) this.stop()
     return end
   }
 

@@ -9,7 +9,7 @@ import { BlockCache } from './block-cache.js'
 import { ClosedStreams, StreamEnd } from './closed-streams.js'
 import type { ControlFrames } from './control-frames.js'
 import { FloodGuard } from './flood-guard.js'
-import { FrameReader, type FrameSink } from './frame-reader.js'
+import { EARLY_PIECE, FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, SELF_DEPENDENT, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error, Flag, FrameType, STREAM_ID_MAX, readUint31, readUint32 } from './protocol.js'
@@ -183,7 +183,7 @@ export class Receiver implements FrameSink {
     if (start < end) this.#guard.onUse()
     else if (!ended && !this.#countIdleFrame()) return
     const stream = this.#host.streams.get(id)
-    if (stream === undefined) this.#onLateData(id)
+    if (stream === undefined) this.#onLateData(id, flags)
     else if (stream.isEndedByPeer) this.#streamError(stream, Http2Error.streamClosed)
     else this.#onBody(stream, sizeBytes, bytes, start, end, ended)
   }
@@ -216,8 +216,9 @@ export class Receiver implements FrameSink {
     else if (!stream.isClosed) this.#host.closeStream(stream, StreamEnd.ended)
   }
 
-  /** Handles DATA on a stream that has ended. */
-  #onLateData(id: number): void {
+  /** Handles DATA on a stream that has ended. A frame that arrives in pieces gets one reset, and counts once. */
+  #onLateData(id: number, flags: number): void {
+    if (flags === EARLY_PIECE) return
     const end = this.#closedStreams.endOf(id)
     if (end === StreamEnd.resetByUs || id > this.streamIdLimit) return
     this.#host.control.rstStream(id, Http2Error.streamClosed)
