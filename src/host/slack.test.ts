@@ -6,11 +6,11 @@ const MIB = 2 ** 20
 
 /** Returns a function that changes the sizes in MiB, lets a period pass, and returns what was done. */
 function setUp(cores?: number) {
-  const now = { runtime: 40, held: 0, garbage: 0, freed: 0, busy: 0, objects: 20 }
+  const now = { runtime: 40, held: 0, garbage: 0, freed: 0, busy: 0 }
   const steps: string[] = []
   const heap = {
     residentBytes: () => (now.runtime + now.held + now.garbage + now.freed) * MIB,
-    objectBytes: () => now.objects * MIB,
+    objectBytes: () => 20 * MIB,
     busyPart: () => now.busy,
     trim() {
       steps.push('trim')
@@ -39,19 +39,11 @@ t.test('collects once after the start and after a burst, and not for memory that
   t.same([after({ freed: 30 }), after()], ['trim', ''], 'freed blocks need no collection')
 })
 
-t.test('under load it trims, and collects at most at every second call, without shrinking', async (t) => {
+t.test('under load it returns freed blocks, and leaves the garbage for the next rest', async (t) => {
   const { after } = setUp()
-  t.same([after({ busy: 0.9, freed: 30 }), after()], ['trim', ''], 'freed blocks need no collection')
-  const steps = [1, 2, 3, 4].map(() => after({ garbage: 25 }))
-  t.same(steps, ['trim,collect', 'trim', 'trim,collect', 'trim'])
-  t.same([after({ busy: 0 }), after()], ['trim', 'trim,shrink'], 'the garbage that is left goes at rest')
-})
-
-t.test('under load a large heap keeps more garbage, and is collected less often', async (t) => {
-  const { after } = setUp()
-  t.same([after({ busy: 0.9, objects: 128, garbage: 96 }), after()], ['', ''])
-  const steps = [1, 2, 3, 4, 5].map(() => after({ garbage: 97 }))
-  t.same(steps, ['trim,collect', 'trim', 'trim', 'trim', 'trim,collect'])
+  t.same([after({ busy: 0.9, freed: 25 }), after()], ['trim', ''])
+  t.same([after({ garbage: 100 }), after(), after()], ['trim', 'trim', 'trim'])
+  t.same([after({ busy: 0 }), after()], ['trim', 'trim,shrink'])
 })
 
 t.test('growth that no collection frees costs only one', async (t) => {
@@ -62,7 +54,6 @@ t.test('growth that no collection frees costs only one', async (t) => {
 t.test('under a CPU limit it collects only at rest', async (t) => {
   const { after } = setUp(0.25)
   t.same([after({ garbage: 50, busy: 0.1 }), after()], ['trim', 'trim'])
-  t.same([after({ busy: 0.9 }), after()], ['trim', 'trim'])
   t.same([after({ busy: 0.01 }), after()], ['trim', 'trim,shrink'])
 })
 

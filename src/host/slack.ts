@@ -1,5 +1,7 @@
 // Returns memory that holds nothing to the system. V8 runs a full collection only when its old generation has grown, so
 // a member would keep the garbage of its last burst, and glibc keeps the pages of freed blocks.
+//
+// Under load, only those pages are returned. Rejected: collecting then too. It adds pauses, and about 5% of CPU time.
 
 import type { Heap } from './v8-heap.js'
 
@@ -10,9 +12,6 @@ const GROWTH_PART_MIN = 1 / 8
 const SHRINK_GROWTH = 4
 /** Multiple of that growth that a member under load keeps, since it would take the memory again at once. */
 const LOADED_GROWTH = 6
-/** Calls between two collections under load: at least two, and one for each 32 MiB of objects, to bound their cost. */
-const LOADED_CALLS_MIN = 2
-const OBJECT_BYTES_PER_CALL = 32 * 1024 * 1024
 /** A member is under load while its thread is busy for more than this part of its time. */
 const BUSY_PART_MAX = 1 / 2
 /** The same under a CPU limit below one core, where a collection stops the member until it has new quota. */
@@ -22,17 +21,16 @@ type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 
 
 export class Slack {
   readonly #heap: Parts
-  readonly #isThrottled: boolean
-  /** Resident memory beyond the server's holders after the last collection at rest: Node.js and compiled code. */
+  readonly #busyPartMax: number
+  /** Resident memory beyond the server's holders after the last collection: Node.js and compiled code. */
   #leastBytes = 0
   /** What the holders had at that collection. What they have dropped since is new garbage. */
   #heldBytes = 0
   #state: 'lean' | 'grown' | 'collected' = 'lean'
-  #callsSinceCollection = 0
 
   constructor(heap: Parts, cores = Infinity) {
     this.#heap = heap
-    this.#isThrottled = cores < 1
+    this.#busyPartMax = cores < 1 ? THROTTLED_BUSY_PART_MAX : BUSY_PART_MAX
   }
 
   /**
@@ -44,30 +42,18 @@ export class Slack {
     const state = this.#state
     const busyPart = heap.busyPart()
     this.#state = 'lean'
-    this.#callsSinceCollection++
-    if (busyPart > BUSY_PART_MAX) return this.#giveBackUnderLoad(heldBytes)
+    if (busyPart > BUSY_PART_MAX) {
+      if (this.#growth(heldBytes) > LOADED_GROWTH) heap.trim()
+      return
+    }
     if (state !== 'collected' && this.#growth(heldBytes) <= 1) return
     heap.trim()
     if (state === 'collected') this.#leastBytes = heap.residentBytes() - Math.max(heldBytes, this.#heldBytes)
     const growth = this.#growth(heldBytes)
-    if (growth <= 1 || (this.#isThrottled && busyPart > THROTTLED_BUSY_PART_MAX)) return
+    if (growth <= 1 || busyPart > this.#busyPartMax) return
     this.#state = state === 'grown' ? 'collected' : 'grown'
     this.#heldBytes = heldBytes
-    if (state === 'grown') this.#collect(growth > SHRINK_GROWTH)
-  }
-
-  /** Never shrinks the heap, and never raises `#leastBytes`, which would hide the load's garbage at rest. */
-  #giveBackUnderLoad(heldBytes: number): void {
-    if (this.#growth(heldBytes) <= LOADED_GROWTH) return
-    this.#heap.trim()
-    const callsMin = Math.max(LOADED_CALLS_MIN, this.#heap.objectBytes() / OBJECT_BYTES_PER_CALL)
-    if (this.#isThrottled || this.#callsSinceCollection < callsMin) return
-    if (this.#growth(heldBytes) > LOADED_GROWTH) this.#collect(false)
-  }
-
-  #collect(shrinks: boolean): void {
-    this.#callsSinceCollection = 0
-    this.#heap.startCollection(shrinks)
+    if (state === 'grown') heap.startCollection(growth > SHRINK_GROWTH)
   }
 
   /** Returns the growth as a multiple of that which is worth a collection. */
