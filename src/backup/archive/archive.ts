@@ -5,7 +5,7 @@ import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
 import { type FullFile, type ArchiveLog, type Timeline, timelinesOf } from './names.js'
 import { openAhead } from './open-ahead.js'
 import { isCorruption, readRecords } from './records.js'
-import { type ArchiveSource, ColdFile } from './store.js'
+import type { ArchiveSource } from './store.js'
 
 /** End of a timeline. */
 export interface TimelineEnd {
@@ -124,8 +124,8 @@ export class Archive {
 
   /**
    * Earlier logs of the same archiver in which the first revision of `log` begins, oldest first; empty unless that
-   * revision is split (log-scan.ts). A log that is gone, or whose key is, cannot show a split. Neither can a
-   * cold one that had its last event long before `log` began, as in a cluster that is seldom written.
+   * revision is split (log-scan.ts). A log that is gone, or whose key is, cannot show a split. Neither can one that is
+   * unreadable, for example in Glacier, if its last event was long before `log` began.
    */
   async splitBefore({ logs }: Timeline, log: ArchiveLog): Promise<readonly ArchiveLog[]> {
     let earlier: ArchiveLog[] = []
@@ -135,7 +135,7 @@ export class Archive {
         if (ending === undefined || (runs.at(-1)?.to ?? 0) < log.after) continue
         earlier = ending === 'whole' ? [] : [...earlier, other]
       } catch (error) {
-        const isLongOver = error instanceof ColdFile && other.timeMs < log.timeMs - this.#openMs()
+        const isLongOver = other.timeMs < log.timeMs - this.#openMs()
         if (!(error instanceof KeyRefused || isLongOver)) throw error
       }
     }

@@ -113,17 +113,18 @@ t.test('a log that ends at the snapshot may be corrupt, or lack its key', async 
   t.equal((await pruneAll(files)).length, 1)
 })
 
-t.test('a log that ends at the snapshot may be cold, if it is too old for a split', async (t) => {
+t.test('a log that ends at the snapshot may be unreadable, if it is too old for a split', async (t) => {
   const failing = async (name: string, stepMs: number): Promise<TestingArchive> => {
     const files = await archiveOf(3, ['>1 2abc | >2 3abc | >3 4abc'], stepMs)
     const open = files.open.bind(files)
     files.open = (file) => (file.startsWith('log-3-') ? Promise.reject(plainError(file, 'read', { name })) : open(file))
     return files
   }
-  const files = await failing('InvalidObjectState', 9 * HOUR_MS)
-  t.equal(await newestOf(files), 4)
-  t.equal((await resume(files, false)).position?.revisions.complete, 4)
-  matches(t, await pruneAll(files), [/^log-2-/])
-  await rejects(t, newestOf(await failing('InvalidObjectState', 1000)), { message: /InvalidObjectState/ })
-  await rejects(t, newestOf(await failing('SlowDown', 9 * HOUR_MS)), { message: /SlowDown/ })
+  for (const name of ['InvalidObjectState', 'KMS.DisabledException', 'AccessDenied']) {
+    const files = await failing(name, 9 * HOUR_MS)
+    t.equal(await newestOf(files), 4)
+    t.equal((await resume(files, false)).position?.revisions.complete, 4)
+    matches(t, await pruneAll(files), [/^log-2-/])
+    await rejects(t, newestOf(await failing(name, 1000)), { message: /^log-3-/ })
+  }
 })

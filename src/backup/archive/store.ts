@@ -60,6 +60,3 @@ export interface ArchiveStore extends ArchiveSource {
   /** Ends the connections to a remote store. */
   close?(): void
 }
-
-/** A file is in a storage class, such as Glacier, from which it must be restored before it can be read. */
-export class ColdFile extends Error {}

@@ -1,7 +1,5 @@
 // Explains errors of an object store and how to fix them.
 
-import { ColdFile } from '../store.js'
-
 interface ServiceError {
   readonly name?: string
   readonly message?: string
@@ -17,8 +15,7 @@ export const plainError = (url: string, permission: string, cause: unknown, hasC
   const error = cause as ServiceError
   const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 501) || error.name === 'SignatureDoesNotMatch')
   const advice = isUnknown ? CHECKSUM_ADVICE : isUnreached(error) ? PROXY_ADVICE : ''
-  const Kind = error.name === 'InvalidObjectState' ? ColdFile : Error
-  return new Kind(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
+  return new Error(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
 }
 
 const CHECKSUM_ADVICE =
