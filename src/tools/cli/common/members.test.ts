@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
 import { FAR_MS } from '#support/env.js'
+import { lacks } from '#support/host/platform.js'
 import { systemClock } from '../../../host/index.js'
 import { ANOTHER_MEMBER, askAt, isWrongAddress, statusOf } from './members.js'
 
@@ -23,4 +24,17 @@ t.test('tells an address that does not lead to a member from a silent member', a
   // This label is too long for a DNS query.
   t.equal(await isWrong(`${'a'.repeat(64)}:2379`), true)
   t.ok(isWrongAddress(ANOTHER_MEMBER))
+})
+
+t.test('a forwarder that drops its connections leads to no member', async (t) => {
+  for (const drop of ['end', 'resetAndDestroy'] as const) {
+    const forwarder = createServer((socket) => socket.on('error', () => undefined).once('data', () => socket[drop]()))
+    await once(forwarder.listen(0, '127.0.0.1'), 'listening')
+    t.teardown(() => void forwarder.close())
+    t.equal(await isWrong(`127.0.0.1:${(forwarder.address() as AddressInfo).port}`), true, drop)
+  }
+})
+
+t.test('a missing Unix socket leads to no member', { skip: lacks.socketFiles }, async (t) => {
+  t.equal(await isWrong('unix:///nonexistent/etcd.sock'), true)
 })

@@ -45,7 +45,7 @@ export const ANOTHER_MEMBER = 'another member answers at its client URL'
 
 /** Reports whether the reason of a failed request shows that its address does not lead to the member from here. */
 export const isWrongAddress = (reason: string): boolean =>
-  reason === ANOTHER_MEMBER || /ECONNREFUSED|ENETUNREACH|ENOTFOUND|\blookup /.test(reason)
+  reason === ANOTHER_MEMBER || /ECONNREFUSED|ENETUNREACH|ENOENT|ENOTFOUND|\blookup |closed the connection/.test(reason)
 
 /** Like `statusOf`, but fails unless the member with this ID responds. */
 export const statusOfMember =
