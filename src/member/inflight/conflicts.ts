@@ -7,13 +7,18 @@ import type { Key, LeaseId } from '../../base/index.js'
 import { etcdserverpb, operationsOf } from '../../proto/index.js'
 import { type Footprint, deleteFootprintOf, footprintOf } from './footprint.js'
 import type { Pending } from './pending.js'
-import { SpanTree } from './span-tree.js'
+import { SpanTree, VISITS_MAX } from './span-tree.js'
 
 /**
- * Maximum of requests that are decoded between two calls of `refill`. Each operation and comparison of a transaction
- * counts as one more.
+ * Steps that the search may take at once, and the rate at which they return. A step decodes a request, or one operation
+ * or comparison of a transaction. The rate keeps the search cheap, since the overload may be one of the processor.
  */
 const STEPS_MAX = 1024
+const STEPS_PER_MS = 5
+/** Writes that a lookup finds in the time of one step. */
+const FOUND_PER_STEP = 16
+/** A delete takes along no write that is more than this older. That write would take a place, and then time out. */
+const OLDER_MS_MAX = 1000
 
 /** The waiting writes of one connection, oldest first. */
 type Writes = ReadonlySet<Pending>
@@ -42,13 +47,16 @@ export class Conflicts {
   readonly #indexes = new WeakMap<Writes, WriteIndex>()
   #spans = 0
   #steps = STEPS_MAX
+  #refilledMs = 0
 
   constructor(options: ConflictsOptions) {
     this.#options = options
   }
 
   refill(): void {
-    this.#steps = STEPS_MAX
+    const nowMs = this.#options.nowMs()
+    this.#steps = Math.min(STEPS_MAX, this.#steps + STEPS_PER_MS * (nowMs - this.#refilledMs))
+    this.#refilledMs = nowMs
   }
 
   /** Indexes the writes before `deletion`, which is among them. Returns false if steps or memory do not suffice now. */
@@ -75,15 +83,18 @@ export class Conflicts {
 
   /**
    * Returns the writes that a prepared `deletion` must follow, and those that the deletes among them must follow, oldest
-   * first. Undefined if there are more than `max`, or if hundreds overlap one span.
+   * first. Undefined if there are more than `max`, if one is too old, or if hundreds overlap one span.
    */
   find(deletion: Pending, writes: Writes, max: number): Pending[] | undefined {
     const all = new Set([deletion])
+    const isOld = ({ startedMs }: Pending): boolean => startedMs < deletion.startedMs - OLDER_MS_MAX
     for (const later of all) {
       if (later.stage === 'held') continue
       const found = this.#indexes.get(writes)!.tree.find(this.#footprintOf(later).removes)
-      for (const each of found ?? []) if (each.id < later.id) all.add(each)
-      if (found === undefined || all.size - 1 > max) return undefined
+      this.#steps -= (found?.length ?? VISITS_MAX) / FOUND_PER_STEP
+      if (found === undefined || found.some(isOld)) return undefined
+      for (const each of found) if (each.id < later.id) all.add(each)
+      if (all.size - 1 > max) return undefined
     }
     return [...all].slice(1).sort((a, b) => (a.id < b.id ? -1 : 1))
   }

@@ -291,7 +291,8 @@ t.test('the index of conflicts finds the same writes as a scan', () =>
   forSeeds(seedsToRun(hasFixedSeeds() ? 8 : 120), (random) => {
     const writes = new Writes(random, random.pick([6, 40]))
     const [spansMax, waitingMax] = [random.pick([20, 1000]), random.pick([5, 60])]
-    const conflicts = new Conflicts({ spansMax, leaseOf: writes.leaseOf, nowMs: () => 1 })
+    let nowMs = 0
+    const conflicts = new Conflicts({ spansMax, leaseOf: writes.leaseOf, nowMs: () => (nowMs += 1000) })
     const waiting = new Set<Pending & Write>()
     for (let id = 1n; id < 100n; id++) {
       const write = writes.draw(0)

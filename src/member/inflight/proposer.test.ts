@@ -301,6 +301,20 @@ t.test('under overload a delete brings along a few writes of its key, but waits 
   }
 })
 
+t.test('under overload a delete brings along no write that is more than a second older', async (t) => {
+  for (const olderMs of [1000, 1100]) {
+    const follower = new Follower()
+    await follower.overload()
+    await follower.send(putOf('a'))
+    await follower.run(olderMs, 0)
+    await follower.send(UNRELATED, 100)
+    await follower.send(deleteOf('a'))
+    // Markers have left during the wait.
+    const { sentSince } = follower
+    t.equal((await follower.placeOfDelete()) - sentSince, olderMs === 1000 ? 1 : 101)
+  }
+})
+
 t.test('under overload older deletes take turns with the newest puts, after their conflicts in order', async (t) => {
   const follower = new Follower()
   await follower.overload()
@@ -321,7 +335,8 @@ t.test('under overload the index catches up with large values while no place is 
   await follower.send(putOf('b', { value: new Uint8Array(8000) }), 4000)
   await follower.run(100, 10)
   await follower.send(deleteOf('a'))
-  await follower.run(400, 0)
+  // The index takes five writes in a millisecond.
+  await follower.run(800, 0)
   const { sentSince } = follower
   t.equal(await follower.placeOfDelete(), sentSince, 'it is the next to leave')
 })

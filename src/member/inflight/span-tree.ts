@@ -23,7 +23,7 @@ interface Node<T> {
 type Tree<T> = Node<T> | undefined
 
 /** Maximum of nodes that `find` visits for one span before it gives up. */
-const VISITS_MAX = 256
+export const VISITS_MAX = 256
 
 export class SpanTree<T extends Aged> {
   #root: Tree<T>
