@@ -6,9 +6,9 @@ import { lacks } from '#support/host/platform.js'
 import { systemClock } from '../../../host/index.js'
 import { ANOTHER_MEMBER, askAt, isWrongAddress, statusOf } from './members.js'
 
-const isWrong = async (url: string, timeoutMs = FAR_MS): Promise<boolean | undefined> => {
+const isWrong = async (urls: string, timeoutMs = FAR_MS): Promise<boolean | undefined> => {
   const response = await askAt(
-    [url],
+    urls.split(','),
     { clock: systemClock, dialTimeoutMs: timeoutMs, redials: false },
     timeoutMs,
     statusOf,
@@ -20,9 +20,12 @@ t.test('tells an address that does not lead to a member from a silent member', a
   const silent = createServer((socket) => socket.on('error', () => undefined).resume())
   await once(silent.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => void silent.close())
-  t.equal(await isWrong(`127.0.0.1:${(silent.address() as AddressInfo).port}`, 100), false)
+  const frozen = `127.0.0.1:${(silent.address() as AddressInfo).port}`
+  t.equal(await isWrong(frozen, 100), false)
   // This label is too long for a DNS query.
-  t.equal(await isWrong(`${'a'.repeat(64)}:2379`), true)
+  const unknown = `${'a'.repeat(64)}:2379`
+  t.equal(await isWrong(unknown), true)
+  for (const urls of [`${frozen},${unknown}`, `${unknown},${frozen}`]) t.equal(await isWrong(urls, 500), false, urls)
   t.ok(isWrongAddress(ANOTHER_MEMBER))
 })
 

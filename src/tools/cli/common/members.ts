@@ -43,9 +43,14 @@ export const statusOf = (endpoint: Endpoint, timeoutMs?: number): Promise<etcdse
 
 export const ANOTHER_MEMBER = 'another member answers at its client URL'
 
-/** Reports whether the reason of a failed request shows that its address does not lead to the member from here. */
+/**
+ * Reports whether the reason of a failed request shows that its addresses do not lead to the member from here. The
+ * reason has a part for each address, and a frozen member gives no answer at one of them.
+ */
 export const isWrongAddress = (reason: string): boolean =>
-  reason === ANOTHER_MEMBER || /ECONNREFUSED|ENETUNREACH|ENOENT|ENOTFOUND|\blookup |closed the connection/.test(reason)
+  reason === ANOTHER_MEMBER ||
+  (/ECONNREFUSED|ENETUNREACH|ENOENT|ENOTFOUND|\blookup |closed the connection/.test(reason) &&
+    !reason.includes('no answer'))
 
 /** Like `statusOf`, but fails unless the member with this ID responds. */
 export const statusOfMember =
