@@ -294,7 +294,6 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       requestBytesMax: options.maxRequestBytes,
       bytesMax: options.memory?.proposalBytes,
       overflow: options.proposalOverflow,
-      leaseOf: (key) => lessor.leaseOf(key),
       backlog: () => node.committed - machine.appliedIndex,
       durations: new RequestDurations(parts.metrics),
       authStore,

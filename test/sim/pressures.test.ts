@@ -4,13 +4,13 @@
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { playPressures } from './server/under-pressure.js'
 
-/** The first five fail on 0.6.0. A seed keeps its plan for as long as server/pressures.ts draws the same. */
+/** The first four fail on 0.6.0. A seed keeps its plan for as long as server/pressures.ts draws the same. */
 const FAILED = [
   437, // All syncs become slow under 6 MB/s.
-  191, // A connection with too many puts also deletes.
   74, // Slow watchers fill the memory for responses.
   347, // All disks stall, and the leader's stays stalled.
   14_097, // The leader's disk is slower than the writers.
+  191, // A connection with too many puts also makes other calls.
   327_272_238, // The overload begins with thousands of waiting puts on one connection.
 ]
 

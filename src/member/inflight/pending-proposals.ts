@@ -27,12 +27,9 @@ import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.js'
 import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
-import { Conflicts, type ConflictsOptions } from './conflicts.js'
 import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
 import { type Tally, WaitingWrites } from './waiting-writes.js'
 
-/** conflicts.ts may index one key range or lease for every this many bytes of `bytesMax`. */
-const BYTES_PER_SPAN = 128
 /** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
 const SMALL_BYTES = 64 * 1024
 const SMALL_PART = 1 / 8
@@ -62,7 +59,11 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
  * and for those that `takesReserve` names.
  */
 export class PendingProposals {
-  readonly waiting: WaitingWrites
+  readonly waiting: WaitingWrites = new WaitingWrites({
+    hasRoom: () => this.#unsent.length < BATCH_PROPOSALS,
+    release: (pending) => this.#enqueue(pending),
+    fail: ({ id }, status) => this.fail(id, status),
+  })
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
@@ -80,25 +81,11 @@ export class PendingProposals {
   #lostCount = 0
 
   /** `nowMs` returns the current time for measuring durations. */
-  constructor(options: {
-    timeoutMs: number
-    countMax: number
-    bytesMax: number
-    nowMs: () => number
-    leaseOf?: ConflictsOptions['leaseOf']
-  }) {
+  constructor(options: { timeoutMs: number; countMax: number; bytesMax: number; nowMs: () => number }) {
     this.#timeoutMs = options.timeoutMs
     this.#countMax = options.countMax
     this.#bytesMax = options.bytesMax
     this.#nowMs = options.nowMs
-    this.waiting = new WaitingWrites(
-      {
-        hasRoom: () => this.#unsent.length < BATCH_PROPOSALS,
-        release: (pending) => this.#enqueue(pending),
-        fail: ({ id }, status) => this.fail(id, status),
-      },
-      new Conflicts({ spansMax: options.bytesMax / BYTES_PER_SPAN, leaseOf: options.leaseOf, nowMs: options.nowMs }),
-    )
   }
 
   get count(): number {

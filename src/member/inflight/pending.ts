@@ -3,7 +3,6 @@
 import { NO_TERM, type RingQueue, type Term } from '../../base/index.js'
 import type { ProposalWaiter } from '../api.js'
 import type { KindDurations } from './request-durations.js'
-import type { Span } from './span-tree.js'
 
 /**
  * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
@@ -43,8 +42,6 @@ export class Pending {
   stage: Stage = 'none'
   /** Its connection, if it had to wait. */
   peer: string | undefined = undefined
-  /** Its keys and leases, while it is in an index of conflicts.ts. */
-  spans: readonly Span[] | undefined = undefined
 
   constructor(
     id: bigint,

@@ -6,17 +6,15 @@ import { MEMBER, type Status, noMetrics } from '../../env/index.js'
 import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { Told } from '#support/member.js'
-import { type Write, Writes, addsData, mustFollow } from '#support/member/writes.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
-import { Conflicts } from './conflicts.js'
-import { Pending } from './pending.js'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { PendingProposals } from './pending-proposals.js'
 import { Proposer, type ProposerOptions } from './proposer.js'
 import { RequestDurations } from './request-durations.js'
 import { RequestIds } from './request-ids.js'
 import type { Tally } from './waiting-writes.js'
 
-const { InternalRaftRequest, InternalRaftRequestCodec } = etcdserverpb
+const { InternalRaftRequest, InternalRaftRequestCodec, RequestOp, TxnRequest } = etcdserverpb
+const { DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest } = etcdserverpb
 const OUTCOME = { response: undefined, status: undefined, swept: undefined }
 const LEADER = 2n as MemberId
 const REQUEST_BYTES_MAX = 100_000
@@ -26,12 +24,16 @@ const SMALL_BYTES = 64 * 1024
 const LOADS = [
   { bytesMax: 200, valueBytes: [0, 30, 100], burst: 6, pendingMax: 150, steps: 300 },
   { bytesMax: 1000, valueBytes: [0, 30, 100], burst: 6, pendingMax: 10, steps: 300 },
-  // So many writes wait that deletes look up their conflicts, and the index of those has memory.
+  // So many writes wait that deletes do not take them along.
   { bytesMax: 60_000, valueBytes: [0, 0, 10_000], burst: 80, pendingMax: 400, steps: 60 },
   // Large writes meet the memory that is reserved for small ones.
   { bytesMax: 200_000, valueBytes: [0, 0, 0, 20_000, 66_000, 90_000, 100_000], burst: 3, pendingMax: 4, steps: 100 },
 ]
 
+interface Write {
+  readonly fields: Partial<etcdserverpb.InternalRaftRequest>
+  readonly addsData: boolean
+}
 type Call = Told & Write & { readonly peer: string | undefined }
 interface Recorded {
   readonly id: bigint
@@ -47,6 +49,22 @@ function assertTally({ count, bytes }: Readonly<Tally>, records: readonly Record
   assert.equal(bytes, bytesOf(records))
 }
 
+function drawWrite(random: SeededRandom, valueBytes: number): Write {
+  const key = Uint8Array.of(random.below(256))
+  const put = messageOf(PutRequest, { key, value: new Uint8Array(valueBytes) })
+  const deleteRange = messageOf(DeleteRangeRequest, { key })
+  const txnOf = (op: Partial<etcdserverpb.RequestOp>): etcdserverpb.TxnRequest =>
+    messageOf(TxnRequest, { failure: [messageOf(RequestOp, op)] })
+  return random.weighted<Write>([
+    [8, { fields: { put }, addsData: true }],
+    [2, { fields: { txn: txnOf({ requestPut: put }) }, addsData: true }],
+    [1, { fields: { leaseGrant: new LeaseGrantRequest() }, addsData: true }],
+    [2, { fields: { deleteRange }, addsData: false }],
+    [1, { fields: { txn: txnOf({ requestDeleteRange: deleteRange }) }, addsData: false }],
+    [1, { fields: { leaseRevoke: new LeaseRevokeRequest() }, addsData: false }],
+  ])
+}
+
 class Run {
   readonly records = new Set<Recorded>()
   table: PendingProposals | undefined
@@ -55,7 +73,6 @@ class Run {
   readonly #proposer: Proposer
   readonly #calls = new Map<bigint, Call>()
   readonly #leadership = { leader: LEADER }
-  readonly #writes: Writes
   readonly #load: (typeof LOADS)[number]
   readonly #proposed = new Set<bigint>()
   /** The deletes among those. */
@@ -76,7 +93,6 @@ class Run {
   constructor(random: SeededRandom, load: (typeof LOADS)[number]) {
     this.#random = random
     this.#load = load
-    this.#writes = new Writes(random, random.pick([6, 6 * load.burst]))
     this.#mayFill = random.chance(30)
     const disk = { isActive: this.#mayFill, admits: () => !this.#isFull, tick: () => undefined }
     this.#proposer = new Proposer({
@@ -86,7 +102,6 @@ class Run {
       timeoutMs: random.pick([1500, 7000]),
       requestBytesMax: REQUEST_BYTES_MAX,
       bytesMax: load.bytesMax,
-      leaseOf: this.#writes.leaseOf,
       overflow: { fits: () => this.#proposer.pending < load.pendingMax } as unknown as ProposerOptions['overflow'],
       admission: { throttles: [['disk', disk]], count: () => undefined },
       driver: { propose: (batch) => this.#propose(batch) },
@@ -133,9 +148,9 @@ class Run {
       this.#recount()
     }
     assert.equal(this.records.size, 0)
-    for (const { answers, orders } of this.#calls.values()) {
+    for (const { answers, addsData } of this.#calls.values()) {
       assert.equal(answers.length, 1)
-      assert(orders.length === 0 || answers[0] !== errors.noSpace.message, 'a delete gets NOSPACE')
+      assert(addsData || answers[0] !== errors.noSpace.message, 'a delete gets NOSPACE')
     }
   }
 
@@ -160,7 +175,7 @@ class Run {
 
   #submit(): void {
     const { pick } = this.#random
-    const write = this.#writes.draw(pick(this.#load.valueBytes))
+    const write = drawWrite(this.#random, pick(this.#load.valueBytes))
     const call = Object.assign(new Told(), write, { peer: pick(['a', 'a', 'a', 'a', 'b', undefined]) })
     const request = Object.assign(new InternalRaftRequest(), call.fields)
     const before = [...this.records]
@@ -176,7 +191,7 @@ class Run {
     if (pending.length < pendingMax) return undefined
     const largeBytes = bytesOf(pending.filter((one) => one.sizeBytes > SMALL_BYTES))
     const takesReserve = sizeBytes > SMALL_BYTES && largeBytes > 0 && largeBytes + sizeBytes > (bytesMax * 7) / 8
-    const rivals = pending.filter(({ stage }) => addsData(write) || stage !== 'held')
+    const rivals = pending.filter(({ stage }) => write.addsData || stage !== 'held')
     return takesReserve || bytesOf(rivals) >= bytesMax ? errors.tooManyRequests : undefined
   }
 
@@ -199,9 +214,9 @@ class Run {
       assert(!call.canceled && call.answers.length === 0, 'nobody waits for a proposal')
       if (this.#proposed.has(id) || this.#mayFill) continue
       for (const [otherId, other] of this.#deletes)
-        assert(otherId < id || other.peer !== call.peer || !mustFollow(other, call), 'a delete has passed its write')
+        assert(otherId < id || other.peer !== call.peer, 'a delete has passed an earlier write of its connection')
       this.#proposed.add(id)
-      if (!addsData(call) && call.peer !== undefined) this.#deletes.set(id, call)
+      if (!call.addsData && call.peer !== undefined) this.#deletes.set(id, call)
     }
     this.#onTheWay.push(...ids)
     return this.#random.chance(5) ? NO_TERM : (this.#term as Term)
@@ -286,42 +301,6 @@ t.test('counters and the stated order hold in all stages', async (t) => {
   })
   if (hasFixedSeeds()) t.same([...stages].sort(), ['applied', 'following', 'held', 'lost', 'sent', 'unsent'])
 })
-
-t.test('the index of conflicts finds the same writes as a scan', () =>
-  forSeeds(seedsToRun(hasFixedSeeds() ? 8 : 120), (random) => {
-    const writes = new Writes(random, random.pick([6, 40]))
-    const [spansMax, waitingMax] = [random.pick([20, 1000]), random.pick([5, 60])]
-    let nowMs = 0
-    const conflicts = new Conflicts({ spansMax, leaseOf: writes.leaseOf, nowMs: () => (nowMs += 1000) })
-    const waiting = new Set<Pending & Write>()
-    for (let id = 1n; id < 100n; id++) {
-      const write = writes.draw(0)
-      const data = InternalRaftRequestCodec.encode(Object.assign(new InternalRaftRequest(), write.fields))
-      const pending = Object.assign(new Pending(id, data, new Told(), 0, undefined), write)
-      pending.stage = addsData(write) ? 'held' : 'following'
-      waiting.add(pending)
-      for (const gone of [...waiting].splice(random.below(waitingMax), 2)) {
-        conflicts.remove(gone, waiting)
-        waiting.delete(gone)
-      }
-      const all = [...waiting]
-      const deletion = all.findLast((one) => !addsData(one) && random.chance(50))
-      if (deletion === undefined) continue
-      conflicts.refill()
-      if (!conflicts.prepare(deletion, waiting)) {
-        assert(all.flatMap(({ spans }) => spans ?? []).length >= spansMax, 'the index has lost memory')
-        continue
-      }
-      const found = conflicts.find(deletion, waiting, Infinity)!.map((one) => one.id)
-      const owed: typeof all = []
-      for (const one of all.slice(0, all.indexOf(deletion)).reverse()) {
-        const isOwed = [deletion, ...owed].some((later) => !addsData(later) && mustFollow(later, one))
-        if (isOwed || (!writes.isExact && found.includes(one.id))) owed.unshift(one)
-      }
-      assert.equal(found.join(), owed.map((one) => one.id).join())
-    }
-  }),
-)
 
 t.test('a flood is proposed once and in order, in batches that are bounded', () =>
   forSeeds(seedsToRun(hasFixedSeeds() ? 1 : 20), (random) => {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type LeaseId, type MemberId, NO_LEASE, type Term } from '../../base/index.js'
+import { type LeaseId, type MemberId, type Term } from '../../base/index.js'
 import { MEMBER, noMetrics } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
@@ -23,8 +23,8 @@ const revocation = (id = LEASE): Partial<Request> => ({
   leaseRevoke: messageOf(etcdserverpb.LeaseRevokeRequest, { id }),
 })
 const grant = (id = LEASE): Partial<Request> => ({ leaseGrant: messageOf(etcdserverpb.LeaseGrantRequest, { id }) })
-const putOf = (key: string, fields?: Partial<etcdserverpb.PutRequest>): Partial<Request> => ({
-  put: messageOf(etcdserverpb.PutRequest, { key: Buffer.from(key), ...fields }),
+const putOf = (key: string): Partial<Request> => ({
+  put: messageOf(etcdserverpb.PutRequest, { key: Buffer.from(key) }),
 })
 const deleteOf = (key: string, end = ''): Partial<Request> => ({
   deleteRange: messageOf(etcdserverpb.DeleteRangeRequest, { key: Buffer.from(key), rangeEnd: Buffer.from(end) }),
@@ -73,7 +73,6 @@ class Follower {
       timeoutMs: 7000,
       requestBytesMax: 100_000,
       bytesMax,
-      leaseOf: (key) => (key === 'leased' ? LEASE : NO_LEASE),
       admission: { throttles: [['disk', disk]], count: () => undefined },
       driver: { propose },
       leadership: { leader: 2n as MemberId },
@@ -94,11 +93,6 @@ class Follower {
   async overload(): Promise<void> {
     this.log.length = 0
     cancel(await this.send(put(), WINDOW, 'b'))
-  }
-
-  /** Number of writes that have left after `overload`. */
-  get sentSince(): number {
-    return this.log.length + this.onTheWay.length - WINDOW
   }
 
   /** Returns the number of writes after `overload` that are applied before the first delete or revocation. */
@@ -255,106 +249,15 @@ const guarded = (lock: string, key: string): Partial<Request> => {
   txn!.compare = [messageOf(etcdserverpb.Compare, { key: Buffer.from(lock) })]
   return { txn }
 }
-const UNRELATED = grant(99n as LeaseId)
-const LONG = 'k'.repeat(300)
-const manyPuts = txnOf(...Array.from({ length: 30 }, (_, i) => putOf(`k${i}`)))
-for (const [name, earlier, later, waits] of [
-  ['a put of another key', putOf('ab'), deleteOf('a'), false],
-  ['a put at the end of its range', putOf('b'), deleteOf('a', 'b'), false],
-  ['a put in its open range', putOf('z'), deleteOf('a', '\0'), true],
-  ['a grant, with an open range', grant(), deleteOf('\0', '\0'), false],
-  ['a put of its long key', putOf(LONG), deleteOf(LONG), true],
-  ['a put in its range of long keys', putOf(`${LONG}b`), deleteOf(`${LONG}a`, `${LONG}c`), true],
-  ['a large transaction with its key', manyPuts, deleteOf('k3'), true],
-  ['a large transaction elsewhere', manyPuts, deleteOf('l'), false],
-  ['a put of another key of the same lease', put(), deleteOf('leased'), false],
-  ['a put that takes a key off its lease', putOf('leased'), revocation(), true],
-  ['a put that keeps an unknown lease', putOf('a', { ignoreLease: true }), revocation(), true],
-  ['a transaction that keeps a value', txnOf(putOf('a', { ignoreValue: true })), revocation(), true],
-  ['a delete that compares its key', guarded('lock', 'a'), deleteOf('lock'), true],
-  ['a delete that compares a key of its lease', guarded('leased', 'a'), revocation(), true],
-  ['a delete that compares another key', guarded('lock', 'a'), deleteOf('a'), false],
-  ['a put with another lease', put(), revocation(77n as LeaseId), false],
-] as const) {
-  t.test(
-    `under overload a ${later.leaseRevoke ? 'revocation' : 'delete'} ${waits ? 'follows' : 'passes'} ${name}`,
-    async (t) => {
-      const follower = new Follower()
-      await follower.overload()
-      await follower.send(UNRELATED, 100)
-      await follower.send(earlier)
-      await follower.send(UNRELATED, 100)
-      await follower.send(later)
-      t.equal(await follower.placeOfDelete(), waits ? 1 : 0)
-    },
-  )
-}
 
-t.test('under overload a delete brings along a few writes of its key, but waits for many', async (t) => {
-  for (const count of [64, 65, 1000]) {
+t.test('under overload a delete brings along a few writes of its connection, but waits for many', async (t) => {
+  for (const count of [63, 64]) {
     const follower = new Follower()
     await follower.overload()
     await follower.send(putOf('a'), count)
-    await follower.send(UNRELATED, 100)
-    await follower.send(deleteOf('a'))
-    t.equal(await follower.placeOfDelete(), count === 64 ? 64 : count + 100)
-  }
-})
-
-t.test('under overload a delete brings along no write that is more than a second older', async (t) => {
-  for (const olderMs of [1000, 1100]) {
-    const follower = new Follower()
-    await follower.overload()
-    await follower.send(putOf('a'))
-    await follower.run(olderMs, 0)
-    await follower.send(UNRELATED, 100)
-    await follower.send(deleteOf('a'))
-    // Markers have left during the wait.
-    const { sentSince } = follower
-    t.equal((await follower.placeOfDelete()) - sentSince, olderMs === 1000 ? 1 : 101)
-  }
-})
-
-t.test('under overload older deletes take turns with the newest puts, after their conflicts in order', async (t) => {
-  const follower = new Follower()
-  await follower.overload()
-  await follower.send(UNRELATED, 100)
-  for (const one of [putOf('b'), putOf('a'), deleteOf('a', 'c'), deleteOf('x')]) await follower.send(one)
-  await follower.send(putOf('n'), 2)
-  await follower.send(deleteOf('y'))
-  await follower.run(500)
-  const names = follower.log
-    .slice(WINDOW, WINDOW + 7)
-    .map((one) => (one.put ? Buffer.from(one.put.key).toString() : '-'))
-  t.same(names, ['-', '-', 'n', 'b', 'a', '-', 'n'])
-})
-
-t.test('under overload the index catches up with large values while no place is free', async (t) => {
-  const follower = new Follower()
-  await follower.overload()
-  await follower.send(putOf('b', { value: new Uint8Array(8000) }), 4000)
-  await follower.run(100, 10)
-  await follower.send(deleteOf('a'))
-  // The index takes five writes in a millisecond.
-  await follower.run(800, 0)
-  const { sentSince } = follower
-  t.equal(await follower.placeOfDelete(), sentSince, 'it is the next to leave')
-})
-
-t.test('beyond the memory of the index a delete waits, and the memory returns', async (t) => {
-  const follower = new Follower(256 * 1024)
-  const eightKeys = txnOf(...[...'bcdefghi'].map((key) => putOf(key)))
-  for (const count of [300, 200]) {
-    await follower.overload()
-    await follower.send(eightKeys, count)
-    await follower.send(deleteOf('a'))
-    // The index is built over several turns.
-    await follower.run(100, 2)
-    await follower.run(300, 0)
-    const { sentSince } = follower
-    t.equal((await follower.placeOfDelete()) === sentSince, count === 200, `${8 * count} keys`)
-    // The places in flight shrink back to `WINDOW`.
-    await follower.run(200_000)
+    await follower.send(deleteOf('b'))
+    await follower.send(putOf('c'), 100, 'c')
+    t.equal(await follower.placeOfDelete(), count === 63 ? 63 : count + 100)
   }
 })
 
@@ -386,58 +289,54 @@ for (const [name, gone, count, stallMs] of [
 /** The write that a busy connection sends in its step `i`. */
 const CROWDS: Record<string, (i: number) => Partial<Request>> = {
   'only puts': (i) => putOf(`k${i}`),
-  'deletes as much as it puts': (i) => (i % 2 === 0 ? deleteOf(`j${i}`) : putOf(`k${i}`)),
   'deletes under one lock': (i) => (i % 4 === 0 ? guarded('lock', `j${i}`) : putOf(`k${i}`)),
-  'deletes ranges between its puts': (i) => (i % 9 === 0 ? deleteOf(`k${i}/`, `k${i}0`) : putOf(`k${i}`)),
-  'puts and deletes one key': (i) => (i % 20 === 0 ? deleteOf('k') : putOf('k')),
-  'deletes the prefix of its puts': (i) => (i % 1000 === 0 ? deleteOf('k', 'l') : putOf(`k${i}`)),
+  'puts and deletes 101 keys': (i) => (i % 5 === 0 ? deleteOf : putOf)(`k${i % 101}`),
   'revokes the lease of its puts': (i) => (i % 300 === 0 ? revocation() : put()),
-  'deletes keys right after their puts': (i) => (i % 4 === 0 ? deleteOf(`k${i - 1}`) : putOf(`k${i}`)),
 }
-/** These deletes follow thousands of writes, and time out with them (docs/reference/limits.md). */
-const SHARES_THE_WAIT = /one key|prefix|lease/
 for (const [name, crowd] of Object.entries(CROWDS)) {
-  t.test(`under overload each kind of write succeeds beside a connection that ${name}`, async (t) => {
-    const follower = new Follower()
-    const sent: (readonly [kind: string, call: Call])[][] = []
-    const outcomes = new Map<string, boolean[]>()
-    // 2,400 writes a second arrive, 1,300 are applied, and callers wait for 5 s. The first ones give up after 10 s.
-    // Results count from 10 s later: until then, the deletes that had queued up may take all places.
-    for (let tick = 0; tick < 250; tick++) {
-      const id = BigInt(100 + tick) as LeaseId
-      const light = [
-        putOf(`a${tick}`),
-        deleteOf(`a${tick}`),
-        deleteOf('b'),
-        grant(id),
-        revocation(id),
-        txnOf(putOf(`c${tick}`)),
-        txnOf(deleteOf(`c${tick}`)),
-        putOf('d'),
-      ]
-      const calls: (typeof sent)[number] = []
-      for (let i = 0; i < 240; i++) {
-        const write = crowd(240 * tick + i)
-        calls.push([write.put ? 'put' : 'delete', follower.submit(write)])
-        if (i !== (tick * 97) % 240) continue
-        for (const peer of ['a', 'b'])
-          for (const [n, one] of light.entries()) calls.push([`write ${n} of ${peer}`, follower.submit(one, peer)])
+  t.test(
+    `an overloaded member serves at its capacity, and each kind of write, beside a connection that ${name}`,
+    async (t) => {
+      const follower = new Follower()
+      const sent: (readonly [kind: string, call: Call])[][] = []
+      const outcomes = new Map<string, boolean[]>()
+      // 2,400 writes a second arrive, 1,300 are applied, and callers wait for 5 s. The first ones give up after 10 s.
+      // Results count from 10 s later.
+      for (let tick = 0; tick < 250; tick++) {
+        const id = BigInt(100 + tick) as LeaseId
+        const light = [
+          putOf(`a${tick}`),
+          deleteOf(`a${tick}`),
+          deleteOf('b'),
+          grant(id),
+          revocation(id),
+          txnOf(putOf(`c${tick}`)),
+          txnOf(deleteOf(`c${tick}`)),
+          putOf('d'),
+        ]
+        const calls: (typeof sent)[number] = []
+        for (let i = 0; i < 240; i++) {
+          const write = crowd(240 * tick + i)
+          calls.push([write.put ? 'put' : 'delete', follower.submit(write)])
+          if (i !== (tick * 97) % 240) continue
+          for (const [n, one] of light.entries()) calls.push([`light write ${n}`, follower.submit(one, 'b')])
+        }
+        sent.push(calls)
+        await follower.run(100, 130)
+        for (const [kind, call] of sent[tick - 50] ?? []) {
+          call.canceled = true
+          if (!outcomes.has(kind)) outcomes.set(kind, [])
+          if (tick >= 200) outcomes.get(kind)!.push(call.result === 'applied')
+        }
       }
-      sent.push(calls)
-      await follower.run(100, 130)
-      for (const [kind, call] of sent[tick - 50] ?? []) {
-        call.canceled = true
-        if (!outcomes.has(kind)) outcomes.set(kind, [])
-        if (tick >= 200) outcomes.get(kind)!.push(call.result === 'applied')
-      }
-    }
-    const share = (kind: string): number => outcomes.get(kind)!.filter(Boolean).length / outcomes.get(kind)!.length
-    const shares = [...outcomes.keys()].map((kind) => [kind, share(kind)] as const)
-    t.ok(share('put') > 0.25 && share('put') < 0.6, `the member serves at its capacity: ${share('put')}`)
-    t.same(
-      shares.filter(([, each]) => each < share('put') / 2).map(([kind]) => kind),
-      SHARES_THE_WAIT.test(name) ? ['delete'] : [],
-      shares.map(([, each]) => each.toFixed(2)).join(' '),
-    )
-  })
+      const share = (kind: string): number => outcomes.get(kind)!.filter(Boolean).length / outcomes.get(kind)!.length
+      // The deletes of the busy connection time out with its old puts (docs/reference/limits.md).
+      const served = [...outcomes.values()].flat().filter(Boolean).length
+      t.ok(served > 0.9 * 50 * 130, `${served} writes succeed`)
+      t.same(
+        [...outcomes.keys()].filter((kind) => kind !== 'delete' && share(kind) < share('put') / 2),
+        [],
+      )
+    },
+  )
 }

@@ -3,7 +3,7 @@
 
 import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
-import { type Key, type LeaseId, NO_MEMBER, type Term } from '../../base/index.js'
+import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Allowance, type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { Admission, Reason, Throttle } from '../admission.js'
@@ -48,8 +48,6 @@ export interface ProposerOptions {
   readonly overflow?: Allowance | undefined
   /** Returns the number of committed entries that are not applied. */
   readonly backlog?: () => number
-  /** Returns the lease to which a key is attached. */
-  readonly leaseOf?: (key: Key) => LeaseId
   readonly admission?: Pick<Admission, 'throttles' | 'count'>
   readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
@@ -89,7 +87,6 @@ export class Proposer {
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
       bytesMax: this.#bytesMax,
-      leaseOf: options.leaseOf,
       nowMs: () => options.clock.monotonicMs(),
     })
     this.#waiting = this.#pending.waiting

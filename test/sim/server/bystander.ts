@@ -25,7 +25,8 @@ const LARGE_BYTES = 100_000
 /** With fewer successful puts, half of them is within chance. */
 const PUTS_MIN = 15
 
-const SINGLE_WRITES = ['put', 'delete', 'transaction', 'grant', 'revocation', 'unlock'] as const
+const ADDING_WRITES = ['put', 'transaction', 'grant'] as const
+const SINGLE_WRITES = [...ADDING_WRITES, 'delete', 'revocation', 'unlock'] as const
 /** Kinds that need a commit. A watch waits for the event of a put. */
 export const WRITES = [...SINGLE_WRITES, 'lock', 'watch'] as const
 export const KINDS = [...WRITES, 'small get', 'large get', 'renewal', 'session'] as const
@@ -104,9 +105,12 @@ export class Bystander {
     return `${failed.length} calls of the ${this.#client.name} fail (${kinds}), first ${first}: ${error}`
   }
 
-  /** Describes a kind of write that is starved, among the calls that began under overload. */
-  starved(isOverloaded: (atMs: number) => boolean): string | undefined {
-    const [puts, ...others] = SINGLE_WRITES.map((kind) => {
+  /**
+   * Describes a kind of write that is starved, among the calls that began under overload. On the connection of the
+   * `crowd`, deletes are not judged: they time out with its old puts (docs/reference/limits.md).
+   */
+  starved(isOverloaded: (atMs: number) => boolean, crowd: Client): string | undefined {
+    const [puts, ...others] = (this.#client === crowd ? ADDING_WRITES : SINGLE_WRITES).map((kind) => {
       const sent = this.calls.filter((call) => call.kind === kind && isOverloaded(call.startMs))
       return { kind, sent: sent.length, served: sent.filter(({ error }) => error === undefined).length }
     })
