@@ -1,7 +1,8 @@
 // A light client that makes each kind of call at one member, while others cause or suffer trouble.
 //
 //   bystander       each call succeeds within 5 s, and the lease that it renews does not end
-//   starved write   under overload, no kind of single write succeeds less than half as often as puts do
+//   starved write   under overload, no kind of single write succeeds less than half as often as puts do, except for
+//                   deletes on the connection of the crowd
 
 import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3lockpb } from '#src/proto/index.js'
