@@ -64,6 +64,12 @@ t.test('parts stay small on a saturated disk, also if some syncs wait for the lo
   t.equal((await write((bytes) => disk(bytes) + (syncs++ % 2 === 0 ? 7 : 200))).partBytesMax, MB)
 })
 
+t.test('parts stay small on a saturated disk, also if every sync waits for the log', async (t) => {
+  const disk = DISKS['4 MB/s']
+  const write = await startedOn(disk)
+  for (let i = 0; i < 3; i++) t.equal((await write((bytes) => disk(bytes) + 400)).partBytesMax, MB)
+})
+
 for (const flushMs of [40, 200, 400]) {
   t.test(`probes take at most a twentieth of the time with flushes of ${flushMs} ms`, async (t) => {
     const write = await startedOn(() => flushMs)

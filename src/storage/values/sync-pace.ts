@@ -18,6 +18,11 @@ const CHECK_MS_MIN = 2000
 const CHECK_MS_MAX = 8000
 /** Factor by which the shortest sync must be off to be replaced. */
 const OUTDATED_FACTOR = 2
+/**
+ * Share of the last part's time that a probe must take to show slow flushes. On a saturated disk it is slow too, as it
+ * waits for the log. But a part then takes far longer, and larger ones would only delay the log.
+ */
+const FLUSH_SHARE_MIN = 3 / 4
 /** One probe alone may have waited for the log. */
 const PROBES_MAX = 2
 
@@ -48,7 +53,8 @@ export class SyncPace {
     const checkMs = Math.min(Math.max(CHECK_FACTOR * this.#shortestMs, CHECK_MS_MIN), CHECK_MS_MAX)
     if (this.#clock.monotonicMs() - this.#checkedMs < checkMs) return
     let leastMs = Infinity
-    const isOutdated = (): boolean => leastMs > OUTDATED_FACTOR * this.#shortestMs
+    const isOutdated = (): boolean =>
+      leastMs > Math.max(OUTDATED_FACTOR * this.#shortestMs, FLUSH_SHARE_MIN * this.#lastMs)
     for (let probes = 0; probes < PROBES_MAX && isOutdated(); probes++) {
       await file.write(new Uint8Array(1), offset)
       leastMs = Math.min(leastMs, await this.#timeSync(file))
