@@ -330,9 +330,9 @@ for (const [name, crowd] of Object.entries(CROWDS)) {
         }
       }
       const share = (kind: string): number => outcomes.get(kind)!.filter(Boolean).length / outcomes.get(kind)!.length
-        const served = [...outcomes.values()].flat().filter(Boolean).length
+      const served = [...outcomes.values()].flat().filter(Boolean).length
       t.ok(served > 0.9 * 50 * 130, `${served} writes succeed`)
-    // The deletes of the busy connection time out with its old puts (docs/reference/limits.md).
+      // The deletes of the busy connection time out with its old puts (docs/reference/limits.md).
       t.same(
         [...outcomes.keys()].filter((kind) => kind !== 'delete' && share(kind) < share('put') / 2),
         [],
