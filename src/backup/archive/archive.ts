@@ -125,7 +125,7 @@ export class Archive {
   /**
    * Earlier logs of the same archiver in which the first revision of `log` begins, oldest first; empty unless that
    * revision is split (log-scan.ts). A log that is gone, or whose key is, cannot show a split. Neither can one that is
-   * unreadable, for example in Glacier, if its last event was long before `log` began.
+   * unreadable, for example in Glacier, if it began so long before `log` that it was closed by then.
    */
   async splitBefore({ logs }: Timeline, log: ArchiveLog): Promise<readonly ArchiveLog[]> {
     let earlier: ArchiveLog[] = []

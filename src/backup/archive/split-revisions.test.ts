@@ -125,6 +125,10 @@ t.test('a log that ends at the snapshot may be unreadable, if it is too old for 
     t.equal(await newestOf(files), 4)
     t.equal((await resume(files, false)).position?.revisions.complete, 4)
     matches(t, await pruneAll(files), [/^log-2-/])
-    await rejects(t, newestOf(await failing(name, 1000)), { message: /^log-3-/ })
+    const recent = await Archive.open(await failing(name, 1000))
+    await rejects(t, history.restore(recent, { kind: 'newest' }), { message: /^log-3-/ })
+    // The restore reads a recent log anyway, so it does not show what the search for a split does.
+    const timeline = recent.timelines[0]!
+    await rejects(t, recent.splitBefore(timeline, timeline.logs.at(-1)!), { message: /^log-3-/ })
   }
 })
