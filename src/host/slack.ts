@@ -1,7 +1,7 @@
 // Returns memory that holds nothing to the system. V8 runs a full collection only when its old generation has grown, so
 // a member would keep the garbage of its last burst, and glibc keeps the pages of freed blocks.
 //
-// Under load, only those pages are returned. Rejected: collecting then too. It adds pauses, and about 5% of CPU time.
+// Under load, only those pages are returned. Rejected: collecting then too. It adds pauses and CPU time.
 
 import type { Heap } from './v8-heap.js'
 
