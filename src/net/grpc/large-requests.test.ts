@@ -90,26 +90,22 @@ t.test('without memory one request passes at a time, and only a slow sender is r
   t.equal(slow.exchange.end, 'status 8')
 })
 
-// A known limit (docs/reference/errors.md). Exempting reserved requests is not enough: slow senders keep their bytes
-// when they lose the reservation, and would then add up without bound.
-t.test(
-  'while streams fill the memory of incomplete requests, a large request of another client is refused',
-  async (t) => {
-    const bench = new Bench({ receiveBytesMax: 1 << 20, largeRequestBytes: 200_000, partialRequestBytes: 25_000 })
-    const [crowd, other] = [bench.connect(), bench.connect()]
-    const begun = framed(Buffer.alloc(100_000)).subarray(0, PIECE_BYTES)
-    const stream = crowd.call('Watch', {}, [begun], false)
-    await bench.clock.settle()
-    const [large, small] = [other.call('List', {}, [begun], false), other.call('Put')]
-    await bench.clock.settle()
-    t.same([stream.end, large.end, small.end], [undefined, 'status 8', 'status 0'])
-    crowd.cancel(stream)
-    await bench.clock.settle()
-    const again = other.call('List', {}, [begun], false)
-    await bench.clock.settle()
-    t.equal(again.end, undefined, 'it is admitted when the stream has ended')
-  },
-)
+// A known limit (docs/reference/errors.md).
+t.test('while streams fill the memory of incomplete requests, other large ones are refused', async (t) => {
+  const bench = new Bench({ receiveBytesMax: 1 << 20, largeRequestBytes: 200_000, partialRequestBytes: 25_000 })
+  const [crowd, other] = [bench.connect(), bench.connect()]
+  const begun = framed(Buffer.alloc(100_000)).subarray(0, PIECE_BYTES)
+  const stream = crowd.call('Watch', {}, [begun], false)
+  await bench.clock.settle()
+  const [large, small] = [other.call('List', {}, [begun], false), other.call('Put')]
+  await bench.clock.settle()
+  t.same([stream.end, large.end, small.end], [undefined, 'status 8', 'status 0'])
+  crowd.cancel(stream)
+  await bench.clock.settle()
+  const again = other.call('List', {}, [begun], false)
+  await bench.clock.settle()
+  t.equal(again.end, undefined, 'it is admitted when the stream has ended')
+})
 
 t.test('a few kept requests are admitted like streams, and further ones need room for requests', async (t) => {
   let full = 'request'
