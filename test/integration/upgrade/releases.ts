@@ -247,4 +247,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '73187ea',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 3871381475,
+      compactRevision: 100,
+      contents: {
+        180: 'e2bd3931f00ba724fb9be6686760755796dc72e4df17b8b33acb9f58b9476769',
+        217: '90de432a965f0719d08f54b34a556657b3869b0431e80c2b6e7e739e97ecb325',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2d410ca4da8', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 127225385,
+      compactRevision: 100,
+      contents: {
+        180: '197ba2ab36adbe647b8e255851ac0a74f393c835413d6e01cbe470f34e356e37',
+        217: 'fcc8445b49579b2df0e4da3aef082d00ad7fd15587bce7db17ecd4240b1cdeeb',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2d411bbb6af', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
