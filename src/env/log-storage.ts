@@ -1,6 +1,6 @@
 // Interface between consensus and stable storage. The types are structural: the records of proto/raftpb satisfy them.
 
-import type { ClusterId, Index, MemberId, Term } from '../base/index.js'
+import type { ClusterId, Index, MemberId, Origin, Term } from '../base/index.js'
 
 export interface LogEntry {
   readonly type: number
@@ -39,6 +39,8 @@ export interface LogSnapshot extends SnapshotPoint {
 export interface RecoveredLog<E extends LogEntry = LogEntry> {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
+  /** Missing if the log records none. */
+  readonly origin?: Origin
   readonly hardState: LogHardState
   /** The newest usable snapshot, undefined when the log starts at its first entry. */
   readonly snapshot: LogSnapshot | undefined

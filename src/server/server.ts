@@ -26,6 +26,8 @@ import { StartReport } from './start-report.js'
 import { StoreMemory } from './memory/store-memory.js'
 
 const DIAL_CHECK_MS = 1_000
+/** Time that a restarted member gives the others to start too, before it responds to HTTP without a leader. */
+const LEADERLESS_MS = 3_000
 
 export class Server {
   readonly #config: ServerConfig
@@ -101,11 +103,13 @@ export class Server {
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
-    // A member that cannot dial the others may never become ready: `quorate status` needs the cause. Members that
-    // merely have not started yet leave the client port unread, as in etcd.
+    // A member that cannot dial the others may never become ready: `quorate status` needs the cause. In a new
+    // cluster, members that merely have not started yet leave the client port unread, as in etcd.
+    const lateMs = wiring.member.cluster.firstContact.isBlank ? Infinity : env.clock.monotonicMs() + LEADERLESS_MS
     const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
-      if (hasLeader === true || links.every(({ dialError }) => /^$|connection refused$/.test(dialError))) return
+      const harmless = env.clock.monotonicMs() < lateMs ? /^$|connection refused$/ : /^$/
+      if (hasLeader === true || links.every(({ dialError }) => harmless.test(dialError))) return
       dialCheck.cancel()
       serveWhileWaiting(config, context)
     })

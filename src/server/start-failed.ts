@@ -4,7 +4,7 @@ import { type MemberId, errorText, hexId } from '../base/index.js'
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
 import { VersionTooLow } from '../member/index.js'
 import { ImportRefused } from './import/index.js'
-import { BboltCorrupt, WalCorrupt } from '../storage/index.js'
+import { BboltCorrupt, OriginMismatch, WalCorrupt } from '../storage/index.js'
 
 /** The start fails with a log line of this message and these fields. */
 export class StartFailed extends Error {
@@ -56,6 +56,7 @@ export function startFailure(error: unknown): StartFailed {
   if (error instanceof ImportRefused || error instanceof BboltCorrupt) {
     return new StartFailed('failed to import etcd data', { error })
   }
+  if (error instanceof OriginMismatch) return new StartFailed('the data and the WAL do not belong together', { error })
   if (error instanceof FileLocked) return new StartFailed('failed to open WAL', { error })
   if (error instanceof DiscoveryFailed) {
     const advice = 'do not reuse discovery token; generate a new one to bootstrap a cluster'

@@ -22,6 +22,15 @@ export * from './bbolt/index.js'
 
 // Small files of a member.
 export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted, removeKeyring } from './encrypted-directory.js'
+export {
+  OriginMismatch,
+  type StoreMark,
+  isMarkOf,
+  partText,
+  readMarks,
+  storeMismatch,
+  writeMark,
+} from './store-mark.js'
 export { writeWhole } from './whole-file.js'
 
 // Storage in memory, for members without a disk.

@@ -48,6 +48,8 @@ const STATES = product<DirectorySurvey>({
   otherWal: [undefined],
   receivedIndex: [undefined],
   orders: [[]],
+  origin: ['unknown'],
+  isLogAlone: [false],
   inUse: [undefined, new FileLocked('/wal/0.wal')],
   hasLeftovers: BOTH,
   keyring: ['missing', 'unused', 'converting', 'complete'],

@@ -2,7 +2,7 @@
 // server/etcdserver/api/etcdhttp/peer.go, server/lease/leasehttp/http.go, server/etcdserver/corrupt.go).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type LeaseId, type MemberId, bytesOfKey, hexId, memberId } from '../../base/index.js'
+import { type LeaseId, type MemberId, type Origin, bytesOfKey, hexId, memberId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import type { HashKvResponse, MemberApi, MembersOutcome } from '../../member/index.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../../proto/index.js'
@@ -28,6 +28,8 @@ export interface PeerHttpDeps {
     readonly leases: Pick<MemberApi['leases'], 'renewHere' | 'timeToLiveHere'>
     readonly cluster: Pick<MemberApi['cluster'], 'promoteHere'>
   }
+  /** Origin of the member's data, for members that join or replace themselves. */
+  readonly origin?: Origin
   /** Returns the members in any order. */
   readonly members: () => readonly MemberRecord[]
   /** Reports, as a linearizable read, whether a downgrade is in progress. */
@@ -51,7 +53,8 @@ const JSON_TYPE: Headers = { 'Content-Type': 'application/json' }
 export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
   const { member } = deps
   const clusterHeader: Headers = { 'X-Etcd-Cluster-ID': hexId(member.clusterId) }
-  const members: Respond = (_request, response) => sendJson(response, membersJson(deps.members()), clusterHeader)
+  const listHeaders: Headers = { ...clusterHeader, 'X-Quorate-Origin': deps.origin ?? 'unknown' }
+  const members: Respond = (_request, response) => sendJson(response, membersJson(deps.members()), listHeaders)
   const downgrade: Respond = (_request, response) => {
     withTimeout(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded').then(
       (enabled) => send(response, 200, { ...clusterHeader, 'Content-Type': 'text/plain' }, String(enabled)),

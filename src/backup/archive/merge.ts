@@ -8,15 +8,16 @@
 
 import { type LeaseId, NO_LEASE } from '../../base/index.js'
 import { type BackendSlice, type DatabaseBucket } from '../../env/index.js'
-import { bucketOf, KeyTable, type StoredState, storedState, withRows } from '../snapshot/index.js'
+import { bucketOf, type StoredState, storedState, withRows } from '../snapshot/index.js'
 import { encodeTombstone, KeyValueView, leasepb } from '../../proto/index.js'
 import {
   BitSet,
+  type EtcdDatabase,
+  KeyTable,
+  type LeafRow,
   decodeRevisionRow,
   encodeMetaRows,
   encodeRevisionKey,
-  type EtcdDatabase,
-  type LeafRow,
 } from '../../storage/index.js'
 import type { LeaseTtls } from './lease-log.js'
 import type { KeyChange } from './revisions.js'

@@ -1,4 +1,3 @@
-export { KeyTable } from './key-table.js'
 export { leaveDatabaseIn } from './left-database.js'
 export { type RestoreTarget, restoreSnapshot, restoreState } from './restore.js'
 export { bucketOf, bumpedState, type StoredState, storedState, withRows } from './restored-database.js'

@@ -9,7 +9,7 @@
 // sees an empty directory; one that meets a log whose snapshot has no database refuses to start.
 
 import { dirname } from 'node:path'
-import { hexId } from '../../base/index.js'
+import { type Origin, hexId } from '../../base/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
 import type { Clock, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.js'
 import { type InitialMember, createRestoredLog, initialMembers } from '../../member/index.js'
@@ -21,6 +21,7 @@ import {
   EtcdDatabase,
   hasWal,
   openSnapshot,
+  originOf,
   planDatabase,
   withSource,
   writeDatabase,
@@ -93,9 +94,11 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
     await fs.makeDirectory(`${part}/snap`)
     const target =
       keys.length === 0 ? options : { ...options, fs: sealedFileSystem(fs, await Keyring.create(fs, part, keys)) }
-    await writeRestored(target, await open(), members, `${part}/snap/${database}`)
+    const path = `${part}/snap/${database}`
+    await writeRestored(target, await open(), members, path)
+    const origin = await withSource(target.fs, path, async (source) => originOf(await EtcdDatabase.open(source)))
     await fs.makeDirectory(dirname(walPart))
-    await makeLog(target, walPart, `${part}/snap`)
+    await makeLog(target, walPart, `${part}/snap`, origin)
     await fs.syncDirectory(`${part}/snap`)
     const memberDir = `${dataDir}/member`
     made.push(memberDir)
@@ -188,10 +191,12 @@ const makeLog = async (
   { fs, clock, logger, name, initial, token, segmentBytes }: RestoreTarget,
   walDir: string,
   snapDir: string,
+  origin: Origin,
 ): Promise<void> => {
   const provider: LogProvider = {
     exists: () => hasWal(fs, walDir),
-    create: (ids) => createWal(fs, walDir, snapDir, ids, { clock, logger, ...(segmentBytes && { segmentBytes }) }),
+    create: (ids) =>
+      createWal(fs, walDir, snapDir, { ...ids, origin }, { clock, logger, ...(segmentBytes && { segmentBytes }) }),
     open: () => Promise.reject(new RestoreRefused(`${walDir}: a log is there already`)),
   }
   const start = { kind: 'new', initial, ownName: name, token } as const

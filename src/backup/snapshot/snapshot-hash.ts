@@ -2,8 +2,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { KeyValueView } from '../../proto/index.js'
-import { BitSet, type ByteSource, EtcdDatabase, encodeRevisionKey } from '../../storage/index.js'
-import { KeyTable } from './key-table.js'
+import { BitSet, type ByteSource, EtcdDatabase, KeyTable, encodeRevisionKey } from '../../storage/index.js'
 import { orProblemOf } from './snapshot-status.js'
 
 export interface KvHash {

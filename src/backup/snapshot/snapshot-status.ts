@@ -2,8 +2,14 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { KeyValueView } from '../../proto/index.js'
-import { BboltCorrupt, type ByteSource, EtcdDatabase, openSnapshot, snapshotProblem } from '../../storage/index.js'
-import { KeyTable } from './key-table.js'
+import {
+  BboltCorrupt,
+  type ByteSource,
+  EtcdDatabase,
+  KeyTable,
+  openSnapshot,
+  snapshotProblem,
+} from '../../storage/index.js'
 
 export interface SnapshotStatus {
   /** CRC-32C over names, keys and values of all buckets. */

@@ -14,6 +14,7 @@ import {
   openDiskStore,
   readSnapFile,
   readWal,
+  storeMismatch,
   withSource,
 } from '../../storage/index.js'
 
@@ -58,6 +59,8 @@ export const furthestLogs = (dirs: readonly VerifiedDir[]): readonly string[] =>
 interface LogRange {
   readonly first: number
   readonly last: number
+  /** Returns the error for a store that was written with another log. */
+  readonly mismatchWith: (store: string) => Promise<Error | undefined>
 }
 
 /**
@@ -137,7 +140,7 @@ const readLog = async (
   try {
     // Leave a broken snapshot file in place; it has its own finding.
     const reading: FileSystem = { ...fs, rename: async () => undefined }
-    const { clusterId, snapshot, entries, hardState } = await readWal(reading, walDir, snapDir, {
+    const { snapshot, entries, hardState, ...identity } = await readWal(reading, walDir, snapDir, {
       logger: silentLogger,
     })
     const first = snapshot?.index ?? 0
@@ -149,9 +152,9 @@ const readLog = async (
       commit: hardState.commit,
       term: hardState.term,
       lastTerm: entries.at(-1)?.term ?? snapshot?.term ?? 0,
-      cluster: hexId(clusterId),
+      cluster: hexId(identity.clusterId),
     }
-    return { range: { first, last }, facts }
+    return { range: { first, last, mismatchWith: (store) => storeMismatch(fs, store, walDir, identity) }, facts }
   } finally {
     await lock.release()
   }
@@ -191,7 +194,10 @@ const readStore = async (
   log: LogRange | undefined,
 ): Promise<Finding['facts']> => {
   const { clock, dataDir } = options
-  const backend = await openStore(options, `${dataDir}/member/${directory}`)
+  const path = `${dataDir}/member/${directory}`
+  const mismatch = await log?.mismatchWith(path)
+  if (mismatch !== undefined) throw mismatch
+  const backend = await openStore(options, path)
   try {
     let failure: Error | undefined
     const loading = offlineLoadOptions(clock, 1, (error) => (failure = error))

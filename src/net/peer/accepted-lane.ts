@@ -7,7 +7,7 @@ import { messageOf, quoratepeer } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
 import { ReceivedBatch, type ReceivedFrame, creditOf } from './frames.js'
-import { PeerCode, ackOf, codeText } from './handshake.js'
+import { PeerCode, ackOf, codeText, historyOf } from './handshake.js'
 import type { BatchSource, Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerInstruments } from './peer-metrics.js'
@@ -138,7 +138,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     }
     const ack = ackOf(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
     ack.incarnationId = this.#context.incarnationId
-    this.#reply({ ack })
+    this.#reply({ ack: Object.assign(ack, historyOf(this.#context.options, hello.fromId)) })
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())
   }
 

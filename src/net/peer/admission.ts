@@ -3,13 +3,13 @@
 import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
 import { Complaints } from './complaints.js'
-import type { PeerContext } from './context.js'
+import type { NetworkHooks, PeerContext } from './context.js'
 import { type ClusterView, Lane, PeerCode, checkHello, refusalLog } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 import type { AcceptedControl } from './tunnel.js'
 
 /** The list of members, as seen by the handshake. */
-export interface ListedMembers {
+export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin'> {
   isRemoved(id: MemberId): boolean
   isMember(id: MemberId): boolean
   /**
@@ -163,6 +163,7 @@ export class AdmittedStreams implements ClusterView {
   #complain(code: PeerCode, hello: quoratepeer.Hello): void {
     // A start passes by itself, and a probe expects its refusal.
     if (code === PeerCode.NOT_READY || hello.lane === Lane.LANE_PROBE) return
+    if (code === PeerCode.ORIGIN_MISMATCH) return this.#members.onOtherOrigin(hello.fromId, hello)
     const [message, fields] = refusalLog(code, this.#context.options, hello)
     this.#complaints.warn(`${code} ${hello.fromId}`, message, fields)
   }

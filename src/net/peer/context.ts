@@ -8,7 +8,7 @@ import type { PreparedField } from '../hpack/index.js'
 import { IoBatcher } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
-import { helloOf } from './handshake.js'
+import { type History, helloOf } from './handshake.js'
 import { dialTunnel } from './http-tunnel.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import { messageName } from './messages.js'
@@ -136,6 +136,8 @@ export interface NetworkHooks {
   onTooOld(id: MemberId): void
   /** A member of our cluster reports that we were removed. */
   onRemoved(): void
+  /** A handshake with the member, in either direction, was refused because its origin differs. */
+  onOtherOrigin(id: MemberId, history: History): void
   /** Returns the control lane that the member has opened to us. */
   controlOf(id: MemberId): AcceptedControl | undefined
   /** The process `incarnationId` responds at a listed URL of the member. */

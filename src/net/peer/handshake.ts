@@ -1,6 +1,6 @@
 // The handshake of every stream: the dialer identifies itself and is accepted or refused.
 
-import { hexId } from '../../base/index.js'
+import { hexId, originsDiffer, parseOrigin } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
@@ -22,6 +22,7 @@ const TEXTS: Readonly<Record<PeerCode, string>> = {
   [PeerCode.DUPLICATE_INCARNATION]: 'another process is the same member',
   [PeerCode.NOT_READY]: 'the member is starting',
   [PeerCode.CLOSING]: 'the member closes the link',
+  [PeerCode.ORIGIN_MISMATCH]: 'different origins',
 }
 /** Describes a code for logs and responses, including unknown codes of newer members. */
 export const codeText = (code: number): string => (TEXTS as Readonly<Record<number, string>>)[code] ?? `code ${code}`
@@ -43,9 +44,16 @@ export function helloOf(
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
   hello.maxFrameBytes = peerFrameBytes(options.maxRequestBytes)
-  if (options.hasServed !== undefined) hello.toPast = options.hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE
-  return Object.assign(hello, failoverOf(options))
+  return Object.assign(hello, failoverOf(options), historyOf(options, to))
 }
+
+/** The sender's origin, and its knowledge of the receiver. */
+export type History = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
+
+export const historyOf = ({ origin, hasServed }: PeerNetworkOptions, to: quoratepeer.Hello['toId']): History => ({
+  origin: origin ?? '',
+  toPast: hasServed === undefined ? Past.PAST_UNTOLD : hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE,
+})
 
 export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: number): quoratepeer.HelloAck {
   const ack = new quoratepeer.HelloAck()
@@ -91,6 +99,8 @@ export function checkHello(
   const { fromId } = hello
   if (!isCompatible(options, hello)) return PeerCode.INCOMPATIBLE_VERSION
   if (hello.clusterId !== options.clusterId) return PeerCode.CLUSTER_ID_MISMATCH
+  // A removal in another history must not end the dialer.
+  if (originsDiffer(options.origin, parseOrigin(hello.origin))) return PeerCode.ORIGIN_MISMATCH
   if (cluster.isRemoved(fromId)) return PeerCode.MEMBER_REMOVED
   if (hello.toId !== options.memberId || hello.lane !== lane) return PeerCode.TO_MISMATCH
   if (!cluster.isReady) return PeerCode.NOT_READY

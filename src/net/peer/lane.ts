@@ -405,6 +405,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
         'local-member-cluster-id': hexId(options.clusterId),
         error: codeText(code),
       })
+    } else if (code === PeerCode.ORIGIN_MISMATCH && ack !== undefined) {
+      delayMs = PEER_LIMITS.refusedRedialMs
+      this.#hooks.onOtherOrigin(ack.memberId, ack)
     } else if (code !== PeerCode.CLOSING) {
       if (retryAfterMs > 0) delayMs = Math.min(retryAfterMs, PEER_LIMITS.silenceMs)
       this.#complain('request sent was ignored by remote peer', { 'remote-peer-id': remote, error: codeText(code) })

@@ -4,7 +4,7 @@
 // credit and pongs. So two members are connected by streams in both directions, and simultaneous dials do not conflict.
 // A member that cannot dial another one gets its connections by a detour (`routes.ts`).
 
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, ORIGIN_REMEDY, hexId, originText, parseOrigin } from '../../base/index.js'
 import {
   type LinkProbe,
   type Rank,
@@ -23,7 +23,7 @@ import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admi
 import { AcceptedCallback } from './callback.js'
 import { type NetworkHooks, PeerContext } from './context.js'
 import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
-import { Past, PeerCode } from './handshake.js'
+import { type History, Past, PeerCode } from './handshake.js'
 import { identify } from './identify.js'
 import { Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
@@ -34,6 +34,7 @@ import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 import type { AcceptedControl } from './tunnel.js'
 import { LinkDriver, type LinkOwner } from './link-driver.js'
+import { Complaints } from './complaints.js'
 
 const { RaftService, QueryService } = quoratepeer
 
@@ -45,6 +46,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   readonly survey: LinkSurvey = this
   readonly #context: PeerContext
   readonly #inbox: Inbox
+  readonly #complaints: Complaints
   readonly #admitted: AdmittedStreams
   readonly #peers = new Map<MemberId, Peer>()
   #removed: ReadonlySet<MemberId> = new Set()
@@ -59,6 +61,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   constructor(context: PeerContext) {
     const { options } = context
     this.#context = context
+    this.#complaints = new Complaints(context)
     this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
     this.#inbox = new Inbox(options.memberId, options.clock)
@@ -296,6 +299,21 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   onTooOld(id: MemberId): void {
     // The member's own log says why it waits.
     this.#admitted.goAway(id, PeerCode.INCOMPATIBLE_VERSION)
+  }
+
+  onOtherOrigin(id: MemberId, history: History): void {
+    const { options } = this.#context
+    const origin = parseOrigin(history.origin)
+    const peer = this.#peers.get(id)
+    if (peer !== undefined) peer.otherOrigin = origin
+    this.#complaints.warn(`${id} ${origin}`, 'refused a member whose data has a different origin', {
+      'local-member-id': hexId(options.memberId),
+      'remote-peer-id': hexId(id),
+      error: `this member ${originText(options.origin)}, but that one ${originText(origin)}`,
+      remedy: ORIGIN_REMEDY,
+    })
+    // The owner may exit, so the refusal leaves first.
+    options.clock.soon(() => options.onOtherOrigin?.(id, origin, history.toPast === Past.PAST_SERVED))
   }
 
   onRemoved(): void {

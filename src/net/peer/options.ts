@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import type { Socket } from 'node:net'
-import type { ClusterId, MemberId } from '../../base/index.js'
+import type { ClusterId, MemberId, Origin } from '../../base/index.js'
 import type {
   Clock,
   LabelledMetrics,
@@ -46,6 +46,8 @@ export interface LinkReport {
   readonly dialedAt: string | undefined
   /** Set when the other member refuses this one because another process has its ID, or one is known to have had it. */
   readonly isDuplicate: boolean
+  /** Origin of the other member, if it differed from this one's at their last handshake. */
+  readonly otherOrigin?: Origin
 }
 
 /**
@@ -74,6 +76,10 @@ export interface PeerNetworkOptions {
   readonly otherUrlsOf?: ((id: MemberId) => readonly string[]) | undefined
   /** Tells whether a member must not return with a blank log. Without it, handshakes do not say. */
   readonly hasServed?: (id: MemberId) => boolean
+  /** Members of different origins refuse each other. Default: unknown. */
+  readonly origin?: Origin
+  /** Called at each such refusal, on both sides. `hasServed` is the other member's word about this one. */
+  readonly onOtherOrigin?: (id: MemberId, origin: Origin, hasServed: boolean) => void
   /** Time in which a member has to take a connection; for its response it has `readTimeoutMs`. */
   readonly dialTimeoutMs: number
   /** Time without a frame of the other member after which a link is broken; default `PEER_LIMITS.silenceMs`. */

@@ -1,7 +1,7 @@
 // One other member, with the lanes to it.
 
 import type { Socket } from 'node:net'
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, type Origin, hexId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
@@ -28,6 +28,8 @@ export class Peer implements LaneOwner, RoutesOwner {
   #urls: readonly string[]
   /** The member is in no list; it is known only from its own handshake. */
   isStranger: boolean
+  /** See `LinkReport.otherOrigin`. */
+  otherOrigin: Origin | undefined
   readonly queries: QueryLane
   readonly presence: Presence
   readonly #context: PeerContext
@@ -95,6 +97,7 @@ export class Peer implements LaneOwner, RoutesOwner {
       detour: isActive && detour !== undefined ? nameOf(detour) : '',
       dialedAt: hello === undefined || (hello.isDetour && hello.dialedUrl === '') ? undefined : hello.dialedUrl,
       isDuplicate: this.#duplicateSinceMs !== undefined || this.#context.isCopy,
+      ...(this.otherOrigin && { otherOrigin: this.otherOrigin }),
     }
   }
 
@@ -206,6 +209,7 @@ export class Peer implements LaneOwner, RoutesOwner {
 
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
+    this.otherOrigin = undefined
     this.#health.activate()
     const route = lane.route!
     void this.#fallback.onOpen(route)

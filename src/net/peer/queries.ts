@@ -1,6 +1,6 @@
 // Queries between members: unary calls whose metadata names the cluster, the sender and the receiver.
 
-import { type ClusterId, type MemberId, hexId } from '../../base/index.js'
+import { type ClusterId, type MemberId, type Origin, hexId, originsDiffer, parseOrigin } from '../../base/index.js'
 import {
   type CallMetadata,
   Code,
@@ -17,7 +17,7 @@ import { PreparedField } from '../hpack/index.js'
 import { PeerContext, type Route } from './context.js'
 import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { REMOVED_TEXT } from './handshake.js'
+import { PeerCode, REMOVED_TEXT, codeText } from './handshake.js'
 import { lacksTunnel } from './http-tunnel.js'
 import { identifyOn, noGrpc } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
@@ -26,15 +26,18 @@ import type { PeerNetworkOptions } from './options.js'
 const CLUSTER = 'quorate-cluster-id'
 const FROM = 'quorate-from-id'
 const TO = 'quorate-to-id'
+const ORIGIN = 'quorate-origin'
 
 /** The receiver's data for checking each query. */
 export interface QueryGuard {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
+  readonly origin?: Origin
   isRemoved(id: MemberId): boolean
 }
 
 const WRONG_CLUSTER: Status = { code: Code.failedPrecondition, message: 'cluster ID mismatch' }
+const WRONG_ORIGIN: Status = { code: Code.failedPrecondition, message: codeText(PeerCode.ORIGIN_MISMATCH) }
 const REMOVED: Status = { code: Code.permissionDenied, message: REMOVED_TEXT }
 const WRONG_MEMBER: Status = { code: Code.failedPrecondition, message: 'wrong to field' }
 
@@ -63,6 +66,7 @@ function guarded(method: Method, guard: QueryGuard): Method {
 function refusalOf(metadata: CallMetadata, guard: QueryGuard): Status | undefined {
   const from = idOf(metadata.get(FROM))
   if (idOf(metadata.get(CLUSTER)) !== guard.clusterId || from === undefined) return WRONG_CLUSTER
+  if (originsDiffer(guard.origin, parseOrigin(metadata.get(ORIGIN)))) return WRONG_ORIGIN
   if (guard.isRemoved(from as MemberId)) return REMOVED
   return idOf(metadata.get(TO)) === guard.memberId ? undefined : WRONG_MEMBER
 }
@@ -89,6 +93,7 @@ export class QueryLane {
       new PreparedField(CLUSTER, hexId(context.options.clusterId), true),
       new PreparedField(FROM, hexId(context.options.memberId), true),
       new PreparedField(TO, hexId(id), true),
+      new PreparedField(ORIGIN, context.options.origin ?? 'unknown', true),
     ]
   }
 

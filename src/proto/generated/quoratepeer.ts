@@ -43,6 +43,7 @@ export const PeerCode = {
   DUPLICATE_INCARNATION: 6,
   NOT_READY: 7,
   CLOSING: 8,
+  ORIGIN_MISMATCH: 9,
 } as const
 export type PeerCode = (typeof PeerCode)[keyof typeof PeerCode]
 
@@ -1183,6 +1184,8 @@ export class Hello {
   electionMs: number = 0
   /** The dialer's knowledge of `to_id`. A member with a blank log learns from it that its disk was lost. */
   toPast: number = 0
+  /** The state from which the dialer's log began (src/base/origin.ts). Since 0.8.0. */
+  origin: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1258,6 +1261,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.toPast = r.int32(end)
         break
       }
+      case 146: {
+        m.origin = r.string(end, 'quoratepeer.Hello.origin')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1266,6 +1273,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.origin !== '') {
+    w.string(m.origin)
+    w.varint32(146)
+  }
   if (m.toPast !== 0) {
     w.int32(m.toPast)
     w.varint32(136)
@@ -1349,6 +1360,47 @@ export const HelloCodec: WireCodec<Hello> = {
   },
 }
 
+/** Follows the fields of `etcdserverpb.Metadata` in a log. etcd ignores it, and repeats it in each segment. */
+export class LogOrigin {
+  origin: string = ''
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readLogOrigin(r: Reader, end: number, m: LogOrigin): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 8002: {
+        m.origin = r.string(end, 'quoratepeer.LogOrigin.origin')
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeLogOrigin(w: Writer, m: LogOrigin): void {
+  if (m.origin !== '') {
+    w.string(m.origin)
+    w.varint32(8002)
+  }
+}
+
+export const LogOriginCodec: WireCodec<LogOrigin> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new LogOrigin()
+    readLogOrigin(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeLogOrigin(scratch, message)
+    return scratch.take()
+  },
+}
+
 export class HelloAck {
   code: number = 0
   message: string = ''
@@ -1368,6 +1420,8 @@ export class HelloAck {
   failsOverFast: boolean = false
   leaderPriority: number = 0
   electionMs: number = 0
+  toPast: number = 0
+  origin: string = ''
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1431,6 +1485,14 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
         m.electionMs = r.uint32(end)
         break
       }
+      case 120: {
+        m.toPast = r.int32(end)
+        break
+      }
+      case 130: {
+        m.origin = r.string(end, 'quoratepeer.HelloAck.origin')
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1439,6 +1501,14 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHelloAck(w: Writer, m: HelloAck): void {
+  if (m.origin !== '') {
+    w.string(m.origin)
+    w.varint32(130)
+  }
+  if (m.toPast !== 0) {
+    w.int32(m.toPast)
+    w.varint32(120)
+  }
   if (m.electionMs !== 0) {
     w.varint32(m.electionMs)
     w.varint32(112)

@@ -1,6 +1,6 @@
 // Storage of a member's state: a directory on a disk (disk-data-dir.ts), or memory.
 
-import { type Index, invariant } from '../../base/index.js'
+import { type Index, type Origin, invariant } from '../../base/index.js'
 import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.js'
 import type { DatabaseReceipt, VersionMark } from '../../member/index.js'
 import type { DiskSpace } from '../disk/disk-space.js'
@@ -15,11 +15,16 @@ export interface DataDir {
   readonly isOnDisk: boolean
   /** File system for the member's data. It seals the data of an encrypted member. */
   readonly fs: FileSystem
+  /** Their `sync` also ties a store to the log (storage/store-mark.ts). */
   readonly stores: BackendDirectories
   /** Disk space and its reserves; undefined in memory. */
   readonly space: DiskSpace | undefined
   /** Begins to receive a snapshot from an etcd member. Undefined in memory, which has no such members beside it. */
   readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
+  /** Origin of the data, as the last survey has found it, or as a new log has recorded it. */
+  readonly origin: Origin
+  /** The last survey has found nothing that a leader or a restore has written. */
+  readonly wasBlank: boolean
 
   /** Creates missing directories, and checks that they are writable. */
   prepare(): Promise<void>
@@ -36,8 +41,8 @@ export interface DataDir {
 
   /** Tells whether the log is complete from the index to its end. */
   logReaches(from: Index): Promise<boolean>
-  /** `startMax`: see `openWal`. */
-  log(startMax: Index | undefined): LogProvider
+  /** `startMax`: see `openWal`. `origin` is for a log that has to be created. */
+  log(startMax: Index | undefined, origin: Origin): LogProvider
   /** Ends the conversion to encryption, and watches the key file from then on. Store and log must be open. */
   watchKeys(resources: Resources): Promise<void>
   /** Closes the files to other users: etcd and earlier releases leave some open. */
@@ -53,6 +58,8 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   stores,
   space: undefined,
   receiveDatabase: undefined,
+  origin: 'unknown',
+  wasBlank: true,
   prepare: nothing,
   hasLog: () => log.exists(),
   survey: async () => ({ ...EMPTY_DIRECTORY, log: (await log.exists()) ? 'present' : 'missing' }),

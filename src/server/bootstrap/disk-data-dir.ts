@@ -1,6 +1,6 @@
 // A member's data directory on a disk. docs/internals/storage.md lists its files.
 
-import { type Index, formatMs } from '../../base/index.js'
+import { type Index, type Origin, formatMs } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
 import {
@@ -19,6 +19,7 @@ import {
   BackendLocked,
   type DiskStoreOptions,
   SEGMENT_BYTES,
+  type StoreMark,
   type StoreSurvey,
   WalCorrupt,
   type WalOptions,
@@ -28,8 +29,10 @@ import {
   openCatalogue,
   openDiskStore,
   openWal,
+  originOf,
   readWal,
   surveyStore,
+  writeMark,
 } from '../../storage/index.js'
 import { DiskSpace } from '../disk/disk-space.js'
 import type { ServerEnvironment } from '../environment.js'
@@ -63,10 +66,16 @@ export class DiskDataDir implements DataDir {
   readonly fs: FileSystem
   readonly stores: BackendDirectories
   readonly space: DiskSpace
+  origin: Origin = 'unknown'
+  wasBlank = true
   readonly #config: ServerConfig
   readonly #env: DiskEnvironment
   readonly #options: DiskOptions
   readonly #encryption: MemberEncryption | undefined
+  /** Mark for the member's stores; undefined without a readable log. */
+  #mark: StoreMark | undefined
+  /** Origin of a restored database. It takes a pass over the file, so the surveys of one start share it. */
+  #restored: Promise<Origin> | undefined
 
   private constructor(
     config: ServerConfig,
@@ -81,7 +90,10 @@ export class DiskDataDir implements DataDir {
     this.#encryption = encryption
     this.space = space
     this.fs = encryption?.fs ?? space.fs
-    this.stores = levelDirectories(this.fs, config.memberDir, (path) => this.#openStore(path))
+    const stores = levelDirectories(this.fs, config.memberDir, (path) => this.#openStore(path))
+    const sync = (slot: StoreDirectory): Promise<void> =>
+      this.#mark === undefined ? stores.sync(slot) : writeMark(space.fs, `${config.memberDir}/${slot}`, this.#mark)
+    this.stores = { ...stores, sync }
   }
 
   /**
@@ -110,9 +122,19 @@ export class DiskDataDir implements DataDir {
     return hasWal(this.fs, this.#config.walDir)
   }
 
-  survey(): Promise<DirectorySurvey> {
-    const surveyStore = (directory: StoreDirectory) => this.#surveyStore(directory)
-    return surveyDirectory(this.#config, { fs: this.#env.fs, encryption: this.#encryption, surveyStore })
+  async survey(): Promise<DirectorySurvey> {
+    const survey = await surveyDirectory(this.#config, {
+      fs: this.#env.fs,
+      encryption: this.#encryption,
+      surveyStore: (directory) => this.#surveyStore(directory),
+      originOf: (database) => (this.#restored ??= originOf(database, this.#options.onProgress)),
+    })
+    const { wal, origin } = survey
+    if (origin instanceof Error) return survey
+    this.origin = origin
+    this.wasBlank = wal === undefined || (wal.kind === 'read' && origin === 'empty' && wal.end.term <= 1)
+    this.#mark = wal?.kind === 'read' ? { log: wal, origin } : undefined
+    return survey
   }
 
   async needs(step: StartStep, survey: DirectorySurvey): ReturnType<DataDir['needs']> {
@@ -141,15 +163,18 @@ export class DiskDataDir implements DataDir {
     }
   }
 
-  log(startMax: Index | undefined): LogProvider {
+  log(startMax: Index | undefined, origin: Origin): LogProvider {
     const { walDir, snapDir } = this.#config
     const { fs } = this
     const options = this.#walOptions()
     return {
       exists: () => this.hasLog(),
-      create: async (ids) => {
+      create: async ({ memberId, clusterId }) => {
+        const log = { memberId, clusterId, origin }
+        this.origin = origin
+        this.#mark = { log, origin }
         await fs.makeDirectory(snapDir)
-        return createWal(fs, walDir, snapDir, ids, options)
+        return createWal(fs, walDir, snapDir, log, options)
       },
       open: async () => {
         const { wal, recovered } = await openWal(fs, walDir, snapDir, options, startMax)

@@ -39,7 +39,7 @@ export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
 
 export async function runDiskStep(
   step: DiskStep,
-  { store, database, wal }: DirectorySurvey,
+  { store, database, wal, isLogAlone }: DirectorySurvey,
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
@@ -59,6 +59,10 @@ export async function runDiskStep(
   }
   switch (step.kind) {
     case 'record order':
+      if (isLogAlone)
+        logger.warn(
+          'ignored --quorate-force-once, because the data directory is empty; to force this log, give a new ID',
+        )
       return writeWhole(fs, memberDir, step.name, '')
     case 'cut tail':
       return wal?.kind === 'read' && wal.tail !== undefined ? cutTail(fs, wal.tail, parts) : undefined
@@ -95,8 +99,10 @@ export async function runDiskStep(
     case 'upgrade':
     case 'encrypt': {
       // Opening converts the store, and its lock keeps other processes away from the log.
-      const { backend } = await openNewest(parts, parts.logReaches)
+      const { backend, directory: slot } = await openNewest(parts, parts.logReaches)
       try {
+        // An encrypted copy has no mark yet.
+        await directories.sync(slot)
         await encryption?.convertLog(appliedIndexOf(backend))
       } finally {
         await backend.close()

@@ -1,10 +1,10 @@
 // Queries the members of a running cluster over their peer ports before this member starts, like etcd's
 // server/etcdserver/cluster_util.go.
 
-import type { ClusterId } from '../../base/index.js'
-import { clusterId, hexId } from '../../base/index.js'
+import { type ClusterId, type Origin, clusterId, hexId, originsDiffer, parseOrigin } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
+import type { FirstStart } from '../../member/index.js'
 
 /** Requests an HTTP endpoint of a peer port. Rejects if the member does not respond in time. */
 export type FetchPage = (
@@ -18,9 +18,12 @@ export type FetchPage = (
   readonly body: string
 }>
 
+const ORIGIN_HEADER = 'x-quorate-origin'
+
 export interface ExistingCluster {
   readonly clusterId: ClusterId
   readonly members: readonly MemberRecord[]
+  readonly origin?: Origin
   /** Token under which this member asks to join; default: its --initial-cluster-token. */
   readonly token?: string
 }
@@ -45,7 +48,8 @@ export async function clusterFrom(
       if (typeof id !== 'string' || !/^[0-9a-f]{1,16}$/.test(id)) throw new Error('no cluster id')
       const members = decodeMemberListJson(body)
       if (members.length === 0) throw new NoMembers()
-      return { clusterId: clusterId(BigInt(`0x${id}`)), members }
+      const origin = parseOrigin(headers[ORIGIN_HEADER])
+      return { clusterId: clusterId(BigInt(`0x${id}`)), members, ...(origin !== 'unknown' && { origin }) }
     } catch (error) {
       if (error instanceof NoMembers) throw error
       logger?.warn('failed to get cluster response', { address, error })
@@ -71,6 +75,28 @@ export function clusterWithId(
   })
   return Promise.any(asked).catch(() => undefined)
 }
+
+/** Returns the origin for the log of a joining member: that of the fastest member that lists it. */
+export function originToJoin(
+  start: FirstStart & { kind: 'join' },
+  timeoutMs: number,
+  fetch: FetchPage,
+): Promise<Origin> {
+  const ask = async (url: string): Promise<Origin> => {
+    const cluster = await clusterWithId(hexId(start.clusterId), [url], timeoutMs, fetch)
+    if (cluster?.members.some(({ id }) => id === start.memberId) !== true) throw new Error('this member is not listed')
+    return cluster.origin ?? 'unknown'
+  }
+  return Promise.any(start.remotes.flatMap(({ urls }) => urls).map(ask)).catch(() => 'unknown' as const)
+}
+
+/** Hides the member lists of other origins. After a restore under the old token, they have the same cluster ID. */
+export const withinOrigin =
+  (fetch: FetchPage, own: () => Origin): FetchPage =>
+  async (...request) => {
+    const response = await fetch(...request)
+    return originsDiffer(own(), parseOrigin(response.headers[ORIGIN_HEADER])) ? { ...response, status: 412 } : response
+  }
 
 class NoMembers extends Error {
   constructor() {

@@ -1,6 +1,6 @@
 // Describes a log for the survey of a data directory. Changes nothing, and decides nothing.
 
-import { type ClusterId, type Index, type MemberId, NO_INDEX } from '../../base/index.js'
+import { type ClusterId, type Index, type MemberId, NO_INDEX, type Origin } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
 import { type LogEnd, logEndOf } from '../../member/index.js'
 import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/index.js'
@@ -8,10 +8,11 @@ import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/ind
 /** `corrupt` includes a bad record that records of a later write follow. */
 export type FoundLog = ReadLog | { readonly kind: 'corrupt'; readonly error: WalCorrupt }
 
-interface ReadLog {
+export interface ReadLog {
   readonly kind: 'read'
   readonly clusterId: ClusterId
   readonly memberId: MemberId
+  readonly origin?: Origin
   /** Index of the snapshot that it begins with. */
   readonly first: Index
   readonly end: LogEnd
@@ -38,11 +39,12 @@ export async function findLog(
   if (!(await hasWal(fs, directory))) return undefined
   try {
     const { log, tail } = await inspectWal(fs, directory, snapDir, { logger: silentLogger }, applied)
-    const { clusterId, memberId, snapshot, hardState } = log
+    const { clusterId, memberId, origin, snapshot, hardState } = log
     const isMember = snapshot !== undefined || hardState.commit > 0
     const stage = isMember ? 'member' : hardState.term > 0 ? 'joining' : 'blank'
     const first = snapshot?.index ?? NO_INDEX
-    return { found: { kind: 'read', clusterId, memberId, first, end: logEndOf(log), stage, tail }, recovered: log }
+    const identity = { clusterId, memberId, ...(origin && { origin }) }
+    return { found: { kind: 'read', ...identity, first, end: logEndOf(log), stage, tail }, recovered: log }
   } catch (error) {
     if (error instanceof WalCorrupt) return { found: { kind: 'corrupt', error } }
     throw error

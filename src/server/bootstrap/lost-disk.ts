@@ -33,7 +33,7 @@ export interface LostDiskParts {
   /** Requests the member list of another member; undefined if that fails. */
   membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined>
   /** Called once. No message is delivered afterwards. */
-  onLost(error: DiskLost): void
+  onLost(error: Error): void
 }
 
 export class LostDiskCheck {
@@ -67,6 +67,12 @@ export class LostDiskCheck {
     }
   }
 
+  endIfBlank(error: Error): void {
+    if (this.#isOver || !this.#parts.log.isBlank) return
+    this.#isOver = true
+    this.#parts.onLost(error)
+  }
+
   close(): void {
     this.#isOver = true
   }
@@ -76,10 +82,8 @@ export class LostDiskCheck {
   }
 
   #learn(from: MemberId, hasServed: boolean): void {
-    if (this.#isOver || !this.#parts.log.isBlank) return
-    if (!hasServed) return void this.#cleared.add(from)
-    this.#isOver = true
-    this.#parts.onLost(new DiskLost(this.#parts.self, from))
+    if (hasServed) this.endIfBlank(new DiskLost(this.#parts.self, from))
+    else if (this.#parts.log.isBlank) this.#cleared.add(from)
   }
 
   /** Returns the messages that wait for the response. After a failure they are dropped, and the next one asks again. */

@@ -33,6 +33,7 @@ import type { StartReport } from '../start-report.js'
 import type { StoreMemory } from '../memory/store-memory.js'
 import type { DataDir } from './data-dir.js'
 import { REPLACE_BY_HAND } from './plan.js'
+import type { Origin } from '../../base/index.js'
 
 export interface OpenData {
   readonly store: OpenStore
@@ -51,9 +52,10 @@ export interface OpenParts {
 
 type LoadEnvironment = Pick<ServerEnvironment, 'clock' | 'logger' | 'metrics' | 'onFatal'>
 
-/** `start` creates the log, or completes one without content. `resources` gets all that was opened. */
+/** `start` creates the log with `origin`, or completes one without content. `resources` gets all that was opened. */
 export async function openData(
   start: FirstStart,
+  origin: Origin,
   config: ServerConfig,
   env: LoadEnvironment,
   { dataDir, report, indexes, onRows }: OpenParts,
@@ -64,7 +66,7 @@ export async function openData(
   const backend = resources.use(new SwitchedBackend(opened.backend))
   report.step('bootstrapping cluster')
   report.step('bootstrapping storage')
-  const started = await startLog(dataDir.log(await logStartMax(dataDir.stores, opened)), start)
+  const started = await startLog(dataDir.log(await logStartMax(dataDir.stores, opened), origin), start)
   // The member closes the log when it stops. This is for a start that fails before there is one.
   resources.use(started.log)
   report.step('bootstrapping raft')
@@ -75,6 +77,8 @@ export async function openData(
   indexes.use(restored, state.lessor)
   resources.use(state.store)
   checkRecovered(started, state)
+  // Marks the store before any entry is applied to it.
+  await dataDir.stores.sync(store.directory)
   // The store may be ahead of the commit index on disk, so raise that index. A Raft snapshot at the store's index lets
   // older entries be removed, but a start accepts the snapshot only if its index is committed.
   const { hardState } = started.recovered

@@ -108,7 +108,17 @@ export type StartStep =
 
 type Rule = (intent: Intent, survey: DirectorySurvey, learnt: Learnt) => StartStep | undefined
 
-const RULES: readonly Rule[] = [access, twoLogs, replacement, etcdFiles, consistency, conversion, voidOrder, firstStart]
+const RULES: readonly Rule[] = [
+  access,
+  twoLogs,
+  oneOrigin,
+  replacement,
+  etcdFiles,
+  consistency,
+  voidOrder,
+  conversion,
+  firstStart,
+]
 
 export function nextStep(flags: Intent, survey: DirectorySurvey, learnt: Learnt = {}): StartStep {
   const order = openOrder(flags, survey)
@@ -141,9 +151,12 @@ export const REPLACE_BY_HAND =
 const openOrder = ({ forceOrder }: Intent, { orders }: DirectorySurvey): string | undefined =>
   forceOrder === undefined || orders.includes(forceOrder) ? undefined : forceOrder
 
-/** Tells whether the member has a log in which something may be committed. */
-const hasHistory = ({ log, wal }: DirectorySurvey): boolean =>
-  log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
+/**
+ * Tells whether the member has a log in which something may be committed. A log without its data directory does not
+ * count: the records of the orders that were carried out on it are missing.
+ */
+const hasHistory = ({ log, wal, isLogAlone }: DirectorySurvey): boolean =>
+  !isLogAlone && log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
 
 /** Rule: the directory must be free, readable with the given keys, and without leftovers. */
 function access(
@@ -183,6 +196,11 @@ const logText = (log: FoundLog): string =>
   log.kind === 'corrupt'
     ? 'corrupt'
     : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
+
+/** Rule: entries are applied only to the state from which their log began. Both are sound, so nothing is healed. */
+function oneOrigin(_: Intent, { origin }: DirectorySurvey): StartStep | undefined {
+  return origin instanceof Error ? refuse(origin) : undefined
+}
 
 const DISK_LOST =
   'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum, ' +

@@ -11,7 +11,7 @@ import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import { AlreadyBootstrapped, StartFailed } from '../start-failed.js'
 import type { DataDir } from './data-dir.js'
-import type { FetchPage } from './existing-cluster.js'
+import { type FetchPage, originToJoin } from './existing-cluster.js'
 import { UNREAD } from './formation/decide.js'
 import type { FirstState } from './formation/first-state.js'
 import { BootstrapLost, type Formation } from './formation/formation.js'
@@ -22,6 +22,7 @@ import { type Learnt, type StartStep, intentOf, nextStep, seals } from './plan.j
 import { setOldDataAside } from './replace/old-data.js'
 import type { SelfReplacement } from './replace/self-replacement.js'
 import type { DirectorySurvey } from './survey.js'
+import { MEMBERS_LIMIT_MS } from './replace/replace.js'
 
 export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
@@ -155,8 +156,11 @@ async function open(
   const { dataDir, firstState, formation, report } = parts
   await firstState?.forget()
   if (first === undefined) await formation?.recall()
+  const start = first ?? formation?.start ?? planRestart(config, env.logger)
+  const isNewJoin = start.kind === 'join' && survey.log !== 'present'
   const data = await openData(
-    first ?? formation?.start ?? planRestart(config, env.logger),
+    start,
+    isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBERS_LIMIT_MS, parts.fetch)) : 'empty',
     { ...config, forceNewCluster: isForced },
     env,
     parts,

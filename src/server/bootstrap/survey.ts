@@ -2,7 +2,7 @@
 // nothing.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
-import { type Index, NO_INDEX } from '../../base/index.js'
+import { type Index, NO_INDEX, type Origin } from '../../base/index.js'
 import {
   FileLocked,
   type FileSystem,
@@ -15,15 +15,18 @@ import { receivedPointOf } from '../../member/index.js'
 import { type DatabaseSurvey, type EtcdDirectory, Original, findDatabase, surveyDatabase } from '../import/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import {
+  type OriginMismatch,
   type StoreSurvey,
   type StoreVolume,
   type WalCorrupt,
   hasWal,
   isEncrypted,
+  originOf,
   surveyLog,
 } from '../../storage/index.js'
 import { type FoundLog, findLog } from './log-survey.js'
 import { type ReplacementRecord, readRecord } from './replacement-record.js'
+import { type OriginOf, surveyOrigin } from './origin-survey.js'
 
 export interface DirectorySurvey {
   /** The error from trying to lock the log, if another process holds that lock. */
@@ -43,6 +46,10 @@ export interface DirectorySurvey {
   /** A log in `member/wal`, while `--wal-dir` names another directory. */
   readonly otherWal: FoundLog | undefined
   readonly store: StoreState
+  /** The origin that the log and the state share, or the error that names both. */
+  readonly origin: Origin | OriginMismatch
+  /** `--wal-dir` has a log, but the data directory has neither a store, not even an empty one, nor a database. */
+  readonly isLogAlone: boolean
   /** Index of a snapshot whose store was received, and waits for the log to begin with it. */
   readonly receivedIndex: Index | undefined
   /** `unknown`: the log, which tells how the database relates to the store, is corrupt. */
@@ -75,6 +82,8 @@ export const EMPTY_DIRECTORY: DirectorySurvey = {
   wal: undefined,
   otherWal: undefined,
   store: { kind: 'empty' },
+  origin: 'unknown',
+  isLogAlone: false,
   receivedIndex: undefined,
   database: { kind: 'missing' },
   isImportUnfinished: false,
@@ -89,6 +98,7 @@ export interface SurveyParts {
   readonly encryption: { readonly fs: FileSystem; readonly isConverted: boolean; reread(): Promise<void> } | undefined
   /** Resolves with undefined for a directory without a store. Waits while another process has the store open. */
   readonly surveyStore: (slot: StoreDirectory) => Promise<StoreSurvey | undefined>
+  readonly originOf?: OriginOf
 }
 
 /** @throws KeyRefused, BackendNotOpened, and errors of the disk */
@@ -108,14 +118,20 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   // The process that had the store open may have changed the keyring.
   await encryption?.reread()
   const fs = readOnly(encryption?.fs ?? parts.fs)
+  const logs = await surveyLogs(fs, directory, stores)
+  const slot = stores.state.kind === 'found' ? stores.state.directory : undefined
+  const names = await fs.list(memberDir)
+  const hasState = logs.database.kind !== 'missing' || STORE_DIRECTORIES.some((name) => names.includes(name))
   const survey: DirectorySurvey = {
-    ...(await surveyLogs(fs, directory, stores)),
+    ...logs,
+    origin: await surveyOrigin(fs, directory, slot, logs.wal, parts.originOf ?? originOf),
+    isLogAlone: logs.log === 'present' && walDir !== `${memberDir}/wal` && !hasState,
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await fs.list(snapDir)).some(isTemporary) || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',
     store: stores.state,
     receivedIndex: stores.received?.index,
-    orders: (await fs.list(memberDir)).filter((name) => name.startsWith('order.')),
+    orders: names.filter((name) => name.startsWith('order.')),
     isImportUnfinished: await new Original(fs, directory).isTaken(),
     record: await readRecord(fs, memberDir),
   }

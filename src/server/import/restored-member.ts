@@ -11,10 +11,19 @@ import { Membership, RowBuffer } from '../../core/apply/index.js'
 import type { Clock, LogProvider } from '../../env/index.js'
 import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointAfter } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
-import { BboltCorrupt, EtcdDatabase, createWal, encodeV2Store, openSnapshot, withSource } from '../../storage/index.js'
+import {
+  BboltCorrupt,
+  EtcdDatabase,
+  createWal,
+  encodeV2Store,
+  openSnapshot,
+  originOf,
+  withSource,
+} from '../../storage/index.js'
 import { type ImportParts, logProgress } from './import-etcd.js'
 import type { EtcdDirectory } from './original.js'
 import { storeRows } from './store-rows.js'
+import type { Origin } from '../../base/index.js'
 
 const LOG_PART = 'restore.part'
 
@@ -40,18 +49,20 @@ export async function restoreMember(
   const membership = new Membership(new RowBuffer(), learnersMax)
   for (const member of members) membership.add(member)
   await makeEmpty(directory, parts)
-  await withSource(fs, path, async (source) => {
+  const origin = await withSource(fs, path, async (source) => {
     const snapshot = await openSnapshot(source)
     if (snapshot.checksum !== 'good')
       throw new BboltCorrupt(path, 'the end', 'the SHA-256 there is not that of the file')
     const database = await EtcdDatabase.open(snapshot.database)
+    const restored = await originOf(database, parts.onProgress)
     const revision = (await database.lastRevision())?.main ?? 1
     const rows = storeRows(database, membership, point, logProgress(revision, parts))
     const clusterId = computeClusterId(members.map(({ id }) => id))
     const { backend } = await buildStore(parts, 'store.next', rows, { clusterId, ...point })
     await backend.close()
+    return restored
   })
-  await makeLog(start, directory, parts)
+  await makeLog(start, origin, directory, parts)
 }
 
 /** Beside an empty store, one that was received is valid only with its log. */
@@ -64,6 +75,7 @@ async function makeEmpty({ memberDir }: EtcdDirectory, { fs, directories }: Rest
 
 async function makeLog(
   start: FirstStart & { readonly kind: 'new' },
+  origin: Origin,
   { walDir, snapDir }: EtcdDirectory,
   { fs, clock, logger, segmentBytes }: RestoreParts,
 ): Promise<void> {
@@ -74,7 +86,8 @@ async function makeLog(
   await fs.makeDirectory(walDir)
   const provider: LogProvider = {
     exists: async () => false,
-    create: (ids) => createWal(fs, part, snapDir, ids, { clock, logger, ...(segmentBytes && { segmentBytes }) }),
+    create: (ids) =>
+      createWal(fs, part, snapDir, { ...ids, origin }, { clock, logger, ...(segmentBytes && { segmentBytes }) }),
     open: () => Promise.reject(new Error(`${part}: there is no log yet`)),
   }
   await createRestoredLog(provider, start, (members) =>

@@ -1,6 +1,6 @@
 // Connects the start of a member with the server around it: its data directory, DNS, and the other members.
 
-import { untilAborted } from '../../base/index.js'
+import { type Origin, untilAborted } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused } from '../../env/index.js'
 import { type Respond, createWaitingHandler, notFound, route } from '../../api/http/index.js'
@@ -22,6 +22,7 @@ import type { OpenData } from '../bootstrap/open-data.js'
 import { findsCluster } from '../bootstrap/plan.js'
 import { SelfReplacement } from '../bootstrap/replace/self-replacement.js'
 import { bootstrap } from '../bootstrap/run.js'
+import { withinOrigin } from '../bootstrap/existing-cluster.js'
 
 export interface Bootstrapped extends OpenData {
   /** Drives self-healing. Undefined for a member in memory or without a peer port, and in a forced cluster. */
@@ -110,11 +111,13 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
     const http = route(pages.set(PROBE_PATH, formation.page), notFound)
     ports.peer.serve(createWaitingServers(config, env, http))
   }
+  // Only members of its own origin can make this one give up its data. A blank member has none to lose.
+  const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)
   const rebuild = new SelfReplacement(config, env, {
-    fetch,
+    fetch: withinOrigin(fetch, origin),
     eventHistory,
     ask: (as, to, method, request, timeoutMs) =>
-      queryPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
+      queryPeer({ ...networkOptions(config, env, as, dial), origin: origin() }, to, method, request, timeoutMs),
   })
   const parts = { dataDir, report, indexes, onRows, fetch, rebuild, known, formation, firstState }
   const data = await bootstrap(config, env, parts, resources)

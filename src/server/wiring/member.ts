@@ -1,7 +1,7 @@
 // Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
 // itself.
 
-import { type MemberId, hexId, untilAborted } from '../../base/index.js'
+import { type MemberId, ORIGIN_REMEDY, type Origin, hexId, originText, untilAborted } from '../../base/index.js'
 import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
 import {
@@ -76,6 +76,7 @@ export class MemberWiring {
   readonly #opened: Opened
   /** Number of defragmentations in progress. */
   #defragmenting = 0
+  #lostDisk: LostDiskCheck | undefined
 
   private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
@@ -110,7 +111,11 @@ export class MemberWiring {
   ): Promise<MemberWiring> {
     const { config, env, dataDir, dial, tracing, resources } = context
     const { backend, started, state } = data
-    const network = createNetwork(config, env, data, dial, tracing, (id) => wiring.member.cluster.servedVoters.has(id))
+    const network = createNetwork(config, env, data, dial, tracing, {
+      origin: dataDir.origin,
+      hasServed: (id) => wiring.member.cluster.servedVoters.has(id),
+      onOtherOrigin: (...met) => wiring.#onOtherOrigin(...met),
+    })
     const versionMark = await dataDir.openVersionMark()
     const parts = { space: dataDir.space, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
@@ -123,7 +128,8 @@ export class MemberWiring {
   }
 
   get links(): LinksBody {
-    return linksPage(this.member, this.#opened.network, this.#context.config.flags['quorate-leader-priority'])
+    const { config, dataDir } = this.#context
+    return linksPage(this.member, this.#opened.network, config.flags['quorate-leader-priority'], dataDir.origin)
   }
 
   get isDefragmenting(): boolean {
@@ -149,10 +155,13 @@ export class MemberWiring {
     Object.assign(started.recovered, { entries: [] })
     const http = peerListener(
       network,
-      createPeerHandler(peerEndpoints(member, config.requestTimeoutMs, env.logger, pages)),
+      createPeerHandler({
+        ...peerEndpoints(member, config.requestTimeoutMs, env.logger, pages),
+        origin: dataDir.origin,
+      }),
     )
     env.peers?.answer(member.id, peerQueryService(member))
-    const servers = createPeerServers(config, env, [...network.services, queriesOf(member)], http)
+    const servers = createPeerServers(config, env, [...network.services, queriesOf(member, dataDir.origin)], http)
     ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
@@ -190,7 +199,7 @@ export class MemberWiring {
       member.state.membership.get(id)?.peerUrls ??
       this.#data.started.remotes.find((remote) => remote.id === id)?.urls ??
       urlsBeside([], config)
-    const check = new LostDiskCheck({
+    const check = (this.#lostDisk = new LostDiskCheck({
       self: member.id,
       log: member.cluster.firstContact,
       receiver,
@@ -198,9 +207,17 @@ export class MemberWiring {
       membersAt: async (id) =>
         (await clusterWithId(hexId(member.clusterId), urlsOf(id), MEMBERS_LIMIT_MS, fetch))?.members,
       onLost: (error) => this.#end(error),
-    })
+    }))
     resources.defer(() => check.close())
     return check.guard()
+  }
+
+  /** An initial member without data exits beside a restored one, before it can elect a leader with other empty members. */
+  #onOtherOrigin(id: MemberId, origin: Origin, hasServed: boolean): void {
+    const isJoining = this.#data.started.recovered.hardState.commit === 0
+    if (this.#context.dataDir.origin !== 'empty' || isJoining) return
+    const text = `different origins: this member began empty, but member ${hexId(id)} ${originText(origin)}; ${ORIGIN_REMEDY}`
+    this.#lostDisk?.endIfBlank(hasServed ? new DiskLost(this.member.id, id) : new Error(text))
   }
 
   #createMember(applyWatch: ApplyWatch): Member {

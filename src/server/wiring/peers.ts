@@ -2,7 +2,7 @@
 
 import type { ServerEnvironment } from '../environment.js'
 import { FIRST_REVISION } from '../../core/auth/index.js'
-import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
+import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.js'
 import { Invoker } from '../../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
 import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../../env/index.js'
@@ -44,7 +44,7 @@ export function createNetwork(
   { started, state }: { readonly started: Started; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
-  hasServed: (id: MemberId) => boolean,
+  handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'onOtherOrigin'>,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(started.memberId, onTraced)
@@ -55,7 +55,13 @@ export function createNetwork(
   // Members that have all moved at once find each other by their flags.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
     findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
-  return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough, otherUrlsOf, hasServed })
+  return createPeerNetwork({
+    ...networkOptions(config, env, started, tls),
+    onTraced,
+    isEnough,
+    otherUrlsOf,
+    ...handshake,
+  })
 }
 
 export function networkOptions(
@@ -112,7 +118,7 @@ export const peerListener =
 /** The member's view of its cluster, as a part of /quorate/journal. */
 export interface LinksBody {
   /** One link for each other member; `id` is in hex. */
-  readonly links?: readonly (Omit<LinkReport, 'id' | 'dialedAt' | 'isDuplicate'> & {
+  readonly links?: readonly (Omit<LinkReport, 'id' | 'dialedAt' | 'isDuplicate' | 'otherOrigin'> & {
     readonly id: string
     readonly name: string
     /** Peer URLs in the member list. */
@@ -120,6 +126,8 @@ export interface LinksBody {
     /** Whether the other member has dialled this one. */
     readonly dialsUs: boolean
   })[]
+  /** One sentence for each member whose origin differed from this one's at their last handshake. */
+  readonly originMismatches?: readonly string[]
   /** The cluster version, while this member holds it for etcd members. */
   readonly heldVersion?: string
   /** The member list, for `quorate status`: without a quorum, nobody can log in to request it. */
@@ -136,15 +144,20 @@ export interface LinksBody {
   readonly leaderPriority?: number
 }
 
-export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriority: number): LinksBody {
+export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriority: number, origin: Origin): LinksBody {
   const { reportedVersion } = member.cluster
   const links = survey?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
     const link = { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
     return tunnelError === '' ? link : { ...link, tunnelError }
   })
+  const nameOf = (id: MemberId): string => member.state.membership.get(id)?.name || hexId(id)
+  const originMismatches = (survey?.links() ?? []).flatMap(({ id, otherOrigin }) =>
+    otherOrigin ? [`${nameOf(member.id)} ${originText(origin)}, but ${nameOf(id)} ${originText(otherOrigin)}`] : [],
+  )
   return {
     ...(links !== undefined && { links }),
+    ...(originMismatches.length > 0 && { originMismatches }),
     ...(reportedVersion !== SERVER_VERSION && { heldVersion: reportedVersion }),
     members: member.state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => ({
       id: hexId(id),
@@ -169,10 +182,11 @@ export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
 })
 
 /** Queries that other members of this cluster may make. */
-export const queriesOf = (member: Member): Service =>
+export const queriesOf = (member: Member, origin: Origin): Service =>
   guardedQueries(peerQueryService(member), {
     memberId: member.id,
     clusterId: member.clusterId,
+    origin,
     isRemoved: (id) => member.state.membership.isRemoved(id),
   })
 

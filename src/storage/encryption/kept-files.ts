@@ -38,6 +38,7 @@ const SAFE = [
   /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/(?:CURRENT|LOCK|LOG(?:\.old)?|MANIFEST-\d+)$/,
   /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/\d+\.(?:val|idx|suspect|ldb|sst|dbtmp|log(?:\.broken)?)$/,
   /^wal(?:\.damaged)?\/(?:[\da-f]{16}-[\da-f]{16}\.wal(?:\.broken|\.lock(?:-dir)?)?|\d+\.tmp)$/,
+  /^store(?:\.next)?(?:\.broken|\.damaged)?\/origin(?:\.[\w-]+){4}$/,
   /^snap\/db\.lock(?:-dir)?$/,
 ]
 /** Files of etcd or quorate whose first bytes tell whether they are encrypted. */

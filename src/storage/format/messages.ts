@@ -1,6 +1,6 @@
 // Messages in log records.
 //
-//   Metadata   NodeID=1 u64, ClusterID=2 u64
+//   Metadata   NodeID=1 u64, ClusterID=2 u64, origin=1000 string (ours; absent when unknown)
 //   Snapshot   index=1 u64, term=2 u64, conf_state=3 ConfState (from 3.5 on)
 //   Entry      Type=1 enum, Term=2 u64, Index=3 u64, Data=4 bytes (absent when empty)
 //   HardState  term=1 u64, vote=2 u64, commit=3 u64
@@ -10,23 +10,26 @@
 // its type, and one flipped bit turns one type into the other, whose fields would be accepted without an error.
 
 import {
-  index,
-  putVarint,
-  term,
   type ClusterId,
   type Index,
   type MemberId,
+  type Origin,
   type Term,
+  index,
+  parseOrigin,
+  putVarint,
+  term,
   varintSize,
 } from '../../base/index.js'
 import type { LogConfState, LogEntry, LogHardState } from '../../env/index.js'
-import { MalformedMessage, etcdserverpb, raftpb, walpb } from '../../proto/index.js'
+import { MalformedMessage, etcdserverpb, messageOf, quoratepeer, raftpb, walpb } from '../../proto/index.js'
 import { MalformedRecord } from './errors.js'
 import { FieldReader, putVarintOfId, varintSizeOfId } from './protobuf.js'
 
 export interface Metadata {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
+  readonly origin?: Origin
 }
 
 /** A snapshot record; etcd 3.4 wrote no conf state. */
@@ -57,17 +60,20 @@ export const lenient = <T>(decode: () => T): T => {
 }
 
 /** Owned result. */
-export const encodeMetadata = ({ memberId, clusterId }: Metadata): Uint8Array => {
+export const encodeMetadata = ({ memberId, clusterId, origin = 'unknown' }: Metadata): Uint8Array => {
   const message = new etcdserverpb.Metadata()
   message.nodeId = memberId
   message.clusterId = clusterId
-  return etcdserverpb.MetadataCodec.encode(message)
+  const ids = etcdserverpb.MetadataCodec.encode(message)
+  if (origin === 'unknown') return ids
+  return Buffer.concat([ids, quoratepeer.LogOriginCodec.encode(messageOf(quoratepeer.LogOrigin, { origin }))])
 }
 
 /** @throws MalformedMessage */
 export const decodeMetadata = (bytes: Uint8Array): Metadata => {
   const { nodeId, clusterId } = etcdserverpb.MetadataCodec.decode(bytes, 0, bytes.length)
-  return { memberId: nodeId, clusterId }
+  const origin = parseOrigin(quoratepeer.LogOriginCodec.decode(bytes, 0, bytes.length).origin)
+  return { memberId: nodeId, clusterId, ...(origin !== 'unknown' && { origin }) }
 }
 
 /** Owned result. */

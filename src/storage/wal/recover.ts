@@ -4,7 +4,8 @@
 // the last hard state wins; metadata is the same in every segment; a snapshot is valid once it was committed and its
 // record is in the log. The start is the newest such snapshot whose `.snap` file is good. Without one the log is
 // replayed from its first entry, or, when that was purged, from the newest snapshot record that has the conf state
-// itself (from 3.5 on), with no membership data.
+// itself (from 3.5 on), with no membership data. The record of a restore is a start even without its file: no entry
+// holds the restored keys.
 //
 // A store that lost its newest batches needs an earlier start: then only snapshots up to its applied index are valid,
 // and all entries after them must exist. Otherwise the start is the newest one again.
@@ -17,7 +18,7 @@
 
 import { copyBytes, EMPTY_BYTES, equalBytes, index, type Index, type Term } from '../../base/index.js'
 import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from '../../env/index.js'
-import { raftpb, walpb } from '../../proto/index.js'
+import { messageOf, raftpb, walpb } from '../../proto/index.js'
 import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { EntrySpans } from './entry-spans.js'
@@ -33,6 +34,8 @@ import {
 } from '../format/messages.js'
 import { type SegmentName, segmentsFrom } from '../format/segment-name.js'
 import { readSegment } from './segment-reader.js'
+import { encodeV2Store } from '../snap/v2-store.js'
+import { membersOfChange } from './survey.js'
 
 /** Remains of a torn write, from `offset` of the last segment on. */
 export interface TornTail {
@@ -144,18 +147,24 @@ interface Start {
   readonly replaces: boolean
   /** Number of entries read before the record. */
   readonly entriesBefore: number
+  /** Entries that add the initial members, for a restore whose file is missing. */
+  readonly changes?: readonly raftpb.Entry[]
 }
 
 const loadStart = async (
   fs: FileSystem,
   directory: string,
-  { record, file }: Start,
+  { record, file, changes }: Start,
   logger: Logger,
 ): Promise<LogSnapshot | 'broken'> => {
   if (file !== undefined) return (await loadSnapFile(fs, directory, file, logger)) ?? 'broken'
   const { index, term, confState } = record
   logger.warn('snapshot record without usable snap file', { 'snapshot-index': index, 'snapshot-term': term })
-  return { index, term, confState: confState!, data: EMPTY_BYTES }
+  if (changes === undefined) return { index, term, confState: confState!, data: EMPTY_BYTES }
+  // The record of etcd 3.4 has no conf state.
+  const members = changes.flatMap(membersOfChange)
+  const initial = messageOf(raftpb.ConfState, { voters: members.map(({ id }) => id) })
+  return { index, term, confState: initial, data: encodeV2Store({ members, removed: [], clusterVersion: undefined }) }
 }
 
 /** State of reading a log. */
@@ -223,8 +232,10 @@ class Scan implements RecordVisitor {
     const max = Math.min(this.#hardState.commit, this.#startMax)
     const committed = this.#snapshots.filter(({ record }) => record.index > 0 && record.index <= max)
     const withFile = committed.findLast(({ file }) => file !== undefined)
-    if (withFile !== undefined || this.#floor === 0) return withFile
-    return committed.findLast(({ record }) => (record.confState?.voters.length ?? 0) > 0)
+    if (withFile !== undefined) return withFile
+    if (this.#floor > 0) return committed.findLast(({ record }) => (record.confState?.voters.length ?? 0) > 0)
+    const restore = committed.findLast(({ record }) => this.#isRestore(record))
+    return restore && { ...restore, changes: this.#entries.slice(0, restore.record.index) }
   }
 
   /**
@@ -242,6 +253,7 @@ class Scan implements RecordVisitor {
    * the restored keys, which are in no entry.
    */
   #isRestore({ index, term }: SnapshotRecord): boolean {
+    if (this.#identity?.origin === 'empty') return false
     const isChange = ({ type }: raftpb.Entry): boolean => type === raftpb.EntryType.EntryConfChange
     return term === 1 && this.#floor === 0 && this.#entries.slice(0, index).every(isChange)
   }
@@ -266,8 +278,7 @@ class Scan implements RecordVisitor {
     const { commit } = this.#hardState
     if (commit > lastIndex)
       throw new WalCorrupt(path, `committed index ${commit} is behind the last entry ${lastIndex}`)
-    const { memberId, clusterId } = this.#identity!
-    const log = { memberId, clusterId, hardState: this.#hardState, snapshot, entries }
+    const log = { ...this.#identity!, hardState: this.#hardState, snapshot, entries }
     return start?.file?.kind === 'checkpoint' ? { ...log, isCheckpoint: true } : log
   }
 

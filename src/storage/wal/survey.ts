@@ -47,7 +47,8 @@ export async function surveyLog(fs: FileSystem, directory: string, snapDirectory
   return { identity, peerUrls, memberIds: members.map(({ id }) => id) }
 }
 
-function membersOfChange({ type, data }: raftpb.Entry): readonly MemberRecord[] {
+/** Returns the member that an entry adds or updates, if any. */
+export function membersOfChange({ type, data }: raftpb.Entry): readonly MemberRecord[] {
   if (type !== raftpb.EntryType.EntryConfChange) return []
   const change = raftpb.ConfChangeCodec.decode(data, 0, data.length)
   // The context of a removal is no member.

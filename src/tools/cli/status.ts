@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { stallIn } from '../../api/progress/index.js'
-import { hexId } from '../../base/index.js'
+import { ORIGIN_REMEDY, hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
 import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
@@ -419,10 +419,11 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
             : refusing.length > 0
               ? `writes are refused by ${refusing.map(({ name, id }) => name || id).join(', ')}`
               : (limited ?? uncheckedText(members))
-  const problem =
-    lostQuorum === undefined
-      ? trouble
-      : `the cluster has lost its quorum (missing: ${lostQuorum.missing.join(', ')}); see ${lostQuorum.runbook}`
+  const noQuorum =
+    lostQuorum &&
+    `the cluster has lost its quorum (missing: ${lostQuorum.missing.join(', ')}); see ${lostQuorum.runbook}`
+  const mismatches = probes.find(({ eventHistory }) => eventHistory?.originMismatches)?.eventHistory?.originMismatches
+  const problem = mismatches ? `different origins: ${[...mismatches, ORIGIN_REMEDY].join('; ')}` : (noQuorum ?? trouble)
   const clusterId = headers[0] === undefined ? '' : hexId(headers[0].clusterId)
   return {
     clusterId,

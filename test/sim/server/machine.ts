@@ -63,6 +63,8 @@ export class Machine {
   logDir = USUAL_WAL_DIR
   /** Member whose hashes differ from those of the others. */
   divergedId: MemberId | undefined
+  /** Reader for `--quorate-restore-from`. */
+  archives: Awaited<ReturnType<NonNullable<ServerEnvironment['archives']>>> | undefined
   /** Whether it stays a learner. */
   isReplica = false
   /** Faults that hold up its process: those that have begun, and those that last. */
@@ -346,6 +348,7 @@ export class Machine {
       resolver: { addresses: noName, services: noName },
       machine: { nodeVersion: '', os: 'linux', arch: 'amd64', processors: { usable: 1, present: 1 } },
       openFilesMax: 20_000,
+      archives: async () => this.archives!,
     }
   }
 

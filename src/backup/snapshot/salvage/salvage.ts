@@ -27,6 +27,7 @@ import {
   encodeRevisionKey,
   planSnapshotFile,
   salvageLog,
+  storeMismatch,
   visitEntries,
 } from '../../../storage/index.js'
 import { partsOfFile, saveSnapshot } from '../save.js'
@@ -76,7 +77,7 @@ interface State {
 const NO_POINT: AppliedPoint = { index: NO_INDEX, term: NO_TERM }
 const ANY_KEY = 'any key may be missing or have an older value, and deleted keys may be back'
 
-/** @throws KeyRefused, FileLocked while the member runs, Error if nothing is readable */
+/** @throws KeyRefused, OriginMismatch, FileLocked while the member runs, Error if nothing is readable */
 export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged> {
   const { dataDir, walDir, keys, clock, openCatalogue } = options
   const memberDir = `${dataDir}/member`
@@ -91,6 +92,10 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
         stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue }))
     }
     const state = await readState({ ...options, fs }, stores)
+    for (const name of STORE_DIRECTORIES) {
+      const mismatch = state.log && (await storeMismatch(fs, `${memberDir}/${name}`, walDir, state.log))
+      if (mismatch !== undefined) throw mismatch
+    }
     const replayed = await replay(state.rows, state.log, clock)
     const counts = await listLosses(state, replayed, options.onFinding)
     const buckets = databaseBuckets(state.rows).map((bucket) =>

@@ -78,7 +78,7 @@ const jsonOf = (text: string): unknown => {
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
-  const { certificates, unreadableCrls, leaderPriority } = recordOf(value)
+  const { certificates, unreadableCrls, leaderPriority, originMismatches } = recordOf(value)
   return {
     name: stringIn(name),
     id: stringIn(id),
@@ -97,6 +97,7 @@ export const pageOf = (value: unknown): MemberPage => {
       ...(isAlias === true && { isAlias }),
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
+    ...(Array.isArray(originMismatches) && { originMismatches: stringsIn(originMismatches) }),
     ...(stringIn(heldVersion) !== '' && { heldVersion: stringIn(heldVersion) }),
     ...(Array.isArray(certificates) && {
       certificates: listOf(certificates).map(({ file, subject, serial, notAfter }) => ({

@@ -46,7 +46,7 @@ export async function corrupt(op: Operator, directoryOf: (machine: Machine) => s
   const disk = machine.disks.of(directory)
   const paths: string[] = []
   for await (const { path } of disk.directories.files(directory))
-    if (names.test(path)) paths.push(`${directory}/${path}`)
+    if (names.test(path) && disk.content(`${directory}/${path}`).length > 0) paths.push(`${directory}/${path}`)
   const path = random.chance(70) ? paths.sort().at(-1) : paths[random.below(paths.length + 1)]
   const end = path === undefined ? 0 : disk.content(path).findLastIndex((byte) => byte !== 0)
   await op.repair()

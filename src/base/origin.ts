@@ -1,0 +1,27 @@
+// The origin of a member's data: the state from which its log began (docs/internals/membership.md#origins).
+
+/** A restored state has its revision and a digest. etcd and releases before 0.8.0 record no origin. */
+export type Origin = 'unknown' | 'empty' | `revision-${number}-${string}`
+
+/** Reads an origin from a disk or a peer. Any other text is `unknown`. */
+export const parseOrigin = (text: unknown): Origin =>
+  typeof text === 'string' && /^(?:empty|revision-\d{1,16}-[\da-f]{16})$/.test(text) ? (text as Origin) : 'unknown'
+
+/** An unknown origin matches every other. */
+export const originsDiffer = (a: Origin = 'unknown', b: Origin = 'unknown'): boolean =>
+  a !== b && a !== 'unknown' && b !== 'unknown'
+
+/** Returns the predicate of a sentence about a member, a store or a log. */
+export function originText(origin: Origin = 'unknown'): string {
+  if (origin === 'unknown') return 'has no recorded origin'
+  if (origin === 'empty') return 'began empty'
+  const [, revision, digest] = origin.split('-')
+  return `was restored at revision ${revision} (digest ${digest})`
+}
+
+export const ORIGIN_RUNBOOK = 'docs/operating/snapshots.md#if-a-step-went-wrong'
+
+export const ORIGIN_REMEDY =
+  'stop each member that has the wrong data, and move its data directory and the files in any --wal-dir away; then start ' +
+  'it with --initial-cluster-state=join if the others have a quorum, or else restore it from the same snapshot as they ' +
+  `were (${ORIGIN_RUNBOOK})`

@@ -1,0 +1,70 @@
+// The mark that ties a store to its log: an empty file in the store's directory, with the name
+//
+//   origin.CLUSTER_ID.MEMBER_ID.ORIGIN_IN_THE_LOG.ORIGIN
+//
+// The two origins differ after a restore by etcd's tools, which record none in the log. The mark ends with its store, so
+// a release that does not know it leaves no stale one. A name cannot be torn, and needs no block of a full disk.
+// Rejected: a row of the bucket `meta`, which would enter hashes and snapshots.
+
+import { ORIGIN_RUNBOOK, type Origin, clusterId, hexId, memberId, originText, parseOrigin } from '../base/index.js'
+import type { FileSystem } from '../env/index.js'
+import type { Metadata } from './format/messages.js'
+
+export interface StoreMark {
+  readonly log: Metadata
+  readonly origin: Origin
+}
+
+const markName = ({ log, origin }: StoreMark): string =>
+  `origin.${hexId(log.clusterId)}.${hexId(log.memberId)}.${log.origin ?? 'unknown'}.${origin}`
+
+/** Returns undefined for any name that `markName` does not give. */
+export function parseMark(name: string): StoreMark | undefined {
+  const [, cluster, member, logged, origin] = /^origin\.([\da-f]{1,16})\.([\da-f]{1,16})\.(.*)\.(.*)$/.exec(name) ?? []
+  if (cluster === undefined) return undefined
+  const ids = { clusterId: clusterId(BigInt(`0x${cluster}`)), memberId: memberId(BigInt(`0x${member}`)) }
+  const mark = { log: { ...ids, origin: parseOrigin(logged) }, origin: parseOrigin(origin) }
+  return markName(mark) === name ? mark : undefined
+}
+
+/** A store has several marks if the files of another one were copied over it. */
+export const readMarks = async (fs: Pick<FileSystem, 'list'>, directory: string): Promise<StoreMark[]> =>
+  (await fs.list(directory)).flatMap((name) => parseMark(name) ?? [])
+
+/** Replaces the marks of a store. Durable when it resolves. */
+export async function writeMark(fs: FileSystem, directory: string, mark: StoreMark): Promise<void> {
+  const name = markName(mark)
+  const present = (await readMarks(fs, directory)).map(markName)
+  if (!present.includes(name)) await (await fs.open(`${directory}/${name}`, 'create')).close()
+  for (const old of present) if (old !== name) await fs.remove(`${directory}/${old}`)
+  await fs.syncDirectory(directory)
+}
+
+export const isMarkOf = (mark: StoreMark, log: Metadata): boolean => markName(mark) === markName({ ...mark, log })
+
+/** Two sound parts of a data directory do not belong together. This is no corruption, and nothing heals it. */
+export class OriginMismatch extends Error {
+  override readonly name = 'OriginMismatch'
+
+  /** Each argument is a result of `partText`. */
+  constructor(one: string, other: string) {
+    super(
+      `different origins: ${one}, but ${other}. Nothing was changed. Correct --data-dir or --wal-dir, or mount the right ` +
+        `disk; if the matching files are lost, empty or restore both directories (${ORIGIN_RUNBOOK})`,
+    )
+  }
+}
+
+export const partText = (path: string, origin: Origin | undefined, ids?: Metadata): string =>
+  `${path}${ids === undefined ? '' : ` (member ${hexId(ids.memberId)} of cluster ${hexId(ids.clusterId)})`} ${originText(origin)}`
+
+/** Returns the error for a store that was written with another log than the one in `walDir`. */
+export async function storeMismatch(
+  fs: Pick<FileSystem, 'list'>,
+  directory: string,
+  walDir: string,
+  log: Metadata,
+): Promise<OriginMismatch | undefined> {
+  const mark = (await readMarks(fs, directory)).find((each) => !isMarkOf(each, log))
+  return mark && new OriginMismatch(partText(directory, mark.origin, mark.log), partText(walDir, log.origin, log))
+}
