@@ -14,7 +14,16 @@ import {
   receivedPointOf,
 } from '../../member/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
-import { hasWal, isEncrypted, levelDirectories, openDiskStore, planPlainFile, readWal } from '../../storage/index.js'
+import {
+  hasWal,
+  isEncrypted,
+  levelDirectories,
+  openDiskStore,
+  planPlainFile,
+  readWal,
+  storeMismatch,
+  surveyLog,
+} from '../../storage/index.js'
 
 export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
   readonly clock: Clock
@@ -22,7 +31,8 @@ export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
 
 /**
  * The server must be stopped. Durable when it resolves.
- * @throws Error without a store, a log or space; BackendLocked and FileLocked while a server runs; SnapshotLost
+ * @throws Error without a store, a log or space; BackendLocked and FileLocked while a server runs; SnapshotLost,
+ * OriginMismatch
  */
 export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir: string): Promise<LeftDatabase> {
   const { fs, clock, freeBytes } = parts
@@ -40,6 +50,11 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
   const stores: Backend[] = []
   try {
     for (const directory of directories) stores.push(await open(`${memberDir}/${directory}`))
+    const { identity } = await surveyLog(fs, walDir, snapDir)
+    for (const directory of directories) {
+      const mismatch = identity && (await storeMismatch(fs, `${memberDir}/${directory}`, walDir, identity))
+      if (mismatch !== undefined) throw mismatch
+    }
     // A running etcd has locked its database, and would go on writing to the replaced file.
     if (await fs.exists(`${snapDir}/db`)) await (await fs.lock(`${snapDir}/db`)).release()
     const rows = await stateForLog(fs, stores, walDir, snapDir)

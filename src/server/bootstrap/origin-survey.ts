@@ -6,6 +6,7 @@ import {
   BboltCorrupt,
   EtcdDatabase,
   OriginMismatch,
+  beganWithoutRestore,
   isMarkOf,
   partText,
   readMarks,
@@ -39,8 +40,8 @@ export async function surveyOrigin(
   const restored = await findRestored(fs, databasePath, log, originOf)
   const origin = restored?.origin ?? marked
   const state = partText(restored === undefined ? storePath : databasePath, origin)
-  // The log of a restore begins with a snapshot, so one that is replayed from entry 1 began empty.
-  const logged = log.origin ?? (log.first === NO_INDEX ? 'empty' : 'unknown')
+  // Restored data needs the log of a restore, even if that records no origin.
+  const logged = log.origin ?? (origin !== 'unknown' && (await beganWithoutRestore(fs, walDir)) ? 'empty' : 'unknown')
   if (originsDiffer(origin, logged) || restored?.memberIds?.includes(log.memberId) === false)
     return new OriginMismatch(state, partText(walDir, logged, log))
   if (store !== undefined && originsDiffer(origin, marked))

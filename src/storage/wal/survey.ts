@@ -1,15 +1,22 @@
-// Salvages the identity and the peer URLs from a corrupt log and its snapshots.
+// Salvages the identity and the peer URLs from a corrupt log and its snapshots, and tells how a log began.
 
 import type { MemberId } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
-import { MalformedMember, type MemberRecord, MalformedMessage, decodeMemberJson, raftpb } from '../../proto/index.js'
+import {
+  MalformedMember,
+  MalformedMessage,
+  type MemberRecord,
+  decodeMemberJson,
+  raftpb,
+  walpb,
+} from '../../proto/index.js'
 import { listSnapFiles, readSnapFile } from '../snap/snap-directory.js'
 import { decodeV2Store } from '../snap/v2-store.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
 import { type Metadata, decodeEntry, decodeMetadata } from '../format/messages.js'
-import { type SegmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
-import { readSegment } from './segment-reader.js'
+import { type SegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
+import { readRecords, readSegment } from './segment-reader.js'
 
 export interface LogSurvey {
   /** Ids of member and cluster; undefined when no segment has an intact head. */
@@ -45,6 +52,21 @@ export async function surveyLog(fs: FileSystem, directory: string, snapDirectory
   for (const segment of segments) if (identity === undefined) await read(segment)
   const peerUrls = [...new Set(members.flatMap(({ peerUrls }) => peerUrls))]
   return { identity, peerUrls, memberIds: members.map(({ id }) => id) }
+}
+
+/** Holds all that a restore writes, which is one entry for each member and a snapshot record. */
+const BEGINNING_BYTES = 64 * 1024
+
+/** Tells whether the first segment is left, and has a leader's entry but no record of a restore. */
+export async function beganWithoutRestore(fs: FileSystem, directory: string): Promise<boolean> {
+  const path = `${directory}/${segmentName(0, 0)}`
+  let [isRestored, hasLeader] = [false, false]
+  const visit = (type: number, bytes: Uint8Array, start: number, end: number): void => {
+    if (type === RecordType.entry) hasLeader ||= decodeEntry(bytes, start, end).term > 1
+    if (type === RecordType.snapshot) isRestored ||= walpb.SnapshotCodec.decode(bytes, start, end).term === 1
+  }
+  if (await fs.exists(path)) await tolerant(() => readRecords(fs, path, 0, BEGINNING_BYTES, 0, { visit }))
+  return hasLeader && !isRestored
 }
 
 /** Returns the member that an entry adds or updates, if any. */

@@ -87,15 +87,14 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   const lock = segment === undefined ? undefined : await fs.lock(`${walDir}/${segment}`)
   const stores: SalvagedStore[] = []
   try {
+    const { log } = await salvageLog(fs, walDir, `${memberDir}/snap`, Infinity as Index)
     for (const directory of STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)) {
+      const mismatch = log && (await storeMismatch(fs, directory, walDir, log))
+      if (mismatch !== undefined) throw mismatch
       if (await fs.exists(directory))
         stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue }))
     }
     const state = await readState({ ...options, fs }, stores)
-    for (const name of STORE_DIRECTORIES) {
-      const mismatch = state.log && (await storeMismatch(fs, `${memberDir}/${name}`, walDir, state.log))
-      if (mismatch !== undefined) throw mismatch
-    }
     const replayed = await replay(state.rows, state.log, clock)
     const counts = await listLosses(state, replayed, options.onFinding)
     const buckets = databaseBuckets(state.rows).map((bucket) =>
