@@ -12,6 +12,7 @@ import { example, examples, examplesOf, pages } from './examples.js'
 
 /** Fenced text that cannot be run. */
 const PICTURES = [
+  ...pages.flatMap((page) => examplesOf(page, 'mermaid')),
   example('docs/architecture.md', 'programs '),
   example('docs/architecture.md', 'flags -> keys'),
   example('docs/architecture.md', 'socket -> net'),
