@@ -9,10 +9,10 @@ import { installServices } from './services.js'
 
 t.setTimeout(20 * 60_000)
 
-const unit = example('docs/operating/containers.md', 'useradd')
-const create = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1 ')
-const start = example('docs/operating/security.md', 'systemctl enable')
-const connect = example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS=')
+const unit = example('docs/operating/hosts.md', 'useradd')
+const create = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 ')
+const start = example('docs/operating/hosts.md', 'systemctl enable')
+const connect = example('docs/operating/hosts.md', 'export ETCDCTL_ENDPOINTS=')
 const addHost = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1,')
 const rounds = [
   example('docs/operating/security.md', 'quorate cert rotate 1'),

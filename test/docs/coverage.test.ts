@@ -15,7 +15,7 @@ const PICTURES = [
   ...pages.flatMap((page) => examplesOf(page, 'mermaid')),
   example('docs/architecture.md', 'programs '),
   example('docs/architecture.md', 'flags -> keys'),
-  example('docs/architecture.md', 'socket -> net'),
+  example('docs/operating/containers.md', 'FROM quorate'),
   example('docs/internals/membership.md', '            +---'),
 ]
 

@@ -1,12 +1,15 @@
-// Runs the examples of docs/operating/diagnose.md.
+// Runs the examples of docs/operating/diagnose.md and undelete.md.
 import t from 'tap'
+import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { Machine, missingMachines } from './machine.js'
+import { isShown, matchesShown } from './shown-output.js'
 
 t.setTimeout(5 * 60_000)
 
 const limits = example('docs/operating/diagnose.md', 'events:')
+const RATES = /[\d.]+(?= calls)|(?<=^ +)[\d.]+(?= {2})/gm
 const SETUP = `until quorate health >/dev/null 2>&1; do sleep 0.2; done
 for name in a b; do quorate put /registry/events/$name "$(seq 100)" >/dev/null; done
 for replicas in 1 2 3; do quorate put /registry/pods/web "$(printf 'name: web\\nreplicas: %s' $replicas)" >/dev/null; done`
@@ -20,16 +23,24 @@ t.test('finds what fills the store, who loads it, and what changed', { skip: mis
     await machine.run(example('docs/operating/diagnose.md', 'quorate du')),
     example('docs/operating/diagnose.md', 'Revision '),
   )
-  t.match(
-    await machine.run(example('docs/operating/diagnose.md', 'quorate top')),
-    /CLIENT[^]*400 MiB +500 MiB .* events: bytes/,
-  )
   t.equal(
     (await machine.run(example('docs/operating/diagnose.md', 'quorate history'))).trim(),
     example('docs/operating/diagnose.md', 'revision ').trim(),
   )
-  t.match(
-    await machine.run(example('docs/operating/diagnose.md', 'quorate del')),
-    /Would restore 1 key[^]*Restored 1 key/,
+  await machine.run('quorate del --prefix /registry/pods/')
+  matchesShown(
+    t,
+    await machine.run(example('docs/operating/undelete.md', 'quorate undelete')),
+    example('docs/operating/undelete.md', 'restore '),
   )
+
+  // `top` forgets a call after ten seconds, so the writes go on.
+  await machine.begin('while quorate put /registry/events/a "$(seq 1000)"; do sleep 0.5; done')
+  let top = ''
+  const showsWriter = async () => {
+    top = await machine.run(example('docs/operating/diagnose.md', 'quorate top'))
+    return isShown(top, example('docs/operating/diagnose.md', '1 of 1'), RATES, /grpc-node-js\S+/g)
+  }
+  await waitFor('the shown output of top', showsWriter, { intervalMs: 1000, detail: () => top })
+  t.match(top, /400 MiB +500 MiB .* events: bytes/)
 })

@@ -1,5 +1,5 @@
-// Runs the examples of README.md and docs/getting-started.md, routine tasks on the cluster that they start, and the
-// systemd service of docs/operating/containers.md.
+// Runs the examples of README.md, routine tasks on the cluster of docs/getting-started.md, and the
+// systemd service of docs/operating/hosts.md.
 import t, { type Test } from 'tap'
 import { matches } from '#support/match.js'
 import { repositoryRoot } from '../support/repository.js'
@@ -14,8 +14,7 @@ t.setTimeout(10 * 60_000)
 const clone = example('README.md', 'npm ci && npm start')
 const putAndGet = example('README.md', 'node bin/quorate.js put')
 const backup = example('README.md', 'node bin/quorate.js backup')
-const firstMinutes = example('docs/getting-started.md', 'quorate() {')
-const cluster = example('docs/getting-started.md', 'members=')
+const cluster = example('docs/getting-started.md', 'start()')
 const javascript = example('docs/getting-started.md', 'import { Etcd3 }')
 const endpoints = example('docs/operating/cluster.md', 'export ETCDCTL_ENDPOINTS=')
 const enableAuth = example('docs/operating/security.md', 'etcdctl user add root')
@@ -24,8 +23,7 @@ const move = example('docs/operating/cluster.md', 'moved=')
 const replace = example('docs/operating/cluster.md', 'old=')
 const check = example('docs/operating/upgrade.md', 'etcdctl endpoint status --cluster')
 
-const service =
-  example('docs/operating/containers.md', 'useradd') + example('docs/operating/containers.md', 'echo ETCD_NAME')
+const service = example('docs/operating/hosts.md', 'useradd') + example('docs/operating/hosts.md', 'echo ETCD_NAME')
 
 const skip = missingMachines('etcdctl', 'curl', 'npm')
 
@@ -44,16 +42,6 @@ t.test('the quick start works', { skip }, async (t) => {
   await machine.begin(`cd ${repositoryRoot}\n${clone}`)
   await machine.run(`${HEALTHY}\n[ -d ${repositoryRoot}/default.etcd ]`)
   t.equal(await machine.run(`cd ${repositoryRoot}\n${putAndGet}`), 'OK\ngreeting\nhello\n')
-
-  // Waits for the watcher and its output, like a person who types slowly.
-  const watching = `until curl -s 127.0.0.1:2379/metrics | grep '^etcd_debugging_mvcc_watcher_total 1'; do sleep 0.1; done`
-  const seen = `until grep -q green watched; do sleep 0.1; done\ncat watched`
-  const printed = await machine.run(
-    `cd ${repositoryRoot}\n${firstMinutes.replace(/ &$/m, ` >watched &\n${watching}`)}\n${seen}`,
-  )
-  t.match(printed, /greeting\nhello/)
-  t.match(printed, /PUT\nconfig\/colour\ngreen/, 'the watcher saw it')
-  t.match(printed, /-green\n {2}\+blue/)
 
   machine.write(`${repositoryRoot}/example.mjs`, javascript)
   t.equal(await machine.run(`node ${repositoryRoot}/example.mjs`), 'hello\n')
@@ -78,15 +66,8 @@ t.test(
 
 t.test("runs three members, with an operator's tasks on them", { skip }, async (t) => {
   const machine = await start(t)
-  // `npm start` begins with a build, which the tests have already done.
-  machine.program(
-    'npm',
-    `[ "$1 $2" = 'start --' ] || exit 9\nshift 2\necho $$ >/run/$2.pid\nexec etcd "$@" 2>>/var/log/etcd.log`,
-  )
-  const [members, status] = cluster.replaceAll('/tmp/', '/var/lib/').split(/^(?=etcdctl)/m) as [string, string]
-  await machine.run(members)
+  await machine.run(cluster)
   await machine.run(`${endpoints}${HEALTHY}\netcdctl put a b`)
-  t.equal((await machine.run(status)).match(/127\.0\.0\.1/g)?.length, 3)
 
   // One shell, as for an operator: exported variables apply to all later commands.
   const printed = await machine.run(`${endpoints}${enableAuth}${space}${move}env | grep ^ETCDCTL_`)
@@ -97,11 +78,11 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   matches(t, exported, { ETCDCTL_ENDPOINTS: /,/, ETCDCTL_USER: /^root:/ })
   const moved = '--listen-peer-urls http://127.0.0.1:22390 --initial-advertise-peer-urls http://127.0.0.1:22390'
   const clients = '--listen-client-urls http://127.0.0.1:22379 --advertise-client-urls http://127.0.0.1:22379'
-  await machine.run('kill $(cat /run/b.pid)\nwhile kill -s 0 $(cat /run/b.pid) 2>/dev/null; do sleep 0.1; done')
-  await machine.begin(`etcd --name b --data-dir /var/lib/b.etcd ${moved} ${clients}`)
+  await machine.run('kill $(cat m2.pid)\nwhile kill -s 0 $(cat m2.pid) 2>/dev/null; do sleep 0.1; done')
+  await machine.begin(`etcd --name m2 ${moved} ${clients}`)
   await machine.run(`${HEALTHY}\n${changeable('http://127.0.0.1:12380')}`, exported)
 
-  await machine.run('kill -s KILL $(cat /run/c.pid)')
+  await machine.run('kill -s KILL $(cat m3.pid)')
   const first = { ...exported, ETCDCTL_ENDPOINTS: '127.0.0.1:12379,127.0.0.1:22379' }
   const replaced = await machine.run(`${HEALTHY}\n${replace}${check}`, first)
   t.match(replaced, /Member +[0-9a-f]+ removed from cluster/)
@@ -110,7 +91,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
 })
 
 t.test(
-  'docs/operating/containers.md starts a member as a service',
+  'docs/operating/hosts.md starts a member as a service',
   { skip: missingMachines('etcdctl', 'useradd') },
   async (t) => {
     const machine = await start(t)

@@ -81,7 +81,7 @@ t.test(
 
     await m1.run(changeable('https://10.0.0.1:2380'), { ETCDCTL_ENDPOINTS: '10.0.0.1:2379' })
     await ends[1]!()
-    const replaceM2 = replace.replace(/\bc\b/g, 'm2').replace('http://127.0.0.1:32380', 'https://10.0.0.2:2380')
+    const replaceM2 = replace.replaceAll('m3', 'm2').replace('http://127.0.0.1:32380', 'https://10.0.0.2:2380')
     const printed = await m2.run(`${replaceM2}rm -r /var/lib/etcd/member`, { ETCDCTL_ENDPOINTS: '10.0.0.1:2379' })
     const settings = Object.fromEntries(
       [...printed.matchAll(/^(ETCD_\w+)="(.*)"$/gm)].map(([, name, value]) => [name!, value!]),

@@ -1,21 +1,24 @@
-// Runs docs/operating/security.md on three machines: TLS from scratch, then authentication and RBAC.
+// Runs docs/operating/hosts.md and security.md on three machines: TLS from scratch, then authentication and RBAC.
 import t from 'tap'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { HEALTHY, Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
+import { matchesShown } from './shown-output.js'
 
 t.setTimeout(10 * 60_000)
 
-const unit = example('docs/operating/containers.md', 'useradd')
-const certificates = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1 ')
-const start = example('docs/operating/security.md', 'systemctl enable')
-const connect = example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS=')
+const unit = example('docs/operating/hosts.md', 'useradd')
+const certificates = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 ')
+const start = example('docs/operating/hosts.md', 'systemctl enable')
+const connect = example('docs/operating/hosts.md', 'export ETCDCTL_ENDPOINTS=')
+const configuration = example('docs/operating/hosts.md', 'name: m1')
 const enableAuth = example('docs/operating/security.md', 'etcdctl user add root')
 const grant = example('docs/operating/security.md', 'quorate cert create --client')
 const nameless = example('docs/operating/security.md', 'quorate cert create --nameless-client')
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
+const TOKEN = /cluster-[0-9a-f]{16}/
 const CLIENT_PORT = 'https://10.0.0.2:2379'
 const PEER_PORT = 'https://10.0.0.2:2380'
 
@@ -23,7 +26,11 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'use
   const machines = await Machine.startNetwork(new Workbench(t), ADDRESSES)
   const [m1] = machines as [Machine]
   const [create = ''] = certificates.split('\n')
-  await m1.run(`${create}\ntar -cf pki.tar pki`)
+  const created = await m1.run(`${create}\ntar -cf pki.tar pki`)
+  matchesShown(t, created, example('docs/operating/hosts.md', 'Created '), /\d{4}-\d\d-\d\d/g)
+  // m1 reads the page's configuration file, and the others their variables.
+  await m1.run('mkdir -p /etc/etcd\necho ETCD_CONFIG_FILE=/etc/etcd/etcd.yaml >>/etc/default/etcd')
+  m1.write('/etc/etcd/etcd.yaml', configuration.replace(TOKEN, TOKEN.exec(created)![0]))
   m1.send('pki.tar', machines.slice(1))
   for (const [i, machine] of machines.entries()) {
     await installServices(machine)
@@ -32,7 +39,8 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'use
     )
   }
   const health = await m1.run(connect.replace(/^etcdctl/m, `${HEALTHY}\n$&`))
-  t.equal(health.match(/is healthy/g)?.length, 3)
+  matchesShown(t, health.split('\n').sort().join('\n'), example('docs/operating/hosts.md', 'https://'))
+  t.match(await m1.run("grep 'memory budget' /var/log/etcd.log"), /"limit":"1024MiB"/, 'm1 has the limit of its file')
 
   const exports = connect.replace(/^etcdctl.*\n/m, '')
   /** Returns the HTTP status of a GET, or of a POST with `body`; 0 if the connection is refused. */
@@ -47,6 +55,7 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'use
     t.equal(await status('root', `${CLIENT_PORT}/version`), 200)
     t.equal(await status(undefined, `${PEER_PORT}/members`), 0)
     t.equal(await status('root', `${PEER_PORT}/members`), 0, 'the common name is not allowed')
+    t.equal(await status('root', 'https://10.0.0.1:2380/members'), 0, 'nor by the configuration file')
     t.equal(await status('m1/server', `${PEER_PORT}/members`), 0, 'nor is that of a member')
     t.equal(await status('m3/peer', `${PEER_PORT}/members`), 0, 'the certificate is for another address')
     t.equal(await status('m1/peer', `${PEER_PORT}/members`), 200)

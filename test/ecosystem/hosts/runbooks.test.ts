@@ -21,11 +21,11 @@ t.setTimeout(20 * 60_000)
 
 const MANUAL = {
   install: example('docs/getting-started.md', 'sha256sum'),
-  installUnit: example('docs/operating/containers.md', 'useradd'),
-  certificates: example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1 '),
-  start: example('docs/operating/security.md', 'systemctl enable'),
-  connect: example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS='),
-  join: example('docs/operating/security.md', 'echo ETCD_INITIAL_CLUSTER_STATE'),
+  installUnit: example('docs/operating/hosts.md', 'useradd'),
+  certificates: example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 '),
+  start: example('docs/operating/hosts.md', 'systemctl enable'),
+  connect: example('docs/operating/hosts.md', 'export ETCDCTL_ENDPOINTS='),
+  join: example('docs/operating/hosts.md', 'echo ETCD_INITIAL_CLUSTER_STATE'),
   enableAuth: example('docs/operating/security.md', 'etcdctl user add root'),
   addUser: example('docs/operating/security.md', 'quorate cert create --client'),
   archiverSettings: example('docs/operating/backup.md', 'install -D'),

@@ -4,7 +4,6 @@
 // Runs: nightly, long
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { example } from '../../docs/examples.js'
@@ -41,7 +40,7 @@ const INSTALLATIONS: Record<string, Installation> = {
     async install(workbench, machine) {
       const archives = archivesUnderTest(workbench)
       for (const file of [ARCHIVE, 'SHA256SUMS']) await machine.copy(join(archives, file), `/root/${file}`)
-      const commands = commandsOf('getting-started.md', 'The executable')
+      const commands = example('docs/operating/hosts.md', 'sha256sum')
       await machine.run(commands.replaceAll('sudo ', '').replaceAll('linux-x64', `linux-${ownArchitecture}`))
     },
   },
@@ -57,14 +56,6 @@ const INSTALLATIONS: Record<string, Installation> = {
       await machine.copy(process.execPath, '/usr/bin/node', '755')
     },
   },
-}
-
-/** Returns the first commands below a heading of the manual. */
-function commandsOf(page: string, heading: string): string {
-  const text = readFileSync(join(repositoryRoot, 'docs', page), 'utf8')
-  const commands = new RegExp(`^#+ ${heading}\\n[^]*?^\`\`\`sh\\n([^]*?)^\`\`\``, 'm').exec(text)?.[1]
-  if (commands === undefined) throw new Error(`${page} has no commands below "${heading}"`)
-  return commands
 }
 
 /** Puts a key, and waits until a restore of the archive reaches its revision. */
@@ -88,13 +79,13 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
   const workbench = new Workbench(t)
   const machine = await Machine.boot(workbench, 'node1')
   await installation.install(workbench, machine)
-  const follow = (page: string, heading: string): Promise<string> =>
-    machine.run(commandsOf(page, heading).replace(/quorate-\S+-linux-x64/, installation.units))
+  const follow = (commands: string): Promise<string> =>
+    machine.run(commands.replace(/quorate-\S+-linux-x64/, installation.units))
   const stateOf = (unit: string): Promise<object> => unitState(machine, unit, 'ActiveState', 'NRestarts')
 
   await t.test('etcd.service is active once its main process serves', async (t) => {
-    await follow('operating/containers.md', 'systemd')
-    await machine.run(example('docs/operating/containers.md', 'echo ETCD_NAME'))
+    await follow(example('docs/operating/hosts.md', 'useradd'))
+    await machine.run(example('docs/operating/hosts.md', 'echo ETCD_NAME'))
     t.same(await unitState(machine, 'etcd', 'Type', 'NotifyAccess'), { Type: 'notify', NotifyAccess: 'main' })
     t.equal(await machine.run('quorate put greeting hello'), 'OK')
     t.match(await machine.run('curl --fail --silent http://127.0.0.1:2379/metrics'), /^process_open_fds [1-9]/m)
@@ -122,7 +113,7 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
     echo '${TLS_SETTINGS}' >>/etc/default/etcd
     systemctl restart etcd`)
 
-    await follow('operating/backup.md', 'Run the archiver')
+    await follow(example('docs/operating/backup.md', 'install -m 644'))
     await putAndArchive(machine, 'before-reboot')
     t.match(await machine.run('curl --fail --silent http://127.0.0.1:2383/metrics'), /^quorate_backup_/m)
     t.same(await stateOf('etcd-backup'), RUNNING)

@@ -1,0 +1,84 @@
+// Follows the tour of docs/getting-started.md, and compares the outputs that other pages show of its cluster.
+import t from 'tap'
+import { repositoryRoot } from '../support/repository.js'
+import { waitFor } from '../support/wait.js'
+import { Workbench } from '../support/workbench.js'
+import { example } from './examples.js'
+import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+import { isShown, matchesShown } from './shown-output.js'
+
+t.setTimeout(10 * 60_000)
+
+const STATE = '/run/terminal'
+
+/** Returns a function that runs scripts with the directory, variables and functions that the earlier ones left. */
+const terminalOn =
+  (machine: Machine) =>
+  (script: string): Promise<string> =>
+    machine.run(`[ ! -e ${STATE} ] || . ${STATE}
+set -a
+${script}
+{ export -p; declare -f; echo "cd '$PWD'"; } >${STATE}`)
+
+/** Either of these two may succeed m1. */
+const SUCCESSOR = /(?<=m[23] +)(leader|voter)|m[23](?=: took)/g
+const LET_M1_LEAD = `etcdctl move-leader $(etcdctl member list | awk -F ', ' '$3 == "m1" { print $1 }')`
+
+t.test('the tour', { skip: missingMachines('etcdctl', 'curl', 'npm') }, async (t) => {
+  const machine = await Machine.start(new Workbench(t))
+  const type = terminalOn(machine)
+  /** Where the page says to wait, repeats `quorate status` until it prints what is shown. */
+  const statusBecomes = async (shown: string, ...varying: RegExp[]): Promise<string> => {
+    let printed = ''
+    const probe = async () => isShown((printed = await type('quorate status || true')), shown, ...varying)
+    await waitFor(`the status\n${shown}`, probe, { intervalMs: 1000, detail: () => printed })
+    return printed
+  }
+
+  // The packages are installed, and the tour must provide the command itself.
+  const npm = (await type('rm /usr/local/bin/quorate\nrealpath $(command -v npm)')).trim()
+  machine.program('npm', `[ "$1" = ci ] || exec ${npm} "$@"`)
+  // The longer timeout keeps a busy machine from causing elections.
+  await type(`cd ${repositoryRoot}\nTMPDIR=${HOME} ETCD_ELECTION_TIMEOUT=5000`)
+  await type(example('docs/getting-started.md', 'npm ci') + example('docs/getting-started.md', 'clone='))
+  await type(`${example('docs/getting-started.md', 'start()')}${HEALTHY}\n${LET_M1_LEAD}`)
+  const healthy = await statusBecomes(example('docs/getting-started.md', 'Cluster '))
+  matchesShown(t, healthy, example('README.md', 'Cluster '))
+
+  const written = await type(example('docs/getting-started.md', 'quorate put'))
+  matchesShown(t, written, example('docs/getting-started.md', 'OK'))
+
+  const killed = await type(example('docs/getting-started.md', 'leader='))
+  matchesShown(t, killed, example('docs/getting-started.md', 'write 1'))
+  await statusBecomes(example('docs/operating/cluster.md', 'Cluster '), SUCCESSOR)
+
+  await type(`${example('docs/getting-started.md', 'rm -r')}${HEALTHY}`)
+  await type(`until etcdctl member list | grep ', m1, .*false$'; do sleep 0.5; done`)
+  await statusBecomes(example('docs/getting-started.md', '...'), SUCCESSOR)
+
+  const undeleted = await type(example('docs/getting-started.md', 'quorate del'))
+  matchesShown(t, undeleted, example('docs/getting-started.md', '2'))
+
+  await type(example('docs/getting-started.md', 'quorate backup run'))
+  // `date` rounds down to a whole second, which must not precede the first snapshot.
+  await type('until ls backups/full-*.db; do sleep 0.1; done\nsleep 1')
+  await type(example('docs/getting-started.md', 'before='))
+  await type('until grep -q oops backups/log-*; do sleep 0.1; done')
+  const restored = await type(example('docs/getting-started.md', 'quorate backup restore'))
+  matchesShown(t, restored, example('docs/getting-started.md', 'Restored '))
+  await machine.run(HEALTHY)
+  const values = await type(example('docs/getting-started.md', 'quorate get'))
+  matchesShown(t, values, example('docs/getting-started.md', 'oops'))
+
+  t.match(await type('curl -sf http://127.0.0.1:12379/ui'), /<title>/)
+
+  await type('kill -9 $(cat m2.pid m3.pid)\nrm m2.pid m3.pid')
+  await type(`until curl -s 127.0.0.1:12379/metrics | grep '^etcd_server_has_leader 0'; do sleep 0.2; done`)
+  await statusBecomes(example('docs/operating/lost-majority.md', 'Cluster '))
+  // The numbers depend on the elections, and on the last commit of the store.
+  const verified = await type('quorate verify --data-dir=m2.etcd')
+  matchesShown(t, verified, example('docs/operating/lost-majority.md', 'log: '), /\b\d{1,10}\b/g)
+
+  await type(example('docs/getting-started.md', 'kill '))
+  await type('for pid in $(cat *.pid); do while kill -s 0 $pid; do sleep 0.1; done; done')
+})
