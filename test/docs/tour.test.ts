@@ -21,7 +21,7 @@ ${script}
 { export -p; declare -f; echo "cd '$PWD'"; } >${STATE}`)
 
 /** Either of these two may succeed m1. */
-const SUCCESSOR = /(?<=m[23] +)(leader|voter)|m[23](?=: took)/g
+const SUCCESSOR = /(?<=m[23] +)(leader|voter)/g
 const LET_M1_LEAD = `etcdctl move-leader $(etcdctl member list | awk -F ', ' '$3 == "m1" { print $1 }')`
 
 t.test('the tour', { skip: missingMachines('etcdctl', 'curl', 'npm') }, async (t) => {
@@ -54,7 +54,7 @@ t.test('the tour', { skip: missingMachines('etcdctl', 'curl', 'npm') }, async (t
 
   await type(`${example('docs/getting-started.md', 'rm -r')}${HEALTHY}`)
   await type(`until etcdctl member list | grep ', m1, .*false$'; do sleep 0.5; done`)
-  await statusBecomes(example('docs/getting-started.md', '...'), SUCCESSOR)
+  await statusBecomes(example('docs/getting-started.md', '...'))
 
   const undeleted = await type(example('docs/getting-started.md', 'quorate del'))
   matchesShown(t, undeleted, example('docs/getting-started.md', '2'))
