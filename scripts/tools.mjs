@@ -13,23 +13,23 @@ const DEFAULT_VERSION = '3.7'
 
 /** Installation script of each other tool. */
 const SCRIPTS = {
-  actionlint: 'scripts/actionlint.sh',
-  bun: 'scripts/runtimes.sh',
-  deno: 'scripts/runtimes.sh',
-  'docker-buildx': 'scripts/operator-tools.sh',
-  'docker-registry': 'scripts/operator-tools.sh',
-  h2spec: 'scripts/h2spec.sh',
-  haproxy: 'scripts/operator-tools.sh',
-  helm: 'scripts/kubernetes.sh',
-  'kube-apiserver': 'scripts/kubernetes.sh',
-  'kube-controller-manager': 'scripts/kubernetes.sh',
-  kubectl: 'scripts/kubernetes.sh',
-  pnpm: 'scripts/runtimes.sh',
-  prometheus: 'scripts/operator-tools.sh',
-  promtool: 'scripts/operator-tools.sh',
-  pwsh: 'scripts/powershell.sh',
-  moto_server: 'scripts/moto.sh',
-  weed: 'scripts/kubernetes.sh',
+  actionlint: 'scripts/install/actionlint.sh',
+  bun: 'scripts/install/runtimes.sh',
+  deno: 'scripts/install/runtimes.sh',
+  'docker-buildx': 'scripts/install/operator-tools.sh',
+  'docker-registry': 'scripts/install/operator-tools.sh',
+  h2spec: 'scripts/install/h2spec.sh',
+  haproxy: 'scripts/install/operator-tools.sh',
+  helm: 'scripts/install/kubernetes.sh',
+  'kube-apiserver': 'scripts/install/kubernetes.sh',
+  'kube-controller-manager': 'scripts/install/kubernetes.sh',
+  kubectl: 'scripts/install/kubernetes.sh',
+  pnpm: 'scripts/install/runtimes.sh',
+  prometheus: 'scripts/install/operator-tools.sh',
+  promtool: 'scripts/install/operator-tools.sh',
+  pwsh: 'scripts/install/powershell.sh',
+  moto_server: 'scripts/install/moto.sh',
+  weed: 'scripts/install/kubernetes.sh',
 }
 
 /** Debian packages whose name differs from the program's. */
@@ -71,15 +71,16 @@ const COMPOSITE = {
   mixin: () =>
     existsSync(join(referenceRoot, 'mixin'))
       ? undefined
-      : "etcd's alert rules are missing (scripts/operator-tools.sh gets them)",
+      : "etcd's alert rules are missing (scripts/install/operator-tools.sh gets them)",
   /** etcd's client for Java. */
-  jetcd: () => (existsSync(join(referenceRoot, 'jetcd')) ? missingTool('java') : 'jetcd is missing (scripts/jetcd.sh)'),
+  jetcd: () =>
+    existsSync(join(referenceRoot, 'jetcd')) ? missingTool('java') : 'jetcd is missing (scripts/install/jetcd.sh)',
   patroni: missingPatroni,
   /** Runs Node.js for Windows. */
   'wine for node': () =>
     existsSync(join(referenceRoot, 'windows/node.exe'))
       ? missingTool('wine')
-      : 'Node.js for Windows is missing (scripts/windows.sh gets it)',
+      : 'Node.js for Windows is missing (scripts/install/windows.sh gets it)',
   /** scripts/kubernetes-node starts it. */
   'kubernetes node': missingNode,
 }
@@ -105,7 +106,8 @@ export function missingTool(need) {
   if (COMPOSITE[need] !== undefined) return COMPOSITE[need]()
   const [name, version = DEFAULT_VERSION] = need.split(' ')
   if (findTool(name, version) !== undefined) return undefined
-  if (ETCD_PROGRAMS[name] !== undefined) return `${name} ${version} is missing (scripts/reference-etcd.sh gets it)`
+  if (ETCD_PROGRAMS[name] !== undefined)
+    return `${name} ${version} is missing (scripts/install/reference-etcd.sh gets it)`
   const how = SCRIPTS[name] === undefined ? `apt-get install ${PACKAGES[name] ?? name}` : `${SCRIPTS[name]} gets it`
   return `${name} is missing (${how})`
 }
@@ -136,7 +138,7 @@ function missingEmulator() {
 /** Checks the unpacked package, and the libraries that it needs. */
 function missingPatroni() {
   const directory = join(referenceRoot, 'patroni')
-  if (!existsSync(directory)) return 'patroni is missing (scripts/operator-tools.sh gets it)'
+  if (!existsSync(directory)) return 'patroni is missing (scripts/install/operator-tools.sh gets it)'
   const modules = 'import patroni.api, patroni.ha, patroni.dcs.etcd3, psycopg2'
   if (works('/usr/bin/python3', ['-c', modules], { env: { PYTHONPATH: directory } })) return undefined
   return 'libraries of patroni are missing (apt-get install python3-etcd python3-psycopg2 python3-psutil python3-dateutil python3-prettytable)'
@@ -157,7 +159,7 @@ const NODE_MOUNTS = `mount -t tmpfs tmpfs /run && mkdir /run/upper /run/work &&
 
 function missingNode() {
   if (!existsSync(join(referenceRoot, 'kubernetes-node')))
-    return 'programs of a Kubernetes node are missing (scripts/kubernetes.sh gets them)'
+    return 'programs of a Kubernetes node are missing (scripts/install/kubernetes.sh gets them)'
   const packages = Object.keys(NODE_PROGRAMS).filter((name) => !existsSync(NODE_PROGRAMS[name]))
   if (packages.length > 0) return `a Kubernetes node needs more programs (apt-get install ${packages.join(' ')})`
   if (!existsSync('/sys/fs/cgroup/memory/cgroup.procs'))
@@ -170,7 +172,7 @@ function missingNode() {
 
 function missingMachine() {
   if (!existsSync(join(referenceRoot, 'debian-machine')))
-    return 'the files of a Debian machine are missing (scripts/debian-machine.sh gets them)'
+    return 'the files of a Debian machine are missing (scripts/install/debian-machine.sh gets them)'
   const program = ['systemd-nspawn', 'ip'].map(missingTool).find((reason) => reason !== undefined)
   if (program !== undefined) return program
   const trial = `${NODE_MOUNTS} && ip link add type bridge && ip link add type veth &&

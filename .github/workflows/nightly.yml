@@ -66,7 +66,7 @@ jobs:
           go-version: stable
           cache: false
       - run: npm ci
-      - run: scripts/reference-etcd.sh 3.6 3.7
+      - run: scripts/install/reference-etcd.sh 3.6 3.7
       - run: npm run search -- --minutes 60
 
   upstream:

@@ -173,7 +173,7 @@ t.test('--forbid-skips fails for a missing tool and a skipped test; --without le
   t.same(verdict(run(files, withoutTools)), [0, '1 passed, 0 failed, 2 skipped'])
   const strict = run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips'])
   t.same(verdict(strict), [1, '1 passed, 2 failed'])
-  t.match(strict.stdout, containing('FAILED, skipped 1: h2spec is missing (scripts/h2spec.sh gets it)\n'))
+  t.match(strict.stdout, containing('FAILED, skipped 1: h2spec is missing (scripts/install/h2spec.sh gets it)\n'))
   t.match(strict.stdout, /FAILED, skipped 1: chromium is missing\n/)
   t.same(verdict(run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips', '--without=ui,compat'])), [
     0,

@@ -24,11 +24,11 @@ t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian
   t.equal(findTool('etcdctl', '3.4'), fakeEtcdctl)
   t.equal(findTool('etcdctl', '3.5'), undefined)
   t.equal(missingTool('etcdctl 3.4'), undefined)
-  t.equal(missingTool('etcdctl'), 'etcdctl 3.7 is missing (scripts/reference-etcd.sh gets it)')
+  t.equal(missingTool('etcdctl'), 'etcdctl 3.7 is missing (scripts/install/reference-etcd.sh gets it)')
 })
 
 t.test('says how to install a missing program', async (t) => {
   process.env['PATH'] = directory
   t.equal(missingTool('nghttp'), 'nghttp is missing (apt-get install nghttp2-client)')
-  t.equal(missingTool('h2spec'), 'h2spec is missing (scripts/h2spec.sh gets it)')
+  t.equal(missingTool('h2spec'), 'h2spec is missing (scripts/install/h2spec.sh gets it)')
 })

@@ -13,7 +13,7 @@ import { FLAG_NAMES } from './flag-table.js'
 import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 
 const etcd = join(import.meta.dirname, '../../../.reference/3.5/etcd')
-const skip = existsSync(etcd) ? false : 'etcd 3.5 is missing (scripts/reference-etcd.sh gets it)'
+const skip = existsSync(etcd) ? false : 'etcd 3.5 is missing (scripts/install/reference-etcd.sh gets it)'
 
 interface Ending {
   readonly code: number

@@ -1,6 +1,6 @@
 // A Debian machine in a container, booted by a real systemd. It has its own processes, control group and network, which
 // reaches nothing until a `Network` connects it. Its disk is an overlay in memory over the root file system of
-// scripts/debian-machine.sh: it survives a reboot, and that file system never changes.
+// scripts/install/debian-machine.sh: it survives a reboot, and that file system never changes.
 import { existsSync, mkdtempSync, readFileSync, readdirSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Child } from '../../support/child.js'

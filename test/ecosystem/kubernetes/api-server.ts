@@ -45,7 +45,7 @@ export class ApiServer {
     flags: readonly string[] = [],
   ): Promise<ApiServer> {
     const path = findTool('kube-apiserver')
-    if (path === undefined) throw new Error('kube-apiserver is missing: run scripts/kubernetes.sh')
+    if (path === undefined) throw new Error('kube-apiserver is missing: run scripts/install/kubernetes.sh')
     const directory = workbench.directory()
     const tokens = join(directory, 'tokens.csv')
     writeFileSync(tokens, `${TOKEN},admin,1,"system:masters"\n`)

@@ -54,7 +54,7 @@ export class Prometheus {
     const configPath = join(directory, 'prometheus.yml')
     writeFileSync(configPath, JSON.stringify(config))
     const path = findTool('prometheus')
-    if (path === undefined) throw new Error('prometheus is missing: run scripts/operator-tools.sh')
+    if (path === undefined) throw new Error('prometheus is missing: run scripts/install/operator-tools.sh')
     const child = workbench.spawn(path, [
       ...['--config.file', configPath, '--storage.tsdb.path', join(directory, 'data')],
       ...['--web.listen-address', address, '--log.level', 'warn'],

@@ -1,4 +1,4 @@
-// Runs Node.js for Windows (scripts/windows.sh) in a Wine prefix of its own. Linux programs reach its ports.
+// Runs Node.js for Windows (scripts/install/windows.sh) in a Wine prefix of its own. Linux programs reach its ports.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -14,7 +14,7 @@ import { Workbench } from '../../support/workbench.js'
 
 const run = promisify(execFile)
 const TIMEOUT_MS = 5 * 60_000
-/** Installed by scripts/test-runners.sh. */
+/** Installed by scripts/install/test-runners.sh. */
 const INSTALLED = join(repositoryRoot, '.reference/test-runners/node_modules')
 
 interface Runner {
@@ -107,7 +107,7 @@ for (const compiler of ['typescript', 'typescript-native']) {
 
 for (const [i, text] of [...scripts, ...released].entries()) {
   const { name, file, command } = RUNNERS.find(({ uses }) => uses.test(text))!
-  const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/test-runners.sh gets it)`
+  const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/install/test-runners.sh gets it)`
   t.test(`example ${i + 1} runs with ${name}`, { skip, buffered: true }, async (t) => {
     const directory = isOfNpm(text)
       ? directoryWithPackage(t, 'runners')

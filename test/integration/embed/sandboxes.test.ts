@@ -7,7 +7,7 @@ import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
 const RUNNERS = join(repositoryRoot, '.reference/test-runners/node_modules')
-const skip = !existsSync(join(RUNNERS, 'quorate')) && 'jest is missing (scripts/test-runners.sh gets it)'
+const skip = !existsSync(join(RUNNERS, 'quorate')) && 'jest is missing (scripts/install/test-runners.sh gets it)'
 
 const TESTS = `
 const withEtcd = (name, options, body) =>

@@ -15,7 +15,7 @@ const run = promisify(execFile)
 const SIZE_MAX = 330_000
 const UNMINIFIED_SIZE_MAX = 800_000
 const TIMEOUT_MS = 60_000
-/** Installed by scripts/test-runners.sh. */
+/** Installed by scripts/install/test-runners.sh. */
 const INSTALLED = join(repositoryRoot, '.reference/test-runners/node_modules')
 
 const PROGRAM = `import { EtcdError, connect } from 'quorate/client'
@@ -67,7 +67,7 @@ const BUNDLERS: readonly Bundler[] = [
 const missing = (name: string): string | false =>
   name.startsWith('esbuild') || existsSync(join(INSTALLED, name))
     ? false
-    : `${name} is missing (scripts/test-runners.sh gets it)`
+    : `${name} is missing (scripts/install/test-runners.sh gets it)`
 
 const node = async (cwd: string, ...args: string[]): Promise<string> =>
   (await run(process.execPath, args, { cwd, env: cleanEnvironment(), timeout: TIMEOUT_MS })).stdout

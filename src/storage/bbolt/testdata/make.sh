@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes etcd-<version>.db.gz with real etcd: one member with every kind of row, stopped by SIGTERM.
-#   src/storage/bbolt/testdata/make.sh 3.4 3.5        (scripts/reference-etcd.sh gets them)
+#   src/storage/bbolt/testdata/make.sh 3.4 3.5        (scripts/install/reference-etcd.sh gets them)
 #   TOOLS=folder src/storage/bbolt/testdata/make.sh 3.7        with folder/3.7/etcd and folder/3.7/etcdctl
 set -euo pipefail
 cd "$(dirname "$0")"

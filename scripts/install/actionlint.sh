@@ -2,7 +2,7 @@
 # Builds actionlint, which checks the workflows in .github/, into .reference/actionlint/.
 # Needs Go and its module proxy. On failure it prints the reason and exits with 1; the test is then skipped by name.
 set -euo pipefail
-dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/actionlint
+dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/actionlint
 version=v1.7.12
 if [ ! -x "$dir/actionlint" ]; then
   command -v go >/dev/null || { echo "actionlint: Go is missing" >&2; exit 1; }

@@ -8,11 +8,11 @@
 #   haproxy          a reverse proxy, with the libraries that a base system lacks
 #   mixin            etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
 # All but the last are unpacked from Debian's packages, since an installation would start services.
-#   scripts/operator-tools.sh [NAME]...      default: all
+#   scripts/install/operator-tools.sh [NAME]...      default: all
 # Exits at the first failure; suites that need the tool are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
-root=$scripts/../.reference
+root=$scripts/../../.reference
 . "$scripts/debian.sh"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

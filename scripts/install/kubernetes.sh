@@ -4,10 +4,10 @@
 #   helm             for the chart in deploy/helm
 #   weed             SeaweedFS, for backups
 #   kubernetes-node  for scripts/kubernetes-node: kubeadm, kubelet and the others, 600 MB
-#   scripts/kubernetes.sh [NAME]...      default: all
+#   scripts/install/kubernetes.sh [NAME]...      default: all
 # Needs micromamba. Exits at the first failure and prints the reason; suites that need the tool are then skipped.
 set -euo pipefail
-root=$(cd "$(dirname "$0")/.." && pwd)/.reference
+root=$(cd "$(dirname "$0")/../.." && pwd)/.reference
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

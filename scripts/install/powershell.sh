@@ -2,7 +2,7 @@
 # Installs conda-forge's PowerShell into .reference/pwsh/, for the test of completion. Debian has no package of it.
 # Needs micromamba.
 set -euo pipefail
-directory=$(cd "$(dirname "$0")/.." && pwd)/.reference/pwsh
+directory=$(cd "$(dirname "$0")/../.." && pwd)/.reference/pwsh
 [ ! -e "$directory/pwsh" ] || exit 0
 
 # An interrupted installation has no link yet.

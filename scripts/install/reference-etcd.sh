@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Installs real etcd, etcdctl and etcdutl (from 3.5 on) into .reference/VERSION/.
-#   scripts/reference-etcd.sh [3.4|3.5|3.6|3.7]...      default: all
+#   scripts/install/reference-etcd.sh [3.4|3.5|3.6|3.7]...      default: all
 # 3.4 and 3.5 are Debian's packages, fetched from other suites without changing the machine's apt configuration.
 # 3.6 and 3.7 are built by Go from its module proxy, and replace an older patch release.
 # On failure it prints the reason and exits with 1; suites that compare with etcd are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
-root=$scripts/../.reference
+root=$scripts/../../.reference
 . "$scripts/debian.sh"
 declare -A suite_of=([3.5]=sid [3.4]=bookworm)
 declare -A module_of=([3.6]=v3.6.14 [3.7]=v3.7.5)

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Installs Bun, Deno or pnpm from its official npm package into .reference/NAME/. The suite package runs the client
 # with the first two, and installs the packages with the last.
-#   scripts/runtimes.sh bun
+#   scripts/install/runtimes.sh bun
 # On failure it prints the reason and exits with 1; those tests are then skipped.
 set -euo pipefail
-name=${1:?usage: scripts/runtimes.sh bun|deno|pnpm}
+name=${1:?usage: scripts/install/runtimes.sh bun|deno|pnpm}
 case $name in
   bun) version=1.4.4 ;;
   deno) version=2.9.6 ;;
   pnpm) version=12.26.0 ;;
   *) echo "runtimes: $name is not one of bun, deno and pnpm" >&2; exit 1 ;;
 esac
-dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/$name
+dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/$name
 if [ ! -x "$dir/$name" ]; then
   mkdir -p "$dir"
   echo '{ "private": true }' >"$dir/package.json"

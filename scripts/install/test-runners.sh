@@ -2,7 +2,7 @@
 # Installs Vitest, Jest and webpack, and a link to this package, into .reference/test-runners. The manual's examples run
 # with the first two; Vite and webpack bundle the client. On failure it prints the reason and exits with 1.
 set -euo pipefail
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 dir=$root/.reference/test-runners
 if [ ! -e "$dir/node_modules/quorate" ] || [ ! -e "$dir/node_modules/webpack" ]; then
   mkdir -p "$dir"

@@ -3,7 +3,7 @@
 # boots it. Debian's package of etcd is not installed there, but lies ready as /opt/etcd-server.deb.
 # Needs root, and debootstrap. The release and the mirror are those of this machine.
 set -euo pipefail
-root=$(cd "$(dirname "$0")/.." && pwd)/.reference
+root=$(cd "$(dirname "$0")/../.." && pwd)/.reference
 [ ! -d "$root/debian-machine" ] || exit 0
 command -v debootstrap >/dev/null || { echo "debian-machine: debootstrap is missing (apt-get install debootstrap)" >&2; exit 1; }
 

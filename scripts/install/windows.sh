@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs Node.js for Windows into .reference/windows/, with a library that Wine 8 lacks. Needs npm and binutils on x64.
 set -euo pipefail
-dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/windows
+dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/windows
 [ -e "$dir/node.exe" ] && exit
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -2,7 +2,7 @@
 # Builds h2spec, the conformance suite for HTTP/2 servers, into .reference/h2spec/.
 # Needs Go and its module proxy. On failure it prints the reason and exits with 1; the suite http2 is then skipped.
 set -euo pipefail
-dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/h2spec
+dir=$(cd "$(dirname "$0")/../.." && pwd)/.reference/h2spec
 version=v2.2.1+incompatible # the newest that the Go module proxy has
 if [ -x "$dir/h2spec" ]; then "$dir/h2spec" --version; exit 0; fi
 command -v go >/dev/null || { echo "h2spec: Go is missing" >&2; exit 1; }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs jetcd, etcd's client for Java, with its dependencies into .reference/jetcd/. Needs Maven.
 set -euo pipefail
-root=$(cd "$(dirname "$0")/.." && pwd)/.reference
+root=$(cd "$(dirname "$0")/../.." && pwd)/.reference
 [ ! -d "$root/jetcd" ] || exit 0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
