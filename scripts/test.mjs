@@ -1,18 +1,7 @@
 // The test command: builds, lints, runs test files and adds up the results.
 //
-//   node scripts/test.mjs                    everything (npm run test:all)
-//   node scripts/test.mjs --quick            unit and smoke tests, which need only Node.js, without lint (npm test)
-//   node scripts/test.mjs --gate             everything but stress and the files marked `nightly` (.ci/run)
-//   node scripts/test.mjs --changed          tests that the changes since `main` affect (npm run check)
-//   node scripts/test.mjs --suite unit,sim   only these suites, without lint
-//   node scripts/test.mjs mvcc/key-index     only files whose path contains one of the words, without lint
-//   --without patroni,ui                     leaves these suites out; `quick` stands for the files of --quick
-//   --package                                uses only this Node.js and the npm package, as --quick does, not the executable
-//   --forbid-skips                           counts each skipped test as failed, for example when a tool is missing
-//
-// The suite `unit` is every src/**/*.test.ts. The others are directories below test/, such as `sim`, `compat` or its
-// `http2`. The last line is "N passed, N failed", followed by ", N skipped" if any were. The summary has one line for
-// each reason to skip, with the way to install a missing tool. A file that is skipped as a whole counts as one test.
+// The last line is "N passed, N failed", followed by ", N skipped" if any were. The summary has one line for each reason
+// to skip, with the way to install a missing tool. A file that is skipped as a whole counts as one test.
 //
 // The seeds are fixed, unless SEED names another first one; scripts/search.mjs tries new ones. Each file runs once, and
 // every failure counts.
@@ -22,7 +11,7 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { build, buildExecutable, hasExecutable } from './test/build.mjs'
-import { changedFiles, concernedTests } from './test/changes.mjs'
+import { changedFiles, concernedTests, testsNamed, widerCommands } from './test/changes.mjs'
 import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
 import { pinnedNode } from './test/pinned-node.mjs'
@@ -36,33 +25,43 @@ const MORE_WORKERS = 2
 const NIGHTLY_TIMEOUT_MS = 60 * 60_000
 const PROCESSORS = Math.min(4, availableParallelism())
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    suite: { type: 'string' },
-    without: { type: 'string' },
-    quick: { type: 'boolean' },
-    package: { type: 'boolean' },
-    gate: { type: 'boolean' },
-    changed: { type: 'boolean' },
-    'forbid-skips': { type: 'boolean' },
-  },
-})
+const USAGE = `Usage: node scripts/test.mjs [flags] [path or word]...
+
+Builds, and runs tests. Without arguments, it runs lint and all tests (npm run test:all).
+
+  node scripts/test.mjs src/core/lease         the test files whose path contains this text
+  node scripts/test.mjs src/core/raft/log.ts   the tests nearest to this file
+
+  --changed              lint and the tests nearest to your changes since main (npm run check)
+  --quick                unit and smoke tests, which need only Node.js (npm test)
+  --gate                 lint and all tests that are not marked "nightly" (.ci/run)
+  --suite unit,sim       only these suites: "unit" is in src/, the others are directories below test/
+  --without patroni,ui   leave these suites out; "quick" stands for the files of --quick
+  --package              test the npm package instead of the executable, as --quick and --changed do
+  --forbid-skips         count each skipped test as failed, for example when a tool is missing`
+
+const { values, positionals } = readArguments()
+if (values.help) {
+  console.log(USAGE)
+  process.exit(0)
+}
 const wantedSuites = values.suite?.split(',')
 const isEverything = wantedSuites === undefined && positionals.length === 0
 
 build()
 
 const changed = values.changed ? changedFiles() : undefined
+const wanted = wantedFiles()
+if (wanted.length === 0 && changed === undefined) refuse('No test file matches these arguments.')
 const runnable = []
 const missing = []
-for (const file of wantedFiles()) {
+for (const file of wanted) {
   const reason = missingFor(file)
   if (reason === undefined) runnable.push(file)
   else missing.push(reason)
 }
 const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
-const usesExecutable = !values.quick && !values.package && hasExecutable()
+const usesExecutable = !values.quick && !values.changed && !values.package && hasExecutable()
 const executable = usesExecutable && mayStartServers ? buildExecutable() : undefined
 const computingNode = usesExecutable && runnable.some(isComputing) ? pinnedNode() : undefined
 if (mayStartServers) console.log(`tests start ${executable ?? `the package on Node.js ${process.versions.node}`}`)
@@ -83,19 +82,49 @@ await Promise.all([
 ])
 await drain(jobsOf(runnable.filter(isAlone)))
 
-report.summary()
+const wider = changed === undefined ? [] : widerCommands(testFiles(), changed)
+report.summary(wider.map((command) => `wider tests: ${command}`))
 process.exit(report.failed === 0 && (report.passed > 0 || changed !== undefined) ? 0 : 1)
+
+function readArguments() {
+  try {
+    return parseArgs({
+      allowPositionals: true,
+      options: {
+        suite: { type: 'string' },
+        without: { type: 'string' },
+        quick: { type: 'boolean' },
+        package: { type: 'boolean' },
+        gate: { type: 'boolean' },
+        changed: { type: 'boolean' },
+        'forbid-skips': { type: 'boolean' },
+        help: { type: 'boolean', short: 'h' },
+      },
+    })
+  } catch (error) {
+    return refuse(error.message)
+  }
+}
+
+function refuse(reason) {
+  console.error(`${reason}\nSee node scripts/test.mjs --help`)
+  process.exit(2)
+}
 
 function wantedFiles() {
   const isIn = (suites, file) =>
     suites.includes(file.group) || suites.includes(file.suite) || (suites.includes('quick') && isQuick(file))
   const files = testFiles().filter((file) => !isIn(values.without?.split(',') ?? [], file))
   if (changed !== undefined) return concernedTests(files, changed)
+  const named = positionals.flatMap((word) => {
+    const found = testsNamed(files, word)
+    return found.length > 0 ? found : refuse(`No test file matches "${word}".`)
+  })
   return files
     .filter((file) => !(values.quick && isEverything) || isQuick(file))
     .filter((file) => !values.gate || isInGate(file))
     .filter((file) => wantedSuites === undefined || isIn(wantedSuites, file))
-    .filter(({ name }) => positionals.length === 0 || positionals.some((word) => name.includes(word)))
+    .filter((file) => positionals.length === 0 || named.includes(file))
 }
 
 async function drain(jobs) {

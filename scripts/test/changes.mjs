@@ -1,10 +1,8 @@
-// The changes since `main`, and the tests that they affect.
+// The changes since `main`, and the tests that are nearest to a file.
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { isQuick, root } from './suites.mjs'
-
-const IMPORT = /(?:\bfrom|\bimport\()\s*'((?:\.\.?|#src|#support)\/[^']+)'/g
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join, relative, sep } from 'node:path'
+import { isInGate, isQuick, root } from './suites.mjs'
 
 /** Returns the paths changed since this branch left `main`, or on `main` since its upstream, without deleted files. */
 export function changedFiles() {
@@ -16,39 +14,50 @@ export function changedFiles() {
   return [...new Set(lines.flatMap((text) => (text ?? '').split('\n')).filter((name) => name !== ''))]
 }
 
-/** Returns the changed test files, and the quick ones of directories that changed or import from a changed one. */
+/** Returns the test files that are nearest to the `changed` paths. */
 export function concernedTests(files, changed) {
-  const sources = [...sourcesOf('src'), ...sourcesOf('test')]
-  const isTest = (name) => name.endsWith('.test.ts')
-  const directories = new Set(changed.filter((name) => sources.includes(name)).map(dirname))
-  const importing = sources.filter((name) => importedDirectories(name).some((directory) => directories.has(directory)))
-  // Imports of a directory's tests do not affect the directory itself.
-  const concerned = new Set([...directories, ...importing.filter((name) => !isTest(name)).map(dirname)])
-  return files.filter((file) => {
-    const source = sourceOf(file)
-    return changed.includes(source) || (isQuick(file) && (concerned.has(dirname(source)) || importing.includes(source)))
-  })
+  const nearest = new Set(changed.flatMap((path) => nearestTests(files, path)))
+  return files.filter((file) => nearest.has(file))
 }
 
-const sourceOf = ({ name }) =>
-  name
-    .replace(/^dist-test\//, '')
-    .replace(/^dist\//, 'src/')
-    .replace(/\.js$/, '.ts')
+/** Returns the test files whose path contains `word`. If there is none and `word` is a path, returns the nearest. */
+export function testsNamed(files, word) {
+  const containing = (text) => files.filter(({ name, source }) => name.includes(text) || source.includes(text))
+  if (containing(word).length > 0 || !existsSync(word)) return containing(word)
+  const path = relative(root, word).replaceAll(sep, '/')
+  return containing(path).length > 0 ? containing(path) : nearestTests(files, path)
+}
 
-const sourcesOf = (directory) =>
-  readdirSync(join(root, directory), { recursive: true })
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => join(directory, name))
+/** Returns the commands to run after `concernedTests`: all quick tests, and CI's tests of the same subjects. */
+export function widerCommands(files, changed) {
+  const slower = files.filter((file) => isInGate(file) && !isQuick(file) && !changed.includes(file.source))
+  const directories = changed.filter((path) => isCode(path) && !isTest(path)).flatMap((path) => path.split('/'))
+  const suites = [...new Set(slower.map(({ suite }) => suite))].filter((suite) => directories.includes(suite))
+  const others = changed.filter((path) => !isCode(path))
+  const readers = slower.filter((file) => others.some((path) => mentions(file, path))).map(({ source }) => source)
+  return [
+    'npm test',
+    ...(suites.length > 0 ? [`node scripts/test.mjs --suite ${suites.join()}`] : []),
+    ...(readers.length > 0 ? [`node scripts/test.mjs ${readers.join(' ')}`] : []),
+  ]
+}
 
-const importedDirectories = (name) =>
-  [...readFileSync(join(root, name), 'utf8').matchAll(IMPORT)].map(([, path]) =>
-    dirname(
-      path.startsWith('#')
-        ? path.replace('#src', 'src').replace('#support', 'test/support/unit')
-        : join(dirname(name), path),
-    ),
-  )
+/**
+ * A test is nearest to itself. Other code gets the quick tests of its directory, or else the smoke test. Any other file
+ * gets the quick tests that mention its path, and a page also those of the suite `docs`.
+ */
+function nearestTests(files, path) {
+  if (isTest(path)) return files.filter(({ source }) => source === path)
+  const quick = files.filter(isQuick)
+  if (!isCode(path))
+    return quick.filter((file) => (path.endsWith('.md') && file.suite === 'docs') || mentions(file, path))
+  const neighbours = quick.filter(({ source }) => dirname(source) === dirname(path))
+  return neighbours.length > 0 ? neighbours : quick.filter(({ suite }) => suite === 'smoke')
+}
+
+const isCode = (path) => path.endsWith('.ts')
+const isTest = (path) => path.endsWith('.test.ts')
+const mentions = ({ source }, path) => readFileSync(join(root, source), 'utf8').includes(path)
 
 /** Returns git's output, or undefined if it fails. */
 function git(...args) {

@@ -57,8 +57,9 @@ export class Report {
     this.#results.push({ name: file.name, suite, seconds, cpuSeconds, isFailed: counts.failed > 0 })
   }
 
-  summary() {
+  summary(advice = []) {
     this.#showCosts()
+    for (const line of advice) console.log(line)
     const word = this.#forbidsSkips ? 'FAILED, skipped' : 'skipped'
     for (const [reason, count] of this.#skipped) console.log(`${word} ${count}: ${reason}`)
     for (const { name, isFailed } of this.#results) if (isFailed) console.log(`failed: ${replayCommand([name])}`)

@@ -1,4 +1,4 @@
-// Lists the test files, each with what its opening comment declares (CONTRIBUTING.md):
+// Lists the test files, each with what its opening comment declares (docs/internals/testing.md):
 //
 //   // Runs: nightly, alone
 //   // Needs: etcd 3.7, go
@@ -17,8 +17,8 @@ const MARKS = [...STAGES, 'alone', 'long', 'computing', 'own process']
 const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
 
 /**
- * Lists the compiled test files. `name` is the path in the repository, `suite` is `unit` or a directory below test/,
- * `group` is the directory of test/, and `inSuite` is the path from the suite on.
+ * Lists the compiled test files. `name` is the path in the repository, and `source` that of the TypeScript file. `suite`
+ * is `unit` or a directory below test/, `group` is the directory of test/, and `inSuite` is the path from the suite on.
  */
 export const testFiles = () =>
   [...filesIn('dist'), ...filesIn(join('dist-test', 'test'))].map((name) => {
@@ -31,7 +31,7 @@ export const testFiles = () =>
     const usualStage = isUnit ? 'quick' : group === 'stress' ? 'nightly' : 'gate'
     const stage = STAGES.find((each) => marks.includes(each)) ?? usualStage
     const suite = isUnit ? 'unit' : rest[0]
-    return { name, path: join(root, name), group, suite, inSuite: rest.join('/'), stage, marks, needs }
+    return { name, source, path: join(root, name), group, suite, inSuite: rest.join('/'), stage, marks, needs }
   })
 
 function filesIn(directory) {

@@ -1,11 +1,11 @@
 // Runs the test commands on sample files in a copy of scripts/, and checks the verdicts and seeds of the gate and the search.
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { getPriority } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { containing } from '#support/match.js'
-import { repositoryRoot } from './repository.js'
+import { missing, repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
 
 const workbench = new Workbench(t)
@@ -24,14 +24,16 @@ const DECLARED: Readonly<Record<string, string>> = {
   'integration/smoke/a': '// Runs: quick',
   'ecosystem/containers/d': '// Runs: long, nightly',
   'compat/http2/c': '// Needs: h2spec',
+  'docs/links': '// Runs: quick',
+  'docs/backup': '// Follows docs/backup.md',
   'sim/fine': '// Runs: computing',
   'sim/throws': '// Runs: computing',
   'sim/rejects': '// Runs: computing',
   'crash/misspelt': '// Runs: nigthly',
 }
 
-/** Runs a command on files with these bodies. Each run of a file records its seed. */
-const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.js']) => {
+/** Runs a command on files with these bodies. Each run of a file records its seed. `edited` is an uncommitted file. */
+const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.js'], edited?: string) => {
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   for (const name of ['build', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
@@ -57,14 +59,25 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
     )
   }
   const options = { cwd: root, env: { ...ENV, ...env }, encoding: 'utf8' } as const
-  const { status, stdout } = spawnSync(process.execPath, [`scripts/${command[0]}`, ...command.slice(1)], options)
+  if (edited !== undefined) {
+    writeFileSync(join(root, 'scripts/test/lint.mjs'), 'export const lint = () => ({ failed: 0, seconds: 0 })')
+    for (const line of ['init -q -b main', 'add .', '-c user.name=a -c user.email=a@localhost commit -qm a'])
+      execFileSync('git', line.split(' '), options)
+    mkdirSync(dirname(join(root, edited)), { recursive: true })
+    writeFileSync(join(root, edited), '// edited')
+  }
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [`scripts/${command[0]}`, ...command.slice(1)],
+    options,
+  )
   const seedsOf = (name: string): string[] =>
     existsSync(`${pathOf(name)}.runs`)
       ? readFileSync(`${pathOf(name)}.runs`, 'utf8')
           .trim()
           .split(' ')
       : []
-  return { status, stdout, lines: stdout.trim().split('\n'), seedsOf }
+  return { status, stdout, stderr, lines: stdout.trim().split('\n'), seedsOf }
 }
 
 t.test('each file runs once with the fixed seed, and every failure counts', async (t) => {
@@ -120,6 +133,44 @@ t.test(
     t.same(runsWith('--gate', '--without=quick', '.test.js'), [0, 1, 0, 0])
   },
 )
+
+t.test('a changed or named file selects its nearest tests', { skip: missing('git') }, async (t) => {
+  const names = [
+    'dist/raft/log',
+    'dist/lease/a',
+    'docs/links',
+    'docs/backup',
+    'integration/smoke/a',
+    'integration/cli/a',
+  ]
+  const files = Object.fromEntries(names.map((name) => [name, PASSES]))
+  for (const [argument, edited, nearest, wider] of [
+    ['--changed', 'src/raft/node.ts', 'dist/raft/log', 'npm test'],
+    ['--changed', 'src/cli/get.ts', 'integration/smoke/a', 'node scripts/test.mjs --suite cli'],
+    ['--changed', 'docs/backup.md', 'docs/links', 'node scripts/test.mjs test/docs/backup.test.ts'],
+    ['--changed', 'test/docs/backup.test.ts', 'docs/backup', 'npm test'],
+    ['./src/raft/node.ts', 'src/raft/node.ts', 'dist/raft/log'],
+    ['src/raft/log.test.ts', undefined, 'dist/raft/log'],
+  ] as const) {
+    const { stdout, seedsOf } = run(files, {}, ['test.mjs', argument], edited)
+    const ran = names.filter((name) => seedsOf(name).length > 0)
+    t.same(ran, [nearest], `${argument} ${edited}`)
+    if (wider !== undefined) t.match(stdout, containing(`wider tests: ${wider}\n`))
+  }
+})
+
+t.test('--help and wrong arguments get an explanation, and run nothing', async (t) => {
+  for (const [argument, code, text] of [
+    ['--help', 0, /^Usage: /],
+    ['--quik', 2, /^Unknown option '--quik'.*\nSee .* --help\n$/],
+    ['typo', 2, /^No test file matches "typo"/],
+    ['--suite=typo', 2, /^No test file matches/],
+  ] as const) {
+    const { status, stdout, stderr, seedsOf } = run({ 'sim/a': PASSES }, {}, ['test.mjs', 'sim/a', argument])
+    t.same([status, seedsOf('sim/a')], [code, []], argument)
+    t.match(stdout + stderr, text)
+  }
+})
 
 t.test('an unknown mark stops the run', async (t) => {
   const { status, seedsOf } = run({ 'crash/misspelt': PASSES })
