@@ -55,12 +55,17 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
   if (name === undefined) return server([])
-  // Under the name `etcd`, the help is split between the two outputs as scripts expect it.
-  if (/^--?h(?:elp)?$/.test(name) && asTyped('etcd').startsWith('quorate'))
-    return (await import('./overview.js')).help()
+  if (/^--?h(?:elp)?$/.test(name)) {
+    if (asTyped('quorate').startsWith('quorate') && process.stdout.isTTY)
+      return (await import('./overview.js')).helpByTask()
+    // Under the name `etcd`, the help is split between the two outputs as scripts expect it.
+    if (asTyped('etcd').startsWith('quorate')) return (await import('./overview.js')).help()
+  }
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
   const { unknownCommand } = await import('./common/unknown-command.js')
   process.stderr.write(unknownCommand(asTyped('quorate'), name, Object.keys(SUBCOMMANDS).sort()))
+  if (name === 'start' && process.stderr.isTTY)
+    process.stderr.write(`To start a server, run "${asTyped('quorate')}" without a command.\n`)
   return 1
 }
 

@@ -6,6 +6,36 @@ import { boolFlag, textFlag } from './common/flags.js'
 import { asTyped } from './common/program.js'
 import { groupHelp } from './common/run.js'
 
+const COMMANDS_BY_TASK = {
+  'Read and write keys': ['get', 'put', 'del', 'txn', 'watch', 'lease', 'lock', 'elect'],
+  'Inspect a cluster': ['status', 'health', 'endpoint', 'top', 'du', 'history', 'check'],
+  'Maintain a cluster': ['member', 'leave', 'move-leader', 'compaction', 'defrag', 'alarm', 'downgrade'],
+  'Back up and recover': ['backup', 'snapshot', 'undelete', 'verify', 'decrypt', 'make-mirror'],
+  'Secure a cluster': ['cert', 'auth', 'user', 'role', 'audit'],
+  'Run a proxy': ['gateway', 'grpc-proxy'],
+  'About this program': ['version', 'options', 'completion'],
+}
+
+/** Prints the help for a terminal. The commands come last, so that they stay on the screen. */
+export function helpByTask(): number {
+  const name = asTyped('quorate')
+  const width = Math.max(...Object.keys(COMMAND_SUMMARIES).map((command) => command.length))
+  const lineOf = (command: string): string => `  ${command.padEnd(width)}   ${COMMAND_SUMMARIES[command]}\n`
+  const groups = Object.entries(COMMANDS_BY_TASK).map(([task, names]) => `${task}:\n${names.map(lineOf).join('')}`)
+  process.stdout.write(`Flags of the server
+${flagList()}
+Commands
+
+${groups.join('\n')}
+Usage:
+  ${name} [flags]              Start a server; its flags are above the commands
+  ${name} --config-file FILE   Start a server from a file, ignoring flags and variables
+  ${name} --version            Print the server's version
+  ${name} COMMAND --help       Print the help of a command
+`)
+  return 0
+}
+
 /** Prints everything to standard output, the commands first, so that a pager starts with them. */
 export function help(): number {
   const server = `\nWithout a command, "${asTyped('quorate')} [flags]" starts a server. --version prints its version, and

@@ -136,7 +136,18 @@ async function mustOpen(
     if (failure.advice !== undefined) logger.log(failure.level, failure.advice)
     process.exit(failure.exitCode)
   }
-  if (runner.server?.isServing === true) await notifyReady(logger)
+  const { server } = runner
+  if (server?.isServing !== true) return
+  await notifyReady(logger)
+  suggestFirstCommand(server.clientUrls)
+}
+
+/** Tells a person who ran `npm start` in a clone what to try. Pipes and installed programs get only the log. */
+function suggestFirstCommand([url]: readonly string[]): void {
+  const { npm_package_name: project, npm_lifecycle_event: script } = process.env
+  if (project !== 'quorate' || script !== 'start' || !process.stderr.isTTY) return
+  const flag = url === undefined || url === 'http://localhost:2379' ? '' : ` --endpoints ${url}`
+  process.stderr.write(`\nquorate is ready. In another terminal, try: node bin/quorate.js put greeting hello${flag}\n`)
 }
 
 /** Exits when an output cannot be opened, which is an error of the flags, as in etcd. */

@@ -1,7 +1,10 @@
 // Help and suggestions of the program, as a user gets them.
 import t from 'tap'
+import { SUBCOMMANDS } from '#src/tools/cli/index.js'
 import { matches } from '#support/match.js'
+import { linkNamed } from '../../support/own-etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
 const workbench = new Workbench(t)
@@ -21,6 +24,21 @@ t.test('help shows the help of the command that it names', async (t) => {
     t.match(stdout, new RegExp(`^Usage:\\n {2}\\w+ ${command} [[{<-]`, 'm'), line)
   }
   matches(t, await run('help'), { code: 0, stdout: /^Member:$/m })
+})
+
+t.test('only a terminal gets the commands by task, and how to start', { skip: missing('script') }, async (t) => {
+  const screenOf = async (name: string, line: string): Promise<string> => {
+    const command = `'${process.execPath}' '${linkNamed(workbench, name)}' ${line}`
+    const child = workbench.spawn('script', ['-qec', command, '/dev/null'])
+    await child.exited
+    return child.stdout
+  }
+  const [flags, commands = ''] = (await screenOf('quorate', '--help')).split('Read and write keys:')
+  t.match(flags, /--data-dir/)
+  t.same(commands.match(/(?<=^ {2})[a-z-]+(?= {3,}[A-Z])/gm)?.sort(), Object.keys(SUBCOMMANDS).sort())
+  t.match(await screenOf('quorate', '--help | cat'), /^Usage:.*Available Commands:\s+alarm /s)
+  t.match(await screenOf('etcd', '--help'), /^Usage:\s+etcd \[flags\]/)
+  t.match(await screenOf('quorate', 'start'), /To start a server, run "quorate" without a command/)
 })
 
 t.test('the table of a group has one line for each command', async (t) => {

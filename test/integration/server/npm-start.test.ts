@@ -1,11 +1,11 @@
 // `npm start` runs the server below npm and maybe a shell. However those end, the server ends too.
-import { spawn } from 'node:child_process'
+import { execSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { isListening, freePort } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
+import { missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -21,6 +21,17 @@ const childOf = (parent: number): number | undefined =>
       }
     })
 
+async function memberFlags(workbench: Workbench): Promise<{ client: number; flags: string[] }> {
+  const [client, peer] = [await freePort(), await freePort()]
+  const flags = [
+    `--data-dir=${join(workbench.directory(), 'data')}`,
+    `--listen-client-urls=http://127.0.0.1:${client}`,
+    `--advertise-client-urls=http://127.0.0.1:${client}`,
+    `--listen-peer-urls=http://127.0.0.1:${peer}`,
+  ]
+  return { client, flags }
+}
+
 const ENDS: readonly (readonly [name: string, end: (npm: number) => void])[] = [
   ['SIGTERM to npm', (npm) => process.kill(npm, 'SIGTERM')],
   ['a killed npm', (npm) => process.kill(npm, 'SIGKILL')],
@@ -30,16 +41,7 @@ const ENDS: readonly (readonly [name: string, end: (npm: number) => void])[] = [
 
 for (const [name, end] of ENDS) {
   t.test(name, { skip: process.platform === 'linux' ? false : 'needs /proc' }, async (t) => {
-    const [client, peer] = [await freePort(), await freePort()]
-    const urls = [
-      `--listen-client-urls=http://127.0.0.1:${client}`,
-      `--advertise-client-urls=http://127.0.0.1:${client}`,
-    ]
-    const flags = [
-      `--data-dir=${join(new Workbench(t).directory(), 'data')}`,
-      ...urls,
-      `--listen-peer-urls=http://127.0.0.1:${peer}`,
-    ]
+    const { client, flags } = await memberFlags(new Workbench(t))
     // A group of its own, as a terminal gives it.
     const npm = spawn('npm', ['start', '--', ...flags], {
       cwd: repositoryRoot,
@@ -62,5 +64,22 @@ for (const [name, end] of ENDS) {
     await closed
     t.match(log, /"closed etcd server"/, 'in order')
     t.equal(log.split('"received signal; shutting down"').length, 2, 'by one signal')
+    t.notOk(log.includes('quorate is ready'), 'a pipe gets only the log')
   })
 }
+
+t.test('on a terminal, the start ends with a command that works', { skip: missing('script') }, async (t) => {
+  const { client, flags } = await memberFlags(new Workbench(t))
+  const terminal = spawn('script', ['-qec', `npm start -- ${flags.join(' ')}`, '/dev/null'], { cwd: repositoryRoot })
+  let screen = ''
+  terminal.stdout.setEncoding('utf8').on('data', (text: string) => (screen += text))
+  const suggestion = new RegExp(`^quorate is ready\\. .* try: (.*:${client})\r\n`, 'm')
+  try {
+    await waitFor('the suggestion', () => suggestion.test(screen))
+    const command = `${suggestion.exec(screen)![1]} --dial-timeout=60s --command-timeout=60s`
+    t.equal(execSync(command, { cwd: repositoryRoot, encoding: 'utf8' }), 'OK\n')
+  } finally {
+    terminal.stdin.write('\x03') // Ctrl-C
+    await waitFor('the end of the server', async () => !(await isListening(client)))
+  }
+})
