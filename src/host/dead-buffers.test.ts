@@ -6,7 +6,11 @@ import { V8Heap } from './v8-heap.js'
 
 const MIB = 2 ** 20
 
-t.test("young buffers are collected first, and only they while there is memory for V8's own bound", async (t) => {
+/**
+ * Creates a heap that may hold `limitMib` of dead buffers. A minor collection frees the `young` ones, and a major one
+ * also the `old` ones. `after` sets sizes in MiB, and returns the collections that this causes.
+ */
+function heapWithLimit(limitMib: number) {
   const mib = { live: 10, young: 0, old: 0, objects: 100 }
   let [nowMs, trims] = [0, 0]
   const collections: string[] = []
@@ -21,18 +25,43 @@ t.test("young buffers are collected first, and only they while there is memory f
       Object.assign(mib, { young: 0 }, type === 'major' && { old: 0 })
     },
   })
-  const after = (change: Partial<typeof mib>, limitMib = 16): string[] => {
+  const after = (change: Partial<typeof mib>): string[] => {
     Object.assign(mib, change)
     buffers.bound(() => limitMib * MIB)
     return collections.splice(0)
   }
-  t.same([after({}), after({ young: 16 }), after({ old: 1 })], [[], [], ['minor']])
-  t.same(after({ old: 20 }), ['minor', 'major'])
-  t.same([after({ live: 40 }), after({})], [['minor', 'major'], []], 'live buffers cost one collection')
-  t.same([after({ old: 20, objects: 200 }), after({})], [['minor'], []], 'no full collection of a large heap')
-  t.equal(trims, 4)
-  t.same([after({ old: 100 }, 64), after({ young: 16 }, 64), after({ young: 17 }, 64)], [['minor'], [], ['minor']])
-  t.equal(trims, 4, 'the pages stay for the next buffers')
+  return { after, trims: () => trims }
+}
+
+t.test('dead buffers beyond the limit get a minor collection, and a major one if that frees too little', async (t) => {
+  const { after, trims } = heapWithLimit(16)
+  t.same(after({}), [], 'no dead buffers')
+  t.same(after({ young: 16 }), [], 'at the limit')
+  t.same(after({ old: 1 }), ['minor'], 'beyond the limit, and mostly young')
+  t.same(after({ old: 20 }), ['minor', 'major'], 'beyond the limit, and old')
+  t.equal(trims(), 2, 'free pages go back to the system each time')
+})
+
+for (const [rule, growth, collections] of [
+  ['new live buffers cause collections only once', { live: 40 }, ['minor', 'major']],
+  ['a large heap gets no major collection', { old: 20, objects: 200 }, ['minor']],
+] as const) {
+  t.test(rule, async (t) => {
+    const { after, trims } = heapWithLimit(16)
+    t.same(after({}), [], 'before the growth')
+    t.same(after(growth), collections, 'after the growth')
+    t.same(after({}), [], 'without further growth')
+    t.equal(trims(), 1)
+  })
+}
+
+t.test("with a limit as high as V8's own, a minor collection runs for each 16 MiB, and no major one", async (t) => {
+  const { after, trims } = heapWithLimit(64)
+  t.same(after({}), [], 'no dead buffers')
+  t.same(after({ old: 100 }), ['minor'], 'old buffers are left to V8')
+  t.same(after({ young: 16 }), [], '16 MiB since that collection')
+  t.same(after({ young: 17 }), ['minor'], 'more than 16 MiB')
+  t.equal(trims(), 0, 'the pages stay for the next buffers')
 })
 
 t.test(
@@ -60,9 +89,13 @@ t.test(
       )
       return collections.splice(0)
     }
-    t.same([after({}), after({ live: 104, freed: 50 }), mib.freed], [[], ['minor'], 0])
-    t.same([after({ live: 30, old: 95 }), mib], [['minor', 'major'], { live: 30, old: 0, freed: 0 }])
-    t.same([after({ live: 140 }), after({ live: 150 })], [['minor', 'major'], []], 'live buffers cost one collection')
+    t.same(after({}), [], 'below the bound')
+    t.same(after({ live: 104, freed: 50 }), ['minor'], 'free pages exceed the bound')
+    t.equal(mib.freed, 0, 'they are returned')
+    t.same(after({ live: 30, old: 95 }), ['minor', 'major'], 'old buffers exceed the bound')
+    t.same(mib, { live: 30, old: 0, freed: 0 }, 'they are collected, and their pages returned')
+    t.same(after({ live: 140 }), ['minor', 'major'], 'live buffers exceed the bound')
+    t.same(after({ live: 150 }), [], 'a little more of them causes no further collection')
   },
 )
 

@@ -95,16 +95,42 @@ t.test('a refused chain is read again ever more rarely, and a mended one is admi
   t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted', 'after the wait with a further intermediate')
 })
 
-t.test('past the limit of the leak, valid linked chains and kept ones are admitted', async (t) => {
-  const runtime = new LeakingRuntime(1)
-  t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted')
-  t.same([runtime.verdict('a', 'twin', 'middle'), runtime.verdict('b', 'middle')], ['admitted', 'admitted'])
-  t.match(runtime.verdict('c', 'twin', 'middle'), /unknown authority .*add the issuing CA/)
-  runtime.cas = casOf('middle')
-  t.equal(runtime.verdict('c', 'twin', 'middle'), 'admitted', 'the remedy works')
-  runtime.cas = casOf('third')
-  t.match(runtime.verdict('a', 'twin', 'middle'), /unknown authority/, 'a kept chain is judged again')
-  t.equal(runtime.wholeReads, 1)
+t.test('once reading whole chains has leaked all the memory that it may', async (t) => {
+  // Node.js links a leaf to `twin`, whose CA is not trusted. Only a read of the whole chain finds `middle`.
+  const crossSigned = (leaf: string): string[] => [leaf, 'twin', 'middle']
+  const [known, unknown] = [crossSigned('a'), crossSigned('c')]
+  const exhaustedRuntime = (): LeakingRuntime => {
+    const runtime = new LeakingRuntime(1)
+    runtime.verdict(...known)
+    return runtime
+  }
+
+  await t.test('a chain that was admitted before is admitted without another read', async (t) => {
+    const runtime = exhaustedRuntime()
+    t.equal(runtime.verdict(...known), 'admitted')
+    t.equal(runtime.wholeReads, 1)
+  })
+
+  await t.test('that chain is refused when its CA is no longer trusted', async (t) => {
+    const runtime = exhaustedRuntime()
+    runtime.cas = casOf('third')
+    t.match(runtime.verdict(...known), /unknown authority/)
+    t.equal(runtime.wholeReads, 1)
+  })
+
+  await t.test('a new chain that Node.js links correctly is admitted', async (t) => {
+    const runtime = exhaustedRuntime()
+    t.equal(runtime.verdict('b', 'middle'), 'admitted')
+    t.equal(runtime.wholeReads, 1)
+  })
+
+  await t.test('a new cross-signed chain is refused until its issuer is trusted, as the error advises', async (t) => {
+    const runtime = exhaustedRuntime()
+    t.match(runtime.verdict(...unknown), /unknown authority .*add the issuing CA/)
+    runtime.cas = casOf('middle')
+    t.equal(runtime.verdict(...unknown), 'admitted')
+    t.equal(runtime.wholeReads, 1)
+  })
 })
 
 t.test('Node.js is never asked to walk trusted CAs that form a cycle', async (t) => {

@@ -22,12 +22,19 @@ t.test('held proposals and unapplied entries share one limit', async (t) => {
   t.notOk(pace.holds(proposals[0]!))
 })
 
-/** Returns a function that writes an entry at a leader with a full log, and returns the tick of the first fault. */
+/** Duration of a write that outlasts every limit. */
+const STALLED = 1000
+
+/**
+ * Creates a leader with 3 MB of unwritten entries and ticks of 100 ms. The returned function appends an entry, which
+ * the followers commit after `commitTicks`, and the leader's disk stores after `writeTicks`. It returns the tick at
+ * which the leader blames its disk, or undefined if the write finishes first.
+ */
 function fullLeader() {
   const node = { role: 'leader', lastIndex: 1, stable: 1, committed: 1 }
   const options = { heartbeatMs: 100, electionTicks: 10, uncommittedBytesMax: 0, isStoreFull: () => false }
   const pace = Object.assign(new LeaderPace({ node: node as never, ...options }), { writingBytes: 3e6 })
-  return (writeTicks: number, commitTicks = 0): number | undefined => {
+  return ({ writeTicks, commitTicks = 0 }: { writeTicks: number; commitTicks?: number }): number | undefined => {
     node.lastIndex++
     for (let tick = 0; tick <= writeTicks; tick++) {
       if (pace.tick() !== undefined) return tick
@@ -38,11 +45,17 @@ function fullLeader() {
   }
 }
 
-t.test('a slow commit excuses a write for four times as long, but for less than 5 s', async (t) => {
-  t.equal(fullLeader()(1000), 10)
-  t.equal(fullLeader()(1000, 5), 5 + 20)
-  t.equal(fullLeader()(1000, 100), 100 + 48)
-})
+for (const { rule, commitTicks, ticksAfterCommit } of [
+  { rule: '1 s after an immediate commit', commitTicks: 0, ticksAfterCommit: 10 },
+  { rule: 'after four times the duration of a slow commit', commitTicks: 5, ticksAfterCommit: 20 },
+  { rule: 'within 5 s of a commit, however slow that was', commitTicks: 100, ticksAfterCommit: 48 },
+]) {
+  t.test(`a leader blames its stalled disk ${rule}`, async (t) => {
+    const write = fullLeader()
+    const faultTick = write({ writeTicks: STALLED, commitTicks })
+    t.equal(faultTick, commitTicks + ticksAfterCommit)
+  })
+}
 
 const quick = (count: number): number[] => Array<number>(count).fill(0)
 for (const [name, writes, faultTick] of [
@@ -53,7 +66,7 @@ for (const [name, writes, faultTick] of [
 ] as const) {
   t.test(`after ${name}, writers wait for a stalled log for ${faultTick} ticks`, async (t) => {
     const write = fullLeader()
-    t.ok(writes.every((ticks) => write(ticks) === undefined))
-    t.equal(write(1000), faultTick)
+    for (const writeTicks of writes) t.equal(write({ writeTicks }), undefined, `${writeTicks} ticks are no fault`)
+    t.equal(write({ writeTicks: STALLED }), faultTick)
   })
 }
