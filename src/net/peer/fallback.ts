@@ -24,7 +24,10 @@ export class Fallback {
     this.#onReturn = onReturn
   }
 
-  /** Notes a dial without a response. Returns true if the tunnel is yet to be tried, so the route has not failed. */
+  /**
+   * Records that a dial got no response from the member. `isUncarried` means that the URL accepted HTTP/2, so a proxy
+   * may have dropped the gRPC call. Returns true if the caller should try the tunnel before it gives up the route.
+   */
   onFailed(route: Route, reason: string, isUncarried: boolean): boolean {
     const triesTunnel = isUncarried && route.connect === undefined
     route.tunnelCause = triesTunnel ? noGrpc(reason) : undefined
