@@ -263,7 +263,7 @@ class TaskQueue {
   readonly #lane: Lane
   /** Responses that still count as small, so that they never wait behind large ones. */
   readonly #requests: Lane
-  /** Time for which a task that `run` starts counts as a request. */
+  /** Time that a task of `run` may work with the priority of a request, before it drops to this queue's priority. */
   readonly #requestMs: number
   #size = 0
   #onIdle: (() => void)[] = []

@@ -8,10 +8,10 @@
 // and the others claim again only when no claim is left: one of them goes on, however slow the machine is.
 //
 // A copy of a directory has these files too, but nobody holds it. So a claim names the inode of its directory, DIR, and
-// `<path>.lock-dir` holds `PID START DIR`. That is a file of its own, since 0.4.0 takes a longer lock file for stale.
-// The device is left out: one directory has another one on each mount.
+// `<path>.lock-dir` holds `PID START DIR`. The device number is left out, because it can change with each mount.
 //
-// Earlier releases write the PID alone, make no claims, and take a file with a START for held.
+// Older programs may share the directory, which fixes two things. A lock file with only a PID, and no claim, is valid.
+// And DIR cannot move into the lock file, because they would take a file with three fields for stale.
 
 import { randomBytes } from 'node:crypto'
 import { readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'

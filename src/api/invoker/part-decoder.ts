@@ -149,7 +149,7 @@ export class PartDecoder {
 
 /** Puts the parts together to the message that the codec would have decoded at once. */
 export class PartJoiner implements PartReceiver {
-  /** The message, and the entered records. */
+  /** Stack of the records being filled: the whole message first, the innermost nested record last. */
   readonly #records: Fields[]
 
   constructor(codec: Codec<unknown>) {

@@ -18,7 +18,7 @@ const INSERTION_MAX = 12
 /** Length from which pivots are medians of medians, and unsorted pairs are mended before partitioning. */
 const LONG = 50
 const MENDED_PAIRS_MAX = 5
-/** Number of exchanges in the choice of a pivot from a long part that is in descending order. */
+/** Most swaps that `#choosePivot` can count: three for each of four medians. So many suggest a descending order. */
 const ALL_EXCHANGED = 12
 
 /** Number of bits without leading zeros. */

@@ -123,8 +123,8 @@ export class FollowerPace {
   }
 
   /**
-   * Reports whether an append has to fit into the free disk space, which is checked only during a replay. One that does
-   * not continue the log is exempt, because consensus only responds to it.
+   * Reports whether free disk space must be checked before this append is accepted. That is so only while the follower
+   * catches up. An append that does not continue the follower's log needs no space: Raft answers it and stores nothing.
    */
   #isPaced({ index, logTerm }: raftpb.Message): boolean {
     const { node, catchUp, space } = this.#options

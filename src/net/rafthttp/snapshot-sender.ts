@@ -47,10 +47,10 @@ export async function postSnapshot(
     for await (const chunk of chunks) {
       signal.throwIfAborted()
       if (upload === undefined) {
-        // A member that ran quorate a moment ago would have been sent rows. etcd checks nothing, and exits at each
-        // start with such a file.
+        // If the receiver ran quorate when this snapshot began, the chunks are in quorate's format, not a bbolt file.
+        // etcd would store them unchecked, and then fail at every start.
         if (!isDatabase(chunk)) throw new Error('the member has changed its protocol')
-        // Only now: etcd gives up an upload that stalls for 5 s.
+        // The request starts with the first chunk, because etcd gives up an upload that stalls for 5 s.
         upload = new Upload(context, dialer.request(url, '/raft/snapshot', 'POST', id, true), signal)
         const head: Uint8Array[] = []
         writeLong(message, head)

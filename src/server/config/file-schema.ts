@@ -38,8 +38,8 @@ const LISTS: ReadonlySet<FlagName> = new Set<FlagName>([
   'peer-cert-allowed-hostname',
 ])
 
-/** Top-level keys that etcd decodes into its second structure, which error messages name. */
-const SECOND = new Set([
+/** Top-level keys that etcd decodes into its Go struct `configJSON`, not `Config`. Type errors name the struct. */
+const CONFIG_JSON_KEYS = new Set([
   'listen-peer-urls',
   'listen-client-urls',
   'listen-client-http-urls',
@@ -229,6 +229,6 @@ const jsonKind = (value: unknown): string => {
 
 const mismatch = (kind: string, path: readonly string[], type: string): string => {
   const owner = STRUCTURES[path.slice(0, -1).join('.')]?.name ?? 'configYAML'
-  const half = SECOND.has(path[0] ?? '') ? 'configJSON' : 'Config'
+  const half = CONFIG_JSON_KEYS.has(path[0] ?? '') ? 'configJSON' : 'Config'
   return `json: cannot unmarshal ${kind} into Go struct field ${owner}.${half}.${path.join('.')} of type ${type}`
 }

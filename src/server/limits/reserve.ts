@@ -1,5 +1,5 @@
 // The room beyond a hard limit of bytes or keys, in which Kubernetes deletes and renews (kubernetes-writes.ts).
-// The manual calls it the allowance, and its shares portions, to tell them from those of the disk and the memory.
+// The manual calls it the allowance, to tell it from the disk's reserve.
 //
 // Three rules keep a flood that grows existing keys from taking the room that deletions need:
 //

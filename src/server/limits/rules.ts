@@ -28,7 +28,7 @@ export interface PrefixRule {
 
 export interface ClientRule {
   readonly name: string
-  /** What the client must have. A text that ends with `*` stands for any text with that start but the empty one. */
+  /** The rule applies to clients that match all patterns. `app*` matches by prefix, and `*` any non-empty value. */
   readonly patterns: readonly (readonly [field: keyof ClientName, pattern: string | Network])[]
   readonly rate: Levels
 }

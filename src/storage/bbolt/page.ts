@@ -50,7 +50,8 @@ export const decodeTreePage = (page: Uint8Array, holds: 0 | typeof BUCKET_FLAG):
   const flags = view.getUint16(8, true)
   const count = view.getUint16(10, true)
   if (PAGE_HEADER_BYTES + count * ELEMENT_BYTES > page.length) throw new MalformedPage(`no room for ${count} elements`)
-  // A count of 0 is the only wrong count that no element contradicts. bbolt writes empty pages with zeros.
+  // Decoding the elements detects a corrupt count, unless that count is 0. bbolt fills an empty page with zeros, so any
+  // other byte shows that the page had elements.
   if (count === 0 && page.subarray(PAGE_HEADER_BYTES).some((byte) => byte !== 0)) {
     throw new MalformedPage('no elements, but content')
   }

@@ -1,4 +1,4 @@
-// Prometheus queries of etcd's own alert rules and dashboard (installed by scripts/install/operator-tools.sh), and of the Helm
+// Prometheus queries of etcd's own alert rules and dashboard (from scripts/install/operator-tools.sh), and of the Helm
 // chart's rules.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

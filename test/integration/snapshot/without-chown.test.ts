@@ -10,7 +10,7 @@ import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-/** Node.js 20 copies files without chown, so a newer one runs the program if scripts/install/node.sh has installed it. */
+/** Node.js 20 copies files without chown, so a newer one runs the program if scripts/install/node.sh got it. */
 const NODE =
   [26, 24].map((major) => join(repositoryRoot, `.reference/node-${major}/node_modules/.bin/node`)).find(existsSync) ??
   process.execPath

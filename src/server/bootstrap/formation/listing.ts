@@ -51,7 +51,7 @@ export class SlotLister {
     const { discovery, initialCluster } = this.#config
     if (discovery.endpoints.length > 0) return this.#fromDiscovery()
     if (discovery.srvDomain === '') return this.#checked(initialCluster)
-    // SRV records may show more of the slots each time.
+    // DNS is asked again at each call, because the SRV records of further members may have appeared.
     const { resolver } = this.#env
     const found = await membersFromDns(this.#config, false, { resolver, logger: silentLogger }).catch(errorText)
     return typeof found === 'string' ? { unknown: found } : this.#checked(found.config.initialCluster)
