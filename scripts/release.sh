@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The steps of a release, which .github/workflows/release.yml calls (CONTRIBUTING.md).
+# The steps of a release, which .github/workflows/release.yml calls (docs/internals/releasing.md).
 #
 #   check TAG          fails unless TAG names this commit and its version, and the changelog has a date
 #   check-node         fails unless the Node.js of the executables is the one that its makers signed
