@@ -50,6 +50,7 @@ export default {
     'openssl',
     'prlimit',
     'readelf',
+    'script',
     'strip',
     'systemd-analyze',
     'systemd-notify',

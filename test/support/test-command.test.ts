@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync
 import { getPriority } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { containing } from '#support/match.js'
+import { containing, matches } from '#support/match.js'
 import { missing, repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
 
@@ -168,7 +168,7 @@ t.test('--help and wrong arguments get an explanation, and run nothing', async (
   ] as const) {
     const { status, stdout, stderr, seedsOf } = run({ 'sim/a': PASSES }, {}, ['test.mjs', 'sim/a', argument])
     t.same([status, seedsOf('sim/a')], [code, []], argument)
-    t.match(stdout + stderr, text)
+    matches(t, stdout + stderr, text)
   }
 })
 
