@@ -10,15 +10,17 @@ import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './
 /** Size and age at which the next log starts. */
 const LOG_BYTES_MAX = 64 * 1024 * 1024
 const LOG_AGE_MAX_MS = 3_600_000
-/** Unfinished snapshots: `.ID.part`. */
-const PART = /^\..+\.part$/
+
+/** Name of an unfinished snapshot, or of the file that tests whether an archiver can write. */
+const unfinishedName = (writer: string, number: number | 'try'): string => `.${writer}-${number}.part`
+const isUnfinished = (name: string): boolean => /^\.[0-9a-f]{8}-(?:0|[1-9]\d*|try)\.part$/.test(name)
 
 const LOST_AND_FOUND = 'lost+found'
 
 export interface DirectoryOptions {
   readonly fs: FileSystem
   readonly path: string
-  /** Id of this archiver, unique among those that write to the directory. */
+  /** Id of this archiver: 8 hex digits, unique among those that write to the directory. */
   readonly writer?: string
   readonly logBytesMax?: number
 }
@@ -56,7 +58,7 @@ export class DirectoryStore implements ArchiveStore {
     await this.#fs.makeDirectory(this.location)
     await this.#tryToWrite()
     for (const name of await this.#fs.list(this.location)) {
-      if (!PART.test(name)) continue
+      if (!isUnfinished(name)) continue
       const path = this.#pathOf(name)
       try {
         const lock = await this.#fs.lock(path)
@@ -71,7 +73,7 @@ export class DirectoryStore implements ArchiveStore {
   }
 
   async #tryToWrite(): Promise<void> {
-    const path = this.#pathOf(`.${this.#writer}-try.part`)
+    const path = this.#pathOf(unfinishedName(this.#writer, 'try'))
     try {
       const file = await this.#fs.open(path, 'create')
       await file.close()
@@ -144,7 +146,7 @@ export class DirectoryStore implements ArchiveStore {
 
   /** Unlike `replaceFile`, it takes the name from the content, and holds a lock against `prepare` until the rename. */
   async save(chunks: AsyncIterable<Uint8Array>, nameOf: (content: ByteSource) => Promise<string>): Promise<string> {
-    const part = this.#pathOf(`.${this.#writer}-${this.#parts++}.part`)
+    const part = this.#pathOf(unfinishedName(this.#writer, this.#parts++))
     const file = await this.#fs.open(part, 'create')
     try {
       const lock = await this.#fs.lock(part)
