@@ -23,7 +23,7 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
 import { embeddedFiles } from '../../base/index.js'
-import { cacheDirectory, removeOld } from './compiled-code.js'
+import { cacheDirectory, codeName, removeOld } from './compiled-code.js'
 
 export type Exports = Readonly<Record<string, unknown>>
 
@@ -99,7 +99,7 @@ function compiled(
 /** Code keeps the path of its source for stack traces, so that is a part of the key. */
 const nameOf = (path: string, checksum: Checksum): string => {
   const v8 = checksum(new Script('').createCachedData().subarray(0, V8_HEADER_BYTES))
-  return `${basename(path, '.cjs')}-${checksum(`${path} ${process.version} ${process.arch}`, v8).toString(16)}.code`
+  return codeName(basename(path, '.cjs'), checksum(`${path} ${process.version} ${process.arch}`, v8))
 }
 
 const readCode = (files: BorrowedFiles, file: string, sumOf: Checksum): Buffer | undefined => {

@@ -1,10 +1,21 @@
-import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
-import { cacheDirectory, removeOld } from './compiled-code.js'
+import { cacheDirectory, codeName, removeOld } from './compiled-code.js'
 import { lacks } from '#support/host/platform.js'
 
+const NODE = 'v24.1.0-x64-0a1b2c3d-1000'
 const us = process.getuid?.() ?? 0
 
 t.test(
@@ -42,12 +53,16 @@ t.test('leaves nothing in a home that is, or may become, a data directory', { sk
   const HOME = temporaryDirectory(t)
   t.equal(cacheDirectory({ HOME }), undefined)
   t.same(readdirSync(HOME), [])
-  for (const path of ['member/snap', '.cache/quorate/v24']) mkdirSync(join(HOME, path), { recursive: true })
+  for (const path of ['member/snap', `.cache/quorate/${NODE}`]) mkdirSync(join(HOME, path), { recursive: true })
   t.equal(cacheDirectory({ HOME }), undefined)
   t.same(readdirSync(HOME), ['member'], 'what 0.3.0 left is removed')
   for (const path of ['.cache/other', '.cache/quorate']) mkdirSync(join(HOME, path), { recursive: true })
   t.equal(cacheDirectory({ HOME }), undefined)
   t.same(readdirSync(join(HOME, '.cache')), ['other'], 'but not what other programs keep there')
+  mkdirSync(join(HOME, '.cache/quorate'))
+  for (const name of ['backup.db', codeName('server', 1)]) writeFileSync(join(HOME, '.cache/quorate', name), '')
+  t.equal(cacheDirectory({ HOME }), undefined)
+  t.same(readdirSync(join(HOME, '.cache/quorate')), ['backup.db'], 'nor what the user keeps there')
 })
 
 t.test('does not run code that another user could have written', { skip: lacks.userIds }, async (t) => {
@@ -71,16 +86,20 @@ t.test('the lack of a writable directory is not an error', async (t) => {
   t.equal(cacheDirectory({ XDG_CACHE_HOME: '/proc' }), undefined)
 })
 
-t.test('removes files older than 30 days', async (t) => {
+t.test('removes compiled code older than 30 days, and no other file', async (t) => {
   const directory = temporaryDirectory(t)
-  mkdirSync(join(directory, 'v24'))
-  const nowMs = Date.now()
-  for (const days of [1, 29, 31, 400]) {
-    const path = join(directory, 'v24', String(days))
-    writeFileSync(path, '')
-    utimesSync(path, nowMs / 1000, nowMs / 1000 - days * 86_400)
+  for (const name of [NODE, 'dev']) mkdirSync(join(directory, name))
+  const own = [codeName('server', 0xabc), `${codeName('library', 2 ** 32 - 1)}.77`, `${NODE}/0a1b2c3d`]
+  const others = ['my-cafe.code', 'server-1.code.bak', '0a1b2c3d', 'dev/0a1b2c3d', `${NODE}/notes`]
+  const [all, nowMs] = [[...own, ...others], Date.now()]
+  for (const name of all) {
+    writeFileSync(join(directory, name), '')
+    utimesSync(join(directory, name), nowMs / 1000, nowMs / 1000)
   }
-  removeOld(directory, nowMs)
-  t.same(readdirSync(join(directory, 'v24')), ['1', '29'])
+  const leftAfter = (days: number): string[] => {
+    removeOld(directory, nowMs + days * 86_400_000)
+    return all.filter((name) => existsSync(join(directory, name)))
+  }
+  t.same([leftAfter(29), leftAfter(31)], [all, others])
   removeOld(join(directory, 'missing'), nowMs)
 })

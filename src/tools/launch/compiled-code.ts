@@ -21,13 +21,29 @@ export const useCompiledCode = (env: NodeJS.ProcessEnv = process.env): void => {
   if (directory !== undefined) Reflect.apply(enable, undefined, [directory])
 }
 
+/** Name of the compiled code of a script of the bundle. While it is written, a dot and the process ID follow. */
+export const codeName = (script: string, key: number): string => `${script}-${key.toString(16)}.code`
+const CODE_FILE = /^(?:server|etcdctl|library)-[0-9a-f]{1,8}\.code(?:\.\d+)?$/
+/** Node.js makes a directory for each of its versions, with a file for each module. */
+const NODE_DIRECTORY = /^(?:v\d+\.\d+\.\d+[\w.-]*-\w+-)?[0-9a-f]{8}(?:-\d+)?$/
+const NODE_FILE = /^[0-9a-f]{8}(?:\.[0-9A-Za-z]{6})?$/
+
+const pathsIn = (directory: string, pattern: RegExp, type: 'isFile' | 'isDirectory'): string[] =>
+  readdirSync(directory, { withFileTypes: true })
+    .filter((entry) => entry[type]() && pattern.test(entry.name))
+    .map(({ name }) => join(directory, name))
+
+const codeFilesIn = (directory: string): string[] => [
+  ...pathsIn(directory, CODE_FILE, 'isFile'),
+  ...pathsIn(directory, NODE_DIRECTORY, 'isDirectory').flatMap((path) => pathsIn(path, NODE_FILE, 'isFile')),
+]
+
 /** Each version of the program and of Node.js adds files. The next start creates those that are still used again. */
 export const removeOld = (directory: string, nowMs: number): void => {
   try {
-    for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
-      const path = join(directory, name)
+    for (const path of codeFilesIn(directory)) {
       const found = lstatSync(path, { throwIfNoEntry: false })
-      if (found?.isFile() && found.mtimeMs < nowMs - KEPT_MS) rmSync(path, { force: true })
+      if (found !== undefined && found.mtimeMs < nowMs - KEPT_MS) rmSync(path, { force: true })
     }
   } catch {
     // The directory is read-only, or another member removes the files: the next start tries again.
@@ -67,9 +83,13 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
   }
 }
 
-/** Releases up to 0.3.0 created it in any home. Throws if other programs use `parent` too. */
+/** Releases up to 0.3.0 created it in any home. Throws if `parent` holds other files too. */
 const removeCache = (parent: string): void => {
-  rmSync(join(parent, 'quorate'), { recursive: true, force: true })
+  const directory = join(parent, 'quorate')
+  if (existsSync(directory)) {
+    removeOld(directory, Infinity)
+    for (const path of [...pathsIn(directory, NODE_DIRECTORY, 'isDirectory'), directory]) rmdirSync(path)
+  }
   rmdirSync(parent)
 }
 
