@@ -1,7 +1,7 @@
 // `quorate cert`: its files, what it refuses, and real etcd with its certificates.
 import { spawnSync } from 'node:child_process'
 import { type X509Certificate, generateKeyPairSync } from 'node:crypto'
-import { appendFileSync, chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { containing, matches } from '#support/match.js'
@@ -234,8 +234,14 @@ t.test('certificates of an own CA verify, or none is written', { skip: missingOp
   const moving = new Pki(workbench)
   await moving.must('create m1=m1.corp.test')
   withCa('top', [], moving, 'ca.new')
+  writeFileSync(moving.at('ca.new/root.key'), 'mine')
   for (const round of [1, 2, 3]) await moving.must(`rotate ${round}`)
   t.match(lab.openssl('verify', '-CAfile', 'top.crt', moving.at('m1/peer.crt')), /: OK$/m, 'after a rotation to it')
+  t.same([moving.read('ca.new/root.key'), 'ca.new/ca.key' in moving.contents()], ['mine', false])
+  await moving.must('renew m1')
+  await refuses(moving, 'rotate 1', /ca.crt is missing. Put your CA there, or move .* away/)
+  renameSync(moving.at('ca.new'), moving.at('mine'))
+  await moving.must('rotate 1')
 })
 
 t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {

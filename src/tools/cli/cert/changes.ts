@@ -2,8 +2,8 @@
 // PATH.new, and is renamed once all are on the disk, in the order in which they were added. A failure before that
 // removes everything that was made.
 
-import { closeSync, existsSync, fchmodSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
-import { renameSync, rmSync, rmdirSync, statSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, fchmodSync, fsyncSync, lstatSync, mkdirSync, openSync, readdirSync } from 'node:fs'
+import { renameSync, rmSync, rmdirSync, statSync, unlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { nodeFileSystem } from '../../../host/index.js'
 import { fileError } from '../common/file-error.js'
@@ -47,9 +47,9 @@ export class Changes {
     this.certificate(action, pair)
   }
 
-  /** Removes a file or a directory, after all else. */
-  remove(path: string): void {
-    this.#removed.push(path)
+  /** Removes a pair after all else, and its directory unless that holds other files. */
+  remove({ stem }: Pair): void {
+    this.#removed.push(stem)
   }
 
   /** @throws CommandFailed with the path that could not be written */
@@ -78,8 +78,16 @@ export class Changes {
     for (const { action, path } of this.#files) if (action === 'replace') renameSync(`${path}.new`, path)
     const parents = new Set([...directories, ...this.#files].map(({ path }) => dirname(path)))
     for (const path of parents) await nodeFileSystem().syncDirectory(path)
-    for (const path of this.#removed) rmSync(path, { recursive: true })
+    for (const stem of this.#removed) removePair(stem)
   }
+}
+
+function removePair(stem: string): void {
+  const directory = dirname(stem)
+  // A link leads to the operator's own copy.
+  if (lstatSync(directory).isSymbolicLink()) return unlinkSync(directory)
+  for (const path of [`${stem}.crt`, `${stem}.key`]) rmSync(path)
+  if (readdirSync(directory).length === 0) rmdirSync(directory)
 }
 
 function fill(fd: number, text: string, mode: number): void {

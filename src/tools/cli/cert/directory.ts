@@ -69,7 +69,7 @@ export function readDirectory(path: string): Directory | undefined {
   const members = entries.filter((name) => isMember(join(path, name)))
   if (stems.size === 0 && members.length === 0) return undefined
   const ca = readCa(path, 'Restore it, or begin a new CA in an empty directory')
-  const hasNext = entries.includes(NEXT) && readdirSync(join(path, NEXT)).length > 0
+  const hasNext = [`${CA}.crt`, `${CA}.key`].some((name) => existsSync(join(path, NEXT, name)))
   const next = hasNext ? readCa(join(path, NEXT), `Restore it, or remove ${join(path, NEXT)}`) : undefined
   stems.delete(CA)
   const issued = (stem: string, owned: string): Pair => {

@@ -9,6 +9,7 @@
 // The files alone tell how far a rotation is. The operator names the round, so that a repeated command never skips one.
 
 import type { X509Certificate } from 'node:crypto'
+import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
 import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey } from './authority.js'
@@ -59,6 +60,11 @@ async function trustBoth(run: Run): Promise<void> {
       `${next.stem}.key is the key of the present CA. Put another CA there, or remove ${dirname(next.stem)}`,
     )
   }
+  // The operator may have put a CA there under other names.
+  const directory = join(path, NEXT)
+  if (next === undefined && existsSync(directory) && readdirSync(directory).length > 0) {
+    throw new CommandFailed(`${join(directory, CA)}.crt is missing. Put your CA there, or move ${directory} away`)
+  }
   const authority =
     next === undefined ? await Authority.create(join(path, NEXT, CA), nowMs, days) : new Authority(next, nowMs, days)
   // A CA that cannot sign for everybody is refused now, and not in the middle of the rotation.
@@ -67,7 +73,7 @@ async function trustBoth(run: Run): Promise<void> {
   const old = chainOf(ca)
   const others = ca.all.filter((certificate) => !old.includes(certificate))
   const last = { ...authority.ca, all: distinct([...authority.ca.all, ...others]) }
-  changes.directory(join(path, NEXT), 0o700)
+  changes.directory(directory, 0o700)
   if (next === undefined) changes.pair('create', last)
   else changes.certificate('replace', last)
   const both = { ...ca, all: distinct([...ca.all, ...last.all]) }
@@ -106,7 +112,7 @@ function dropOld(run: Run): void {
   giveToMembers(run, next)
   // The key goes first: the earlier ca.crt has its certificate too, so an interrupted round can be run again.
   changes.pair('replace', { ...next, stem: ca.stem })
-  changes.remove(dirname(next.stem))
+  changes.remove(next)
   report.pair(`${ca.stem}.crt now has the new CA without the old one`, next)
   report.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. That ends the rotation`)
 }
