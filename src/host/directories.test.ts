@@ -1,7 +1,7 @@
-import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeDirectories, permissionText } from './directories.js'
+import { giveToOwner, nodeDirectories, permissionText } from './directories.js'
 import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
 import { rejects } from '#support/match.js'
@@ -36,3 +36,19 @@ t.test('probing leaves no file', async (t) => {
   mkdirSync(join(path, '.touch'))
   await rejects(t, nodeDirectories.probe(path), { message: `open ${join(path, '.touch')}: is a directory` })
 })
+
+t.test(
+  "root gives only a member's files to the owner",
+  { skip: process.getuid?.() !== 0 && 'needs root' },
+  async (t) => {
+    const path = temporaryDirectory(t)
+    const names = ['db', 'keys']
+    for (const name of names) writeFileSync(join(path, name), '')
+    chownSync(path, 4242, 4242)
+    await giveToOwner(path, (name) => name === 'db')
+    t.same(
+      names.map((name) => statSync(join(path, name)).uid),
+      [4242, 0],
+    )
+  },
+)

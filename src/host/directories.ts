@@ -1,7 +1,9 @@
 // State of directories and free disk space, for the checks of a data directory.
 
+import { close, fstat, open } from 'node:fs'
 import { chmod, lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
 import { closedMode, isOverQuota } from '../env/index.js'
 import { FileSystemSpace } from './file-system-space.js'
 
@@ -25,6 +27,15 @@ interface DiskState {
   readonly fileBytes: number
 }
 
+export interface HeldDirectory {
+  /** Tells whether its path still leads to it. */
+  isInPlace(): Promise<boolean>
+  close(): Promise<void>
+}
+
+/** Tells whether an entry is the member's. `path` is relative, with slashes. */
+type IsOwn = (path: string, isDirectory: boolean) => boolean
+
 export interface Directories {
   /** Rejects with the system's message when the path exists and cannot be listed, for example because it is a file. */
   inspect(path: string): Promise<DirectoryState>
@@ -36,8 +47,10 @@ export interface Directories {
   disk(path: string): Promise<DiskState>
   /** Yields each file below a directory with its relative path and allocated bytes. Skips what vanishes meanwhile. */
   files(path: string): AsyncIterable<{ readonly path: string; readonly bytes: number }>
-  /** Closes all below a directory to other users, as far as this user may. Follows no link below it. */
-  closeToOthers(path: string): Promise<void>
+  /** Closes the member's files below a directory to other users, as far as this user may. Follows no link below it. */
+  closeToOthers(path: string, isOwn: IsOwn): Promise<void>
+  /** Opens a directory to recognise it later. Returns undefined if it is missing, or if the system cannot do that. */
+  hold(path: string): Promise<HeldDirectory | undefined>
 }
 
 const PROBE_NAME = '.touch'
@@ -84,17 +97,35 @@ export const nodeDirectories: Directories = {
         yield { path: `${name}/${path}`, bytes }
     }
   },
-  closeToOthers: async (directory) => {
+  closeToOthers: async (directory, isOwn) => {
     if (process.platform === 'win32') return
     for (const name of (await readdir(directory).catch(unlessGone)) ?? []) {
       const path = join(directory, name)
       const found = await lstat(path).catch(unlessGone)
-      if (found === undefined || found.isSymbolicLink()) continue
+      if (found === undefined || found.isSymbolicLink() || !isOwn(name, found.isDirectory())) continue
       const mode = closedMode(found.mode)
       // Some volumes have no modes, or belong to another user.
       if (mode !== undefined) await chmod(path, mode).catch(() => undefined)
-      if (found.isDirectory()) await nodeDirectories.closeToOthers(path)
+      if (found.isDirectory())
+        await nodeDirectories.closeToOthers(path, (below, isDirectory) => isOwn(`${name}/${below}`, isDirectory))
     }
+  },
+  hold: async (path) => {
+    // Windows moves no directory that has open files.
+    const fd = process.platform === 'win32' ? undefined : await promisify(open)(path, 'r').catch(() => undefined)
+    if (fd === undefined) return undefined
+    const held: HeldDirectory = {
+      // Both are read each time: some file systems renumber their inodes.
+      isInPlace: async () => {
+        const own = await promisify(fstat)(fd, { bigint: true })
+        const found = await stat(path, { bigint: true }).catch(unlessGone)
+        return found?.dev === own.dev && found.ino === own.ino
+      },
+      close: () => promisify(close)(fd),
+    }
+    if (await held.isInPlace().catch(() => false)) return held
+    await held.close()
+    return undefined
   },
 }
 
@@ -108,12 +139,12 @@ const unlessGone = (error: unknown): undefined => {
  * Gives files that root has made in a directory of another user to that user, whose server could not read them. Only
  * commands call it: a sandbox may kill a server for `chown`.
  */
-export const giveToOwner = async (path: string): Promise<void> => {
+export const giveToOwner = async (path: string, isOwn: IsOwn): Promise<void> => {
   if (process.getuid?.() !== 0) return
   const { uid, gid } = await stat(path)
   if (uid === 0) return
-  for (const name of await readdir(path)) await lchown(join(path, name), uid, gid)
-  await nodeDirectories.closeToOthers(path)
+  for (const name of await readdir(path)) if (isOwn(name, false)) await lchown(join(path, name), uid, gid)
+  await nodeDirectories.closeToOthers(path, isOwn)
 }
 
 /** Formats a mode as `d` and nine letters. */

@@ -1,6 +1,6 @@
 export { LoopBusyPoll } from './busy-poll.js'
 export { nodeFileSystem } from './file-system.js'
-export { type Directories, giveToOwner, nodeDirectories } from './directories.js'
+export { type Directories, type HeldDirectory, giveToOwner, nodeDirectories } from './directories.js'
 export { ownerAdvice } from './owner-advice.js'
 
 export { defaultHost, cpuLimit, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'

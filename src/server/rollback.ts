@@ -9,7 +9,7 @@ import type { ServerEnvironment } from './environment.js'
 
 export interface RollbackParts {
   /** Undefined for a member in memory. */
-  readonly space: Pick<DiskSpace, 'keptFreeBytes'> | undefined
+  readonly space: Pick<DiskSpace, 'keptFreeBytes' | 'isReplaced'> | undefined
   readonly backend: Backend
   readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
   readonly state: Pick<LoadedState, 'membership'>
@@ -48,6 +48,7 @@ export async function openEtcdDatabase(
       keptFreeBytes: (path) => space.keptFreeBytes('etcdDatabase', path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
       wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),
+      isReplaced: () => space.isReplaced(),
     },
     parts.started,
   )

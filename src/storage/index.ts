@@ -14,7 +14,17 @@ export { sealLog } from './wal/seal-log.js'
 export { beganWithoutRestore, surveyLog } from './wal/survey.js'
 export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'
 
-export { listSnapFiles, readSnapFile, receivedDatabaseName } from './snap/snap-directory.js'
+export { isBrokenSegment, isSegment } from './format/segment-name.js'
+export {
+  ARRIVING_DATABASE,
+  isAbandonedDatabase,
+  isReceivedDatabase,
+  isSnapFile,
+  isSnapTemporary,
+  listSnapFiles,
+  readSnapFile,
+  receivedDatabaseName,
+} from './snap/snap-directory.js'
 export { decodeV2Store, encodeV2Store } from './snap/v2-store.js'
 
 // etcd's database files.
@@ -32,6 +42,9 @@ export {
   writeMark,
 } from './store-mark.js'
 export { writeWhole } from './whole-file.js'
+
+// The names of a member's files, as opposed to the operator's.
+export * from './member-files.js'
 
 // Storage in memory, for members without a disk.
 export * from './memory/index.js'

@@ -17,8 +17,9 @@ const SEGMENT = '0000000000000000-0000000000000000.wal'
 
 const walDirOf = ({ world }: Stage): string => (world.scenario.log === 'usual' ? `${DATA_DIR}/member/wal` : WAL_DIR)
 const segmentOf = (stage: Stage, { disks }: Machine): Uint8Array => disks.log.content(`${walDirOf(stage)}/${SEGMENT}`)
-const hasSetAside = (stage: Stage, { disks }: Machine): Promise<boolean> =>
-  disks.log.exists(`${walDirOf(stage)}.damaged`)
+const asideOf = ({ world }: Stage): string =>
+  `${world.scenario.log === 'usual' ? `${DATA_DIR}/member` : WAL_DIR}/wal.damaged`
+const hasSetAside = (stage: Stage, { disks }: Machine): Promise<boolean> => disks.log.exists(asideOf(stage))
 
 async function putMany(stage: Stage, to: Machine, prefix: string, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await stage.put(to, `${prefix}${i}`)
@@ -171,7 +172,7 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
       const before = Buffer.from(segmentOf(stage, machine).fill(0, 2048, i === 0 ? 2560 : undefined))
       machine.start()
       await stage.put(machine, 'rebuilt')
-      assert(before.equals(machine.disks.log.content(`${walDirOf(stage)}.damaged/${SEGMENT}`)))
+      assert(before.equals(machine.disks.log.content(`${asideOf(stage)}/${SEGMENT}`)))
       assert.equal(await stage.count(machine, 'k/'), 40)
     }
   },

@@ -253,6 +253,10 @@ export class SimFileSystem implements FileSystem {
     inspect: async () => ({ kind: 'missing' }),
     probe: async () => undefined,
     closeToOthers: async () => undefined,
+    hold: async (path) => {
+      const node = this.#find(path)
+      return node && { isInPlace: async () => this.#find(path) === node, close: async () => undefined }
+    },
     freeBytes: async () => this.freeBytes,
     disk: async (path) => {
       const node = this.#find(path)

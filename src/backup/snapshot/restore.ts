@@ -16,10 +16,11 @@ import { type InitialMember, createRestoredLog, initialMembers } from '../../mem
 import type { MemberRecord } from '../../proto/index.js'
 import {
   type ByteSource,
+  EtcdDatabase,
   createWal,
   encodeV2Store,
-  EtcdDatabase,
   hasWal,
+  isSegment,
   openSnapshot,
   originOf,
   planDatabase,
@@ -34,7 +35,7 @@ export interface RestoreTarget {
   readonly fs: FileSystem
   readonly clock: Clock
   readonly logger: Logger
-  /** Must be missing or empty. */
+  /** Must be missing or empty; a volume may be mounted there. */
   readonly dataDir: string
   /** Directory of the log; undefined: below `dataDir`. Otherwise missing or empty; a volume may be mounted there. */
   readonly walDir: string | undefined
@@ -104,7 +105,7 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
     made.push(memberDir)
     await putInPlace(fs, part, memberDir)
     if (walDir === undefined) return
-    const [segment = ''] = (await fs.list(walPart)).filter((name) => name.endsWith('.wal'))
+    const [segment = ''] = (await fs.list(walPart)).filter(isSegment)
     made.push(`${walDir}/${segment}`)
     await putInPlace(fs, `${walPart}/${segment}`, `${walDir}/${segment}`)
     await fs.removeTree(walPart)
@@ -118,7 +119,7 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
 const checkDirectories = async ({ fs, dataDir, walDir }: RestoreTarget): Promise<void> => {
   const names = await fs.list(dataDir).catch(() => ['unreadable'])
   // A killed restore may have left this directory; it is replaced.
-  if (names.some((name) => name !== PART)) {
+  if (names.some((name) => name !== PART && name !== LOST_AND_FOUND)) {
     throw new RestoreRefused(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`)
   }
   if (walDir === undefined) return

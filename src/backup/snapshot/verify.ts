@@ -9,6 +9,7 @@ import { type LoadOptions, loadState } from '../../member/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
   EtcdDatabase,
+  isSegment,
   levelDirectories,
   listSnapFiles,
   openDiskStore,
@@ -134,7 +135,7 @@ const readLog = async (
   walDir: string,
   snapDir: string,
 ): Promise<{ readonly range: LogRange; readonly facts: Finding['facts'] }> => {
-  const segments = (await fs.list(walDir)).filter((name) => name.endsWith('.wal'))
+  const segments = (await fs.list(walDir)).filter(isSegment)
   if (segments.length === 0) throw new Error(`${walDir}: no log`)
   const lock = await fs.lock(`${walDir}/${segments.at(-1)!}`)
   try {

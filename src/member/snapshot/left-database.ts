@@ -50,7 +50,7 @@ export async function leaveDatabase(
   rows: RowSource,
   name = 'db',
 ): Promise<LeftDatabase> {
-  // Every etcd, and every start of this server, removes files whose names begin with "tmp".
+  // Every etcd, and every start of this server, removes a file of this name (`isSnapTemporary` of storage/).
   const [path, temporary] = [`${snapDir}/${name}`, `${snapDir}/tmp-${name}`]
   const sliceBytes = pause === undefined ? UNPACED_SLICE_BYTES : SLICE_BYTES
   const { pages, sizeBytes } = await planEtcdFile(rows, planFile, sliceBytes, pause ?? (async () => undefined))

@@ -1,12 +1,14 @@
 // Writes that find the disk full.
 
-import { statSync } from 'node:fs'
+import { renameSync, statSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { type Backend, type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
-import { nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
+import { nodeDirectories, nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { matches, rejects } from '#support/match.js'
 import { DiskSpace } from './disk-space.js'
+import { changedOf, plant } from '#support/storage/foreign-files.js'
+import { lacks } from '#support/host/platform.js'
 
 const MIB = 2 ** 20
 const QUOTA = 'Unknown system error -122'
@@ -23,7 +25,7 @@ async function spaceWith(t: Test, failure: (reserveBytes: number) => string | un
   const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: reserveBytes() })
   const space = new DiskSpace(
     { memberDir, walDir: `${memberDir}/wal`, encryptionKeys: '' },
-    { fs, directories: { disk }, logger: silentLogger },
+    { fs, directories: { disk, hold: async () => undefined }, logger: silentLogger },
   )
   await space.open()
   await space.refill(0)
@@ -99,7 +101,7 @@ t.test('a stalled disk holds three threads at most, and the log gets the first f
   const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: 0 })
   const space = new DiskSpace(
     { memberDir: '', walDir: '/wal', encryptionKeys: '' },
-    { fs, directories: { disk }, logger: silentLogger },
+    { fs, directories: { disk, hold: async () => undefined }, logger: silentLogger },
   )
   await space.open()
   const catalogue = await space.openCatalogue(async () => ({ sync: hang('catalogue') }) as unknown as Backend)
@@ -119,3 +121,33 @@ t.test('a stalled disk holds three threads at most, and the log gets the first f
   ends.get('/wal/log')!()
   t.same(await startedBy(undefined), ['/values'])
 })
+
+for (const swapped of ['member', 'member/snap', 'log']) {
+  t.test(`nothing changes by path while ${swapped} is another directory`, { skip: lacks.directoryMoves }, async (t) => {
+    const [root, plain] = [temporaryDirectory(t), nodeFileSystem()]
+    const [memberDir, walDir, directory] = [`${root}/member`, `${root}/log`, `${root}/${swapped}`]
+    const [db, other] = [`${directory}/db`, `${directory}/other`]
+    for (const path of [`${memberDir}/snap`, walDir]) await plain.makeDirectory(path)
+    const parts = { fs: plain, directories: nodeDirectories, logger: silentLogger }
+    const space = new DiskSpace({ memberDir, walDir, encryptionKeys: '' }, parts)
+    const { fs } = space
+    await space.hold([memberDir, `${memberDir}/snap`, walDir])
+    const catalogue = await space.openCatalogue(async () => ({}) as unknown as Backend)
+    renameSync(directory, `${root}/old`)
+    await plant(plain, [db, `${memberDir}/store/CURRENT`])
+    const changes = [
+      ...[() => fs.open(db, 'edit'), () => fs.open(other, 'create'), () => fs.makeDirectory(other)],
+      ...[() => fs.rename(db, other), () => fs.copy(db, other)],
+      ...[() => catalogue.write([]), () => catalogue.sync(), () => catalogue.reclaim()],
+    ]
+    for (const change of changes) await rejects(t, change(), /was moved or replaced/)
+    await fs.remove(db)
+    await fs.removeTree(directory)
+    fs.touchNow(other)
+    t.same([await changedOf(plain, [db]), await plain.exists(other)], [[], false])
+    await plain.removeTree(directory)
+    renameSync(`${root}/old`, directory)
+    await t.resolves(fs.makeDirectory(other), 'until its own is back')
+    await space.close()
+  })
+}

@@ -10,12 +10,15 @@ import {
   KEY_COPIES,
   LOG_RESERVE_FILE,
   RESERVE_FILE,
+  STORE_DIRECTORIES,
   isDiskFull,
   isOverQuota,
   roomFor,
 } from '../../env/index.js'
+import type { Directories } from '../../host/index.js'
 import type { DiskRoom, DiskShortage } from '../../member/index.js'
 import { Disk, type DiskSpaceParts } from './disk.js'
+import { HeldDirectories } from './held-directories.js'
 import { WriteSlots } from './write-slots.js'
 
 /** Space of a new name in a directory. */
@@ -37,12 +40,18 @@ export class DiskSpace implements DiskRoom {
   readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
   readonly #slots = new WriteSlots()
+  readonly #held: HeldDirectories
   #log: Disk
   #isOpen = false
 
-  constructor(config: DiskConfig, { fs, directories, logger }: DiskSpaceParts) {
+  constructor(
+    config: DiskConfig,
+    { fs, directories, logger }: DiskSpaceParts & { readonly directories: Pick<Directories, 'hold'> },
+  ) {
     this.#config = config
-    this.#parts = { directories, logger, fs: this.#slots.limit(fs, (path) => (this.#isOfLog(path) ? 'log' : 'other')) }
+    this.#held = new HeldDirectories(directories, logger)
+    const limited = this.#slots.limit(this.#held.guard(fs), (path) => (this.#isOfLog(path) ? 'log' : 'other'))
+    this.#parts = { directories, logger, fs: limited }
     this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, this.#parts)
     this.fs = this.#guardFiles(this.#parts.fs)
   }
@@ -55,6 +64,7 @@ export class DiskSpace implements DiskRoom {
     if ((await deviceOf(walDir)) !== (await deviceOf(memberDir))) {
       this.#log = new Disk(`${walDir}/${LOG_RESERVE_FILE}`, this.#parts)
     }
+    await this.#held.hold(memberDir)
     this.#isOpen = true
     for (const disk of this.disks) await disk.ensureFree(NAME_BYTES)
   }
@@ -63,6 +73,16 @@ export class DiskSpace implements DiskRoom {
   async close(): Promise<void> {
     this.#isOpen = false
     for (const disk of this.disks) await disk.idle()
+    await this.#held.close()
+  }
+
+  /** From now on, `fs` changes nothing while one of these directories is moved or replaced. */
+  async hold(paths: readonly string[]): Promise<void> {
+    for (const path of paths) await this.#held.hold(path)
+  }
+
+  isReplaced(): Promise<boolean> {
+    return this.#held.isReplaced()
   }
 
   get log(): Disk {
@@ -149,19 +169,30 @@ export class DiskSpace implements DiskRoom {
         const bytes = rows.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
         loggedBytes = Math.min(tableBytesMax, loggedBytes + bytes)
         await ensureFree(bytes + loggedBytes)
-        await this.#slots.run('other', () => catalogue.write(rows))
+        await this.#changeCatalogue(() => catalogue.write(rows))
       },
       sync: async () => {
         await ensureFree(loggedBytes)
         loggedBytes = 0
-        await this.#slots.run('other', () => catalogue.sync())
+        await this.#changeCatalogue(() => catalogue.sync())
       },
       reclaim: async () => {
         await ensureFree(tableBytesMax)
-        await this.#slots.run('other', () => catalogue.reclaim())
+        await this.#changeCatalogue(() => catalogue.reclaim())
       },
       close: () => catalogue.close(),
     }
+  }
+
+  /** LevelDB creates and removes files by path, so it would destroy a store that has taken the place of its own. */
+  #changeCatalogue(change: () => Promise<void>): Promise<void> {
+    return this.#slots.run('other', async () => {
+      for (const name of (await this.#held.isReplaced()) ? STORE_DIRECTORIES : []) {
+        const path = `${this.#config.memberDir}/${name}`
+        if (await this.fs.exists(path)) throw this.#held.refusal(path)
+      }
+      await change()
+    })
   }
 
   #isOfLog(path: string): boolean {

@@ -31,7 +31,14 @@ import {
   isLowerVersion,
   receivedPointOf,
 } from '../../member/index.js'
-import { EtcdDatabase, readWal, receivedDatabaseName, withSource } from '../../storage/index.js'
+import {
+  EtcdDatabase,
+  isReceivedDatabase,
+  isSegment,
+  readWal,
+  receivedDatabaseName,
+  withSource,
+} from '../../storage/index.js'
 import { readPoint } from './database-survey.js'
 import { membershipAt } from './etcd-membership.js'
 import { type EtcdDirectory, Original } from './original.js'
@@ -74,7 +81,7 @@ export async function importEtcd(
   const { fs, directories, logger } = parts
   const original = new Original(fs, directory)
   const path = original.database
-  const segments = (await fs.list(directory.walDir)).filter((name) => name.endsWith('.wal'))
+  const segments = (await fs.list(directory.walDir)).filter(isSegment)
   const locks: FileLock[] = []
   try {
     for (const file of [path, ...segments.map((name) => `${directory.walDir}/${name}`)]) locks.push(await fs.lock(file))
@@ -102,7 +109,7 @@ export async function importEtcd(
 /** Returns the path of the file that an import reads: the database, or a newer one that etcd has received. */
 export async function sourceOf(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<string> {
   const path = `${snapDir}/db`
-  const received = (await fs.list(snapDir)).findLast((name) => name.endsWith('.snap.db'))
+  const received = (await fs.list(snapDir)).findLast(isReceivedDatabase)
   const isNewer = received !== undefined && Number.parseInt(received, 16) > (await appliedIn(fs, path))
   return isNewer ? `${snapDir}/${received}` : path
 }

@@ -31,7 +31,14 @@ import {
   schedulerOf,
 } from '../../env/index.js'
 import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
-import { BboltCorrupt, EtcdDatabase, planPlainFile, receivedDatabaseName, withSource } from '../../storage/index.js'
+import {
+  BboltCorrupt,
+  EtcdDatabase,
+  isReceivedDatabase,
+  planPlainFile,
+  receivedDatabaseName,
+  withSource,
+} from '../../storage/index.js'
 import { versionAbove, versionOfFile, versionOfRows } from './database-version.js'
 
 const MIB = 1024 * 1024
@@ -75,6 +82,8 @@ export interface KeptDatabaseParts {
   readonly intervalMs: number | undefined
   /** Reports whether the file is wanted now; undefined leaves that as it is. */
   readonly wish: () => Promise<KeepDecision | undefined>
+  /** Reports that the operator has replaced the member's directory, so that the file there is another one. */
+  readonly isReplaced?: () => Promise<boolean>
 }
 
 export type KeptMember = Pick<Member, 'applied' | 'capture' | 'snapshotLog'>
@@ -241,7 +250,7 @@ export class KeptDatabase {
   async stop(): Promise<void> {
     await this.#endRefreshes()
     await this.#updateWish()
-    if (this.#wish.keep) await this.#member?.snapshotLog()
+    if (this.#wish.keep && !(await this.#isReplaced())) await this.#member?.snapshotLog()
   }
 
   /** Brings the file up to date, and closes the log. Idempotent. */
@@ -292,6 +301,7 @@ export class KeptDatabase {
   /** Writes the state of the closed member. After a failure the older file stays, since etcd can start with it. */
   async #leave(): Promise<void> {
     const { backend, clock, logger } = this.#parts
+    if (await this.#isReplaced()) return
     const applied = appliedIndexOf(backend)
     if (!this.#wish.keep) return this.#remove(this.#wish.reason)
     // The member stopped while it installed a snapshot, whose file is in place.
@@ -385,7 +395,7 @@ export class KeptDatabase {
     // The kept log must not fill a disk either.
     const hasRoom = async (path: string): Promise<boolean> => (await freeBytes(path)) >= keptFreeBytes(path)
     if (!isDue && (await hasRoom(snapDir)) && (await hasRoom(walDir))) return
-    if (this.#stopping.signal.aborted) return
+    if ((await this.#isReplaced()) || this.#stopping.signal.aborted) return
     const refresh = (this.#refresh = new AbortController())
     this.#refreshLogBytes = this.#logBytes
     void this.#inOrder(() => this.#refreshFile(refresh.signal))
@@ -485,7 +495,7 @@ export class KeptDatabase {
     const { fs, snapDir } = this.#parts
     if (this.#received !== undefined && this.#received.index <= index) this.#received = undefined
     for (const name of await fs.list(snapDir)) {
-      if (name.endsWith('.snap.db') && Number.parseInt(name, 16) <= index) await fs.remove(`${snapDir}/${name}`)
+      if (isReceivedDatabase(name) && Number.parseInt(name, 16) <= index) await fs.remove(`${snapDir}/${name}`)
     }
   }
 
@@ -511,8 +521,15 @@ export class KeptDatabase {
 
   async #updateWish(): Promise<void> {
     const { clusterVersion } = this.#parts.membership
-    this.#wish = (await this.#parts.wish()) ?? this.#wish
+    const wish = (await this.#parts.wish()) ?? this.#wish
+    // The wish depends on the files in the directory.
+    if (wish.keep !== this.#wish.keep && (await this.#isReplaced())) return
+    this.#wish = wish
     this.#wishVersion = clusterVersion
+  }
+
+  async #isReplaced(): Promise<boolean> {
+    return (await this.#parts.isReplaced?.()) === true
   }
 
   #hasChanged(): boolean {

@@ -6,14 +6,19 @@
 //   member/wal.moving   the whole log; a start that finds it copies it again, to the directory that it was given
 //   WAL_DIR/moving/     synced copies, which then move up by one directory; marks an unfinished log, as opposed to
 //                       another member's
-//   member/wal.moved    no longer needed
+//   member/wal.moved    no longer needed; if the operator's files are left in it, it becomes `member/wal` again
 //
 // A start without `--wal-dir` works after a crash at any step.
 
 import type { FileSystem, Logger } from '../../env/index.js'
-import { hasWal } from '../../storage/index.js'
+import { hasWal, isBrokenSegment, isSegment, movedLogName, removeOwnFiles } from '../../storage/index.js'
 import type { EtcdDirectory } from './original.js'
 import { ImportRefused } from './refused.js'
+
+/** Empty file in `WAL_DIR/moving`. Releases up to 0.7.0 write none. */
+const MARK = 'unfinished-log'
+
+const isLogFile = (name: string): boolean => isSegment(name) || isBrokenSegment(name)
 
 /**
  * Does nothing if `walDir` has a log or `member/wal` has none. Durable when it resolves.
@@ -29,19 +34,23 @@ export async function moveLog(
   const isDecided = await hasWal(fs, moving)
   if (await hasWal(fs, walDir)) {
     if (!isDecided) return
-    if (!(await fs.exists(copies))) {
+    // The operator may have a directory of that name.
+    const inCopies = await fs.list(copies)
+    const isMarked = inCopies.includes(MARK) || ((await fs.exists(copies)) && inCopies.every(isLogFile))
+    if (!isMarked) {
       throw new ImportRefused(`${walDir} holds another log than ${moving}, the log of this member. Choose an empty one`)
     }
   }
   const source = isDecided ? moving : from
   // Includes the broken segments that etcd keeps after a repair.
-  const names = (await fs.list(source)).filter((name) => /\.wal(?:\.broken)?$/.test(name))
+  const names = (await fs.list(source)).filter(isLogFile)
   if (names.length === 0) return
   // Check that no other process uses the log. The locks can be released at once: etcd opens the database first, and the
   // caller holds its lock.
   for (const name of names) await (await fs.lock(`${source}/${name}`)).release()
-  await fs.removeTree(copies)
+  await removeOwnFiles(fs, copies, 'wal')
   await fs.makeDirectory(copies)
+  if (!(await fs.exists(`${copies}/${MARK}`))) await (await fs.open(`${copies}/${MARK}`, 'create')).close()
   for (const name of names) await fs.copy(`${source}/${name}`, `${copies}/${name}`)
   await fs.syncDirectory(copies)
   if (!isDecided) {
@@ -51,11 +60,16 @@ export async function moveLog(
   for (const name of names) await fs.rename(`${copies}/${name}`, `${walDir}/${name}`)
   await fs.syncDirectory(walDir)
   // Rename before removing: a part of the log must never look complete.
-  const moved = `${from}.moved`
-  await fs.removeTree(moved)
+  let moved = `${memberDir}/${movedLogName(1)}`
+  for (let number = 2; await fs.exists(moved); number++) moved = `${memberDir}/${movedLogName(number)}`
   await fs.rename(moving, moved)
   await fs.syncDirectory(memberDir)
-  await fs.removeTree(moved)
-  await fs.removeTree(copies)
+  await removeOwnFiles(fs, moved, 'wal')
+  if ((await fs.exists(moved)) && !(await fs.exists(from))) {
+    await fs.rename(moved, from)
+    await fs.syncDirectory(memberDir)
+  }
+  await fs.remove(`${copies}/${MARK}`)
+  await removeOwnFiles(fs, copies, 'wal')
   logger.info('moved the log to its own directory', { from, to: walDir })
 }

@@ -10,6 +10,7 @@
 // is finished.
 
 import { type FileSystem, moveFile } from '../../env/index.js'
+import { isReceivedDatabase, isSegment, isSnapFile, originalName } from '../../storage/index.js'
 
 /** Directories of a member's data. */
 export interface EtcdDirectory {
@@ -19,7 +20,6 @@ export interface EtcdDirectory {
 }
 
 const TEMPORARY = 'etcd.tmp'
-const KEPT = 'etcd'
 
 export class Original {
   readonly #fs: FileSystem
@@ -48,13 +48,13 @@ export class Original {
     const { memberDir, snapDir, walDir } = this.#from
     const [wal, snap] = [`${this.#temporary}/member/wal`, `${this.#temporary}/member/snap`]
     await fs.removeTree(this.#temporary)
-    for (const [from, to, ending] of [
-      [walDir, wal, '.wal'],
-      [snapDir, snap, '.snap'],
+    for (const [from, to, isTaken] of [
+      [walDir, wal, isSegment],
+      [snapDir, snap, isSnapFile],
     ] as const) {
       await fs.makeDirectory(to)
       for (const name of await fs.list(from)) {
-        if (name.endsWith(ending)) await fs.copy(`${from}/${name}`, `${to}/${name}`)
+        if (isTaken(name)) await fs.copy(`${from}/${name}`, `${to}/${name}`)
       }
       await fs.syncDirectory(to)
     }
@@ -79,11 +79,11 @@ export class Original {
     const { memberDir, snapDir } = this.#from
     // Databases received from leaders: one of them may be the imported state.
     for (const name of await fs.list(snapDir)) {
-      if (name.endsWith('.snap.db')) await this.#take(name, keepsDatabase)
+      if (isReceivedDatabase(name)) await this.#take(name, keepsDatabase)
     }
     await fs.syncDirectory(`${this.#temporary}/member/snap`)
-    let kept = `${memberDir}/${KEPT}`
-    for (let number = 2; await fs.exists(kept); number++) kept = `${memberDir}/${KEPT}.${number}`
+    let kept = `${memberDir}/${originalName(1)}`
+    for (let number = 2; await fs.exists(kept); number++) kept = `${memberDir}/${originalName(number)}`
     await fs.rename(this.#temporary, kept)
     await fs.syncDirectory(memberDir)
     return kept

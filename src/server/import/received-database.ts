@@ -6,12 +6,9 @@ import { BatchedWriter, type MemberId } from '../../base/index.js'
 import type { BackendView, FileHandle, FileSystem, LogConfState } from '../../env/index.js'
 import { type DatabaseReceipt, SnapshotUnusable } from '../../member/index.js'
 import type { raftpb } from '../../proto/index.js'
-import { EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
+import { ARRIVING_DATABASE, EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
 import { membershipAt } from './etcd-membership.js'
 import { storeRows } from './store-rows.js'
-
-/** Every etcd, and every start of this server, removes files whose names begin with "tmp". */
-const NAME = 'tmp-received.db'
 
 export class ReceivedDatabase implements DatabaseReceipt {
   readonly #fs: FileSystem
@@ -30,7 +27,7 @@ export class ReceivedDatabase implements DatabaseReceipt {
   }
 
   static async begin(fs: FileSystem, snapDir: string, learnersMax: number): Promise<ReceivedDatabase> {
-    const path = `${snapDir}/${NAME}`
+    const path = `${snapDir}/${ARRIVING_DATABASE}`
     await fs.makeDirectory(snapDir)
     await fs.remove(path)
     return new ReceivedDatabase(fs, path, await fs.open(path, 'create'), learnersMax)

@@ -16,6 +16,8 @@ import {
   EtcdDatabase,
   createWal,
   encodeV2Store,
+  isSegment,
+  isSnapFile,
   openSnapshot,
   originOf,
   withSource,
@@ -81,7 +83,7 @@ async function makeLog(
 ): Promise<void> {
   const part = `${walDir}/${LOG_PART}`
   await fs.removeTree(part)
-  for (const name of await fs.list(snapDir)) if (name.endsWith('.snap')) await fs.remove(`${snapDir}/${name}`)
+  for (const name of await fs.list(snapDir)) if (isSnapFile(name)) await fs.remove(`${snapDir}/${name}`)
   await fs.makeDirectory(snapDir)
   await fs.makeDirectory(walDir)
   const provider: LogProvider = {
@@ -94,7 +96,7 @@ async function makeLog(
     encodeV2Store({ members, removed: [], clusterVersion: undefined }),
   )
   await fs.syncDirectory(snapDir)
-  const [segment = ''] = (await fs.list(part)).filter((name) => name.endsWith('.wal'))
+  const [segment = ''] = (await fs.list(part)).filter(isSegment)
   await fs.rename(`${part}/${segment}`, `${walDir}/${segment}`)
   await fs.syncDirectory(walDir)
   await fs.removeTree(part)

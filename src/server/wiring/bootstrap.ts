@@ -121,6 +121,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   })
   const parts = { dataDir, report, indexes, onRows, fetch, rebuild, known, formation, firstState }
   const data = await bootstrap(config, env, parts, resources)
+  await dataDir.space?.hold([config.memberDir, config.snapDir, config.walDir])
   await known.adopt(data.started)
   const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster
   return { ...data, formation, firstState, known, pages, rebuild: canRebuild ? rebuild : undefined }

@@ -5,10 +5,11 @@ import { type FileSystem, type LogFields, silentLogger } from '../../env/index.j
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { Cipher } from './cipher.js'
-import { checkFiles } from './kept-files.js'
+import { checkFiles, sealKeptFiles } from './kept-files.js'
 import { testKey } from '#support/storage/encryption.js'
 import { slashed } from '#support/host/platform.js'
 import { matches } from '#support/match.js'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
 
 const SEGMENT = '0000000000000000-0000000000000000.wal'
 
@@ -42,7 +43,13 @@ async function check(t: Test, names: readonly string[], wal = 'data/member/wal',
 const inMember = (...names: string[]): string[] => names.map((name) => `data/member/${name}`)
 
 t.test('removes what etcd has abandoned, and seals what is kept', async (t) => {
-  const kept = inMember('db.unused', 'db.broken', 'wal.tmp/x.wal', 'etcd.2/member/snap/db', 'snap/1.snap.db')
+  const kept = inMember(
+    'db.unused',
+    'db.broken',
+    `wal.tmp/${SEGMENT}`,
+    'etcd.2/member/snap/db',
+    'snap/0000000000000001.snap.db',
+  )
   const { isAll, plain, files } = await check(t, [...kept, ...inMember('snap/db.tmp.123', 'snap/tmp456')])
   t.same([isAll, plain, files.sort()], [true, [], kept.sort()])
 })
@@ -52,6 +59,7 @@ t.test("leaves the member's own files alone", async (t) => {
     ...inMember('cluster.json', 'reserve', 'keyring', '.touch/README', 'store/LOG', 'store/00000001.val'),
     ...inMember('store.broken/000005.ldb'),
     ...['data/fixtures/peer/key.pem', `log/${SEGMENT}`, 'log/reserve.tmp', `log.damaged/${SEGMENT}`],
+    `log/wal.damaged/${SEGMENT}`,
   ].sort()
   matches(t, await check(t, own, 'log'), { isAll: true, named: [], plain: own })
 })
@@ -69,3 +77,20 @@ t.test('names a kept file that cannot be sealed', async (t) => {
   const kept = inMember('db.unused')
   matches(t, await check(t, kept, undefined, fs), { isAll: false, named: kept, files: kept })
 })
+
+for (const wal of ['data/member/wal', 'log', 'log/', 'data']) {
+  t.test(`with the log in ${wal}, the conversion seals old logs, and nothing of the operator`, async (t) => {
+    const [root, fs, sealer] = [temporaryDirectory(t), nodeFileSystem(), new Cipher([testKey('a')])]
+    const [memberDir, walDir] = [`${root}/data/member`, `${root}/${wal}`]
+    const directories = { memberDir, snapDir: `${memberDir}/snap`, walDir }
+    const aside = [`${walDir.replace(/\/$/, '')}.damaged`, `${walDir}/wal.damaged`, `${memberDir}/etcd/member/wal`]
+    const kept = aside.map((directory) => `${directory}/${SEGMENT}`)
+    const foreign = [...foreignInMember(directories), ...aside.map((directory) => `${directory}/etcd.keys`)]
+    await plant(fs, [...kept, ...foreign])
+    let count: unknown
+    const logger = { ...silentLogger, warn: (_: string, fields?: LogFields) => void (count = fields?.['count']) }
+    await sealKeptFiles(fs, directories, sealer, () => undefined)
+    await checkFiles(fs, directories, sealer, { logger, onProgress: () => undefined })
+    t.same([await changedOf(fs, [...kept, ...foreign]), count], [kept, foreign.length])
+  })
+}

@@ -14,24 +14,21 @@ import {
   isSealed,
   replaceFile,
 } from '../../env/index.js'
-import { type ByteSource, withSource } from '../index.js'
+import { type ByteSource, damagedPlaces, hasUsualLog, isAbandonedDatabase, isOwnPath, withSource } from '../index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
-const KEPT = /^(?:etcd(?:\.\w+)?|db\.unused|wal\.tmp)$|\.(?:broken|damaged|moved|snap\.db)$/
-/**
- * Copies that etcd leaves when it is killed while it defragments or receives a snapshot. Its next start removes them.
- */
-const ABANDONED = /^(?:db\.tmp(?:\.\d+)?|tmp\d+)$/
+// The patterns of this file sort the paths that `isOwnPath` accepts. Those start in `member/`, with the log in `wal`.
+
+const KEPT_DIRECTORY = /^(?:etcd[^/]*|wal\.(?:tmp|moved[^/]*)|.*\.(?:broken|damaged))\//
+const KEPT_FILE = /^(?:db\.(?:unused|broken)|(?:wal|snap)\/.*\.(?:broken|snap\.db))$/
 /** Databases that can be made again: for an etcd that takes over, and from an archive. */
-const DISPOSABLE = /^(?:db|first-state\.db)(?:\.part)?$/
+const DISPOSABLE = /^(?:snap\/db|first-state\.db)(?:\.part)?$/
 const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024
 /** Files that the warning about unencrypted data names; the others are counted. */
 const NAMED_MAX = 20
 
-/**
- * A member writes these only encrypted, or without data. Patterns for paths below its directory, with the log in `wal`.
- */
+/** A member writes these only encrypted, or without data. */
 const SAFE = [
   /^(?:keyring(?:\.copy)?|held-version|(?:cluster|place|rebuild)\.json|\.touch\/README)(?:\.tmp)?$/,
   /^(?:reserve|wal(?:\.damaged)?\/reserve\.tmp|\.touch)$/,
@@ -43,7 +40,7 @@ const SAFE = [
 ]
 /** Files of etcd or quorate whose first bytes tell whether they are encrypted. */
 const MARKED =
-  /^(?:snap(?:\.damaged)?\/(?:tmp-.*|db|.*\.(?:snap|checkpoint|broken|snap\.db))|first-state\.db)(?:\.part)?$/
+  /^(?:snap(?:\.damaged)?\/(?:tmp-.*|db|.*\.(?:snap|checkpoint|broken|snap\.db))|first-state\.db|setting-aside)(?:\.part)?$/
 /** Directories whose files are looked at one by one. */
 const OWN_DIRECTORY = /^(?:\.touch|(?:store(?:\.next)?|wal|snap)(?:\.sealing|\.broken|\.damaged)?)$/
 
@@ -60,8 +57,10 @@ export async function sealKeptFiles(
   sealer: Sealer,
   onProgress: () => void,
 ): Promise<void> {
-  for (const directory of [directories.memberDir, directories.snapDir, directories.walDir]) {
-    for (const name of await fs.list(directory)) if (DISPOSABLE.test(name)) await fs.remove(`${directory}/${name}`)
+  for (const directory of [directories.memberDir, directories.snapDir]) {
+    for (const name of await fs.list(directory)) {
+      if (DISPOSABLE.test(ownPathOf(directories, `${directory}/${name}`))) await fs.remove(`${directory}/${name}`)
+    }
     await fs.syncDirectory(directory)
   }
   for await (const path of keptFiles(fs, directories)) await sealFile(fs, path, sealer, onProgress)
@@ -80,16 +79,16 @@ export async function checkFiles(
   const { snapDir } = directories
   const paths: string[] = []
   let count = 0
-  for await (const { path, isKept } of unencrypted(fs, directories)) {
+  for await (const { path, ownPath } of unencrypted(fs, directories)) {
     onProgress()
     try {
-      if (resolve(dirname(path)) === resolve(snapDir) && ABANDONED.test(basename(path))) {
+      if (dirname(ownPath) === 'snap' && isAbandonedDatabase(basename(path))) {
         await fs.remove(path)
         await fs.syncDirectory(snapDir)
         logger.info('removed an unfinished database of etcd', { path })
         continue
       }
-      if (isKept) {
+      if (isKeptFile(ownPath)) {
         await sealFile(fs, path, sealer, onProgress)
         continue
       }
@@ -104,45 +103,51 @@ export async function checkFiles(
 
 interface Unencrypted {
   readonly path: string
-  readonly isKept: boolean
+  /** Result of `ownPathOf`; '' for a directory. */
+  readonly ownPath: string
 }
+
+/** Returns the path that an entry would have in the member's directory; '' for one that is not the member's. */
+function ownPathOf(directories: MemberDirectories, path: string, isDirectory = false): string {
+  const place = logPlaces(directories).findIndex((directory) => resolve(directory) === resolve(dirname(path)))
+  if (place >= 0 && !isDirectory && isOwnPath('wal', basename(path)))
+    return `${place === 0 ? 'wal' : 'wal.damaged'}/${basename(path)}`
+  const ownPath = relative(directories.memberDir, path).replaceAll(sep, '/')
+  // A log in `member/wal` is a leftover when the member has its own elsewhere.
+  const isLeftover = /^wal(?:\/|$)/.test(ownPath) && !hasUsualLog(directories)
+  return !isLeftover && isOwnPath('member', ownPath, isDirectory) ? ownPath : ''
+}
+
+/** Returns the directory of the log, and then those for a log that was set aside. */
+const logPlaces = ({ walDir }: MemberDirectories): string[] => [walDir, ...Object.values(damagedPlaces(walDir, 'wal'))]
+
+const isKeptFile = (ownPath: string): boolean =>
+  (KEPT_DIRECTORY.test(ownPath) || KEPT_FILE.test(ownPath)) && !ownPath.endsWith(UNFINISHED)
 
 /** Yields the files that are not known to be encrypted or without data. A foreign directory counts as one file. */
 async function* unencrypted(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<Unencrypted> {
-  const [memberDir, walDir] = [resolve(directories.memberDir), resolve(directories.walDir)]
-  const dataDir = dirname(memberDir)
-  const roots = [dataDir, memberDir, walDir, `${walDir}.damaged`]
+  const dataDir = dirname(resolve(directories.memberDir))
+  const roots = [dataDir, directories.memberDir, ...logPlaces(directories)].map((root) => resolve(root))
   const seen = new Set<string>()
-  /** Returns the path that the file would have in the member's directory; '' for a file that does not belong there. */
-  const ownPathOf = (path: string): string => {
-    for (const ending of ['', '.damaged'])
-      if (dirname(path) === walDir + ending) return `wal${ending}/${basename(path)}`
-    const ownPath = relative(memberDir, path).replaceAll(sep, '/')
-    // A log in `member/wal` is a leftover when the member has its own elsewhere.
-    return /^(?:\.\.|wal)(?:\/|$)/.test(ownPath) ? '' : ownPath
-  }
-  async function* visit(directory: string, isInKept: boolean): AsyncGenerator<Unencrypted> {
+  async function* visit(directory: string): AsyncGenerator<Unencrypted> {
     if (seen.has(directory)) return
     seen.add(directory)
-    const hasKept = [memberDir, resolve(directories.snapDir), walDir].includes(directory)
     for (const name of (await namesIn(fs, directory)) ?? []) {
       const path = resolve(directory, name)
-      const ownPath = ownPathOf(path)
-      const isKept = isInKept || directory === `${walDir}.damaged` || (hasKept && KEPT.test(name))
       const names = await namesIn(fs, path)
+      const ownPath = ownPathOf(directories, path, names !== undefined)
       if (names !== undefined) {
         const isOwn = OWN_DIRECTORY.test(ownPath) || roots.some((root) => (root + sep).startsWith(path + sep))
-        if (isOwn || isKept) yield* visit(path, isKept)
+        if (isOwn || KEPT_DIRECTORY.test(`${ownPath}/`)) yield* visit(path)
         // `fixtures` holds the certificates of --auto-tls.
-        else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, isKept }
+        else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, ownPath: '' }
       } else if (!SAFE.some((pattern) => pattern.test(ownPath))) {
-        const isMarked = isKept || MARKED.test(ownPath)
-        if (!isMarked || !(await isEncryptedFile(fs, path)))
-          yield { path, isKept: isKept && !name.endsWith(UNFINISHED) }
+        const isMarked = isKeptFile(ownPath) || MARKED.test(ownPath)
+        if (!isMarked || !(await isEncryptedFile(fs, path))) yield { path, ownPath }
       }
     }
   }
-  for (const root of roots) yield* visit(root, false)
+  for (const root of roots) yield* visit(root)
 }
 
 /** Returns undefined for a file, and for a directory that cannot be read, except for that of a mounted volume. */
@@ -167,17 +172,25 @@ async function sealFile(fs: FileSystem, path: string, sealer: Sealer, onProgress
 }
 
 /** Yields the paths of all kept files. */
-export async function* keptFiles(
-  fs: FileSystem,
-  { memberDir, snapDir, walDir }: MemberDirectories,
-): AsyncGenerator<string> {
-  const kept = new Set<string>()
-  for (const directory of [memberDir, snapDir, walDir]) {
-    for (const name of await fs.list(directory)) if (KEPT.test(name)) kept.add(`${directory}/${name}`)
+export async function* keptFiles(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<string> {
+  const seen = new Set<string>()
+  async function* visit(directory: string): AsyncGenerator<string> {
+    if (seen.has(resolve(directory))) return
+    seen.add(resolve(directory))
+    for (const name of (await namesUnlessFile(fs, directory)) ?? []) {
+      const path = `${directory}/${name}`
+      if (ownPathOf(directories, path, true) !== '') yield* visit(path)
+      else if (isKeptFile(ownPathOf(directories, path)) && (await namesUnlessFile(fs, path)) === undefined) yield path
+    }
   }
-  if (await fs.exists(`${walDir}.damaged`)) kept.add(`${walDir}.damaged`)
-  for (const root of kept) yield* filesUnder(fs, root)
+  for (const root of [directories.memberDir, ...logPlaces(directories)]) yield* visit(root)
 }
+
+const namesUnlessFile = (fs: FileSystem, path: string): Promise<string[] | undefined> =>
+  fs.list(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOTDIR') throw error
+    return undefined
+  })
 
 /**
  * Writes the plain content of the sealed files at or under `from` to the same relative paths at `to`. Returns their
@@ -201,9 +214,7 @@ export async function unsealFiles(fs: FileSystem, from: string, to: string, seal
 
 async function* filesUnder(fs: FileSystem, path: string): AsyncGenerator<string> {
   if (path.endsWith(UNFINISHED) || basename(path) === 'lost+found') return
-  const names = await fs.list(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOTDIR') throw error
-  })
+  const names = await namesUnlessFile(fs, path)
   if (names === undefined) yield path
   else for (const name of names) yield* filesUnder(fs, `${path}/${name}`)
 }

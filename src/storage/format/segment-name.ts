@@ -1,4 +1,4 @@
-// Names of segments: `<sequence, 16 hex>-<index of the first entry it may hold, 16 hex>.wal`.
+// Names of the log's files. A segment is `<sequence, 16 hex>-<index of the first entry it may hold, 16 hex>.wal`.
 
 export interface SegmentName {
   readonly name: string
@@ -17,6 +17,25 @@ const parseSegmentName = (name: string): SegmentName | undefined => {
   const index = Number.parseInt(match[2]!, 16)
   return Number.isSafeInteger(sequence) && Number.isSafeInteger(index) ? { name, sequence, index } : undefined
 }
+
+export const isSegment = (name: string): boolean => parseSegmentName(name) !== undefined
+
+const isSegmentWith = (ending: string, name: string): boolean =>
+  name.endsWith(ending) && isSegment(name.slice(0, -ending.length))
+
+/** Name of the copy of a segment whose torn tail was cut off, as in etcd. */
+export const brokenSegmentName = (segment: string): string => `${segment}.broken`
+export const isBrokenSegment = (name: string): boolean => isSegmentWith('.broken', name)
+
+/** Name of a segment that is not in use yet, as in etcd. */
+export const preparedSegmentName = (sequence: number): string => `${sequence % 2}.tmp`
+/** Name of a segment that is being removed. */
+export const removedSegmentName = (segment: string): string => `${segment}.tmp`
+/** Name of the unfinished encrypted copy of a log. */
+export const SEALED_SEGMENT = 'sealed.tmp'
+/** Recognises these three sorts, which a start removes. */
+export const isLogTemporary = (name: string): boolean =>
+  /^[01]\.tmp$/.test(name) || isSegmentWith('.tmp', name) || name === SEALED_SEGMENT
 
 /** Returns all segments among `names`, in order. */
 export const segmentsOf = (names: readonly string[]): SegmentName[] =>

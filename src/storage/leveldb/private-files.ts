@@ -7,7 +7,9 @@ import { chmod, lstat, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { closedMode } from '../../env/index.js'
 
-const LEVEL_FILE = /^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|ldb|sst))$/
+/** Recognises LevelDB's files, and those that a repair adds (store-check.ts). */
+export const isLevelFile = (name: string): boolean =>
+  /^(?:CURRENT(?:\.new)?|LOCK|LOG(?:\.old)?|MANIFEST-\d{6,}|\d{6,}\.(?:log(?:\.broken)?|ldb|sst|dbtmp))$/.test(name)
 
 /** No method fails: files vanish meanwhile, and some volumes have no modes or belong to another user. */
 export class PrivateFiles {
@@ -47,7 +49,7 @@ export class PrivateFiles {
   }
 
   async #closeFile(name: string): Promise<void> {
-    if (!LEVEL_FILE.test(name)) return
+    if (!isLevelFile(name)) return
     const path = join(this.#directory, name)
     const found = await lstat(path).catch(ignore)
     // A link leads to a store that is only read (level-copy.ts).

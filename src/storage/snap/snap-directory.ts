@@ -23,9 +23,34 @@ export interface SnapFileName {
 /** Term first, then index: names sort by age, since a later snapshot never has a smaller term. */
 export const snapFileName = (term: number, index: number, kind: SnapKind = 'snap'): string =>
   `${hex16(term)}-${hex16(index)}.${kind}`
+const SNAP_FILE = /^([0-9a-f]{16})-([0-9a-f]{16})\.(snap|checkpoint)$/
+export const isSnapFile = (name: string): boolean => SNAP_FILE.exec(name)?.[3] === 'snap'
 
 /** Name of the database that etcd received with the snapshot at `index`, until it replaces etcd's own. */
 export const receivedDatabaseName = (index: number): string => `${hex16(index)}.snap.db`
+export const isReceivedDatabase = (name: string): boolean => /^[0-9a-f]{16}\.snap\.db$/.test(name)
+
+const isDatabase = (name: string): boolean => name === 'db' || isReceivedDatabase(name)
+
+/** Name of a file while it is written. Every etcd removes files whose names begin with "tmp" when it starts. */
+const temporaryName = (name: string): string => `tmp-${name}`
+/** Name of the database that arrives from an etcd member. */
+export const ARRIVING_DATABASE = temporaryName('received.db')
+/** Recognises these, the unfinished files of `leaveDatabase`, and a database that etcd was receiving. */
+export const isSnapTemporary = (name: string): boolean => {
+  const final = /^tmp-(.+)$/.exec(name)?.[1] ?? ''
+  return SNAP_FILE.test(final) || isDatabase(final) || name === ARRIVING_DATABASE || /^tmp\d{1,10}$/.test(name)
+}
+
+/** Recognises a copy that etcd leaves when it is killed while it defragments or receives a snapshot. */
+export const isAbandonedDatabase = (name: string): boolean => /^(?:db\.tmp(?:\.\d{1,10})?|tmp\d{1,10})$/.test(name)
+
+/** Recognises all files of the directory: also corrupt snapshots, and databases that a restore or import is writing. */
+export const isSnapDirectoryFile = (name: string): boolean =>
+  SNAP_FILE.test(name.replace(/\.broken$/, '')) ||
+  isDatabase(name.replace(/\.part$/, '')) ||
+  isSnapTemporary(name) ||
+  isAbandonedDatabase(name)
 
 /** Lists snapshots, newest first; names that do not parse are left out. */
 export const listSnapFiles = async (
@@ -35,7 +60,7 @@ export const listSnapFiles = async (
 ): Promise<SnapFileName[]> => {
   const files: SnapFileName[] = []
   for (const name of (await fs.list(directory)).reverse()) {
-    const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.(\w+)$/.exec(name)
+    const match = SNAP_FILE.exec(name)
     if (match?.[3] !== kind) continue
     const file = { kind, name, term: Number.parseInt(match[1]!, 16), index: Number.parseInt(match[2]!, 16) }
     if (Number.isSafeInteger(file.term) && Number.isSafeInteger(file.index)) files.push(file)
@@ -55,8 +80,7 @@ export const saveSnapFile = async (
   kind: SnapKind = 'snap',
 ): Promise<void> => {
   const name = snapFileName(snapshot.term, snapshot.index, kind)
-  // Every etcd removes files whose names begin with "tmp" when it starts.
-  const temporary = `${directory}/tmp-${name}`
+  const temporary = `${directory}/${temporaryName(name)}`
   await fs.makeDirectory(directory)
   const bytes = encodeSnapFile(snapshot)
   await replaceFile(fs, `${directory}/${name}`, fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, temporary)
@@ -127,8 +151,8 @@ export const purgeSnapFiles = async (
 ): Promise<string[]> => {
   if (max === 0) return []
   const names = await fs.list(directory)
-  const doomed = ['.snap', '.snap.db'].flatMap((suffix) => {
-    const matching = names.filter((name) => name.endsWith(suffix))
+  const doomed = [isSnapFile, isReceivedDatabase].flatMap((isOfKind) => {
+    const matching = names.filter(isOfKind)
     return matching.slice(0, Math.max(0, matching.length - max)).filter((name) => name !== needed)
   })
   for (const name of doomed) await fs.remove(`${directory}/${name}`)

@@ -2,14 +2,7 @@
 
 import { dirname } from 'node:path'
 import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.js'
-import {
-  type FileHandle,
-  type FileSystem,
-  LOG_RESERVE_FILE,
-  type RecoveredLog,
-  isDiskFull,
-  replaceFile,
-} from '../../env/index.js'
+import { type FileHandle, type FileSystem, type RecoveredLog, isDiskFull, replaceFile } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { removeCheckpoints } from '../snap/snap-directory.js'
 import { WalCorrupt } from '../format/errors.js'
@@ -18,7 +11,16 @@ import { RecordType } from './frame.js'
 import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from '../format/messages.js'
 import { RecordBuffer } from './record-buffer.js'
 import { recover, recoverFromSnapshot, type Recovery, type TornTail } from './recover.js'
-import { newestRun, segmentName, segmentsOf, type SegmentName } from '../format/segment-name.js'
+import {
+  type SegmentName,
+  brokenSegmentName,
+  isLogTemporary,
+  isSegment,
+  newestRun,
+  preparedSegmentName,
+  segmentName,
+  segmentsOf,
+} from '../format/segment-name.js'
 import { SEGMENT_BYTES, Wal, type LockedSegment, type WalOptions } from './wal.js'
 
 /** Bytes filled with zeros at a start: takes 10 to 30 ms, and gives room for some ten thousand small writes. */
@@ -32,7 +34,7 @@ export interface OpenedWal {
 
 /** Tells whether the directory holds a log, which decides between first start and restart. */
 export const hasWal = async (fs: FileSystem, directory: string): Promise<boolean> =>
-  (await fs.list(directory)).some((name) => name.endsWith('.wal'))
+  (await fs.list(directory)).some(isSegment)
 
 /**
  * Creates a log with the head of its first segment, atomically: the segment gets its name when it is durable. Differs:
@@ -66,7 +68,7 @@ export const createWal = async (
     await makeRoom(file, 0, options)
     await file.write(records.view(), 0)
   }
-  await replaceFile(fs, path, writeHead, `${directory}/0.tmp`)
+  await replaceFile(fs, path, writeHead, `${directory}/${preparedSegmentName(0)}`)
   const lock = await fs.lock(path)
   let file: FileHandle | undefined
   try {
@@ -113,8 +115,7 @@ export const openWal = async (
   let file: FileHandle | undefined
   try {
     // Remove prepared segments that a crash left behind.
-    const left = names.filter((name) => name.endsWith('.tmp') && name !== LOG_RESERVE_FILE)
-    for (const name of left) await fs.remove(`${directory}/${name}`)
+    for (const name of names.filter(isLogTemporary)) await fs.remove(`${directory}/${name}`)
     const recovery = await recoverFromSnapshot(fs, directory, segments, snapDirectory, options.logger, startMax)
     const lastPath = `${directory}/${segments.at(-1)!.name}`
     if (recovery.tail !== undefined) await keepBroken(fs, recovery.tail, options)
@@ -209,12 +210,12 @@ const keepBroken = async (
   { logger }: Pick<WalOptions, 'logger'>,
 ): Promise<void> => {
   try {
-    await fs.copy(path, `${path}.broken`)
+    await fs.copy(path, brokenSegmentName(path))
     await fs.syncDirectory(dirname(path))
   } catch (error) {
     if (!isDiskFull(error)) throw error
     // A full disk tears writes itself, and the torn part was never acknowledged.
-    await fs.remove(`${path}.broken`)
+    await fs.remove(brokenSegmentName(path))
     logger.warn('no disk space for a copy of the torn WAL segment', { path, error })
   }
   logger.info('repaired WAL', { path, offset, error: reason })

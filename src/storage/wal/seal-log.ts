@@ -13,7 +13,7 @@ import { decodeEntry } from '../format/messages.js'
 import { RecordBuffer } from './record-buffer.js'
 import { recover } from './recover.js'
 import { SealedEntries } from './sealed-entries.js'
-import { type SegmentName, newestRun, segmentName, segmentsOf } from '../format/segment-name.js'
+import { SEALED_SEGMENT, type SegmentName, newestRun, segmentName, segmentsOf } from '../format/segment-name.js'
 import { readSegment } from './segment-reader.js'
 import type { WalOptions } from './wal.js'
 
@@ -36,7 +36,12 @@ export async function sealLog(
   const copy = async (segments: readonly SegmentName[]): Promise<void> => {
     const path = `${directory}/${segmentName(run.at(-1)!.sequence + 2, segments[0]!.index)}`
     try {
-      await replaceFile(fs, path, (file) => copyRecords(fs, segments.map(pathOf), file), `${directory}/sealed.tmp`)
+      await replaceFile(
+        fs,
+        path,
+        (file) => copyRecords(fs, segments.map(pathOf), file),
+        `${directory}/${SEALED_SEGMENT}`,
+      )
     } catch (error) {
       if (!(error instanceof WalCorrupt)) throw error
       const later = segments.filter((segment) => pathOf(segment) > error.path)

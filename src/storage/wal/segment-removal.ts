@@ -3,9 +3,7 @@
 // 0.5 ms while the files were shortened by 1 MB at a time.
 
 import type { FileSystem } from '../../env/index.js'
-
-/** Ending of a segment that is being removed; a start deletes all files with it. */
-const REMOVED = '.tmp'
+import { removedSegmentName } from '../format/segment-name.js'
 
 /**
  * Removes the segments `names` in `directory`, which are neither open nor needed. `pieceBytes` is the number of bytes
@@ -18,7 +16,7 @@ export const removeSegments = async (
   pieceBytes: number,
 ): Promise<void> => {
   if (names.length === 0) return
-  const pathOf = (name: string): string => `${directory}/${name}${REMOVED}`
+  const pathOf = (name: string): string => `${directory}/${removedSegmentName(name)}`
   for (const name of names) await fs.rename(`${directory}/${name}`, pathOf(name))
   // Sync the new names: under its old name a shortened file would look like a corrupt segment.
   await fs.syncDirectory(directory)

@@ -20,7 +20,7 @@ import { RecordType } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
-import { type SegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
+import { type SegmentName, preparedSegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
 
@@ -525,7 +525,7 @@ export class Wal implements LogStorage {
 
   #prepareNext(): NextSegment {
     const nextSequence = this.#segments.at(-1)!.sequence + 1
-    return new NextSegment(this.#fs, `${this.#directory}/${nextSequence % 2}.tmp`, this.#segmentBytes)
+    return new NextSegment(this.#fs, `${this.#directory}/${preparedSegmentName(nextSequence)}`, this.#segmentBytes)
   }
 
   #fail(cause: unknown): void {

@@ -19,6 +19,7 @@ import { FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/for
 import { interruptible } from './common/interruption.js'
 import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
 import { readSnapshotFile } from './common/snapshot-file.js'
+import { ownIn } from '../../storage/index.js'
 
 const FLAGS = [
   FORMAT_FLAG,
@@ -126,7 +127,7 @@ async function withMember<T>(
     } finally {
       release()
       for (const name of STORE_DIRECTORIES)
-        if (await fs.exists(`${memberDir}/${name}`)) await giveToOwner(`${memberDir}/${name}`)
+        if (await fs.exists(`${memberDir}/${name}`)) await giveToOwner(`${memberDir}/${name}`, ownIn('store'))
     }
   })
 }

@@ -12,6 +12,7 @@ import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
 import { GLOBAL_FLAGS, givenEndpoints, serversOf } from './etcdctl/global-flags.js'
 import { salvage } from './snapshot-salvage.js'
+import { ownIn } from '../../storage/index.js'
 
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
@@ -97,7 +98,7 @@ const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Pr
   }
   const { path, sizeBytes } = await leaveDatabaseIn(parts, flags.text('data-dir'), walDir)
   for (const directory of ['snap', ...STORE_DIRECTORIES])
-    await giveToOwner(`${memberDir}/${directory}`).catch(ifMissing)
+    await giveToOwner(`${memberDir}/${directory}`, ownIn(directory === 'snap' ? 'snap' : 'store')).catch(ifMissing)
   process.stdout.write(`Wrote ${path}, ${sizeBytes} bytes: etcd can go on in this directory\n`)
 }
 

@@ -13,6 +13,7 @@ import { JSON_FLAG, wantsJson } from './common/format.js'
 import { ProgressLine } from './common/progress.js'
 import { ReadProgress, type SizedFile } from './common/read-progress.js'
 import { CommandFailed, type Subcommand, badArguments, refuseArguments, runSubcommand } from './common/run.js'
+import { ownIn } from '../../storage/index.js'
 
 const command: Subcommand = {
   usage: '--data-dir {dir} [--data-dir {dir} ...] [flags]',
@@ -52,7 +53,7 @@ const command: Subcommand = {
       // LevelDB rewrites some of its files when it opens a store.
       for (const directory of STORE_DIRECTORIES) {
         const path = `${dataDir}/member/${directory}`
-        if (await fs.exists(path)) await giveToOwner(path)
+        if (await fs.exists(path)) await giveToOwner(path, ownIn('store'))
       }
     }
     const findings = dirs.flatMap((dir) => dir.findings)

@@ -67,6 +67,7 @@ export function createServer(name: string, host: Host, settings: ServerSettings)
         disk: missing,
         files: missing,
         closeToOthers: missing,
+        hold: missing,
       },
       busyPoll: { begin: () => undefined, end: () => undefined },
       lookup: async (hostname) => hostname,

@@ -151,6 +151,7 @@ export class Disks {
           ...(await this.of(path).directories.disk(path)),
           device: this.all.indexOf(this.of(path)),
         })),
+      hold: (path) => this.of(path).directories.hold(path),
       files: (path) => this.of(path).directories.files(path),
     }
     const openCatalogue = async (path: string): Promise<Backend> => {

@@ -25,6 +25,7 @@ import {
   type LeafRow,
   SalvagedStore,
   encodeRevisionKey,
+  isSegment,
   planSnapshotFile,
   salvageLog,
   storeMismatch,
@@ -83,7 +84,7 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   const memberDir = `${dataDir}/member`
   const keyring = await Keyring.read(options.fs, memberDir, keys)
   const fs = keyring === undefined ? options.fs : sealedFileSystem(options.fs, keyring)
-  const segment = (await fs.list(walDir)).findLast((name) => name.endsWith('.wal'))
+  const segment = (await fs.list(walDir)).findLast(isSegment)
   const lock = segment === undefined ? undefined : await fs.lock(`${walDir}/${segment}`)
   const stores: SalvagedStore[] = []
   try {

@@ -1,14 +1,24 @@
 // Sets the data of a replaced member aside: one copy is kept as `*.damaged` if the disk also has room for the new
 // data.
+//
+// A store moves as a whole. The directories of the log and the snapshots stay, and their files move one by one: such a
+// directory may be a mount point or a link, lie in a directory of root, or hold the operator's files.
 
+import { dirname } from 'node:path'
 import type { ServerConfig } from '../../config/index.js'
-import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../../env/index.js'
+import { type FileSystem, LOG_RESERVE_FILE, type Logger, STORE_DIRECTORIES } from '../../../env/index.js'
 import type { Directories } from '../../../host/index.js'
+import {
+  SETTING_ASIDE_FILE,
+  damagedPlaces,
+  hasUsualLog,
+  isOwnPath,
+  listFiles,
+  removeOwnFiles,
+} from '../../../storage/index.js'
 
 /** The new data will be about as large as the old data, and grows. */
 const ROOM_FACTOR = 2
-/** This entry belongs to a volume that is mounted at the directory, so it is never removed. */
-const LOST_AND_FOUND = 'lost+found'
 
 export interface OldDataParts {
   readonly fs: FileSystem
@@ -16,50 +26,106 @@ export interface OldDataParts {
   readonly logger: Logger
 }
 
+interface OldFiles {
+  readonly dir: string
+  readonly kind: 'wal' | 'snap'
+  /** Directories for the copy. The first that a rename can reach gets it. */
+  readonly places: readonly string[]
+}
+
 /** Clears the directories of the log, the snapshots and the store. It can be repeated after an interruption. */
 export async function setOldDataAside(
-  { memberDir, snapDir, walDir }: Pick<ServerConfig, 'memberDir' | 'snapDir' | 'walDir'>,
-  { fs, directories, logger }: OldDataParts,
+  config: Pick<ServerConfig, 'memberDir' | 'snapDir' | 'walDir'>,
+  parts: OldDataParts,
 ): Promise<void> {
-  const dirs = [...STORE_DIRECTORIES.map((directory) => `${memberDir}/${directory}`), snapDir, walDir]
-  for (const dir of dirs) {
-    if (!(await fs.exists(dir))) continue
-    const kept = `${dir}.damaged`
-    await fs.removeTree(kept)
-    const hasRoom = (await directories.freeBytes(dir)) >= ROOM_FACTOR * (await sizeOf(fs, dir))
-    const isKept = hasRoom && (await unlessMounted(fs.rename(dir, kept)))
-    if (!isKept) await remove(fs, dir)
-    await fs.syncDirectory(dir.slice(0, dir.lastIndexOf('/')))
-    if (isKept) logger.warn('set old data aside', { path: kept })
-    else logger.warn('removed old data, which could not be kept', { path: dir, 'has-room': hasRoom })
+  const { memberDir, snapDir, walDir } = config
+  const { fs } = parts
+  for (const name of STORE_DIRECTORIES) await moveStore(`${memberDir}/${name}`, parts)
+  const [snap, wal] = [damagedPlaces(snapDir, 'snap'), damagedPlaces(walDir, 'wal')]
+  const all: OldFiles[] = [
+    { dir: snapDir, kind: 'snap', places: [snap.beside, snap.inside] },
+    { dir: walDir, kind: 'wal', places: hasUsualLog(config) ? [wal.beside, wal.inside] : [wal.inside] },
+  ]
+  // Without this mark, a repeated call would take the first half of the new copy for an older one.
+  const mark = `${memberDir}/${SETTING_ASIDE_FILE}`
+  if (!(await fs.exists(mark))) {
+    for (const old of all) if ((await namesOf(fs, old)).length > 0) await removeOlderCopy(fs, old)
+    await (await fs.open(mark, 'create')).close()
+  }
+  await fs.syncDirectory(memberDir)
+  for (const old of all) await moveFiles(old, parts)
+  await fs.remove(mark)
+  await fs.syncDirectory(memberDir)
+}
+
+async function moveStore(dir: string, parts: OldDataParts): Promise<void> {
+  const { fs, logger } = parts
+  if (!(await fs.exists(dir))) return
+  const kept = `${dir}.damaged`
+  await fs.removeTree(kept)
+  await fs.syncDirectory(dirname(dir))
+  const hasRoom = await hasRoomFor(dir, await fs.list(dir), parts)
+  // A volume may be mounted at the directory.
+  const isKept = hasRoom && (await unless('EBUSY', fs.rename(dir, kept)))
+  if (!isKept && !(await unless('EBUSY', removeOwnFiles(fs, dir, 'store')))) await fs.syncDirectory(dir)
+  await fs.syncDirectory(dirname(dir))
+  report(logger, dir, isKept ? kept : undefined, hasRoom)
+}
+
+async function removeOlderCopy(fs: FileSystem, { kind, places }: OldFiles): Promise<void> {
+  for (const place of places) {
+    await removeOwnFiles(fs, place, kind)
+    await fs.syncDirectory(dirname(place))
   }
 }
 
-async function remove(fs: FileSystem, dir: string): Promise<void> {
-  const names = await fs.list(dir)
-  for (const name of names) if (name !== LOST_AND_FOUND) await fs.removeTree(`${dir}/${name}`)
-  if (!names.includes(LOST_AND_FOUND)) await unlessMounted(fs.removeTree(dir))
+async function moveFiles(old: OldFiles, parts: OldDataParts): Promise<void> {
+  const { fs, logger } = parts
+  const { dir, kind, places } = old
+  const names = await namesOf(fs, old)
+  if (names.length === 0) return
+  // The oldest segment goes first, durably: a log without its end would look complete.
+  const forEach = async (change: (name: string) => Promise<void>): Promise<void> => {
+    for (const name of names) await change(name).then(() => fs.syncDirectory(dir))
+  }
+  const hasRoom = await hasRoomFor(dir, names, parts)
+  for (const place of hasRoom ? places : []) {
+    await fs.makeDirectory(place)
+    const move = (name: string): Promise<void> =>
+      fs.rename(`${dir}/${name}`, `${place}/${name}`).then(() => fs.syncDirectory(place))
+    if (await unless('EXDEV', forEach(move))) return report(logger, dir, place, hasRoom)
+    await removeOwnFiles(fs, place, kind)
+  }
+  await forEach((name) => fs.remove(`${dir}/${name}`))
+  report(logger, dir, undefined, hasRoom)
 }
 
-/** Returns false if a volume is mounted at the directory, which then cannot be moved. */
-async function unlessMounted(change: Promise<void>): Promise<boolean> {
+/** The reserve holds no data, and the new log needs it too. */
+const namesOf = (fs: FileSystem, { dir, kind }: OldFiles): Promise<string[]> =>
+  listFiles(fs, dir, (name) => name !== LOG_RESERVE_FILE && isOwnPath(kind, name))
+
+function report(logger: Logger, dir: string, kept: string | undefined, hasRoom: boolean): void {
+  if (kept !== undefined) logger.warn('set old data aside', { path: kept })
+  else logger.warn('removed old data, which could not be kept', { path: dir, 'has-room': hasRoom })
+}
+
+/** Returns false if the change fails with `code`. */
+async function unless(code: string, change: Promise<void>): Promise<boolean> {
   try {
     await change
     return true
   } catch (error) {
-    if ((error as { readonly code?: unknown }).code === 'EBUSY') return false
+    if ((error as { readonly code?: unknown }).code === code) return false
     throw error
   }
 }
 
-/** Size of the files directly in the directory. */
-async function sizeOf(fs: FileSystem, directory: string): Promise<number> {
+async function hasRoomFor(dir: string, names: readonly string[], { fs, directories }: OldDataParts): Promise<boolean> {
   let bytes = 0
-  for (const name of await fs.list(directory)) {
-    if (name.endsWith('.damaged')) continue
-    const file = await fs.open(`${directory}/${name}`, 'read').catch(() => undefined)
+  for (const name of names) {
+    const file = await fs.open(`${dir}/${name}`, 'read').catch(() => undefined)
     bytes += (await file?.sizeBytes()) ?? 0
     await file?.close()
   }
-  return bytes
+  return (await directories.freeBytes(dir)) >= ROOM_FACTOR * bytes
 }

@@ -16,6 +16,7 @@ export const lacks = {
   shell: onWindows('Windows runs no shell scripts'),
   posixErrors: onWindows('Windows names this error differently'),
   unlink: onWindows('Windows may keep the name of a deleted file while it is open'),
+  directoryMoves: onWindows('Windows moves no directory that has open files'),
   powerShell: underWine('Wine has no PowerShell'),
   fetch: underWine("Node.js' fetch cannot connect under Wine"),
   longWritev: underWine('Wine cannot send more than 1,024 buffers at once'),

@@ -1,0 +1,74 @@
+// Keeps a member from changing directories that an operator has put in the place of its own, as many guides to a
+// restore do before the old process has ended. The files there have our names, so only the directory tells them apart.
+//
+// Open files are not affected: they have moved with their directory. The member does not exit at once either, because a
+// supervisor would start it on a directory that is half restored.
+
+import type { FileSystem, Logger } from '../../env/index.js'
+import type { Directories, HeldDirectory } from '../../host/index.js'
+
+export class HeldDirectories {
+  readonly #directories: Pick<Directories, 'hold'>
+  readonly #logger: Logger
+  readonly #held = new Map<string, HeldDirectory>()
+  /** Directory that the last check has found replaced. */
+  #replaced: string | undefined
+
+  constructor(directories: Pick<Directories, 'hold'>, logger: Logger) {
+    this.#directories = directories
+    this.#logger = logger
+  }
+
+  /** Takes the directory that is now at `path` for the member's, unless it has one. */
+  async hold(path: string): Promise<void> {
+    const held = this.#held.has(path) ? undefined : await this.#directories.hold(path)
+    if (held !== undefined) this.#held.set(path, held)
+  }
+
+  async close(): Promise<void> {
+    const all = [...this.#held.values()]
+    this.#held.clear()
+    for (const held of all) await held.close()
+  }
+
+  /** Tells whether one of the directories was moved, removed or replaced. */
+  async isReplaced(): Promise<boolean> {
+    for (const [path, held] of this.#held) {
+      if (await held.isInPlace()) continue
+      if (this.#replaced === undefined)
+        this.#logger.warn('a directory of this member was moved or replaced; restart the member', { path })
+      this.#replaced = path
+      return true
+    }
+    this.#replaced = undefined
+    return false
+  }
+
+  /** Returns the error for a change of `path`, after `isReplaced` has resolved with true. */
+  refusal(path: string): Error {
+    return new Error(`cannot change ${path}: ${this.#replaced} was moved or replaced while this member was running`)
+  }
+
+  /** Returns `fs` with a check before each change by path. A removal is skipped, since its file has gone already. */
+  guard(fs: FileSystem): FileSystem {
+    const checked = async <T>(path: string, change: () => Promise<T>): Promise<T> => {
+      if (await this.isReplaced()) throw this.refusal(path)
+      return change()
+    }
+    return {
+      makeDirectory: (path) => checked(path, () => fs.makeDirectory(path)),
+      list: (path) => fs.list(path),
+      exists: (path) => fs.exists(path),
+      readFile: (path) => fs.readFile(path),
+      readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
+      open: (path, how) => (how === 'read' ? fs.open(path, how) : checked(path, () => fs.open(path, how))),
+      touchNow: (path) => (this.#replaced === undefined ? fs.touchNow(path) : undefined),
+      rename: (from, to) => checked(to, () => fs.rename(from, to)),
+      remove: async (path) => ((await this.isReplaced()) ? undefined : fs.remove(path)),
+      removeTree: async (path) => ((await this.isReplaced()) ? undefined : fs.removeTree(path)),
+      copy: (from, to) => checked(to, () => fs.copy(from, to)),
+      syncDirectory: (path) => fs.syncDirectory(path),
+      lock: (path) => fs.lock(path),
+    }
+  }
+}
