@@ -30,6 +30,7 @@ import {
   openDiskStore,
   openWal,
   originOf,
+  ownIn,
   readWal,
   surveyStore,
   writeMark,
@@ -188,8 +189,9 @@ export class DiskDataDir implements DataDir {
   }
 
   async closeToOthers(): Promise<void> {
+    await this.#env.directories.closeToOthers(this.#config.memberDir, ownIn('member'))
     // `snapDir` may be a link.
-    for (const path of [this.#config.memberDir, this.#config.snapDir]) await this.#env.directories.closeToOthers(path)
+    await this.#env.directories.closeToOthers(this.#config.snapDir, ownIn('snap'))
   }
 
   openVersionMark(): Promise<VersionMark> {

@@ -19,6 +19,8 @@ import {
   cutTail,
   finishSealing,
   hasWal,
+  isSnapTemporary,
+  listFiles,
   removeKeyring,
   storeBytesOf,
   withSource,
@@ -27,7 +29,7 @@ import {
 import type { DiskStep, StartStep } from './plan.js'
 import { FIRST_STATE_FILE } from './formation/first-state.js'
 import { removeRecord } from './replacement-record.js'
-import { type DirectorySurvey, isTemporary } from './survey.js'
+import type { DirectorySurvey } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
   /** Encryption of a member with keys; then `fs` is its file system. */
@@ -67,7 +69,7 @@ export async function runDiskStep(
     case 'cut tail':
       return wal?.kind === 'read' && wal.tail !== undefined ? cutTail(fs, wal.tail, parts) : undefined
     case 'clean up':
-      for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)
+      for (const name of await listFiles(fs, snapDir, isSnapTemporary)) await fs.remove(`${snapDir}/${name}`)
       for (const dir of STORE_DIRECTORIES) await finishSealing(fs, `${memberDir}/${dir}`)
       return
     case 'create keyring':

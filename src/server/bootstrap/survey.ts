@@ -21,6 +21,9 @@ import {
   type WalCorrupt,
   hasWal,
   isEncrypted,
+  isSegment,
+  isSnapTemporary,
+  listFiles,
   originOf,
   surveyLog,
 } from '../../storage/index.js'
@@ -127,7 +130,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
     origin: await surveyOrigin(fs, directory, slot, logs.wal, parts.originOf ?? originOf),
     isLogAlone: logs.log === 'present' && walDir !== `${memberDir}/wal` && !hasState,
     inUse: await holderOf(fs, walDir),
-    hasLeftovers: (await fs.list(snapDir)).some(isTemporary) || (await hasPlainStore(fs, memberDir)),
+    hasLeftovers: (await listFiles(fs, snapDir, isSnapTemporary)).length > 0 || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',
     store: stores.state,
     receivedIndex: stores.received?.index,
@@ -164,9 +167,6 @@ async function surveyLogs(
   if (logs.wal?.kind === 'corrupt') return { ...logs, database: { kind: 'unknown', error: logs.wal.error } }
   return { ...logs, database: await surveyDatabase(fs, directory, file, recovered, stores) }
 }
-
-/** Every etcd too removes these files from the snapshot directory when it starts. */
-export const isTemporary = (name: string): boolean => name.startsWith('tmp')
 
 interface Stores {
   readonly state: StoreState
@@ -218,7 +218,7 @@ async function logStateOf(fs: FileSystem, { memberDir, walDir }: EtcdDirectory):
 
 /** Every program that writes the log holds the lock of its last segment. */
 async function holderOf(fs: FileSystem, walDir: string): Promise<FileLocked | undefined> {
-  const last = (await fs.list(walDir)).findLast((name) => name.endsWith('.wal'))
+  const last = (await fs.list(walDir)).findLast(isSegment)
   try {
     if (last !== undefined) await (await fs.lock(`${walDir}/${last}`)).release()
     return undefined
