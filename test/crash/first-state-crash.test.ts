@@ -2,6 +2,7 @@
 // point, a start finds either no log and no row of the backup, or the log and the whole state.
 //
 // Runs: computing
+import assert from 'node:assert/strict'
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
@@ -24,6 +25,7 @@ import {
 } from '#src/storage/index.js'
 import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 import { SimDirectories } from '../support/sim-directories.js'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
 
 t.setTimeout(0)
 
@@ -77,7 +79,7 @@ class Machine {
   }
 
   async prepare(bytes: Uint8Array): Promise<void> {
-    await this.fs.makeDirectory(this.#places.snapDir)
+    await plant(this.fs, foreignInMember(this.#places))
     const file = await this.fs.open(BACKUP, 'create')
     await file.write(bytes, 0)
     await file.syncData()
@@ -108,6 +110,7 @@ class Machine {
   async start(): Promise<{ readonly hadLog: boolean; readonly applied: number; readonly rows: string }> {
     const { fs, directories } = this
     const { walDir, snapDir } = this.#places
+    assert.deepEqual(await changedOf(fs, foreignInMember(this.#places)), [])
     const options = { clock: quickClock(), logger: silentLogger, segmentBytes: 8192 }
     const hadLog = await hasWal(fs, walDir)
     const opened = await openNewest({ directories, logger: silentLogger })

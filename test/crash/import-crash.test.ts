@@ -16,6 +16,7 @@ import { type LeafRow, encodeMemberRow, encodeRevisionKey, openWal } from '#src/
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
 import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
+import { changedOf, foreignInMember, plant as plantFiles } from '#support/storage/foreign-files.js'
 
 t.setTimeout(0)
 
@@ -53,6 +54,7 @@ const dumpRows = async (backend: Backend): Promise<string> => {
 
 class Machine {
   readonly fs: SimFileSystem
+  readonly #places: typeof PLACES
   readonly #stores: SimDirectories
   readonly directories: BackendDirectories
 
@@ -61,6 +63,7 @@ class Machine {
     plant: (directories: BackendDirectories) => BackendDirectories = (directories) => directories,
   ) {
     const random = seededRandom(seed)
+    this.#places = { ...PLACES, walDir: random.pick([PLACES.walDir, '/log']) }
     this.fs = new SimFileSystem({ random })
     this.#stores = new SimDirectories(this.fs, { clock: quickClock(), random })
     this.directories = plant(this.#stores)
@@ -72,13 +75,14 @@ class Machine {
     this.fs.crash({ random, ...(crashAt !== undefined && { crashAt }) })
   }
 
-  prepare(): Promise<void> {
+  async prepare(): Promise<void> {
     const entries = Array.from({ length: APPLIED + 1 }, (_, i) => entry(i + 1))
-    return writeDirectory(this.fs, PLACES, DATABASE_BYTES, entries)
+    await writeDirectory(this.fs, this.#places, DATABASE_BYTES, entries)
+    await plantFiles(this.fs, foreignInMember(this.#places))
   }
 
   import(): Promise<void> {
-    return runDiskSteps(PLACES, this.fs, this.directories)
+    return runDiskSteps(this.#places, this.fs, this.directories)
   }
 
   /** Checks the state after a crash: etcd can continue, or its data is kept elsewhere and a store has it. */
@@ -92,8 +96,12 @@ class Machine {
   }
 
   async finished(expected: string): Promise<string | undefined> {
-    const names = await this.fs.list(MEMBER)
-    if (names.join() !== 'etcd,snap,wal') return `there are ${names.join()}`
+    const foreign = foreignInMember(this.#places)
+    const [changed] = await changedOf(this.fs, foreign)
+    if (changed !== undefined) return `${changed} has changed`
+    const isPlanted = (name: string): boolean => foreign.some((path) => `${path}/`.startsWith(`${MEMBER}/${name}/`))
+    const names = (await this.fs.list(MEMBER)).filter((name) => !isPlanted(name))
+    if (names.join() !== 'etcd') return `there are ${names.join()}`
     const kept = `${MEMBER}/etcd/member`
     if (!DATABASE_BYTES.equals(this.fs.content(`${kept}/snap/db`))) return 'the kept original has changed'
     const { wal, recovered } = await openWal(this.fs, `${kept}/wal`, `${kept}/snap`, WAL_OPTIONS)

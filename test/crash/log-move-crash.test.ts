@@ -14,12 +14,15 @@ import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
 import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
 
 t.setTimeout(0)
 
 const MEMBER = '/data/member'
 const USUAL = directoriesIn(MEMBER)
 const CHOSEN = '/disk2/log'
+const FOREIGN = foreignInMember({ ...USUAL, walDir: CHOSEN })
+const NOTES = `${USUAL.walDir}/notes.wal`
 /** Enough for several segments: a part of them must never count. */
 const ENTRIES = 12
 /** A request of an unknown kind. */
@@ -50,6 +53,7 @@ class Machine {
     await wal.close()
     const segments = (await this.fs.list(USUAL.walDir)).filter((name) => name.endsWith('.wal'))
     if (segments.length < 3) throw new Error(`the log has ${segments.length} segments`)
+    await plant(this.fs, [...FOREIGN, NOTES])
   }
 
   crash(seed: number, crashAt?: number): void {
@@ -66,6 +70,9 @@ class Machine {
     const { entries } = await readWal(this.fs, walDir, USUAL.snapDir, { logger: silentLogger })
     if (entries.length !== ENTRIES) return `${entries.length} entries`
     if (walDir !== USUAL.walDir && (await hasWal(this.fs, USUAL.walDir))) return 'the log is in two places'
+    const [changed] = await changedOf(this.fs, FOREIGN)
+    if (changed !== undefined) return `${changed} has changed`
+    if ((await changedOf(this.fs, [NOTES, `${MEMBER}/wal.moved/notes.wal`])).length > 1) return `${NOTES} is lost`
     const left = (await this.fs.list(MEMBER)).filter((name) => name.startsWith('wal.mov'))
     if (left.includes('wal.moving')) return 'the move is not over'
     const { backend } = await openNewest({ directories: this.#directories, logger: silentLogger })
@@ -100,6 +107,15 @@ for (const next of [CHOSEN, '/disk3/log', USUAL.walDir]) {
     t.ok(moments > 50, `${moments} moments`)
   })
 }
+
+t.test("the operator's files stay in member/wal, and in an earlier wal.moved", async (t) => {
+  const machine = new Machine(1)
+  const earlier = `${MEMBER}/wal.moved/notes`
+  await machine.prepare()
+  await plant(machine.fs, [earlier])
+  await machine.start(CHOSEN)
+  t.same([await changedOf(machine.fs, [NOTES, earlier]), await machine.problem(CHOSEN)], [[], undefined])
+})
 
 t.test('a directory with another log is not modified', async (t) => {
   const machine = new Machine(1)

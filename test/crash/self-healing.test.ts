@@ -14,6 +14,9 @@ import { delay, waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { BackendRow } from '#src/env/index.js'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
+import { directoriesIn } from '#support/server/import.js'
+import { nodeFileSystem } from '#src/host/index.js'
 
 t.setTimeout(0)
 
@@ -55,7 +58,7 @@ const middle = (bytes: Buffer): number => {
 }
 
 const DAMAGE: Readonly<Record<string, (member: ClusterMember) => void | Promise<void>>> = {
-  'the log, in the middle': (member) => flip(filesOf(member, 'wal', /\.wal$/).at(-1), middle),
+  'the log, in the middle': (member) => flip(filesOf(member, 'wal', /-\w{16}\.wal$/).at(-1), middle),
   'the log of the store': (member) => flip(storeFiles(member, /\.log$/).at(-1), (bytes) => endOf(bytes) - 9),
   'a table of the store': async (member) => {
     // A store that came with a snapshot has no table until it is opened again.
@@ -64,9 +67,9 @@ const DAMAGE: Readonly<Record<string, (member: ClusterMember) => void | Promise<
     flip(storeFiles(member, /\.ldb$/).at(-1), middle)
   },
   'an index of the store': (member) => flip(storeFiles(member, /\.idx$/).at(-1), middle),
-  'a snapshot': (member) => flip(filesOf(member, 'snap', /\.snap$/).at(-1), middle),
+  'a snapshot': (member) => flip(filesOf(member, 'snap', /-\w{16}\.snap$/).at(-1), middle),
   'the MANIFEST of the store': (member) => flip(storeFiles(member, /^MANIFEST/).at(-1), middle),
-  'the log, at its end': (member) => flip(filesOf(member, 'wal', /\.wal$/).at(-1), (bytes) => endOf(bytes) - 2),
+  'the log, at its end': (member) => flip(filesOf(member, 'wal', /-\w{16}\.wal$/).at(-1), (bytes) => endOf(bytes) - 2),
 }
 
 const votersOf = async ({ client }: ClusterMember): Promise<string[]> => {
@@ -114,6 +117,8 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+  const foreign = foreignInMember(directoriesIn(join(third.dataDir, 'member')))
+  await plant(nodeFileSystem(), foreign)
   const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20 })
   const writer = workbench.own(ledger.startWriting([first, second]))
   for (const [what, damage] of Object.entries(DAMAGE)) {
@@ -142,6 +147,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const hashes = await cluster.hashes()
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1)
   t.same(await ledger.lostOn(third), [])
+  t.same(await changedOf(nodeFileSystem(), foreign), [])
 })
 
 /** Replaces a value that every member has by another one, with correct checksums. */

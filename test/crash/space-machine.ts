@@ -175,10 +175,14 @@ export class SpaceMachine {
   }
 
   /** Returns the lines that were logged. */
-  async dropOldKeys(): Promise<string[]> {
+  async dropOldKeys(walDir = DIRECTORIES.walDir): Promise<string[]> {
     const lines: string[] = []
     const info = (message: string, fields = {}): void => void lines.push([message, ...Object.values(fields)].join(', '))
-    await new OldDataKeys(this.keyring!, DIRECTORIES, { fs: this.fs, logger: { ...silentLogger, info } }).look()
+    await new OldDataKeys(
+      this.keyring!,
+      { ...DIRECTORIES, walDir },
+      { fs: this.fs, logger: { ...silentLogger, info } },
+    ).look()
     return lines
   }
 

@@ -218,3 +218,20 @@ t.test('an old data key is kept for the log, for kept files, and when its use is
   ])
   t.equal(machine.keyring!.fingerprints.length, 1)
 })
+
+t.test('an old data key is kept for a log in --wal-dir, also once it is set aside', async (t) => {
+  const machine = await filled(true)
+  const { fs } = machine
+  const wal = await createWal(sealedFileSystem(fs, machine.keyring!), '/new', `${MEMBER}/snap`, IDS, WAL_OPTIONS)
+  await wal.append(undefined, [{ term: term(1), index: index(1), type: 0, data: Buffer.of(1) }])
+  await wal.close()
+  await machine.rotate()
+  await machine.defragment()
+  for (const place of ['/log', '/log.damaged', '/log/wal.damaged']) {
+    await fs.makeDirectory(place)
+    await fs.rename('/new', place)
+    for (const walDir of ['/log', '/log/']) matches(t, await machine.dropOldKeys(walDir), [/a file needs it, \/log/])
+    await fs.rename(place, '/new')
+  }
+  t.same(await machine.dropOldKeys('/log'), ['dropped old data keys, 1, 1'])
+})

@@ -33,6 +33,7 @@ import {
 } from '#src/storage/index.js'
 import { simCatalogues } from '../support/sim-catalogues.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
 
 t.setTimeout(0)
 
@@ -40,6 +41,7 @@ const PLACES = directoriesIn('/data/member')
 const { memberDir, snapDir } = PLACES
 const STORE = `${memberDir}/store`
 const KEYS = '--quorate-encryption-keys=/keys/file'
+const WAL_DIR = '--wal-dir=/log'
 const ENTRIES = 8
 const MEMORY = processMemory()
 
@@ -63,6 +65,8 @@ class Machine {
   freeBytes = Infinity
   /** Steps of the last start. */
   steps: string[] = []
+  /** Paths of the operator's files. */
+  foreign: readonly string[] = []
   readonly catalogue = simCatalogues(this.fs)
 
   /** Starts as a server does, and returns a text with all of the member's state. */
@@ -172,7 +176,7 @@ const SCENES: Readonly<Record<string, Scene>> = {
   'a new member with keys': { set: async () => undefined, flags: [KEYS], steps: 'bootstrap, create keyring' },
   etcd: { set: ofEtcd, flags: [], steps: 'import' },
   'etcd with keys': { set: ofEtcd, flags: [KEYS], steps: 'create keyring, import, encrypt' },
-  'etcd with --wal-dir': { set: ofEtcd, flags: ['--wal-dir=/log'], steps: 'move log, import' },
+  'etcd with --wal-dir': { set: ofEtcd, flags: [WAL_DIR], steps: 'move log, import' },
   'etcd after quorate': { set: withNewer, flags: [], steps: 'import' },
   'etcd after quorate, with keys': { set: withNewer, flags: [KEYS], steps: 'create keyring, import, encrypt' },
   'an unused database': {
@@ -188,13 +192,23 @@ const SCENES: Readonly<Record<string, Scene>> = {
     flags: [KEYS],
     steps: 'set data aside, create keyring',
   },
+  'a replaced member with --wal-dir': {
+    set: after(ofEtcd, (machine) => machine.start([WAL_DIR]).then(() => writeRecord(machine.fs, memberDir, replaced))),
+    flags: [WAL_DIR],
+    steps: 'set data aside',
+  },
 }
 
-async function machineOf({ set }: Scene, options: SimFileSystemOptions): Promise<Machine> {
+const foreignOf = (flags: readonly string[]): string[] =>
+  foreignInMember(flags.includes(WAL_DIR) ? { ...PLACES, walDir: '/log' } : PLACES)
+
+async function machineOf({ set, flags }: Scene, options: SimFileSystemOptions): Promise<Machine> {
   const machine = new Machine()
   await machine.fs.makeDirectory('/keys')
   await writeWhole(machine.fs, '/keys', 'file', keyFileText(testKey('a')))
   await set(machine)
+  if (options.random.below(7) === 0) machine.foreign = foreignOf(flags)
+  await plant(machine.fs, machine.foreign)
   machine.fs.crash(options)
   return machine
 }
@@ -230,6 +244,7 @@ for (const [name, scene] of Object.entries(SCENES)) {
             machine.fs.crash({ random })
           }
           await machine.start(flags).then(check, note)
+          for (const path of await changedOf(machine.fs, machine.foreign)) note(`${path} has changed`)
         }
       }
     }

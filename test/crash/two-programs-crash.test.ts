@@ -155,7 +155,7 @@ class Directory {
 
   /** Saves atomically: bbolt never shows half a transaction. */
   async #save(bytes: Uint8Array): Promise<void> {
-    const path = `${PLACES.snapDir}/tmp-etcd`
+    const path = `${PLACES.snapDir}/tmp123`
     await this.fs.remove(path)
     const file = await this.fs.open(path, 'create')
     await file.writeDurably(bytes, 0)

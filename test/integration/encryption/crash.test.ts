@@ -16,6 +16,8 @@ import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store
 import { openSealedStore } from '#src/storage/values/sealed-store.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../../support/sim-file-system.js'
 import { SECRET } from './secrets.js'
+import { changedOf, foreignInMember, plant } from '#support/storage/foreign-files.js'
+import { segmentName } from '#src/storage/format/segment-name.js'
 
 t.setTimeout(0)
 
@@ -38,9 +40,11 @@ class Machine {
     hintOf: ({ value }) => Buffer.from(value.subarray(0, 20)),
   }
   #acknowledged = 0
+  places = PLACES
 
-  static async plain(): Promise<Machine> {
+  static async plain(walDir = PLACES.walDir): Promise<Machine> {
     const machine = new Machine()
+    machine.places = { ...PLACES, walDir }
     const { fs } = machine
     await fs.makeDirectory(STORE)
     const store = await DiskStore.open(await machine.catalogue(STORE), STORE, machine.#options)
@@ -51,7 +55,7 @@ class Machine {
     const confState = { voters: [IDS.memberId], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
     await wal.saveSnapshot({ index: index(SNAPSHOT_AT), term: term(1), confState, data: dataOf(0) })
     await wal.close()
-    await writeWhole(fs, walDir, 'old.wal.broken', SECRET)
+    await writeWhole(fs, walDir, `${segmentName(0, 0)}.broken`, SECRET)
     await writeWhole(fs, snapDir, 'db', SECRET)
     await writeWhole(fs, '/data', 'old', keyFileText(testKey('old')))
     await writeWhole(fs, '/data', 'both', keyFileText(testKey('new'), testKey('old')))
@@ -69,13 +73,13 @@ class Machine {
   /** Starts as a server does, checks all data, and writes more. */
   async run(keyFile: string): Promise<void> {
     const parts = { ...this.#options, metrics: noMetrics, onProgress: () => undefined }
-    const encryption = await MemberEncryption.open(`/data/${keyFile}`, PLACES, parts)
+    const encryption = await MemberEncryption.open(`/data/${keyFile}`, this.places, parts)
     const { fs } = encryption
     await ((await isEncrypted(this.fs, memberDir)) ? encryption.guard() : encryption.create())
     await finishSealing(fs, STORE)
     const store = await openSealedStore(this.catalogue, STORE, { ...this.#options, fs })
     await encryption.convertLog(index(SNAPSHOT_AT))
-    const { wal, recovered } = await openWal(fs, walDir, snapDir, WAL_OPTIONS)
+    const { wal, recovered } = await openWal(fs, this.places.walDir, snapDir, WAL_OPTIONS)
     await encryption.start()
     const values = [recovered.snapshot!.data]
     for (const bucket of BUCKETS) {
@@ -105,7 +109,7 @@ class Machine {
     }
   }
 
-  async plainFiles(path = memberDir): Promise<string[]> {
+  async plainFiles(path = ''): Promise<string[]> {
     const names = await this.fs.list(path).catch(() => undefined)
     if (names === undefined) return Buffer.from(this.fs.content(path)).includes(SECRET) ? [path] : []
     return (await Promise.all(names.map((name) => this.plainFiles(`${path}/${name}`)))).flat()
@@ -118,10 +122,12 @@ for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)
     let steps = 0
     for (const seed of seedsToRun(1)) {
       for (let step = 1, isOver = false; !isOver; step++, steps++) {
-        const machine = await Machine.plain()
-        const { fs } = machine
         const random = seededRandom(seed * 1000 + step)
+        const machine = await Machine.plain(random.pick([walDir, '/log', '/log/']))
+        const { fs } = machine
         const note = (problem: unknown): unknown => problems.push(`seed ${seed}, step ${step}: ${String(problem)}`)
+        const foreign = random.chance(15) ? foreignInMember(machine.places) : []
+        await plant(fs, foreign)
         fs.crash({ random, [fault]: step })
         await machine
           .run('old')
@@ -132,6 +138,7 @@ for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)
         await machine.run('both').catch(note)
         fs.crash({ random })
         for (const path of await machine.plainFiles()) note(path)
+        for (const path of await changedOf(fs, foreign)) note(`${path} has changed`)
         await Keyring.read(fs, memberDir, [testKey('new')]).catch(note)
       }
     }

@@ -24,7 +24,7 @@ t.test('an unencrypted member is encrypted, and survives kills under load and ke
   await secrets.write(member, 120)
   await waitForLog(member, 'saved snapshot to disk')
   await member.kill()
-  writeFileSync(join(member.dataDir, 'member/wal/old.wal.broken'), SECRET)
+  writeFileSync(join(member.dataDir, 'member/wal/0000000000000000-0000000000000000.wal.broken'), SECRET)
   const before = plainFiles(member.dataDir).join(' ')
   for (const kind of ['.wal ', '.snap', '.val', '.idx', '.broken'])
     t.match(before, containing(kind), `the search finds ${kind}`)

@@ -12,6 +12,7 @@ import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
 import { Ballast } from './ballast.js'
 import { DATA_DIR, Disks, USUAL_WAL_DIR, WAL_DIR } from './disks.js'
+import { besideForeignFiles } from './foreign-files.js'
 import { checkSentEntries } from './sent-entries.js'
 import { shrinkBudget, shrinkOptions } from './shrunk.js'
 import type { World } from './world.js'
@@ -333,7 +334,7 @@ export class Machine {
     return {
       ...disks,
       fs: {
-        ...fs,
+        ...besideForeignFiles(this.#world, fs, this.logDir),
         readOperatorFile: async (path) => (await fsOf(path)).readOperatorFile(path),
       },
       clock,
