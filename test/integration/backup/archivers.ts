@@ -1,7 +1,11 @@
 // Runs up to two `quorate backup run` processes on one archive, started and killed on demand.
 
+import assert from 'node:assert/strict'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { SeededRandom } from '#support/base.js'
+import { FOREIGN_CONTENT, changedOf, foreignInArchive } from '#support/storage/foreign-files.js'
+import { nodeFileSystem } from '#src/host/index.js'
 import type { Child } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -25,6 +29,8 @@ export class Archivers {
   readonly #running: Child[] = []
   /** Output of processes that have ended. */
   #log = ''
+  /** Files of the operator, which are in the directory from `start` to `stop`. */
+  #foreign: string[] = []
 
   constructor(
     workbench: Workbench,
@@ -52,6 +58,11 @@ export class Archivers {
   /** Starts an archiver without waiting for it. */
   start(): Child {
     const { place = this.directory, env } = this.#options
+    if (place === this.directory && this.#foreign.length === 0) {
+      mkdirSync(place, { recursive: true, mode: 0o700 })
+      this.#foreign = foreignInArchive(place)
+      for (const path of this.#foreign) writeFileSync(path, FOREIGN_CONTENT)
+    }
     const flags = ['--full-every=3s', '--sync-interval=20ms', '--lease-interval=500ms', ...this.#flags]
     const args = ['backup', 'run', '--endpoints', this.#endpoints, '--to', place, ...flags]
     const child = this.#workbench.spawn(process.execPath, [PROGRAM, ...args], env === undefined ? {} : { env })
@@ -81,5 +92,7 @@ export class Archivers {
       await child.terminate()
       this.#log += child.stderr
     }
+    assert.deepEqual(await changedOf(nodeFileSystem(), this.#foreign), [])
+    for (const path of this.#foreign.splice(0)) rmSync(path)
   }
 }

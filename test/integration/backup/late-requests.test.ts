@@ -242,6 +242,6 @@ t.test('tidying up is never fatal', async (t) => {
     t.equal(warnings.length, count)
   }
   const path = temporaryDirectory(t)
-  await fs.makeDirectory(join(path, '.other.part'))
+  await fs.makeDirectory(join(path, '.0000000b-0.part'))
   await t.resolves(new DirectoryStore({ fs, path }).prepare())
 })

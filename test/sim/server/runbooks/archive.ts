@@ -9,6 +9,7 @@ import { planSnapshotFile } from '#src/storage/index.js'
 import { ProcessClock } from '../../client/clock.js'
 import { Client, type Rpc } from '../client.js'
 import { Disks } from '../disks.js'
+import { archiveBesideForeignFiles } from '../foreign-files.js'
 import type { Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
 import { restore } from './restore.js'
@@ -17,7 +18,8 @@ export async function restoreArchive(op: Operator): Promise<void> {
   const { world } = op
   const clock = new ProcessClock(world.timeline)
   const { fs } = new Disks(world.random.fork(), Infinity, false).mount(clock)
-  const store = new DirectoryStore({ fs, path: '/archive', writer: '0000000a' })
+  const shared = archiveBesideForeignFiles(world, fs, '/archive')
+  const store = new DirectoryStore({ fs: shared, path: '/archive', writer: '0000000a' })
   await store.prepare()
   const client = new Client(world, clock, 'archiver')
   const reach = (): Endpoints =>
