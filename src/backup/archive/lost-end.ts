@@ -3,15 +3,12 @@
 
 import type { Archive } from './archive.js'
 import type { LogScan } from './log-scan.js'
-import type { ArchiveLog } from './names.js'
+import { type ArchiveLog, NAME_STEP_MS } from './names.js'
 
 interface Scanned {
   readonly log: ArchiveLog
   readonly scan: LogScan
 }
-
-/** Times in file names are rounded down to seconds. */
-const NAME_STEP_MS = 1000
 
 /**
  * Describes a corrupt log after which the newest changes may be missing; undefined if there is none. A last record that

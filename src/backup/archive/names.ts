@@ -34,6 +34,9 @@ export interface Timeline {
   readonly logs: readonly ArchiveLog[]
 }
 
+/** Resolution of the times in names. */
+export const NAME_STEP_MS = 1000
+
 const FULL = /^full-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})\.db$/
 const LOG = /^log-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})-([0-9a-f]{8})\.events$/
 const PART = /^appended-(.+)\.\d{12}-(\d{1,12})$/
@@ -92,5 +95,5 @@ export const timelinesOf = (files: readonly ArchiveFile[]): Timeline[] => {
   return [...timelines.values()].sort((a, b) => startMsOf(a) - startMsOf(b))
 }
 
-const startMsOf = ({ fulls, logs }: Timeline): number =>
+export const startMsOf = ({ fulls, logs }: Timeline): number =>
   [...fulls, ...logs].reduce((first, { timeMs }) => Math.min(first, timeMs), Infinity)

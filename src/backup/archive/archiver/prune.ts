@@ -1,9 +1,16 @@
-// Removes old files and keeps every point in time within `keepMs` restorable.
+// Removes old files and keeps every point in time within `keepMs` restorable. The last state of a timeline counts as
+// the present until another timeline has a later snapshot, so no outage is long enough to make it old.
 
 import { KeyRefused, type Logger } from '../../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
-import type { Timeline } from '../names.js'
+import { MARKS_APART_MAX_MS } from '../log-scan.js'
+import { NAME_STEP_MS, startMsOf, type Timeline } from '../names.js'
 import type { ArchiveStore } from '../store.js'
+
+/** Silence after which another archiver counts as stopped. It allows for restarts and for different clocks. */
+const STOPPED_AFTER_MS = 600_000
+/** Time within which a running archiver stores its next mark. */
+const NEXT_MARK_MS = 2 * MARKS_APART_MAX_MS
 
 export interface PruneOptions {
   readonly store: ArchiveStore
@@ -15,12 +22,19 @@ export interface PruneOptions {
 }
 
 /** Resolves with the names of the removed files. */
-export const prune = async ({ store, logger, nowMs, keepMs, currentTimeline }: PruneOptions): Promise<string[]> => {
+export const prune = async (options: PruneOptions): Promise<string[]> => {
+  const { store, logger, nowMs, keepMs, currentTimeline } = options
   const archive = await Archive.open(store)
-  const oldestMs = nowMs - keepMs
-  const removed: string[] = []
-  for (const timeline of archive.timelines)
-    removed.push(...(await outdated(archive, timeline, oldestMs, timeline.id === currentTimeline)))
+  const current = archive.timelines.find(({ id }) => id === currentTimeline)
+  const removed = current === undefined ? [] : await outdated(archive, current, nowMs - keepMs)
+  const beganMs = current === undefined ? nowMs : startMsOf(current)
+  for (const timeline of archive.timelines) {
+    try {
+      if (timeline !== current) removed.push(...(await outdatedOfOther(archive, timeline, beganMs, options)))
+    } catch (error) {
+      logger.warn('backup: cannot remove old files', { place: store.location, span: timeline.id, error })
+    }
+  }
   // Remove snapshots first: a snapshot without its log would look like a restorable point in time.
   removed.sort()
   for (const name of removed) await store.remove(name)
@@ -28,21 +42,43 @@ export const prune = async ({ store, logger, nowMs, keepMs, currentTimeline }: P
   return removed
 }
 
-const outdated = async (
+/**
+ * Outdated files of a timeline that this archiver does not write; its own began at `beganMs`. Only the times of records
+ * show that another archiver writes it: clusters with equal flags have equal IDs, and a quiet log has an old name.
+ */
+const outdatedOfOther = async (
   archive: Archive,
   timeline: Timeline,
-  oldestMs: number,
-  isCurrent: boolean,
+  beganMs: number,
+  { store, logger, nowMs, keepMs }: PruneOptions,
 ): Promise<string[]> => {
-  // A finished timeline that ended before `oldestMs` is removed as a whole.
-  if (!isCurrent && newestNameMs(timeline) < oldestMs && (await archive.reachOf(timeline)).timeMs < oldestMs) {
-    return [...timeline.fulls, ...timeline.logs].map(({ name }) => name)
+  const oldestMs = nowMs - keepMs
+  const { timeMs: endMs } = await archive.reachOf(timeline)
+  const silentMs = Math.abs(nowMs - endMs)
+  if (silentMs < STOPPED_AFTER_MS && endMs > beganMs + NAME_STEP_MS) {
+    logger.warn(
+      'backup: another archiver writes a different span here, whose files stay; if it follows another cluster, give each its own --to',
+      { place: store.location, span: timeline.id },
+    )
+    return []
   }
+  if (silentMs < NEXT_MARK_MS) return []
+  const isReplaced = archive.timelines.some(
+    (other) => other !== timeline && other.fulls.some(({ timeMs }) => endMs < timeMs && timeMs <= oldestMs),
+  )
+  const isOver = Math.max(endMs, newestNameMs(timeline)) < oldestMs && (isReplaced || timeline.fulls.length === 0)
+  return isOver ? [...timeline.fulls, ...timeline.logs].map(({ name }) => name) : outdated(archive, timeline, oldestMs)
+}
+
+/** Files that neither the last state of the timeline needs, nor any since `oldestMs`. */
+const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number): Promise<string[]> => {
   const first = timeline.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
   if (first === undefined) return []
   const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
   // Until the next log begins, only the one that ends at the snapshot tells the revision of a time. Names round down.
-  const isFollowed = timeline.logs.some(({ after, timeMs }) => after >= first.revision && timeMs + 1000 <= oldestMs)
+  const isFollowed = timeline.logs.some(
+    ({ after, timeMs }) => after >= first.revision && timeMs + NAME_STEP_MS <= oldestMs,
+  )
   const outdatedRevision = isFollowed ? first.revision : first.revision - 1
   for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
