@@ -1,7 +1,7 @@
 // Finds the requested point in time and the files that hold it.
 
 import type { LeaseId } from '../../base/index.js'
-import type { Archive } from './archive.js'
+import { type Archive, logsByWriter } from './archive.js'
 import { type LeaseTtls, leasesAt, ttlOf } from './lease-log.js'
 import type { RevisionRun } from './log-scan.js'
 import type { FullFile, ArchiveLog, Timeline } from './names.js'
@@ -54,7 +54,8 @@ export const findPointInTime = async (
     throw new NotInArchive(`${archive.store.location}: the first revision that can be restored there is ${first}`)
   }
   const bases = timeline.fulls.filter((full) => full.revision <= revision).reverse()
-  const logs = logsAround(archive, timeline, bases[0]!, revision)
+  const overdue = await overdueLogs(archive, timeline, bases[0]!, revision)
+  const logs = [...overdue, ...logsAround(archive, timeline, bases[0]!, revision)]
   const seenMs = await seenAt(archive, logs, revision)
   const listings = (await archive.scanAll(logs)).flatMap(({ listings }) => listings).sort((a, b) => a.timeMs - b.timeMs)
   const pointMs = target.kind === 'time' ? target.timeMs : target.kind === 'newest' ? Infinity : (seenMs ?? 0)
@@ -75,7 +76,7 @@ export const findPointInTime = async (
  */
 export const cover = async (archive: Archive, timeline: Timeline, full: FullFile, to: number): Promise<LogPiece[]> => {
   const after = full.revision
-  const logs = archive.logsAfter(timeline, full).flatMap((files) => logsBetween(files, after, to))
+  const logs = [...(await overdueLogs(archive, timeline, full, to)), ...expectedLogs(archive, timeline, full, to)]
   const runs: Pick<LogPiece, 'log' | 'run' | 'earlier'>[] = []
   /** Corrupt logs with the beginning of a split revision, by that revision. */
   const broken = new Map<number, ArchiveLog>()
@@ -105,6 +106,34 @@ export const cover = async (archive: Archive, timeline: Timeline, full: FullFile
     pieces.push({ ...best, earlier, after: at, to: Math.min(to, best.run.to) })
   }
   return pieces
+}
+
+/** Logs that hold the changes after the snapshot up to `to`, going by their names. */
+const expectedLogs = (archive: Archive, timeline: Timeline, full: FullFile, to: number): ArchiveLog[] =>
+  archive.logsAfter(timeline, full).flatMap((logs) => logsBetween(logs, full.revision, to))
+
+/**
+ * Logs that began long before the snapshot, and yet hold changes after it: releases up to 0.7.0 appended the first
+ * events of a new watch to a log of any age. Old logs may be in cold storage or need a retired key, so they are read
+ * only if revisions up to `to` are missing, and an unreadable one leaves them missing.
+ */
+export const overdueLogs = async (
+  archive: Archive,
+  timeline: Timeline,
+  full: FullFile,
+  to: number,
+): Promise<ArchiveLog[]> => {
+  const expected = expectedLogs(archive, timeline, full, to)
+  const runs = (await archive.scanAll(expected)).flatMap(({ runs }) => runs).sort((a, b) => a.after - b.after)
+  const reached = runs.reduce((at, run) => (run.after <= at ? Math.max(at, run.to) : at), full.revision)
+  if (reached >= to) return []
+  const overdue: ArchiveLog[] = []
+  for (const log of logsByWriter(timeline.logs).flatMap((logs) => logsBetween(logs, reached, to))) {
+    if (expected.includes(log)) continue
+    const scan = await archive.scan(log).catch(() => undefined)
+    if ((scan?.runs.at(-1)?.to ?? 0) > reached) overdue.push(log)
+  }
+  return overdue
 }
 
 const brokenSplit = ({ store }: Archive, { fulls }: Timeline, log: ArchiveLog, at: number): string => {

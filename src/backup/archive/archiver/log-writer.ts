@@ -168,8 +168,8 @@ export class LogWriter {
       const bytes = concatBytes(batch.map((record) => record.bytes))
       const last = batch.at(-1)!
       const { start } = batch[0]!
-      const hasEvents = last.complete > this.#written && start === undefined
-      const fillsLog = hasEvents && last.isWhole && bytes.length >= store.logBytesMax
+      const hasEvents = last.complete > this.#written || !last.isWhole
+      const fillsLog = hasEvents && start === undefined && last.isWhole && bytes.length >= store.logBytesMax
       const isWritten = (await this.#maybeRenewLog(hasEvents, start)) && (await this.#append(bytes, start, fillsLog))
       this.#pendingBytes -= bytes.length
       this.#wake()
@@ -192,6 +192,8 @@ export class LogWriter {
 
   /** Pending records up to the start of the next log. */
   #nextBatch(): Pending[] {
+    // A new watch gives up an incomplete revision. The log can end only after that record, and may be old by now.
+    if (!this.#isWrittenWhole && this.#pending[0]!.start !== undefined) return this.#pending.splice(0, 1)
     const timeline = this.#pending[0]!.start?.timeline ?? this.#log?.start.timeline
     const end = this.#pending.findIndex(({ start }, i) => i > 0 && start !== undefined && start.timeline !== timeline)
     return this.#pending.splice(0, end < 0 ? this.#pending.length : end)

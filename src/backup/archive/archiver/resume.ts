@@ -5,7 +5,7 @@ import { KeyRefused } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { applyListing } from '../lease-log.js'
 import type { LogScan } from '../log-scan.js'
-import { cover, NotInArchive } from '../point-in-time.js'
+import { cover, NotInArchive, overdueLogs } from '../point-in-time.js'
 import type { Timeline } from '../names.js'
 import { RevisionJoiner } from '../revisions.js'
 import type { ArchiveStore } from '../store.js'
@@ -17,6 +17,8 @@ export interface Resumed {
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
+  /** Releases up to 0.7.0 cannot restore the end of the archive until it has another snapshot. */
+  readonly needsFull?: boolean
 }
 
 /**
@@ -62,5 +64,6 @@ export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Re
   }
   for (const listing of scan.listings) applyListing(leases, listing)
   const revisions = new RevisionJoiner(to, scan.digest)
-  return { position: { timeline: timeline.id, cluster: scan.cluster!, revisions }, gap: undefined, leases }
+  const needsFull = full !== undefined && (await overdueLogs(archive, timeline, full, to)).length > 0
+  return { position: { timeline: timeline.id, cluster: scan.cluster!, revisions }, gap: undefined, leases, needsFull }
 }
