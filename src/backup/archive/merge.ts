@@ -56,6 +56,7 @@ export interface MergedState extends StoredState {
   /** Reads and watches of earlier revisions are refused. */
   readonly isCompacted: boolean
   readonly isKubernetes: boolean
+  readonly isAuthEnabled: boolean
   /** Amount by which the writer of the state still has to raise the revision. */
   readonly bumpRevision: number
   readonly keys: number
@@ -88,7 +89,18 @@ export const mergeState = async (source: MergeSource): Promise<MergedState> => {
     if (bucket.name === 'lease') return bucketOf('lease', leaseRows(leases))
     return bucket.name === 'meta' && isCompacted ? withRows(bucket, compactedAt(revision)) : bucket
   })
-  return { buckets, revision, isCompacted, isKubernetes, bumpRevision, keys, leases: leases.size, guessedLeases }
+  const { enabled: isAuthEnabled } = await database.auth()
+  return {
+    buckets,
+    revision,
+    isCompacted,
+    isKubernetes,
+    isAuthEnabled,
+    bumpRevision,
+    keys,
+    leases: leases.size,
+    guessedLeases,
+  }
 }
 
 /** Rows of the bucket `key` with the whole history. */

@@ -21,7 +21,7 @@ import { LogWriter } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type Resumed, resume } from './resume.js'
-import { type ArchivePosition, ArchiverSession, Gap } from './session.js'
+import { type ArchivePosition, ArchiverSession, type AuthState, Gap } from './session.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore
@@ -66,8 +66,7 @@ export class Archiver {
   /** Ends the session, but not the archiver. */
   #session = new AbortController()
   #position: ArchivePosition | undefined
-  /** Revision of the users and roles. */
-  #authRevision: number | undefined
+  #auth: AuthState | undefined
   /** Client URLs that the cluster has reported. */
   #memberUrls: readonly string[] = []
   #running: Promise<unknown> | undefined
@@ -121,7 +120,7 @@ export class Archiver {
   async open(): Promise<void> {
     const resumed = await resume(this.#options.store, this.#options.encrypts)
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
-    this.#running = Promise.all([this.#runSessions(resumed), this.#takeFulls(), this.#report(), checks])
+    this.#running = Promise.all([this.#runSessions(resumed), this.#takeFulls(resumed), this.#report(), checks])
   }
 
   /** Reasons why the backup does not work now; empty if it does. */
@@ -202,7 +201,7 @@ export class Archiver {
           if (isLocked()) this.#session.abort()
         },
         onMembers: (urls) => this.#learn(urls),
-        onAuthRevision: (revision) => (this.#authRevision = revision),
+        onAuth: (auth) => (this.#auth = auth),
       }).run()
       if (isLocked()) throw new Gap(this.#locked!.reason)
     }
@@ -250,7 +249,7 @@ export class Archiver {
     this.#options.logger.warn('backup: gap in the archive, closing it with a full snapshot', { reason })
   }
 
-  #takeFulls(): Promise<void> {
+  #takeFulls({ needsFull = false }: Resumed): Promise<void> {
     const { store, clock, logger, fullEveryMs, endpoints } = this.#options
     return takeFulls({
       store,
@@ -262,7 +261,8 @@ export class Archiver {
       proof: this.#proof,
       position: () => this.#position,
       storedTimeline: () => this.#log.storedTimeline,
-      authRevision: () => this.#authRevision,
+      auth: () => this.#auth,
+      needsFull,
       prune: () => this.#prune(),
       onSaved: () => this.#keyCheck?.noteFull(),
       signal: this.#stopping.signal,

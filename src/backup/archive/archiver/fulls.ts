@@ -1,5 +1,5 @@
-// Takes full snapshots: at the start of each timeline, then periodically, and after changes of users or roles, which a
-// watch does not report.
+// Takes full snapshots: at the start of each timeline, then periodically, and after changes that a watch does not
+// report: those of users or roles, and enabling or disabling authentication.
 
 import { errorText } from '../../../base/index.js'
 import type { Endpoint, Endpoints } from '../../../client/index.js'
@@ -7,13 +7,13 @@ import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { checkedBlobs } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
-import { type FullFile, fullName, timelinesOf } from '../names.js'
+import { type FullFile, fullName, NAME_STEP_MS, timelinesOf } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import { NO_SNAPSHOT } from './health.js'
 import { type HistoryProof, Unproven } from './history-proof.js'
 import type { ArchiverMetrics } from './metrics.js'
-import { type ArchivePosition, readHead } from './session.js'
+import { type ArchivePosition, type AuthState, readHead } from './session.js'
 
 const LOOK_EVERY_MS = 500
 /** Interval at which the archive is listed: a lifecycle rule or a person may have removed its snapshot. */
@@ -22,10 +22,8 @@ const LIST_EVERY_MS = 300_000
 const AUTH_PAUSE_MS = 600_000
 /** Revision of the users and roles in a cluster that never had any. */
 const UNUSED_AUTH_REVISION = 1
-/** Stands for that revision in a snapshot that cannot be restored. */
-const UNREADABLE = -1
-/** File names have a resolution of one second. */
-const NAME_STEP_MS = 1_000
+/** Stands for the authentication of a snapshot that cannot be restored. */
+const UNREADABLE: AuthState = { revision: -1, isEnabled: undefined }
 const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
 const REACHED_WITHIN_MS = 60_000
@@ -44,8 +42,10 @@ export interface FullsOptions {
   readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
   readonly storedTimeline: () => string | undefined
-  /** Revision of the users and roles; undefined until a member has reported it. */
-  readonly authRevision: () => number | undefined
+  /** Latest report of a member; undefined before the first. */
+  readonly auth: () => AuthState | undefined
+  /** The first snapshot is due at once. */
+  readonly needsFull: boolean
   /** Frees space before each snapshot. */
   readonly prune: () => Promise<void>
   readonly onSaved: () => void
@@ -60,21 +60,25 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
   let dueMs = 0
   let listedMs = -Infinity
   let takenMs = -Infinity
-  /** Revision of the users and roles in the newest snapshot. */
-  let authRevision: number | undefined
+  let { needsFull } = options
+  /** Authentication in the newest snapshot. */
+  let archived: AuthState | undefined
+  /** Last report before that snapshot was complete. It may be the older of the two, so it shows no switch. */
+  let stale: AuthState | undefined
   for (;;) {
     await pause(clock, LOOK_EVERY_MS, signal)
     if (signal.aborted) return
     const current = position()
-    const newAuthRevision = options.authRevision()
+    const live = options.auth()
     if (current === undefined) continue
-    if (newAuthRevision !== undefined && authRevision === undefined) {
-      authRevision = await archivedAuthRevision(options, current.timeline, newAuthRevision)
+    if (live !== undefined && archived === undefined) {
+      archived = await archivedAuth(options, current.timeline, live)
       listedMs = -Infinity
     }
     const nowMs = clock.monotonicMs()
-    const isOutdated =
-      authRevision === UNREADABLE || (newAuthRevision !== authRevision && nowMs >= takenMs + AUTH_PAUSE_MS)
+    const isSwitched = live !== stale && live?.isEnabled !== undefined && live.isEnabled !== archived?.isEnabled
+    const hasOtherUsers = live?.revision !== archived?.revision && nowMs >= takenMs + AUTH_PAUSE_MS
+    const isOutdated = needsFull || archived === UNREADABLE || isSwitched || hasOtherUsers
     const isListed = current.timeline === timeline && nowMs < listedMs + LIST_EVERY_MS
     if (isListed && !isOutdated && !isDue(options, dueMs)) continue
     try {
@@ -82,22 +86,25 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       const fulls = await fullsOf(store, current.timeline)
       timeline = current.timeline
       listedMs = nowMs
-      const isRestorable = fulls.length > 0 && authRevision !== undefined && authRevision !== UNREADABLE
+      const isRestorable = fulls.length > 0 && archived !== undefined && archived !== UNREADABLE
       metrics.health.set('no_snapshot', isRestorable ? undefined : NO_SNAPSHOT)
       const newestMs = newestMsOf(fulls, clock.wallMs())
       if (isRestorable) metrics.fullTime.set(Math.floor(newestMs / 1000))
-      dueMs = isOutdated || newestMs === 0 ? 0 : newestMs + options.everyMs
+      // A snapshot of the same revision needs a later time for its name.
+      dueMs = newestMs === 0 ? 0 : newestMs + (isOutdated ? 1 : options.everyMs)
       if (!isDue(options, dueMs)) {
         metrics.health.set('snapshot_failed', undefined)
         continue
       }
       await prune()
       let unproven = 0
-      const name = await endpoints.follow((member) => takeFull(options, member, current), {
+      const { name, isEnabled } = await endpoints.follow((member) => takeFull(options, member, current), {
         signal,
         retries: (error) => error instanceof Unproven && ++unproven < endpoints.urls.length,
       })
-      authRevision = newAuthRevision
+      archived = live && { revision: live.revision, isEnabled }
+      stale = options.auth()
+      needsFull = false
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
       metrics.health.set('no_snapshot', undefined)
@@ -117,14 +124,14 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
 }
 
 /**
- * Verifies the newest snapshot of a timeline, and returns the revision of its users and roles; `live` without any.
- * They may have changed while no archiver ran: a new password of its own user always restarts it.
+ * Verifies the newest snapshot of a timeline, and returns its authentication; `live` without a snapshot.
+ * That may have changed while no archiver ran: a new password of its own user always restarts it.
  */
-const archivedAuthRevision = async (
+const archivedAuth = async (
   { store, logger, signal }: FullsOptions,
   timelineId: string,
-  live: number,
-): Promise<number> => {
+  live: AuthState,
+): Promise<AuthState> => {
   let file: ArchiveReader | undefined
   try {
     const newest = (await fullsOf(store, timelineId)).at(-1)
@@ -132,7 +139,8 @@ const archivedAuthRevision = async (
     file = await stoppableSource(store, signal).open(newest.name)
     const { database, checksum } = await openSnapshot(file)
     if (checksum !== 'good') throw new Error(`${file.path}: its checksum is ${checksum}`)
-    return live <= UNUSED_AUTH_REVISION ? live : (await (await EtcdDatabase.open(database)).auth()).revision
+    const { revision, enabled } = await (await EtcdDatabase.open(database)).auth()
+    return { revision: live.revision <= UNUSED_AUTH_REVISION ? live.revision : revision, isEnabled: enabled }
   } catch (error) {
     if (!signal.aborted) logger.warn('backup: cannot read the newest full snapshot, taking another', { error })
     return UNREADABLE
@@ -154,7 +162,12 @@ const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonl
 const newestMsOf = (fulls: readonly FullFile[], nowMs: number): number =>
   Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_STEP_MS))
 
-const takeFull = async (options: FullsOptions, endpoint: Endpoint, current: ArchivePosition): Promise<string> => {
+/** Resolves with the name of the snapshot, and whether authentication is enabled in it. */
+const takeFull = async (
+  options: FullsOptions,
+  endpoint: Endpoint,
+  current: ArchivePosition,
+): Promise<{ name: string; isEnabled: boolean }> => {
   const { store, clock, proof, position, signal } = options
   const member = await proof.admit(endpoint, position())
   const known = current.revisions.complete
@@ -163,13 +176,17 @@ const takeFull = async (options: FullsOptions, endpoint: Endpoint, current: Arch
   if (cluster !== current.cluster) throw new Error('the member belongs to another cluster now')
   const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
   const parts = member.stream(service, service.methods.snapshot, new SnapshotRequest(), { signal })
+  let isEnabled = false
   const nameOf = async (content: ByteSource): Promise<string> => {
-    const revision = await (await databaseIn(content)).currentRevision()
+    const database = await databaseIn(content)
+    isEnabled = (await database.auth()).enabled
+    const revision = await database.currentRevision()
     if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
     await reached(options, current, revision)
     return fullName(revision, clock.wallMs(), current.timeline)
   }
-  return store.save(blobsOf(parts), nameOf, signal)
+  const name = await store.save(blobsOf(parts), nameOf, signal)
+  return { name, isEnabled }
 }
 
 async function* blobsOf(

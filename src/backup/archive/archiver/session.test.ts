@@ -44,7 +44,7 @@ const scene = async (t: Test) => {
     newTimeline: () => 't',
     onPosition: nothing,
     onMembers: nothing,
-    onAuthRevision: nothing,
+    onAuth: nothing,
   }).run()
   /** Returns the calls about leases within the next `ms`. */
   const callsIn = async (ms: number): Promise<string[]> => {

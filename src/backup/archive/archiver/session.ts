@@ -31,6 +31,14 @@ export interface ArchivePosition {
   readonly revisions: RevisionJoiner
 }
 
+/** State of authentication, which no watch reports. */
+export interface AuthState {
+  /** Revision of the users and roles, which `auth enable` does not raise; 0 if the member does not tell it. */
+  readonly revision: number
+  /** Undefined if the member does not tell it. */
+  readonly isEnabled: boolean | undefined
+}
+
 /** The archive cannot be continued from its position; the message says why. */
 export class Gap extends Error {
   override readonly name = 'Gap'
@@ -52,8 +60,8 @@ export interface SessionOptions {
   onPosition(position: ArchivePosition): void
   /** Called with the client URLs of the voting members. */
   onMembers(urls: readonly string[]): void
-  /** Called with the revision of the users and roles; 0 if the member does not tell it. */
-  onAuthRevision(revision: number): void
+  /** Called with a new object for each response of the member. */
+  onAuth(auth: AuthState): void
 }
 
 /** Watch response with its raw bytes, which are stored as they came. */
@@ -244,22 +252,23 @@ export class ArchiverSession {
       // Learners do not serve the requests that are needed here.
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
       onMembers(urls.sort())
-      await this.#askAuthRevision()
+      await this.#askAuth()
       await pause(clock, MEMBERS_EVERY_MS, this.#ended.signal)
     }
   }
 
-  async #askAuthRevision(): Promise<void> {
-    const { member, onAuthRevision } = this.#options
+  async #askAuth(): Promise<void> {
+    const { member, onAuth } = this.#options
     const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     const request = new etcdserverpb.AuthStatusRequest()
     try {
       const ask = () => member.unary(AuthService, AuthService.methods.authStatus, request, call)
-      onAuthRevision((await this.#behindEvents(ask)).authRevision)
+      const { authRevision, enabled } = await this.#behindEvents(ask)
+      onAuth({ revision: authRevision, isEnabled: enabled })
     } catch (error) {
       // etcd 3.4 does not implement the call.
       if (!hasCode(error, 'UNIMPLEMENTED')) throw error
-      onAuthRevision(0)
+      onAuth({ revision: 0, isEnabled: undefined })
     }
   }
 
