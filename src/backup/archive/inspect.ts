@@ -3,7 +3,7 @@
 import type { KeyRefused } from '../../env/index.js'
 import { type Finding, examine } from '../snapshot/index.js'
 import type { Archive } from './archive.js'
-import { cover, NotInArchive } from './point-in-time.js'
+import { cover, findPointInTime, NotInArchive } from './point-in-time.js'
 import type { FullFile, ArchiveLog, Timeline } from './names.js'
 import { openFull } from './restore.js'
 
@@ -94,8 +94,10 @@ const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<Finding['f
 }
 
 const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<Finding['facts']> => {
-  const { revision } = await archive.endOf(timeline)
+  const { revision, bases } = await findPointInTime(archive, { kind: 'newest' }, timeline.id)
   const first = timeline.fulls[0]!
   await cover(archive, timeline, first, revision)
+  // A restore of the newest state chooses its logs by the last snapshot.
+  await cover(archive, timeline, bases[0]!, revision)
   return { from: first.revision, to: revision }
 }

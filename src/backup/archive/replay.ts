@@ -1,17 +1,17 @@
 // Tries the restore: a snapshot with the log after it must give the next snapshot of its timeline. This finds faults of
-// the writer, which checksums cannot see.
+// the writer, which checksums cannot see. The newest state has no next snapshot, so it is only read to its end.
 //
 // Only existing keys are compared, since compactions and the TTLs of leases differ harmlessly. Both sides are compacted
 // by the code that restores, and then yield their keys in the order of their revisions.
 
 import { equalBytes, errorText, keyText } from '../../base/index.js'
 import { KeyValueView } from '../../proto/index.js'
-import { decodeRevisionRow } from '../../storage/index.js'
+import { decodeRevisionRow, planSnapshotFile } from '../../storage/index.js'
 import type { Finding, StoredState } from '../snapshot/index.js'
 import type { Archive } from './archive.js'
 import type { FullFile, Timeline } from './names.js'
-import { cover } from './point-in-time.js'
-import { openState, type StateOptions } from './restore.js'
+import { cover, isoTime } from './point-in-time.js'
+import { openPointInTime, openState, type StateOptions } from './restore.js'
 import type { ArchiveFile, ArchiveSource } from './store.js'
 
 /** Longer keys are cut in messages. */
@@ -26,8 +26,8 @@ export interface ReplayOptions {
 }
 
 /**
- * Yields a finding for each snapshot. Its fact `skipped` says why there is nothing to compare. Like a restore, a replay
- * passes over an unreadable snapshot.
+ * Yields a finding for each snapshot, and for the newest state of each timeline. The fact `skipped` says why there is
+ * nothing to compare. Like a restore, a replay passes over an unreadable snapshot.
  */
 export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Finding, void, undefined> {
   const { archive, unreadable } = options
@@ -40,13 +40,14 @@ export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Fin
       if (unreadable.has(base.name)) yield skipped(part, 'the snapshot cannot be read')
       else if (next === undefined)
         yield skipped(part, `no readable snapshot follows the log after revision ${base.revision}`)
-      else
-        yield {
-          part,
-          ...(await replay(options, timeline, base, next).catch((error: unknown) => failed(archive, base, error))),
-        }
+      else yield { part, ...(await replay(options, timeline, base, next).catch(failed(archive, base, 'not compared'))) }
     }
+    if (fulls.length === 0) continue
+    const newest = await readNewest(options, timeline).catch(failed(archive, fulls.at(-1)!, 'not restored'))
+    yield { part: `replay of the newest state of span ${id}`, ...newest }
   }
+  if (archive.timelines.length > 0 && archive.timelines.every(({ fulls }) => fulls.length === 0))
+    yield { part: 'replay of the newest state', facts: {}, problem: 'not restored: no span has a full snapshot' }
 }
 
 type Outcome = Omit<Finding, 'part'>
@@ -54,11 +55,30 @@ type Outcome = Omit<Finding, 'part'>
 const skipped = (part: string, reason: string): Finding => ({ part, facts: { skipped: reason }, problem: undefined })
 
 /** A running archiver may have removed the oldest snapshot since it was verified, and then its logs. */
-const failed = async ({ store }: Archive, base: FullFile, error: unknown): Promise<Outcome> => {
-  const files = await store.list().catch(() => [base])
-  return files.length === 0 || files.some(({ name }) => name === base.name)
-    ? { facts: {}, problem: `not compared: ${errorText(error)}` }
-    : { facts: { skipped: 'the snapshot was removed meanwhile' }, problem: undefined }
+const failed =
+  ({ store }: Archive, base: FullFile, verdict: string) =>
+  async (error: unknown): Promise<Outcome> => {
+    const files = await store.list().catch(() => [base])
+    return files.length === 0 || files.some(({ name }) => name === base.name)
+      ? { facts: {}, problem: `${verdict}: ${errorText(error)}` }
+      : { facts: { skipped: 'the snapshot was removed meanwhile' }, problem: undefined }
+  }
+
+const readNewest = async ({ archive, sourceFor }: ReplayOptions, timeline: Timeline): Promise<Outcome> => {
+  const { revision, state, close } = await openPointInTime({
+    archive,
+    target: { kind: 'newest' },
+    timeline: timeline.id,
+    bumpRevision: undefined,
+    sourceFor,
+    // A corrupt snapshot has a finding of its own.
+    onCorruption: () => undefined,
+  })
+  // Planning the file reads every row.
+  await planSnapshotFile(state.buckets).finally(close)
+  const time = isoTime((await archive.endOf(timeline)).timeMs)
+  const authentication = state.isAuthEnabled ? 'on' : 'off'
+  return { facts: { revision, time, 'live keys': state.keys, authentication }, problem: undefined }
 }
 
 const replay = async (options: ReplayOptions, timeline: Timeline, base: FullFile, next: FullFile): Promise<Outcome> => {

@@ -13,7 +13,7 @@ import { readRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, type MergeSource, mergeState } from './merge.js'
 import type { FullFile } from './names.js'
 import type { KeyChange } from './revisions.js'
-import type { ArchiveReader, ArchiveSource } from './store.js'
+import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.js'
 import { openAhead } from './open-ahead.js'
 import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js'
 
@@ -31,6 +31,8 @@ export interface OpenPointInTimeOptions {
   readonly historyBytesMax?: number
   /** See `MergeSource`. */
   readonly bumpRevision: number | undefined
+  /** Returns the source from which the state reads these files. Default: the store of the archive. */
+  sourceFor?(fulls: readonly FullFile[], logs: readonly ArchiveFile[]): ArchiveSource
   /** Called for a corrupt file that another one can replace. */
   onCorruption(error: Error): void
 }
@@ -46,8 +48,10 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
   const wanted = { revision, leases, ttlOf, historyBytesMax, bumpRevision }
   for (const [i, base] of point.bases.entries()) {
     const pieces = await cover(archive, point.timeline, base, revision)
+    const logs = pieces.map(({ log }) => log)
+    const source = options.sourceFor?.([base], logs) ?? archive.store
     try {
-      return { ...point, base, ...(await openState(archive.store, base, pieces, wanted)) }
+      return { ...point, base, ...(await openState(source, base, pieces, wanted)) }
     } catch (error) {
       if (!(error instanceof BboltCorrupt) || i === point.bases.length - 1) throw error
       onCorruption(error)

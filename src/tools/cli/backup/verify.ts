@@ -24,7 +24,7 @@ export const verify: Subcommand = {
   summary: 'Reads every byte of an archive and reports corrupt or missing parts',
   flags: [
     FROM_FLAG,
-    boolFlag('replay', 'also check that each snapshot with the log after it gives the keys of the next snapshot'),
+    boolFlag('replay', 'also try the restores: of the newest state, and of each snapshot from the one before'),
     KEYS_FLAG,
     JSON_FLAG,
   ],
