@@ -14,6 +14,11 @@ export interface User {
   readonly name: string
   /** A function runs before each login. */
   readonly password: string | (() => Promise<string>)
+  /**
+   * Gives up the token when a unary call times out. A restored etcd does not refuse an old token: it holds the call
+   * until its new log reaches the token's index. Off by default, since logins add to the load of a slow cluster.
+   */
+  readonly logsInAfterTimeout?: boolean
 }
 
 const LOGIN_MS = 10_000
@@ -98,6 +103,8 @@ export class UserChannel {
       try {
         return await this.#channel.unary(service, method, request, rest, token)
       } catch (error) {
+        const isLate = callFailure(error)?.code === Code.deadlineExceeded
+        if (isLate && this.#user?.logsInAfterTimeout === true && this.#token === token) this.#token = undefined
         const mayRepeat = isAnonymous
           ? callFailure(error)?.details === OLD_REVISION && attempt + 1 < CERTIFICATE_ATTEMPTS
           : this.#isRefused(error, token) && attempt === 0

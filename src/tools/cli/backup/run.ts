@@ -48,8 +48,9 @@ export const run: Subcommand = {
     const connection = await connectionOf(flags)
     // Certificates are renewed, so each connection reads the files again.
     const again = async (): Promise<ClientTls> => tlsOf(flags, (text) => logger.warn(text)) ?? {}
+    const user = connection.user && { ...connection.user, logsInAfterTimeout: true }
     const open = (): Endpoints =>
-      reach(urls, { ...connection, tls: connection.tls && { ...connection.tls, again } }, Infinity)
+      reach(urls, { ...connection, user, tls: connection.tls && { ...connection.tls, again } }, Infinity)
     const endpoints = { watch: open(), fulls: open() }
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
