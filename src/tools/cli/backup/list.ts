@@ -21,7 +21,7 @@ export const list: Subcommand = {
   flags: [FROM_FLAG, KEYS_FLAG, FORMAT_FLAG],
   run: async (flags, args) => {
     refuseArguments('backup list', args)
-    const format = flags.text(FORMAT_FLAG.name)
+    const format = process.stdout.isTTY && !flags.isGiven(FORMAT_FLAG.name) ? 'table' : flags.text(FORMAT_FLAG.name)
     checkFormat(format)
     const store = await openSource(flags)
     const archive = await Archive.open(store)
