@@ -59,7 +59,7 @@ export const warnIfInexact = async (
   archive: Archive,
   timeline: Timeline,
   target: RecoveryTarget,
-  logger: Logger,
+  logger: Pick<Logger, 'warn'>,
 ): Promise<void> => {
   if (target.kind !== 'time') return
   const exactMs = await exactUntil(archive, timeline, target.timeMs)

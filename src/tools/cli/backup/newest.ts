@@ -18,6 +18,7 @@ import { planSnapshotFile } from '../../../storage/index.js'
 import { keysIn } from '../common/encryption-keys.js'
 import { fileError } from '../common/file-error.js'
 import { openArchive, withoutSlash } from './place.js'
+import { warnIfEmpty, warnOfCorruption } from './restore-warnings.js'
 
 /** More revisions than clients can have seen after the archive's last one: the number in etcd's manual. */
 const BUMP = 1_000_000_000
@@ -52,7 +53,7 @@ export const newestStates: Archives = {
         archive,
         target,
         bumpRevision: BUMP,
-        onCorruption: (error) => logger.warn('corrupt snapshot, using an older one', { error }),
+        onCorruption: warnOfCorruption(logger),
       })
       try {
         // Only a time that reaches the last readable change can depend on those after it.
@@ -60,6 +61,7 @@ export const newestStates: Archives = {
         if (isEnd) await checkLastLog(archive)
         const { timeMs: endMs } = await archive.endOf(point.timeline)
         checkEnd(endMs)
+        await warnIfEmpty(archive, point, logger)
         await warnIfInexact(archive, point.timeline, target, logger)
         for (const { id, fulls, logs } of timeMs === undefined ? archive.timelines : []) {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
@@ -67,6 +69,12 @@ export const newestStates: Archives = {
         }
         const { buckets } = bumpedState(point.state, BUMP)
         await saveSnapshot(fs, path, partsOfFile(await planSnapshotFile(buckets)))
+        const authentication = point.state.isAuthEnabled ? 'on' : 'off'
+        logger.info('read the state of the archive', {
+          span: point.timeline.id,
+          keys: point.state.keys,
+          authentication,
+        })
         return point.revision
       } finally {
         await point.close()

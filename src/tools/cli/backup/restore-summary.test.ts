@@ -36,13 +36,20 @@ t.test('describes what was restored and what is missing', async (t) => {
     [
       'Restored revision 20, archived at 2026-01-31T00:10:00.000Z, to x.db',
       '3 keys, 2 leases, from full.db and 5 revisions after it, span a',
-      'History is included\n',
+      'History is included',
+      'Authentication is off: clients need no login\n',
     ].join('\n'),
   )
-  const kubernetes = pointOf({ bumpRevision: 1e9, isCompacted: true, isKubernetes: true, guessedLeases: 1 })
+  const kubernetes = pointOf({
+    bumpRevision: 1e9,
+    isCompacted: true,
+    isKubernetes: true,
+    guessedLeases: 1,
+    isAuthEnabled: true,
+  })
   t.match(
     summaryOf(kubernetes, { kind: 'newest' }, timelines, 'x.db'),
-    /\n1 leases ended .*\nRevision increased by 1000000000 .* \(a store of Kubernetes\)\n$/,
+    /\n1 leases ended .*\nRevision increased by 1000000000 .* \(a store of Kubernetes\)\nAuthentication is on\n$/,
   )
   const at = (minute: number) => ({ kind: 'time', timeMs: START_MS + minute * MINUTE_MS }) as const
   t.notMatch(summaryOf(pointOf(), at(10.1), timelines, 'x.db'), /Nothing is known/)

@@ -30,6 +30,17 @@ export const summaryOf = (
     lines.push(`Revision increased by ${bumpRevision} and everything before marked as compacted${why}`)
   } else if (isCompacted) lines.push('History before that revision is not included')
   else lines.push('History is included')
+  lines.push(state.isAuthEnabled ? 'Authentication is on' : 'Authentication is off: clients need no login')
+  return [...lines, ...caveatsOf(point, target, timelines)].map((line) => `${line}\n`).join('')
+}
+
+/** Lines that say where the timeline ends before the target, and which other timelines have the target too. */
+export const caveatsOf = (
+  { timeline, seenMs }: OpenPointInTime,
+  target: RecoveryTarget,
+  timelines: readonly TimelineRange[],
+): string[] => {
+  const lines: string[] = []
   const lastMs = timelines.find((range) => range.timeline === timeline.id)?.lastMs ?? Infinity
   if (target.kind === 'time' && target.timeMs > lastMs + MARKS_APART_MAX_MS) {
     lines.push(`Nothing is known of the time from ${isoTime(lastMs)} on: changes after it are missing`)
@@ -41,7 +52,7 @@ export const summaryOf = (
       `Span ${other.timeline} also contains that point in time, perhaps from another history: --span ${other.timeline} restores it`,
     )
   }
-  return lines.map((line) => `${line}\n`).join('')
+  return lines
 }
 
 const containsTarget = (

@@ -1,13 +1,11 @@
 import { dirname } from 'node:path'
 import {
   Archive,
-  findLostEnd,
   listTimelines,
   type OpenPointInTime,
   openPointInTime,
   stoppableSource,
   type RecoveryTarget,
-  warnIfInexact,
 } from '../../../backup/archive/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
 import {
@@ -27,6 +25,7 @@ import { type Subcommand, badArguments, refuseArguments } from '../common/run.js
 import { FROM_FLAG, openSource } from './place.js'
 import { targetOf } from './recovery-target.js'
 import { summaryOf } from './restore-summary.js'
+import { warnAbout, warnOfCorruption } from './restore-warnings.js'
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
@@ -78,7 +77,7 @@ const restorePointInTime = async (
 ): Promise<void> => {
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
   const archive = await Archive.open(stoppableSource(await openSource(flags), signal))
-  const onCorruption = (error: Error): void => logger.warn('corrupt snapshot, using an older one', { error })
+  const onCorruption = warnOfCorruption(logger)
   const timeline = flags.text('span') || undefined
   const fs = nodeFileSystem()
   const progress = new ProgressLine()
@@ -86,10 +85,7 @@ const restorePointInTime = async (
   let point: OpenPointInTime | undefined
   const open = async (): Promise<StoredState> => {
     point = await openPointInTime({ archive, target, timeline, bumpRevision, onCorruption })
-    const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.timeline)).revision
-    const lostEnd = isEnd ? await findLostEnd(archive) : undefined
-    if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
-    await warnIfInexact(archive, point.timeline, target, logger)
+    await warnAbout(archive, point, target, logger)
     return bumpedState(point.state, point.state.bumpRevision)
   }
   try {

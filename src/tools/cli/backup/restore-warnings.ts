@@ -1,0 +1,49 @@
+// Warnings that a state from an archive may not be the one that its user expects.
+
+import {
+  type Archive,
+  findLostEnd,
+  type OpenPointInTime,
+  type RecoveryTarget,
+  warnIfInexact,
+} from '../../../backup/archive/index.js'
+import type { Logger } from '../../../env/index.js'
+
+export type Warnings = Pick<Logger, 'warn'>
+
+/** Revision of a cluster that never had a key. */
+const UNUSED_REVISION = 1
+
+export const warnOfCorruption =
+  (logger: Warnings) =>
+  (error: Error): void =>
+    logger.warn('corrupt snapshot, using an older one', { error })
+
+export const warnAbout = async (
+  archive: Archive,
+  point: OpenPointInTime,
+  target: RecoveryTarget,
+  logger: Warnings,
+): Promise<void> => {
+  await warnIfEmpty(archive, point, logger)
+  await warnIfInexact(archive, point.timeline, target, logger)
+  const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.timeline)).revision
+  const lostEnd = isEnd ? await findLostEnd(archive) : undefined
+  if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
+}
+
+/** After a lost cluster was set up again, the newest state is that of its empty successor. */
+export const warnIfEmpty = async (
+  archive: Archive,
+  { state, timeline }: OpenPointInTime,
+  logger: Warnings,
+): Promise<void> => {
+  if (state.keys > 0) return
+  for (const earlier of archive.timelines.slice(0, archive.timelines.indexOf(timeline)).reverse()) {
+    // A timeline that cannot be read now may have keys too.
+    const end = await archive.endOf(earlier).catch(() => undefined)
+    if (earlier.fulls.length === 0 || (end !== undefined && end.revision <= UNUSED_REVISION)) continue
+    logger.warn(`this state has no keys; for the span before it, run quorate backup restore --span ${earlier.id}`)
+    return
+  }
+}
