@@ -62,6 +62,7 @@ export class Report {
   #skipped = 0
   #failed = 0
   #warned = 0
+  #hasHidden = false
   /** Number of restored keys by the revision of their deletion. */
   #deletions = new Map<number, number>()
   #hasForgotten = false
@@ -95,6 +96,12 @@ export class Report {
   /** Reports that a key, whose line is printed already, may not be back for good. */
   addWarning(text: string): void {
     this.#warned++
+    this.notify(`Warning: ${text}`)
+  }
+
+  /** Reports that some of the chosen deletions cannot be seen. */
+  addHidden(text: string): void {
+    this.#hasHidden = true
     this.notify(`Warning: ${text}`)
   }
 
@@ -149,6 +156,7 @@ export class Report {
     const problems = [
       ...(this.#failed > 0 ? [`${pluralText(this.#failed, 'key')} could not be restored`] : []),
       ...(this.#warned > 0 ? [`${pluralText(this.#warned, 'key')} may not be back for good: see the warnings`] : []),
+      ...(this.#hasHidden ? ['keys that were deleted at compacted revisions are not restored: see the warnings'] : []),
     ]
     if (this.#applies && problems.length > 0) throw new CommandFailed(problems.join('; '))
   }

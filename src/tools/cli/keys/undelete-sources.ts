@@ -2,9 +2,10 @@
 
 import type { RecoveryTarget } from '../../../backup/archive/index.js'
 import type { SnapshotChange } from '../../../backup/snapshot/index.js'
-import { type Key, TextMap, bytesOfKey, equalBytes, keyOf, prefixEndBytes } from '../../../base/index.js'
+import { type Key, TextMap, bytesOfKey, equalBytes, errorText, keyOf, prefixEndBytes } from '../../../base/index.js'
 import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
+import type { Warnings } from '../backup/restore-warnings.js'
 import type { FlagValues } from '../common/flags.js'
 import { CommandFailed } from '../common/run.js'
 import { RangePages } from './pages.js'
@@ -35,6 +36,9 @@ export interface FormerKey {
 
 type FormerKeys = AsyncIterable<readonly FormerKey[]>
 
+/** Receives the compact revision of a history before each page of its deletions. */
+export type OnCompacted = (deletions: Deletions, compactRevision: number) => void
+
 export interface Source {
   /** Batches of the chosen keys; can be read once. */
   readonly keys: FormerKeys | Iterable<readonly FormerKey[]>
@@ -45,8 +49,13 @@ export interface Source {
 }
 
 /** The member's history: the keys of some deletions, or those that existed at a revision. */
-export const memberSource = (calls: PatientCalls, selection: ChosenKeys, when: Deletions | number): Source => ({
-  keys: typeof when === 'number' ? keysAt(calls, selection, when) : deletedKeys(calls, selection, when),
+export const memberSource = (
+  calls: PatientCalls,
+  selection: ChosenKeys,
+  when: Deletions | number,
+  onCompacted: OnCompacted,
+): Source => ({
+  keys: typeof when === 'number' ? keysAt(calls, selection, when) : deletedKeys(calls, selection, when, onCompacted),
   deletions: typeof when === 'number' ? undefined : when,
   at: (key, revision) => calls.get(key, revision),
 })
@@ -66,6 +75,7 @@ export async function snapshotSource(
   file: ByteSource,
   selection: ChosenKeys,
   when: Deletions | number,
+  onCompacted: OnCompacted,
 ): Promise<Source> {
   const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
   const changes = new TextMap<Key, SnapshotChange[]>()
@@ -86,6 +96,7 @@ export async function snapshotSource(
       ?.findLast((change) => change.revision <= at)
       ?.read()
   function* keys(): Iterable<readonly FormerKey[]> {
+    if (typeof when !== 'number') onCompacted(when, compactRevision)
     let page: FormerKey[] = []
     for (const [name, list] of changes) {
       const [key, newest] = [bytesOfKey(name), list.at(-1)!]
@@ -107,11 +118,17 @@ export const isWithin = ({ first, last }: Deletions, revision: number): boolean 
 const known = (kv: mvccpb.KeyValue): FormerKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
 
 /** Yields the deleted keys that the member's index still has. */
-async function* deletedKeys(calls: PatientCalls, selection: ChosenKeys, deletions: Deletions): FormerKeys {
+async function* deletedKeys(
+  calls: PatientCalls,
+  selection: ChosenKeys,
+  deletions: Deletions,
+  onCompacted: OnCompacted,
+): FormerKeys {
   const request = new quoratepb.KeysRequest()
   Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? PAGE_KEYS : 1 })
   do {
-    const { entries, next } = await calls.keys(request)
+    const { entries, next, compactRevision } = await calls.keys(request)
+    onCompacted(deletions, compactRevision)
     yield entries
       .filter(({ key, modRevision }) => isSelected(selection, key) && isWithin(deletions, modRevision))
       .map(({ key, modRevision: deletedAt }) => ({ key, deletedAt, read: () => calls.get(key, deletedAt - 1) }))
@@ -140,19 +157,31 @@ async function* archivedKeys(
   target: RecoveryTarget,
   notify: (line: string) => void,
 ): FormerKeys {
-  const { Archive, openPointInTime } = await import('../../../backup/archive/index.js')
+  const { Archive, listTimelines, openPointInTime } = await import('../../../backup/archive/index.js')
   const { decodeRevisionRow } = await import('../../../storage/index.js')
   const { openSource } = await import('../backup/place.js')
+  const { caveatsOf } = await import('../backup/restore-summary.js')
+  const { warnAbout, warnOfCorruption } = await import('../backup/restore-warnings.js')
+  const warn: Warnings['warn'] = (message, fields = {}) => {
+    const details = Object.entries(fields).map(([name, value]) => `; ${name}: ${errorText(value)}`)
+    notify(`Warning: ${message}${details.join('')}`)
+  }
+  const archive = await Archive.open(await openSource(flags))
   const point = await openPointInTime({
-    archive: await Archive.open(await openSource(flags)),
+    archive,
     target,
     timeline: flags.text('span') || undefined,
     // Without history, the state has one row for each key.
     historyBytesMax: 0,
     bumpRevision: 0,
-    onCorruption: ({ message }) => notify(`Warning: using an older snapshot: ${message}`),
+    onCorruption: warnOfCorruption({ warn }),
   })
   try {
+    // These checks read files that the keys do not need.
+    await warnAbout(archive, point, target, { warn }).catch((error: unknown) =>
+      warn('cannot check whether the state lacks changes', { error }),
+    )
+    for (const line of caveatsOf(point, target, await listTimelines(archive).catch(() => []))) warn(line)
     for await (const rows of point.state.buckets.find(({ name }) => name === 'key')!.rows()) {
       yield rows
         .map(decodeRevisionRow)

@@ -28,6 +28,7 @@ import {
   type ChosenKeys,
   type Deletions,
   type FormerKey,
+  type OnCompacted,
   type Source,
   archiveSource,
   isWithin,
@@ -39,6 +40,8 @@ import { Spool } from './undelete-spool.js'
 
 const KUBERNETES_ROOT = '/registry/'
 const NAMESPACE_NAME = /^[a-z\d](?:[-a-z\d]{0,61}[a-z\d])?$/
+/** An empty store is at revision 1. */
+const FIRST_CHANGE = 2
 
 type Verdict = Omit<Result, 'key'>
 
@@ -76,6 +79,7 @@ export const undelete = keyCommand('undelete', {
     const when = namespace === undefined || typeof chosen === 'number' ? chosen : { ...chosen, last: Infinity }
     const archive = flags.isGiven('from') ? await archiveOf(flags, selection, report) : undefined
     const calls = new PatientCalls(await Session.open(flags), report.notify)
+    const onCompacted = compactionReporter(flags, report)
     const restore = (source: Source): Promise<void> => {
       const choice = namespace && new NamespaceChoice(namespace.name, namespace.span, calls, source)
       return new Restorer(flags, calls, source, report, choice).run(selection)
@@ -85,11 +89,11 @@ export const undelete = keyCommand('undelete', {
       else if (flags.isGiven('snapshot')) {
         const { readSnapshotFile } = await import('../common/snapshot-file.js')
         await readSnapshotFile(flags.text('snapshot'), 2, async (file, endProgress) => {
-          const source = await snapshotSource(file, selection, when)
+          const source = await snapshotSource(file, selection, when, onCompacted)
           endProgress()
           await restore(source)
         })
-      } else await restore(memberSource(calls, selection, when))
+      } else await restore(memberSource(calls, selection, when, onCompacted))
     } catch (error) {
       if (error instanceof NoInspection) throw new CommandFailed(`${error.message}; --to-revision works with all`)
       if (flags.isOn('apply'))
@@ -130,6 +134,25 @@ async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: Repor
   const target = (await import('../backup/recovery-target.js')).targetOf(flags)
   if (target.kind === 'newest') throw badArguments('--from needs --to-revision or --to-time, before the deletion')
   return archiveSource(flags, selection, target, report.notify)
+}
+
+/**
+ * Reports the chosen revisions that are compacted: their deletions are not listed at all. Without `--deleted-at`, the
+ * choice is the history as the command first finds it, so only a later compaction makes the result incomplete.
+ */
+function compactionReporter(flags: FlagValues, report: Report): OnCompacted {
+  let known: number | undefined
+  return ({ first, last }, compactRevision) => {
+    const [from, to] = [Math.max(first, FIRST_CHANGE, (known ?? 0) + 1), Math.min(last, compactRevision)]
+    const isChosen = flags.isGiven('deleted-at') || known !== undefined
+    known = Math.max(known ?? 0, compactRevision)
+    if (from > to) return
+    const revisions = from === to ? `revision ${to}` : `revisions ${from} to ${to}`
+    const advice = from === first ? `${first - 1}` : 'N, with a revision before the deletion'
+    const text = `a compaction hides the keys deleted at ${revisions}; for those, use --from ARCHIVE --to-revision ${advice}`
+    if (isChosen) report.addHidden(text)
+    else if (flags.isOn('prefix')) report.notify(`Note: ${text}`)
+  }
 }
 
 function notFound(flags: FlagValues, { key, isPrefix }: ChosenKeys): string {
