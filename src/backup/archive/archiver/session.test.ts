@@ -5,7 +5,7 @@ import { concatBytes, leaseId } from '../../../base/index.js'
 import { noMetrics, silentLogger } from '../../../env/index.js'
 import { memorySource } from '../../../storage/index.js'
 import { leasesAt, ttlOf } from '../lease-log.js'
-import { scanLog } from '../log-scan.js'
+import { MARKS_APART_MAX_MS, scanLog } from '../log-scan.js'
 import type { ArchiveStore } from '../store.js'
 import { Lag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
@@ -111,4 +111,13 @@ t.test('writes all fragments of a repeated revision, or none', async (t) => {
   member.send({ events: [a], fragment: true }, { events: [b] }, { events: [a, b] })
   await callsIn(1000)
   t.equal((await scan()).events, 2)
+})
+
+t.test('marks the log of a quiet cluster that sends progress notifications every 5 s, as under kubeadm', async (t) => {
+  const { clock, member, callsIn, scan } = await scene(t)
+  for (let i = 0; i < 8; i++) {
+    member.send({})
+    await callsIn(5000)
+  }
+  t.ok(clock.wallMs() - (await scan()).lastMark!.timeMs <= MARKS_APART_MAX_MS)
 })

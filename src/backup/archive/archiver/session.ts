@@ -92,6 +92,8 @@ export class ArchiverSession {
   /** Time of the watch's last response, and of the last part of one. */
   #lastMs: number
   #heardMs = -Infinity
+  /** Time of the last events in the log. Progress notifications leave no record there. */
+  #loggedMs = -Infinity
   #isWriting = false
   /** The last response was a fragment, which the next one continues. */
   #isInResponse = false
@@ -207,6 +209,7 @@ export class ArchiverSession {
     // A response that only repeats archived events is left out, unless the log has its earlier fragments.
     if (complete === before && !fragment && !this.#isInResponse) return
     this.#isInResponse = fragment
+    this.#loggedMs = this.#lastMs
     this.#isWriting = true
     await log.events(bytes, clock.wallMs(), complete, !fragment)
     this.#isWriting = false
@@ -235,7 +238,7 @@ export class ArchiverSession {
       if (revision > complete && !this.#isWriting && nowMs - Math.max(this.#lastMs, this.#heardMs) > SILENT_MAX_MS) {
         throw new Error(`the watch is silent at revision ${complete}, the cluster is at ${revision}`)
       }
-      if (revision > complete || nowMs - Math.max(seenMs, this.#lastMs) < SEEN_EVERY_MS) continue
+      if (revision > complete || nowMs - Math.max(seenMs, this.#loggedMs) < SEEN_EVERY_MS) continue
       seenMs = nowMs
       await log.note(encodeRecord(RecordKind.seen, wallMs, encodeSeen(complete)))
     }
