@@ -74,8 +74,12 @@ const readNewest = async ({ archive, sourceFor }: ReplayOptions, timeline: Timel
     // A corrupt snapshot has a finding of its own.
     onCorruption: () => undefined,
   })
-  // Planning the file reads every row.
-  await planSnapshotFile(state.buckets).finally(close)
+  try {
+    // Makes the file that a restore would write, since only that checks all rows.
+    for await (const _ of (await planSnapshotFile(state.buckets)).chunks()) continue
+  } finally {
+    await close()
+  }
   const time = isoTime((await archive.endOf(timeline)).timeMs)
   const authentication = state.isAuthEnabled ? 'on' : 'off'
   return { facts: { revision, time, 'live keys': state.keys, authentication }, problem: undefined }
