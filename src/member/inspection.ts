@@ -46,7 +46,7 @@ export class Inspection implements InspectionApi {
   }
 
   keys(request: quoratepb.KeysRequest, caller: Caller, waiter: ResultWaiter<quoratepb.KeysResponse>): void {
-    const { lessor } = this.#parts
+    const { lessor, store } = this.#parts
     const { limit, folded, deleted, deletedOnly } = request
     const from = keyOf(request.from)
     this.#walk(request, caller, waiter, function* ({ view, prefix, intervals }) {
@@ -54,7 +54,8 @@ export class Inspection implements InspectionApi {
       const page = yield* view.index().keysSteps(rest, { prefix, limit, folded, deleted, deletedOnly })
       for (const entry of page.entries)
         entry.lease = entry.isPrefix || entry.deleted ? NO_LEASE : lessor.leaseOf(keyOf(entry.key))
-      page.compactRevision = view.compactRevision
+      // The view does not keep a compaction from removing deleted keys during the walk.
+      page.compactRevision = store.compactRevision
       return page
     })
   }
