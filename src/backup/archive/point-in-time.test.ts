@@ -76,3 +76,20 @@ t.test('a clock that was five years ahead for a while hides nothing', async (t) 
   t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(25) })).revision, 25)
   t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(12) })).revision, 12)
 })
+
+t.test('reads logs from long before the snapshot only for missing revisions, and takes their times too', async (t) => {
+  const store = new TestingArchive()
+  store.log('0000000a', '0000c01d', 1, 2)
+  store.log('0000000a', '00000001', 2, 21)
+  store.log('0000000a', '00000001', 21, 23)
+  for (const revision of [20, 22]) store.full('0000000a', revision)
+  const [open, opened] = [store.open.bind(store), new Set<string>()]
+  store.open = (name) => (opened.add(name), name.includes('c01d') ? Promise.reject(new Error('cold')) : open(name))
+  const archive = await Archive.open(store)
+  const restore = async (revision: number) => {
+    const { timeline, bases, seenMs } = await findPointInTime(archive, { kind: 'revision', revision })
+    return [seenMs, (await cover(archive, timeline, bases[0]!, revision)).map(({ log }) => log.after), opened.size]
+  }
+  t.same(await restore(23), [timeOf(23), [21], 1])
+  t.same(await restore(21), [timeOf(21), [2], 3])
+})

@@ -121,7 +121,8 @@ class Run {
     const [oldestMs, current] = [this.#drawMoment().timeMs, this.#timelines.at(-1)!]
     const options = { store: this.#store, logger: silentLogger, currentTimeline: current.id }
     const removed = await prune({ ...options, nowMs: oldestMs + 1e7, keepMs: 1e7 })
-    const isOver = (timeline?: DrawnTimeline): boolean => timeline !== current && (timeline?.nowMs ?? 0) < oldestMs
+    const isOver = ({ nowMs }: DrawnTimeline): boolean =>
+      this.#timelines.some(({ fulls }) => nowMs < fulls[0]!.timeMs && fulls[0]!.timeMs <= oldestMs)
     for (const timeline of this.#timelines) {
       const first = isOver(timeline) ? Infinity : (timeline.fulls.findLast((f) => f.timeMs <= oldestMs)?.revision ?? 0)
       for (const { name, revision } of timeline.fulls) assert.equal(removed.includes(name), revision < first, name)
@@ -129,7 +130,7 @@ class Run {
         assert(removed.includes(name) || records.at(-1)!.revision >= first || this.#isIdle(timeline, after), name)
     }
     for (const timeMs of [oldestMs, Math.max(oldestMs + 1000, this.#drawMoment().timeMs)])
-      if (!isOver(this.#pointOf({ kind: 'time', timeMs })?.timeline)) await this.#checkTarget({ kind: 'time', timeMs })
+      await this.#checkTarget({ kind: 'time', timeMs })
     assert.deepEqual(await this.#verify(), [])
   }
 
@@ -183,8 +184,10 @@ class Run {
     if (full === fulls[0]) await assert.rejects(restored, BboltCorrupt)
     else assert.equal((await restored).corruptions, 1)
     const sound = this.#timelines.map((each) => each.fulls.filter((other) => other !== full))
+    const findings = await this.#replay(full.name)
+    assert.deepEqual(rejected(findings), fulls.length > 1 ? [] : [`replay of the newest state of span ${timeline.id}`])
     assert.deepEqual(
-      (await this.#replay(full.name)).flatMap(({ facts, problem }) => problem ?? facts['to'] ?? []),
+      findings.flatMap(({ facts }) => facts['to'] ?? []),
       sound.flatMap((each) => each.slice(1).map(({ revision }) => revision)),
     )
   }
@@ -234,7 +237,7 @@ class Run {
     await assert.rejects(resume(this.#store, false), KeyRefused)
     // The key may be found again.
     const options = { store: this.#store, logger: silentLogger, currentTimeline: undefined }
-    await prune({ ...options, nowMs: timeline.nowMs, keepMs: 0 })
+    await prune({ ...options, nowMs: timeline.nowMs + 1e7, keepMs: 1e7 })
     this.#store.useKeys(this.#keys)
     await this.#restore(await Archive.open(this.#store), timeline, revision)
   }

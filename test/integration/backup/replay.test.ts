@@ -100,7 +100,9 @@ const archiveOf = async (logged: readonly Change[]): Promise<string> => {
 }
 
 const END = 'not compared: no readable snapshot follows the log after revision 5'
-const AFTER_4 = ['ok (from 4, to 5, compared 5)', END]
+const TIME = '1970-01-01T00:00:00.000Z'
+const NEWEST = `ok (revision 6, time ${TIME}, live keys 6, authentication off)`
+const AFTER_4 = ['ok (from 4, to 5, compared 5)', END, NEWEST]
 
 t.test('accepts a sound archive, says what it has not compared, and shows its progress', async (t) => {
   const from = await archiveOf(LOGGED)
@@ -113,14 +115,45 @@ t.test('accepts a sound archive, says what it has not compared, and shows its pr
   )
   t.same([code, ...replaysIn(stdout)], [0, 'ok (from 2, to 4, compared 4)', ...AFTER_4])
   t.match(stderr, /replaying from full-2-\S+ \d+ %/)
-  t.same((JSON.parse((await verify(from, '--replay', '-w', 'json')).stdout) as unknown[]).slice(-2), [
+  t.same((JSON.parse((await verify(from, '--replay', '-w', 'json')).stdout) as unknown[]).slice(-3), [
     { part: `replay from full-4-0-${SPAN}.db`, ok: true, from: 4, to: 5, compared: 5 },
     {
       part: `replay from full-5-0-${SPAN}.db`,
       ok: true,
       skipped: 'no readable snapshot follows the log after revision 5',
     },
+    {
+      part: `replay of the newest state of span ${SPAN}`,
+      ok: true,
+      revision: 6,
+      time: TIME,
+      'live keys': 6,
+      authentication: 'off',
+    },
   ])
+})
+
+t.test('restores the newest state from a single snapshot, and fails only if no span has one', async (t) => {
+  const from = await archiveOf(LOGGED)
+  for (const revision of [4, 5]) rmSync(join(from, fullName(revision, 0, SPAN)))
+  writeFileSync(join(from, logName(2, 1000, '0000000b', SPAN)), '')
+  const single = await verify(from, '--replay')
+  t.same([single.code, ...replaysIn(single.stdout).slice(1)], [0, NEWEST, 'not compared: it has no snapshot'])
+  rmSync(join(from, fullName(2, 0, SPAN)))
+  const none = await verify(from, '--replay')
+  t.same([none.code, replaysIn(none.stdout).at(-1)], [1, 'not restored: no span has a full snapshot'])
+})
+
+t.test('skips the newest state of a span that is pruned during the run', async (t) => {
+  const path = await archiveOf(LOGGED)
+  const archive = await Archive.open(new DirectoryStore({ fs: nodeFileSystem(), path }))
+  for (const revision of [2, 4, 5]) rmSync(join(path, fullName(revision, 0, SPAN)))
+  for await (const { part, problem } of replayArchive({
+    archive,
+    unreadable: new Set(),
+    sourceFor: () => archive.store,
+  }))
+    t.equal(problem, undefined, part)
 })
 
 for (const [fault, logged, difference] of [
@@ -183,13 +216,13 @@ t.test('passes over a corrupt snapshot, and names what it cannot compare', async
   const { code, stdout } = await verify(from, '--replay')
   t.same(
     [code, ...replaysIn(stdout)],
-    [1, 'ok (from 2, to 5, compared 5)', 'not compared: the snapshot cannot be read', END],
+    [1, 'ok (from 2, to 5, compared 5)', 'not compared: the snapshot cannot be read', END, NEWEST],
   )
   writeFileSync(join(from, logName(2, 0, SPAN, SPAN)), '')
   writeFileSync(join(from, logName(2, 1000, '0000000b', SPAN)), '')
   const lines = replaysIn((await verify(from, '--replay')).stdout)
   t.match(lines[0], /^not compared: .*revisions 3 to 5 are missing/)
-  t.equal(lines[3], 'not compared: it has no snapshot')
+  t.equal(lines[4], 'not compared: it has no snapshot')
 })
 
 t.test('skips a snapshot that is pruned during the run, but not an archive that has vanished', async (t) => {

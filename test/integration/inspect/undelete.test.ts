@@ -175,3 +175,37 @@ t.test('after a compaction, the keys come from an archive', async (t) => {
   t.same(await stateOf('a/'), [['a/0', 'newer', 0n], ...before.slice(1)])
   t.equal(await client.get('b'), undefined)
 })
+
+t.test('names the compacted revisions of its range, and fails only if it was to restore them', async (t) => {
+  await fill(client, 5, (i) => `c/${i}`, 'v')
+  const first = (await client.cluster.status()).revision + 1
+  for (let i = 0; i < 5; i++) await client.delete(`c/${i}`)
+  await operator.run('compaction', '--physical', `${first + 2}`)
+  const file = join(workbench.directory(), 'snapshot.db')
+  await operator.run('snapshot', 'save', file)
+  const undelete = (...flags: string[]) => operator.attempt('undelete', '--prefix', 'c/', ...flags)
+  const stderr = new RegExp(`^Warning: .* revisions ${first} to ${first + 2};.* --from .* --to-revision ${first - 1}\n`)
+  const range = `--deleted-at=${first}-${first + 3}`
+  matches(t, await undelete(`--deleted-at=${first + 3}`), { code: 0, stderr: '' })
+  for (const source of [[], ['--snapshot', file]]) {
+    matches(t, await undelete(range, ...source), { code: 0, stderr, stdout: /Would restore 1 key/ })
+    matches(t, await undelete(range, ...source, '--apply'), { code: 1, stderr, stdout: /Restored 1 key/ })
+    await client.delete('c/3')
+  }
+  matches(t, await undelete('--apply'), { code: 0, stderr: /^Note: .* revisions 2 to /, stdout: /Restored 2 keys/ })
+})
+
+t.test('fails if a compaction hides deletions between two pages', async (t) => {
+  await fill(client, 1010, (i) => `p/${String(i).padStart(4, '0')}`, 'restored')
+  // The compaction takes only keys of the second page.
+  const { revision } = await client.deletePrefix('p/1')
+  await client.deletePrefix('p/0')
+  const relay = workbench.own(await relayTo(server.url))
+  const held = relay.holdAt('restored')
+  const undelete = new Operator(workbench, relay.endpoint).attempt('undelete', '--prefix', 'p/', '--apply')
+  const release = await held
+  await operator.run('compaction', '--physical', `${revision}`)
+  release()
+  const stderr = new RegExp(`^Warning: a compaction hides .* to ${revision};`, 'm')
+  matches(t, await undelete, { code: 1, stderr, stdout: /Restored 1,000 keys \([^)]*\)\.\n$/ })
+})

@@ -137,3 +137,20 @@ t.test('adding waits while too much is unwritten, unless the archiver stops', as
     'nothing but the end is missing',
   )
 })
+
+for (const isWhole of [true, false]) {
+  t.test(`events of a new watch begin a new log, also after ${isWhole ? 'a revision' : 'a fragment'}`, async (t) => {
+    const { store, log, durable } = setUp(t, 1000)
+    const start = { timeline: '0000000b', cluster: 'c', after: 1 }
+    await log.begin(start)
+    await Promise.all([log.events(eventsOf(2, 1000), 2, 2, true), log.events(new Uint8Array(0), 2, 2, isWhole)])
+    await until(() => durable.revision === 2)
+    await Promise.all([log.begin({ ...start, after: 2 }), log.events(eventsOf(3, 10), 3, 3, true)])
+    await until(() => durable.revision === 3)
+    await log.close()
+    t.same(
+      (await Archive.open(store)).timelines[0]!.logs.map(({ after }) => after),
+      [1, 2],
+    )
+  })
+}

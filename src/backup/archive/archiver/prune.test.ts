@@ -3,6 +3,7 @@ import { silentLogger } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { cover, NotInArchive } from '../point-in-time.js'
 import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
+import { matches } from '#support/match.js'
 import { type PruneOptions, prune } from './prune.js'
 
 t.test('removes only files that no kept point in time needs', async (t) => {
@@ -29,8 +30,59 @@ t.test('removes only files that no kept point in time needs', async (t) => {
     t.ok(first.revision <= Math.max(20, 100 - keepHours), `${keepHours} h: from revision ${first.revision} on`)
     t.ok(first.revision + 24 > Math.min(92, 100 - keepHours), `${keepHours} h: and no more than needed`)
     await cover(await Archive.open(store), timeline, first, 100)
-    t.equal(timelines.length, keepHours > 90 ? 2 : 1, `${keepHours} h: the old span`)
+    t.equal(timelines.length, keepHours > 80 ? 2 : 1, `${keepHours} h: the old span`)
     t.equal(removed.length > 0, keepHours < 80, `${removed.length} files`)
     await t.rejects(cover(await Archive.open(store), timeline, first, 101), NotInArchive)
   }
+})
+
+/** Prunes at an hour as the archiver of the timeline b, which keeps ten hours. Returns what is left of a. */
+const pruneAt = async (store: TestingArchive, hour: number) => {
+  const warnings: string[] = []
+  const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) }
+  await prune({ store, logger, nowMs: timeOf(hour), keepMs: 10 * HOUR_MS, currentTimeline: '0000000b' })
+  const { fulls = [], logs = [] } = (await Archive.open(store)).timelines.find(({ id }) => id === '0000000a') ?? {}
+  return { fulls: fulls.map(({ revision }) => revision), logs: logs.length, warnings }
+}
+
+/** Timeline a has snapshots at the hours 1 and 5, and ends at hour 50 in a log that began at hour 5. */
+const archiveWithA = (): TestingArchive => {
+  const store = new TestingArchive()
+  for (const revision of [1, 5]) store.full('0000000a', revision)
+  store.log('0000000a', '00000001', 1, 5)
+  store.log('0000000a', '00000001', 5, 50)
+  return store
+}
+
+t.test('the last state of a timeline stays until a later snapshot is old enough', async (t) => {
+  const store = archiveWithA()
+  const lastState = { fulls: [5], logs: 1, warnings: [] }
+  store.full('0000000c', 40)
+  store.log('0000000b', '00000002', 100, 101)
+  t.same(await pruneAt(store, 200), lastState, 'neither a log nor a snapshot from before its end replaces it')
+  store.full('0000000b', 200)
+  t.same(await pruneAt(store, 209), lastState)
+  t.same(await pruneAt(store, 210), { fulls: [], logs: 0, warnings: [] })
+})
+
+t.test('leaves a timeline alone while another archiver writes it, also with the same cluster ID', async (t) => {
+  const store = archiveWithA()
+  store.log('0000000b', '00000002', 20, 50)
+  matches(t, await pruneAt(store, 50.1), { fulls: [1, 5], logs: 2, warnings: [/another archiver.*its own --to/] })
+  t.same(await pruneAt(store, 51), { fulls: [5], logs: 1, warnings: [] })
+})
+
+t.test('waits for the next mark of a timeline that was written just before its own began', async (t) => {
+  const store = archiveWithA()
+  store.log('0000000b', '00000002', 50, 50)
+  t.same(await pruneAt(store, 50.001), { fulls: [1, 5], logs: 2, warnings: [] })
+  t.same(await pruneAt(store, 50.1), { fulls: [5], logs: 1, warnings: [] })
+})
+
+t.test('an unreadable timeline stays, and the others are pruned', async (t) => {
+  const store = archiveWithA()
+  for (const revision of [60, 70]) store.full('0000000b', revision)
+  store.open = () => Promise.reject(new Error('in cold storage'))
+  matches(t, await pruneAt(store, 100), { fulls: [1, 5], warnings: [/cannot remove/] })
+  t.equal((await Archive.open(store)).timelines.at(-1)!.fulls.length, 1)
 })

@@ -3,6 +3,7 @@
 import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.js'
 import { bucketOf } from '#src/backup/snapshot/index.js'
 import { concatBytes, EMPTY_BYTES, keyOf, type LeaseId, NO_LEASE } from '#src/base/index.js'
+import type { DatabaseBucket } from '#src/env/index.js'
 import { encodeKeyValue, encodeTombstone, etcdserverpb, mvccpb } from '#src/proto/index.js'
 import { encodeRevisionKey, type LeafRow, planSnapshotFile } from '#src/storage/index.js'
 
@@ -61,8 +62,12 @@ export class History {
     return this.#changes.filter(({ main }) => main >= from && main <= to).map(({ event }) => event)
   }
 
-  async snapshot(revision: number, rows = this.#rows(revision)): Promise<Uint8Array> {
-    const file = await planSnapshotFile([bucketOf('key', rows), bucketOf('meta', [])])
+  async snapshot(
+    revision: number,
+    rows = this.#rows(revision),
+    auth: readonly DatabaseBucket[] = [],
+  ): Promise<Uint8Array> {
+    const file = await planSnapshotFile([...auth, bucketOf('key', rows), bucketOf('meta', [])])
     const chunks: Uint8Array[] = []
     for await (const chunk of file.chunks()) chunks.push(Buffer.from(chunk))
     return concatBytes(chunks)

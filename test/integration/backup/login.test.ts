@@ -1,0 +1,46 @@
+// An archiver with a password follows real etcd through `auth enable` and through a restore.
+// Needs: etcd 3.7
+import { join } from 'node:path'
+import t from 'tap'
+import { seededRandom } from '#support/base.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { relayTo } from '../embed/relay.js'
+import { AUTH_FLAGS, Operator, enableUsers } from '../inspect/support.js'
+import { Archivers } from './archivers.js'
+
+t.setTimeout(5 * 60_000)
+
+t.test('saves a snapshot with authentication, and logs in again at a cluster with a shorter log', async (t) => {
+  const workbench = new Workbench(t)
+  const start = () => workbench.start('reference', { flags: AUTH_FLAGS })
+  const [first, second] = await Promise.all([start(), start()])
+  const operator = new Operator(workbench, first.endpoint)
+  const client = await operator.connect()
+  await client.auth.addUser('root', 'root')
+  await client.auth.grantRole('root', 'root')
+  // A token has the index of its login, which the second cluster must not reach.
+  await Promise.all(Array.from({ length: 200 }, () => client.put('k', 'v')))
+  await enableUsers(await new Operator(workbench, second.endpoint).connect(), {})
+  const relay = workbench.own(await relayTo(first.url))
+  const archivers = new Archivers(workbench, relay.endpoint, seededRandom(1), ['--user=root:root', '--full-every=24h'])
+  const restoredAfter = async (snapshots: number): Promise<string> => {
+    const isSaved = (): boolean => archivers.log.split('saved a full snapshot').length > snapshots
+    await waitFor(`snapshot ${snapshots}`, isSaved, { timeoutMs: 90_000, detail: () => archivers.log })
+    return operator.run(
+      'backup',
+      'restore',
+      '--from',
+      archivers.directory,
+      '--output',
+      join(workbench.directory(), 'db'),
+    )
+  }
+  archivers.start()
+  t.match(await restoredAfter(1), /^Authentication is off/m)
+  await client.auth.enable()
+  t.match(await restoredAfter(2), /^Authentication is on/m)
+  relay.lead(second.url)
+  await first.kill()
+  t.match(await restoredAfter(3), /^Restored revision 1,/)
+})

@@ -1,0 +1,76 @@
+// A cluster in memory that a real archiver can follow.
+
+import { bucketOf } from '#src/backup/snapshot/index.js'
+import { Endpoints, type Link } from '#src/client/index.js'
+import type { Clock } from '#src/env/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { EtcdError } from '#src/client/api.js'
+import { History, watchResponse } from './history.js'
+
+const CREATED = etcdserverpb.WatchResponseCodec.encode(messageOf(etcdserverpb.WatchResponse, { created: true }))
+
+export class ModelCluster {
+  readonly history = new History()
+  isAuthEnabled = false
+  /** False as in etcd 3.4. */
+  hasAuthStatus = true
+  snapshots = 0
+  /** Runs before a snapshot takes its content. */
+  onSnapshot = (): void => undefined
+  readonly #id: bigint
+  #connections = 0
+  #wake = (): void => undefined
+
+  constructor(id: bigint) {
+    this.#id = id
+  }
+
+  toggle(keys: readonly string[]): void {
+    this.history.toggle(keys)
+    this.#wake()
+  }
+
+  /** Ends the watch before it sends another change. */
+  restart(): void {
+    this.#connections++
+    this.#wake()
+  }
+
+  endpoints(clock: Clock): Endpoints {
+    const unary = async (_: unknown, { name }: { name: string }): Promise<object> => {
+      if (name === 'AuthStatus' && !this.hasAuthStatus) throw new EtcdError('UNIMPLEMENTED', 'unknown method')
+      const header = { clusterId: this.#id, revision: this.history.revision }
+      return { header, members: [], leases: [], authRevision: 1, enabled: this.isAuthEnabled }
+    }
+    const stream = (...call: Parameters<Link['stream']>) =>
+      call[1].name === 'Watch' ? this.#watch(...call) : this.#snapshot()
+    return new Endpoints(['http://model:2379'], {
+      clock,
+      stayAwake: () => () => undefined,
+      dialTimeoutMs: 1000,
+      timeoutMs: Infinity,
+      linkTo: (endpoint) => ({ endpoint, unary, stream, close: () => undefined }) as unknown as Link,
+    })
+  }
+
+  async *#snapshot(): AsyncGenerator<unknown> {
+    this.snapshots++
+    this.onSnapshot()
+    const auth = bucketOf('auth', [
+      { key: Buffer.from('authEnabled'), value: Uint8Array.of(Number(this.isAuthEnabled)) },
+    ])
+    yield { blob: await this.history.snapshot(this.history.revision, undefined, [auth]) }
+  }
+
+  async *#watch(...[, method, request, { signal }]: Parameters<Link['stream']>): AsyncGenerator<unknown> {
+    const decoded = (bytes: Uint8Array): unknown => method.response.decode(bytes, 0, bytes.length)
+    const connection = this.#connections
+    let next = (request as etcdserverpb.WatchRequest).createRequest!.startRevision
+    signal?.addEventListener('abort', () => this.#wake())
+    yield decoded(CREATED)
+    while (connection === this.#connections && signal?.aborted !== true) {
+      if (next <= this.history.revision) yield decoded(watchResponse(this.history.events(next++), false))
+      else await new Promise<void>((resolve) => (this.#wake = resolve))
+    }
+  }
+}
