@@ -6,6 +6,7 @@ import { example } from './examples.js'
 import { ETCDCTL, startControlPlane } from './kubeadm.js'
 import { HEALTHY, type Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
+import { matchesShown } from './shown-output.js'
 
 // Servers of several machines start while other tests run.
 t.setTimeout(10 * 60_000)
@@ -13,9 +14,16 @@ t.setTimeout(10 * 60_000)
 const install = example('docs/operating/backup.md', 'install -m 644')
 const byHand = example('docs/operating/backup.md', 'quorate backup run')
 const toFile = example('docs/operating/backup.md', 'quorate backup restore')
+const restored = example('docs/operating/backup.md', 'Restored ')
+const list = example('docs/operating/backup.md', 'quorate backup list')
+const listed = example('docs/operating/backup.md', '┌')
+const verify = example('docs/operating/backup.md', 'quorate backup verify')
+const verified = example('docs/operating/backup.md', 'full-')
 const stop = example('docs/operating/backup.md', 'mv /etc/kubernetes/manifests ')
 const restore = example('docs/operating/backup.md', 'own=')
 
+/** A stalled machine causes a pause. */
+const PAUSES = /none|\S+Z\/\S+Z/g
 const NODES = [1, 2, 3].map((i) => ({ name: `node${i}`, address: `10.0.0.1${i}` }))
 
 t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 'pgrep') }, async (t) => {
@@ -27,6 +35,11 @@ t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 
 
   t.match(await first.run(install), /│ +SPAN +│/, 'the first snapshot is listed')
   await first.run('for i in 1 2 3; do etcdctl put /registry/pods/$i "pod $i"; done', ETCDCTL)
+  await first.run(
+    `until quorate backup list --from /mnt/backups/etcd -w json | grep '"lastRevision":4'; do sleep 0.2; done`,
+  )
+  matchesShown(t, await first.run(verify), verified)
+  matchesShown(t, await first.run(list), listed, PAUSES)
   const endByHand = await first.begin(`{\n${byHand}} 2>by-hand.log`)
   await first.run("until grep -q 'backup: following' by-hand.log; do sleep 0.1; done\nsleep 1")
   const pointInTime = (await first.run('date -u +%FT%TZ')).trim()
@@ -34,7 +47,11 @@ t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 
 
   await first.run('etcdctl del --prefix /registry/ && etcdctl put /registry/late x', ETCDCTL)
   await everywhere('rm -r /var/lib/etcd/member')
-  await first.run(toFile.replace('2026-01-31T18:00:00Z', pointInTime))
+  matchesShown(
+    t,
+    await first.run(`{\n${toFile.replace('2026-01-31T18:00:00Z', pointInTime)}} 2>warnings.log`),
+    restored,
+  )
   first.send('restored.db', nodes.slice(1))
   await everywhere(stop)
   await everywhere(restore)
