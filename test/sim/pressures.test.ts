@@ -10,7 +10,7 @@ const FAILED = [
   74, // Slow watchers fill the memory for responses.
   347, // All disks stall, and the leader's stays stalled.
   14_097, // The leader's disk is slower than the writers.
-  191, // A connection with too many puts also makes other calls.
+  191, // A connection with too many puts also deletes.
   327_272_238, // The overload begins with thousands of waiting puts on one connection.
 ]
 

@@ -34,7 +34,7 @@ interface Write {
   readonly fields: Partial<etcdserverpb.InternalRaftRequest>
   readonly addsData: boolean
 }
-type Call = Told & Write & { readonly peer: string | undefined }
+type Call = Told & Write & { readonly peer: string | undefined; mayPass?: boolean }
 interface Recorded {
   readonly id: bigint
   readonly stage: string
@@ -75,7 +75,7 @@ class Run {
   readonly #leadership = { leader: LEADER }
   readonly #load: (typeof LOADS)[number]
   readonly #proposed = new Set<bigint>()
-  /** The deletes among those. */
+  /** The deletes among those that came behind few waiting writes of their connection. */
   readonly #deletes = new Map<bigint, Call>()
   readonly #log = new Set<bigint>()
   readonly #onTheWay: bigint[] = []
@@ -176,9 +176,10 @@ class Run {
   #submit(): void {
     const { pick } = this.#random
     const write = drawWrite(this.#random, pick(this.#load.valueBytes))
-    const call = Object.assign(new Told(), write, { peer: pick(['a', 'a', 'a', 'a', 'b', undefined]) })
+    const call: Call = Object.assign(new Told(), write, { peer: pick(['a', 'a', 'a', 'a', 'b', undefined]) })
     const request = Object.assign(new InternalRaftRequest(), call.fields)
     const before = [...this.records]
+    call.mayPass = before.filter((one) => isWaiting(one) && this.#calls.get(one.id)?.peer === call.peer).length >= 64
     this.#proposer.submit(request, MEMBER, call)
     assert.equal(call.last, this.#refusalOf(call, InternalRaftRequestCodec.encode(request).length, before)?.message)
     if (call.last === undefined) this.#calls.set(request.header!.id, call)
@@ -216,7 +217,7 @@ class Run {
       for (const [otherId, other] of this.#deletes)
         assert(otherId < id || other.peer !== call.peer, 'a delete has passed an earlier write of its connection')
       this.#proposed.add(id)
-      if (!call.addsData && call.peer !== undefined) this.#deletes.set(id, call)
+      if (!call.addsData && call.peer !== undefined && call.mayPass !== true) this.#deletes.set(id, call)
     }
     this.#onTheWay.push(...ids)
     return this.#random.chance(5) ? NO_TERM : (this.#term as Term)

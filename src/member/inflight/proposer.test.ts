@@ -199,7 +199,7 @@ for (const [name, fields] of Object.entries({
   })
 }
 
-t.test('a delete passes no earlier put while the newest go first', async (t) => {
+t.test('behind many puts a delete goes like a put while the newest go first', async (t) => {
   const follower = new Follower()
   cancel(await follower.send(put(), WINDOW, 'b'))
   await follower.send(put(), 1000)
@@ -207,7 +207,7 @@ t.test('a delete passes no earlier put while the newest go first', async (t) => 
   await follower.run(2000, 200)
   t.equal(
     follower.log.findIndex((one) => one.deleteRange),
-    WINDOW + 1000,
+    WINDOW,
   )
 })
 
@@ -250,14 +250,14 @@ const guarded = (lock: string, key: string): Partial<Request> => {
   return { txn }
 }
 
-t.test('under overload a delete brings along a few writes of its connection, but waits for many', async (t) => {
+t.test('under overload a delete brings along a few writes of its connection, but passes many', async (t) => {
   for (const count of [63, 64]) {
     const follower = new Follower()
     await follower.overload()
     await follower.send(putOf('a'), count)
     await follower.send(deleteOf('b'))
     await follower.send(putOf('c'), 100, 'c')
-    t.equal(await follower.placeOfDelete(), count === 63 ? 63 : count + 100)
+    t.equal(await follower.placeOfDelete(), count === 63 ? 63 : 100)
   }
 })
 
@@ -332,9 +332,8 @@ for (const [name, crowd] of Object.entries(CROWDS)) {
       const share = (kind: string): number => outcomes.get(kind)!.filter(Boolean).length / outcomes.get(kind)!.length
       const served = [...outcomes.values()].flat().filter(Boolean).length
       t.ok(served > 0.9 * 50 * 130, `${served} writes succeed`)
-      // The deletes of the busy connection time out with its old puts (docs/reference/limits.md).
       t.same(
-        [...outcomes.keys()].filter((kind) => kind !== 'delete' && share(kind) < share('put') / 2),
+        [...outcomes.keys()].filter((kind) => share(kind) < share('put') / 2),
         [],
       )
     },

@@ -1,8 +1,7 @@
 // A light client that makes each kind of call at one member, while others cause or suffer trouble.
 //
 //   bystander       each call succeeds within 5 s, and the lease that it renews does not end
-//   starved write   under overload, no kind of single write succeeds less than half as often as puts do, except for
-//                   deletes on the connection of the crowd
+//   starved write   under overload, no kind of single write succeeds less than half as often as puts do
 
 import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3lockpb } from '#src/proto/index.js'
@@ -26,8 +25,7 @@ const LARGE_BYTES = 100_000
 /** With fewer successful puts, half of them is within chance. */
 const PUTS_MIN = 15
 
-const ADDING_WRITES = ['put', 'transaction', 'grant'] as const
-const SINGLE_WRITES = [...ADDING_WRITES, 'delete', 'revocation', 'unlock'] as const
+const SINGLE_WRITES = ['put', 'delete', 'transaction', 'grant', 'revocation', 'unlock'] as const
 /** Kinds that need a commit. A watch waits for the event of a put. */
 export const WRITES = [...SINGLE_WRITES, 'lock', 'watch'] as const
 export const KINDS = [...WRITES, 'small get', 'large get', 'renewal', 'session'] as const
@@ -106,12 +104,9 @@ export class Bystander {
     return `${failed.length} calls of the ${this.#client.name} fail (${kinds}), first ${first}: ${error}`
   }
 
-  /**
-   * Describes a kind of write that is starved, among the calls that began under overload. On the connection of the
-   * `crowd`, deletes are not judged: they time out with its old puts (docs/reference/limits.md).
-   */
-  starved(isOverloaded: (atMs: number) => boolean, crowd: Client): string | undefined {
-    const [puts, ...others] = (this.#client === crowd ? ADDING_WRITES : SINGLE_WRITES).map((kind) => {
+  /** Describes a kind of write that is starved, among the calls that began under overload. */
+  starved(isOverloaded: (atMs: number) => boolean): string | undefined {
+    const [puts, ...others] = SINGLE_WRITES.map((kind) => {
       const sent = this.calls.filter((call) => call.kind === kind && isOverloaded(call.startMs))
       return { kind, sent: sent.length, served: sent.filter(({ error }) => error === undefined).length }
     })

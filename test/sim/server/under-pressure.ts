@@ -152,7 +152,7 @@ class Scene {
     const isWithin = (atMs: number) =>
       this.#overloads.some(({ fromMs, toMs }) => fromMs <= atMs && atMs < toMs + LOOK_MS)
     for (const bystander of this.#bystanders) {
-      const failure = bystander.starved((atMs) => [atMs, atMs + CALL_MS].every(isWithin), this.#shared)
+      const failure = bystander.starved((atMs) => [atMs, atMs + CALL_MS].every(isWithin))
       if (failure !== undefined) this.failures.push(`starved write: ${failure}`)
     }
     for (const { name, incarnation } of this.#machines) if (incarnation > 1) this.failures.push(`exit: ${name}`)
