@@ -38,6 +38,9 @@ export interface ServerContext {
   readonly partialAllowance: Allowance | undefined
   /** Sum of the connections' `partialBytes`. */
   partialBytes: number
+  /** Part of `partialBytes` in large requests that cannot wait at their clients, and its limit. */
+  unpacedBytes: number
+  readonly unpacedBytesMax: number
   openCalls: number
   /** Open calls with a stream of responses. */
   openStreams: number
@@ -175,6 +178,11 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return false
   }
 
+  /** Whether a large request waits at its client until it has a reservation. */
+  protected get isPaced(): boolean {
+    return false
+  }
+
   protected get server(): ServerContext {
     return this.#context.server
   }
@@ -184,20 +192,29 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
    * limit, which ends the call.
    */
   protected countHeld(sizeBytes: number): boolean {
+    if (sizeBytes === this.#heldBytes) return true
     const context = this.#context
     const { server } = context
     const addedBytes = sizeBytes - this.#heldBytes
+    const unpacedBytes = this.#unpacedOf(sizeBytes)
+    server.unpacedBytes += unpacedBytes - this.#unpacedOf(this.#heldBytes)
     this.#heldBytes = sizeBytes
     context.partialBytes += addedBytes
     server.partialBytes += addedBytes
     if (addedBytes <= 0) return true
     const isWithin =
-      context.partialBytes <= GRPC_LIMITS.partialRequestBytes && server.partialBytes <= server.partialBytesMax
+      context.partialBytes <= GRPC_LIMITS.partialRequestBytes &&
+      server.partialBytes <= server.partialBytesMax &&
+      (unpacedBytes === 0 || server.unpacedBytes <= server.unpacedBytesMax)
     // A first window arrives unasked, into a buffer of up to twice its size. A reservation has its memory already.
     const needsMemory = sizeBytes > 2 * GRPC_LIMITS.firstWindowBytes && !this.isReserved
     if (isWithin && (!needsMemory || server.partialAllowance?.fits(0) !== false)) return true
     this.cut('canceled', grpcText.tooManyPartial)
     return false
+  }
+
+  #unpacedOf(heldBytes: number): number {
+    return heldBytes > GRPC_LIMITS.largeRequestBytes && !this.isPaced ? heldBytes : 0
   }
 
   /** Counts the request of a call that may last without limit. False when there is no memory, which ends the call. */

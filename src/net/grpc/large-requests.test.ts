@@ -90,21 +90,40 @@ t.test('without memory one request passes at a time, and only a slow sender is r
   t.equal(slow.exchange.end, 'status 8')
 })
 
-// A known limit (docs/reference/errors.md).
-t.test('while streams fill the memory of incomplete requests, other large ones are refused', async (t) => {
-  const bench = new Bench({ receiveBytesMax: 1 << 20, largeRequestBytes: 200_000, partialRequestBytes: 25_000 })
-  const [crowd, other] = [bench.connect(), bench.connect()]
-  const begun = framed(Buffer.alloc(100_000)).subarray(0, PIECE_BYTES)
-  const stream = crowd.call('Watch', {}, [begun], false)
-  await bench.clock.settle()
-  const [large, small] = [other.call('List', {}, [begun], false), other.call('Put')]
-  await bench.clock.settle()
-  t.same([stream.end, large.end, small.end], [undefined, 'status 8', 'status 0'])
-  crowd.cancel(stream)
-  await bench.clock.settle()
-  const again = other.call('List', {}, [begun], false)
-  await bench.clock.settle()
-  t.equal(again.end, undefined, 'it is admitted when the stream has ended')
+/** A server with memory for eight incomplete requests. `begin` opens some, and returns those that were not refused. */
+function crowded(options: { largeRequestBytes?: number } = { largeRequestBytes: 1 << 20 }) {
+  const bench = new Bench({ receiveBytesMax: 1 << 20, partialRequestBytes: 8 * 20_005, ...options })
+  const client = bench.connect()
+  const bytes = framed(Buffer.alloc(20_000))
+  const begin = async (method: 'Watch' | 'List', count: number) => {
+    const calls = Array.from({ length: count }, () => {
+      const call = client.call(method, {}, [bytes.subarray(0, PIECE_BYTES)], false)
+      client.send(frame(0, 0, call.id, bytes.subarray(PIECE_BYTES, -1)))
+      return call
+    })
+    await bench.clock.settle()
+    return calls.filter(({ end }) => end === undefined)
+  }
+  return { client, begin }
+}
+
+t.test('streams leave a quarter of the memory for incomplete requests to requests that can wait', async (t) => {
+  const { client, begin } = crowded()
+  const streams = await begin('Watch', 10)
+  t.equal(streams.length, 6)
+  t.equal((await begin('List', 3)).length, 2)
+  for (const stream of streams) client.cancel(stream)
+  t.equal((await begin('Watch', 10)).length, 6, 'ended streams no longer count')
+})
+
+t.test('a lone stream gets the memory that many unary requests leave', async (t) => {
+  const { begin } = crowded()
+  t.equal((await begin('List', 7)).length, 7)
+  t.equal((await begin('Watch', 1)).length, 1)
+})
+
+t.test('streams get all the memory where no request waits, as on the peer port', async (t) => {
+  t.equal((await crowded({}).begin('Watch', 10)).length, 8)
 })
 
 t.test('a few kept requests are admitted like streams, and further ones need room for requests', async (t) => {

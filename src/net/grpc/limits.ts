@@ -13,6 +13,8 @@ export const GRPC_LIMITS = {
   fewKeptBytes: 1024 * 1024,
   /** First window of a stream on a server with such reservations: the most that a waiting request has sent. */
   firstWindowBytes: 64 * 1024,
+  /** Part of such a server's memory for incomplete requests that large ones may take if they cannot wait. */
+  unpacedPart: 3 / 4,
   /** Time after which an incomplete request loses its reservation to those that wait. */
   uploadMs: 1000,
   /** Estimated memory of an idle connection, and of an idle streaming call. */

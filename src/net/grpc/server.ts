@@ -50,6 +50,10 @@ class OwnGrpcServer implements GrpcServer {
       partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
       partialAllowance: options.memory?.partialRequests,
       partialBytes: 0,
+      unpacedBytes: 0,
+      unpacedBytesMax:
+        (options.partialRequestBytes ?? Infinity) *
+        (options.largeRequestBytes === undefined ? 1 : GRPC_LIMITS.unpacedPart),
       openCalls: 0,
       openStreams: 0,
       keptBytes: 0,

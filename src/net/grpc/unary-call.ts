@@ -114,6 +114,10 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     this.#invoke(this.#flag, bytes, 0, bytes.length)
   }
 
+  protected override get isPaced(): boolean {
+    return !this.isEndless
+  }
+
   protected override get isReserved(): boolean {
     return this.server.largeRequests.has(this)
   }
@@ -158,7 +162,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
 
   /** Reports whether a request of this size may go on. An endless call would never return its reservation. */
   #reserve(sizeBytes: number): boolean {
-    if (sizeBytes <= GRPC_LIMITS.largeRequestBytes || this.isEndless) return true
+    if (sizeBytes <= GRPC_LIMITS.largeRequestBytes || !this.isPaced) return true
     this.#isLarge = true
     return this.server.largeRequests.reserve(this, sizeBytes)
   }
