@@ -19,7 +19,13 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
   txn.end()
   // A tombstone of these keys has 30 bytes, and takes 45 on its way to the disk.
   const claims: number[] = []
-  const memory = { deletionBytesMax: 2000 * 45, freeBytes: 2000 * 45, claimForDeletion: (n: number) => claims.push(n) }
+  const memory = {
+    deletionBytesMax: 2000 * 45,
+    freeBytes: 2000 * 45,
+    *deletionClaimSteps(n: number) {
+      yield void claims.push(n)
+    },
+  }
   const limit = new DeletionLimit({ store, memory, disk: undefined })
   const check = (request: Partial<pb.InternalRaftRequest>) => limit.check(make(pb.InternalRaftRequest, request))
   t.equal(check({ deleteRange: upTo(2000) }), undefined, 'nothing is counted while all keys fit')

@@ -20,7 +20,7 @@ const MEMORY_GROWTH = 1.5
 
 export interface DeletionLimitOptions {
   readonly store: Pick<Store, 'tombstoneBytes' | 'tombstoneSteps' | 'pendingBytes' | 'writingBytes'>
-  readonly memory: Pick<MemoryBudget, 'deletionBytesMax' | 'freeBytes' | 'claimForDeletion'>
+  readonly memory: Pick<MemoryBudget, 'deletionBytesMax' | 'freeBytes' | 'deletionClaimSteps'>
   readonly disk: { readonly data: DiskSizes & { readonly path: string }; readonly tombstoneGrowth: number } | undefined
 }
 
@@ -72,7 +72,7 @@ export class DeletionLimit {
       })
     }
     if (keys.all <= Math.max(keys.fitting, DELETABLE_MIN)) {
-      memory.claimForDeletion(bytes * MEMORY_GROWTH)
+      yield* memory.deletionClaimSteps(bytes * MEMORY_GROWTH)
       return undefined
     }
     const what = `to delete ${keys.all} keys at once`

@@ -5,7 +5,7 @@
 // follow from them. The ceilings overlap, since few holders are full at once; the ledger decides who gets the overlap.
 
 import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
-import type { IndexSize } from '../../core/mvcc/index.js'
+import type { IndexSize, Steps } from '../../core/mvcc/index.js'
 import type { ProcessMemory } from '../../env/index.js'
 import type { IdleConnections } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
@@ -54,7 +54,7 @@ const AHEAD_PARTS = { key_index: 1 / 16, partial_requests: 1 / 32, clients: 1 / 
 const DELETION_BALANCES = 5
 /** Calls of `balance` for which the index grows without memory, before loans that do not return lower its limit. */
 const SHORT_BALANCES = 10
-/** Idle connections that are closed at once; the others follow at the next `balance`. */
+/** Idle connections that are closed at once; the others follow at the next step or `balance`. */
 const IDLE_CLOSES_MAX = 256
 
 /** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
@@ -230,9 +230,13 @@ export class MemoryBudget {
     return { bytes, heapBytes: this.indexMax.heapBytes }
   }
 
-  /** Most memory for the tombstones of one request: all that the index and the clients leave. */
+  /** Most memory for the tombstones of one request: all that the index and the clients leave. Idle connections give way. */
   get deletionBytesMax(): number {
-    const heldBytes = this.heldBy('key_index') + this.accounts.clients.terms.heldBytes()
+    return this.#deletionBytes(this.#idle?.closableBytes ?? 0)
+  }
+
+  #deletionBytes(closedBytes: number): number {
+    const heldBytes = this.heldBy('key_index') + this.accounts.clients.terms.heldBytes() - closedBytes
     return Math.max(this.shares.unflushed, this.limitBytes - this.shares.runtime - heldBytes)
   }
 
@@ -260,9 +264,17 @@ export class MemoryBudget {
 
   /** Closes idle connections until there is memory for one more of `kind`. */
   closeIdleFor(kind: ClientKind): void {
+    this.#closeIdle(() => this.#fits(kind))
+  }
+
+  /** Returns false if more connections have to be closed than one call may. */
+  #closeIdle(isEnough: () => boolean): boolean {
     const idle = this.#idle
-    if (idle === undefined) return
-    for (let i = 0; i < IDLE_CLOSES_MAX && idle.closableBytes > 0 && !this.#fits(kind); i++) idle.closeOldest()
+    for (let i = 0; idle !== undefined && idle.closableBytes > 0 && !isEnough(); i++) {
+      if (i === IDLE_CLOSES_MAX) return false
+      idle.closeOldest()
+    }
+    return true
   }
 
   #fits(kind: ClientKind): boolean {
@@ -290,8 +302,9 @@ export class MemoryBudget {
     this.meter('connections', heldBytes, () => 0)
   }
 
-  /** Makes room for the tombstones of a request. It frees memory, so it neither waits nor is refused. */
-  claimForDeletion(sizeBytes: number): void {
+  /** Makes room for the tombstones of a request. It frees memory, so it is never refused. */
+  *deletionClaimSteps(sizeBytes: number): Steps<void> {
+    while (!this.#closeIdle(() => sizeBytes <= this.#deletionBytes(0))) yield
     const { deletions } = this.accounts
     deletions.claim(Math.max(deletions.claimedBytes, sizeBytes))
     this.#deletionBalances = DELETION_BALANCES
