@@ -284,7 +284,7 @@ t.test('a grant that earlier releases order differently is refused while a membe
   t.equal(await grant('a'), undefined, 'a member that is down stops no grant')
 })
 
-t.test('new kinds of entries are refused until all members support them', async (t) => {
+t.test('new kinds of entries are refused until enough members support them', async (t) => {
   const ask = (feature: ReleaseFeature, answers: Record<string, boolean | undefined>) => {
     const ids = Object.keys(answers).map((id) => ({ id: BigInt(id) }))
     return new ReleaseSupport({
@@ -306,7 +306,33 @@ t.test('new kinds of entries are refused until all members support them', async 
     t.equal(await ask(feature, { 2: true, 3: true }), undefined)
     t.equal(await ask(feature, { 2: true, 3: false }), errors.notCapable)
     t.equal(await ask(feature, { 2: undefined, 3: false }), errors.notCapable)
-    t.equal(await ask(feature, { 2: true, 3: undefined }), errors.unhealthy)
+    t.equal(await ask(feature, { 2: true, 3: undefined }), feature === 'hasAccounts' ? undefined : errors.unhealthy)
+    t.equal(await ask(feature, { 2: true, 3: undefined, 4: undefined }), errors.unhealthy)
     t.equal(await ask(feature, { 2: true, 9: undefined }), undefined, 'etcd members are not asked')
   }
+})
+
+t.test('the first user waits briefly for a silent member, and longer for a quorum of voters', async (t) => {
+  /** Returns the refusal and the longest wait, when a voter and a learner respond after these times. */
+  const ask = async (voterMs: number, learnerMs: number) => {
+    let waitedMs = 0
+    const refusal = await new ReleaseSupport({
+      self: 1n as never,
+      membership: { members: () => [{ id: 1n }, { id: 2n }, { id: 3n, isLearner: true }] as never },
+      network: {
+        isEtcd: () => false,
+        query: async (id, _method, _request, timeoutMs) => {
+          const delayMs = id === 2n ? voterMs : learnerMs
+          waitedMs = Math.max(waitedMs, Math.min(delayMs, timeoutMs))
+          if (delayMs > timeoutMs) throw new Error('silent')
+          return make(quoratepeer.VersionResponse, { hasAccounts: true }) as never
+        },
+      },
+      requestTimeoutMs: 7000,
+    }).whyNot('hasAccounts')
+    return [refusal, waitedMs]
+  }
+  t.same(await ask(0, Infinity), [undefined, 2000])
+  t.same(await ask(3000, 0), [undefined, 3000])
+  t.same(await ask(Infinity, 0), [errors.unhealthy, 7000])
 })

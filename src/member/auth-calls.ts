@@ -225,7 +225,7 @@ export class AuthCalls implements MemberAuthApi {
   }
 
   /**
-   * Refuses the first change of users or roles unless every member supports authentication. Later changes need no such
+   * Refuses the first change of users or roles if a member does not support authentication. Later changes need no such
    * check, and neither do requests that only read.
    */
   async #whyNot(request: etcdserverpb.InternalRaftRequest): Promise<Status | undefined> {

@@ -1,6 +1,8 @@
-// Checks that all members support a new kind of log entry. Earlier releases skip unknown entries, so their state would
-// diverge. The first user or role, and every downgrade, therefore wait until every member has reported support. Once
-// users or roles exist, this has been checked.
+// Checks that the members support a new kind of log entry. Earlier releases skip unknown entries, so their state would
+// diverge. A downgrade therefore waits until every member has reported support.
+//
+// The first user or role needs only a quorum, as in etcd: installers that ignore a failure would leave the cluster open.
+// If an absent member returns without authentication, it gets no messages (net/peer/lane.ts).
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
@@ -12,6 +14,9 @@ import { errors, quoratepeer } from '../../proto/index.js'
  * the permissions of a role as etcd does, because both came with the same release.
  */
 export type ReleaseFeature = 'hasAccounts' | 'hasDowngrades' | 'supported'
+
+/** Time for which the first user waits for a silent member beside a quorum. `etcdctl` gives up after 5 s. */
+const SILENCE_MS = 2000
 
 export interface ReleaseSupportOptions {
   readonly self: MemberId
@@ -28,23 +33,33 @@ export class ReleaseSupport {
   }
 
   /**
-   * Returns a refusal if a member lacks `feature` or does not respond. etcd members have all features, and are not
+   * Returns a refusal if a member lacks `feature`, or too few respond. etcd members have all features, and are not
    * asked.
    */
   async whyNot(feature: ReleaseFeature): Promise<Status | undefined> {
-    const { membership, network, self } = this.#options
-    const others = membership.members().filter(({ id }) => id !== self && !network.isEtcd(id))
-    const answers = await Promise.all(others.map(({ id }) => this.#knows(id, feature)))
+    if (feature === 'hasAccounts') {
+      const refusal = await this.#whyNot(feature, SILENCE_MS)
+      if (refusal !== errors.unhealthy) return refusal
+    }
+    return this.#whyNot(feature, this.#options.requestTimeoutMs)
+  }
+
+  async #whyNot(feature: ReleaseFeature, timeoutMs: number): Promise<Status | undefined> {
+    const members = this.#options.membership.members()
+    const answers = await Promise.all(members.map(({ id }) => this.#knows(id, feature, timeoutMs)))
     if (answers.includes(false)) return errors.notCapable
+    const votes = answers.filter((_, i) => !members[i]!.isLearner)
+    if (feature === 'hasAccounts' && 2 * votes.filter(Boolean).length > votes.length) return undefined
     return answers.includes(undefined) ? errors.unhealthy : undefined
   }
 
   /** Returns undefined when the member does not answer. */
-  async #knows(id: MemberId, feature: ReleaseFeature): Promise<boolean | undefined> {
-    const { network, requestTimeoutMs } = this.#options
+  async #knows(id: MemberId, feature: ReleaseFeature, timeoutMs: number): Promise<boolean | undefined> {
+    const { network, self } = this.#options
+    if (id === self || network.isEtcd(id)) return true
     const { version } = quoratepeer.QueryService.methods
     try {
-      return Boolean((await network.query(id, version, new quoratepeer.VersionRequest(), requestTimeoutMs))[feature])
+      return Boolean((await network.query(id, version, new quoratepeer.VersionRequest(), timeoutMs))[feature])
     } catch {
       return undefined
     }

@@ -160,15 +160,19 @@ t.test('--quorate-root-password-file: a restarted follower is ready once it serv
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: ['--bcrypt-cost=4'] })
   const [leader, follower, away] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   await cluster.lead(leader)
-  await away.terminate()
   await follower.terminate()
+  // The first user waits a moment for a silent member, while the follower already has a leader.
+  away.pause()
   const metrics = `http://127.0.0.1:${await freePort()}`
   const statusOf = async (page: string): Promise<number> => (await fetch(metrics + page)).status
   follower.launch({ extra: [`--quorate-root-password-file=${path}`, `--listen-metrics-urls=${metrics}`] })
-  // Adding the first user needs a response from every member.
-  await waitFor('the wait', () => follower.log.includes('unhealthy cluster'), { timeoutMs: 60_000 })
-  t.same(await Promise.all(['/readyz', '/health', '/livez'].map(statusOf)), [503, 503, 200])
-  await away.start()
+  await waitFor('the port of the probes', async () => (await statusOf('/livez').catch(() => 0)) === 200, {
+    timeoutMs: 60_000,
+  })
+  const isReady = async (): Promise<boolean> => (await Promise.all(['/readyz', '/health'].map(statusOf))).includes(200)
+  await waitFor('a probe to pass', isReady, { timeoutMs: 60_000 })
+  await t.rejects(leader.client.call('KV/Put', { key: Buffer.from('k') }), /user name is empty/)
+  away.resume()
   await follower.ready()
   t.equal(await statusOf('/readyz'), 200)
   matches(t, await follower.client.call('Auth/AuthStatus', {}, await login(follower, 'root')), { enabled: true })

@@ -35,7 +35,6 @@ const killLeaderOf = async (cluster: EtcdCluster): Promise<void> => {
   await killed.kill()
   await cluster.clock.advance(2_000)
   await cluster.leader()
-  // Adding the first user has to wait for all members.
   await killed.start()
 }
 

@@ -47,6 +47,28 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
     await client.call('Auth/Authenticate', { name: 'root', password: 'secret' })
   })
 
+  t.test(
+    `a member of ${commit} that has missed the first user gets no entries until its upgrade`,
+    { skip },
+    async (t) => {
+      const mainPaths = [undefined, undefined, released]
+      const flags = ['--bcrypt-cost=4']
+      const cluster = await new Workbench(t).startCluster({ kind: 'quorate', size: 3, mainPaths, flags })
+      const [today, , away] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+      await cluster.lead(today)
+      await away.terminate()
+      t.equal(await addUser(today, 'ann'), 'ok')
+      away.launch({ mainPath: released })
+      await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
+      const key = Buffer.from('k')
+      await today.client.call('KV/Put', { key })
+      t.notOk((await away.client.attempt('KV/Range', { key, serializable: true }, { timeoutMs: 500 })).ok)
+      await away.terminate()
+      await away.start({ mainPath: undefined })
+      t.same((await away.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann'], 'it has skipped nothing')
+    },
+  )
+
   t.test(`changes of users and roles wait for members of ${commit}`, { skip }, async (t) => {
     const workbench = new Workbench(t)
     const mainPaths = [undefined, released, released]
@@ -66,7 +88,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
       const refusal = isLast
         ? 'UNAVAILABLE: etcdserver: unhealthy cluster'
         : 'FAILED_PRECONDITION: etcdserver: not capable'
-      t.equal(await addUser(today, 'ann'), refusal, isLast ? 'nobody knows what is away' : 'one is left')
+      if (!isLast) t.equal(await addUser(today, 'ann'), refusal, 'one is left')
       t.equal(await enableDowngrade(today), refusal)
       await member.start({ mainPath: undefined })
     }
