@@ -239,7 +239,7 @@ export class Cluster implements MemberClusterApi {
     })
   }
 
-  /** Returns the reason why a feature cannot be used yet; undefined when every member supports it. */
+  /** Returns the reason why a feature cannot be used yet; undefined if it can. */
   whyNot(feature: ReleaseFeature): Promise<Status | undefined> {
     return this.#releases.whyNot(feature)
   }
@@ -363,6 +363,7 @@ export class Cluster implements MemberClusterApi {
 
   /** Other members report that this one was removed for good. */
   onRemoved(): void {
+    this.#config.onRemoved(this.#parts.self, this.#parts.membership.members())
     this.#removal.onTold()
   }
 

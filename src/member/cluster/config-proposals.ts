@@ -2,9 +2,9 @@
 // wait for a leader, time out with a cause, and are answered with the result of applying them.
 
 import type { ConfigDecision } from '../../core/apply/index.js'
-import { NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
+import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Clock, Requester } from '../../env/index.js'
-import { type MemberRecord, errors, type raftpb } from '../../proto/index.js'
+import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { RequestIds } from '../inflight/request-ids.js'
@@ -119,6 +119,15 @@ export class ConfigProposals {
     const outcome: ConfChangeOutcome =
       decision.kind === 'accepted' ? { kind: 'ok', members } : refusedWith(decision.status)
     this.#decided.push({ pending, outcome })
+  }
+
+  /** Others report that `self` was removed. It will never apply that change, so the calls that ask for it succeed now. */
+  onRemoved(self: MemberId, members: readonly MemberRecord[]): void {
+    for (const [id, { change, settle }] of this.#pending) {
+      if (change.type !== raftpb.ConfChangeType.ConfChangeRemoveNode || change.nodeId !== self) continue
+      this.#pending.delete(id)
+      settle({ kind: 'ok', members: members.filter((member) => member.id !== self) })
+    }
   }
 
   /**

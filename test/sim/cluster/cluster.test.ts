@@ -235,6 +235,20 @@ t.test('a leader can be removed, and the others elect a new one', async (t) => {
   t.same(told.answers, ['ok'])
 })
 
+t.test('a follower that only hears of its removal from others reports success for that call alone', async (t) => {
+  const { cluster, clock, followers, leader } = await booted(['a', 'b', 'c'])
+  const { member } = followers[0]!
+  cluster.delayMs = ({ to }) => (to === member.id ? 5000 : 0)
+  const removal = member.cluster.remove(member.id)
+  await clock.until(() => idsOf(leader).length === 2)
+  cluster.delayMs = () => 5000
+  const others = [member.cluster.remove(followers[1]!.member.id), member.cluster.update(member.id, ['http://x:2'])]
+  await clock.advance(1)
+  member.onRemoved()
+  matches(t, await removal, { kind: 'ok', members: idsOf(leader).map((id) => ({ id })) })
+  t.same((await Promise.all(others)).map(refusal), [errors.stopped.message, errors.stopped.message])
+})
+
 t.test('a member that was removed while it was disconnected is told, and stops', async (t) => {
   const { cluster, clock, followers, leader } = await booted(['a', 'b', 'c'])
   const away = followers[0]!
