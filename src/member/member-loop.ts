@@ -309,7 +309,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       committer,
       driver,
       clusterId,
-      state: { store, lessor, alarms, membership, authStore, rows, machine },
+      state: { store, lessor, alarms, membership, authStore, rows, machine, tokens: parts.login?.tokens },
       snapshots: parts.snapshots,
       storedLog,
       planFile,

@@ -1,7 +1,7 @@
 // Users and roles as of the applied log: the content of the buckets `auth`, `authUsers` and `authRoles`, in etcd's
 // format.
 
-import { TextMap, compareBytes, copyBytes } from '../../base/index.js'
+import { TextMap, compareBytes, copyBytes, equalBytes } from '../../base/index.js'
 import type { RowSink } from '../../env/index.js'
 import { authpb, bytesOfText, textOf } from '../../proto/index.js'
 
@@ -122,6 +122,14 @@ export class AuthStore {
     const value = Buffer.alloc(8)
     value.writeBigUInt64BE(BigInt(this.#revision))
     this.#sink.put('auth', REVISION, value)
+  }
+
+  /** Yields the users whose logins have ended in `next`: it lacks them, has another password, or no authentication. */
+  *loggedOutIn(next: AuthStore): Generator<string, void> {
+    for (const [name, { password }] of this.#users) {
+      const user = next.user(name)
+      if (!next.enabled || user === undefined || !equalBytes(user.password, password)) yield name
+    }
   }
 
   /** Takes over the state of `next`, which must not be used afterwards. */

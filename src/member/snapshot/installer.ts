@@ -8,6 +8,7 @@
 
 import { untilAborted } from '../../base/index.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
+import type { TokenKeeper } from '../../core/auth/index.js'
 import type { Restore } from '../../core/mvcc/index.js'
 import type { Backend, BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
@@ -20,6 +21,7 @@ import type { Retired, SwitchedBackend } from './switched-backend.js'
 /** Parts of a running member that hold its state and are exchanged. */
 export interface ExchangedState extends Omit<LoadedState, 'applied'> {
   readonly machine: { readonly applied: AppliedPoint; adopt(point: AppliedPoint): void }
+  readonly tokens: Pick<TokenKeeper, 'forgetUser'> | undefined
 }
 
 export interface InstallerOptions {
@@ -143,6 +145,7 @@ function adoptState(state: ExchangedState, next: LoadedState): Promise<void> {
   state.lessor.adopt(next.lessor)
   state.alarms.adopt(next.alarms)
   state.membership.adopt(next.membership)
+  for (const name of state.authStore.loggedOutIn(next.authStore)) state.tokens?.forgetUser(name)
   state.authStore.adopt(next.authStore)
   state.machine.adopt(next.applied)
   return state.store.adopt(next.store)
