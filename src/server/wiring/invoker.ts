@@ -14,14 +14,17 @@ import type { Limits } from '../limits/index.js'
 import type { MemberWiring } from './member.js'
 import type { StartContext } from '../start-context.js'
 
+/** Values of `client-api-version` that always get a series: those of etcd's clients, and the one for none. */
+const USUAL_VERSION = /^(?:3\.\d\d?|unknown)$/
+/** Further values that get one. Callers choose them before any login, so the rest count as `other`. */
+const UNUSUAL_VERSIONS = { countMax: 32, lengthMax: 64 }
+
 /** Creates the invoker for all calls of clients. */
 export function createInvoker(context: StartContext, wiring: MemberWiring): Invoker {
   const { config, env, tracing, audit, limits, resources } = context
   const { member, traces, grpcHealth: health } = wiring
   const { clock, metrics, logger } = env
-  const requests = rememberingLast(
-    metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
-  )
+  const requests = byVersion(metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']))
   const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate =>
     resources.use(new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest }))
   const traced = (services: readonly Service[]): readonly Service[] => tracing?.services(services) ?? services
@@ -99,13 +102,19 @@ function createInspect(
   return inspectService(member, report)
 }
 
-/** Remembers the last instrument, since consecutive clients often have the same version. */
-function rememberingLast(counters: (...labels: string[]) => Counter): (type: string, version: string) => Counter {
+/** Bounds the label of the version. Remembers the last counter, since consecutive clients often have the same one. */
+function byVersion(counters: (...labels: string[]) => Counter): (type: string, version: string) => Counter {
   const last = new Map<string, { readonly version: string; readonly counter: Counter }>()
+  const unusual = new Set<string>()
+  const labelOf = (version: string): string => {
+    if (USUAL_VERSION.test(version)) return version
+    if (unusual.size < UNUSUAL_VERSIONS.countMax && version.length <= UNUSUAL_VERSIONS.lengthMax) unusual.add(version)
+    return unusual.has(version) ? version : 'other'
+  }
   return (type, version) => {
     const known = last.get(type)
     if (known?.version === version) return known.counter
-    const counter = counters(type, version)
+    const counter = counters(type, labelOf(version))
     last.set(type, { version, counter })
     return counter
   }

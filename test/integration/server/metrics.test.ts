@@ -75,3 +75,19 @@ t.test('counts all events exactly', async (t) => {
     if (unfedReason(base) !== undefined) t.equal(value, 0, `${name} is listed as staying at zero`)
   }
 })
+
+t.test('callers cannot add series without bound', async (t) => {
+  const workbench = new Workbench(t)
+  const server = await workbench.start('quorate')
+  const client = workbench.own(new GrpcClient(server.endpoint))
+  const unusual = Array.from({ length: 40 }, (_, i) => `mine-${i}`)
+  for (const version of ['mine-'.padEnd(65, 'x'), ...unusual, '3.5', 'mine-0'])
+    await client.call('KV/Range', { key: key('a') }, { metadata: { 'client-api-version': version } })
+  for (const path of ['mine-', 'readyz/mine-', 'livez?exclude=mine-', 'v3/kv/mine-'])
+    await (await fetch(`${server.url}/${path}`)).text()
+  const found = await scrape(server.url)
+  const countOf = (version: string) =>
+    found.get(`etcd_server_client_requests_total{client_api_version="${version}",type="unary"}`)
+  t.same(['mine-0', 'other', '3.5'].map(countOf), [2, 9, 1])
+  t.equal([...found.keys()].filter((name) => name.includes('mine-')).length, 32)
+})
