@@ -8,7 +8,7 @@
 
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
-import type { etcdserverpb } from '../proto/index.js'
+import { errors, type etcdserverpb } from '../proto/index.js'
 
 /** Each reason, with its verdict for a write that it does not admit. */
 const REASONS = {
@@ -27,6 +27,14 @@ const ORDER = Object.keys(REASONS) as Reason[]
 
 /** Task in the event history, by which `quorate status` and the status page find a member that refuses writes. */
 const TASK = 'accept writes'
+
+/** A check may end with the caller's denial. Counting that would tell anybody whether a key exists. */
+const DENIALS: readonly Status[] = [
+  errors.permissionDenied,
+  errors.userNameEmpty,
+  errors.invalidAuthToken,
+  errors.authRevisionOld,
+]
 
 type Check = Steps<Status | undefined>
 
@@ -127,7 +135,7 @@ export class Admission {
   *#checkSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller, pos: number, check: Check): Check {
     const refusal = yield* check
     if (refusal !== undefined) {
-      this.count(this.#guards[pos]![0])
+      if (!DENIALS.includes(refusal)) this.count(this.#guards[pos]![0])
       return refusal
     }
     const rest = this.check(request, caller, pos + 1)

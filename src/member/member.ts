@@ -1,6 +1,7 @@
 // The running member, as services, monitoring and the peer network call it. The effects of the log are in
 // member-loop.ts; start, stop and periodic work in lifecycle.ts.
 
+import { isPending } from '../core/auth/index.js'
 import { type AppliedPoint, NEWEST_RELEASE } from '../core/apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import {
@@ -252,11 +253,26 @@ export class Member implements MemberApi {
     caller: Caller,
     waiter: ProposalWaiter,
   ): void {
-    this.#checks.run(admission, (refusal) => {
+    this.#checks.run(this.#refusalSteps(admission, request, caller), (refusal) => {
       if (refusal === undefined) this.#submit(request, caller, waiter)
-      // The refusal reveals whether a key exists, so a missing permission goes first.
-      else waiter.onFailed(this.check(bodyOf(request)!, caller) ?? refusal)
+      else waiter.onFailed(refusal)
     })
+  }
+
+  *#refusalSteps(
+    admission: Steps<Status | undefined>,
+    request: etcdserverpb.InternalRaftRequest,
+    caller: Caller,
+  ): Steps<Status | undefined> {
+    const refusal = yield* admission
+    // The refusal reveals whether a key exists, so a missing permission goes first.
+    return refusal && ((yield* this.denialSteps(request, caller)) ?? refusal)
+  }
+
+  /** Like `check` for a write, which may name a large lease. */
+  *denialSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> {
+    const verdict = this.#loop.machine.permissions.beginCheck(caller, bodyOf(request)!)
+    return isPending(verdict) ? yield* verdict : verdict
   }
 
   #submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {

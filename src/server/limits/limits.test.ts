@@ -7,7 +7,7 @@ import { type Caller, type LogFields, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { compressed, inCbor } from '#support/kubernetes.js'
 import { containing, matches } from '#support/match.js'
-import { etcdserverpb as pb } from '../../proto/index.js'
+import { errors, etcdserverpb as pb } from '../../proto/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { CLIENTS_MAX } from './client-limits.js'
 import { DECOMPRESSED_BYTES_MAX } from './kubernetes-writes.js'
@@ -41,7 +41,10 @@ async function open(text: string) {
   limits.open(store, { waits: (task, why) => void (why === undefined ? waits.delete(task) : waits.set(task, why)) })
   const caller = { isPermitted: true }
   const refusalOf = (fields: Partial<pb.InternalRaftRequest>): string | undefined => {
-    const check = limits.admit(Object.assign(new pb.InternalRaftRequest(), fields), () => caller.isPermitted)
+    const check = limits.admit(Object.assign(new pb.InternalRaftRequest(), fields), function* () {
+      yield
+      return caller.isPermitted ? undefined : errors.permissionDenied
+    })
     return check && finish(check)?.message
   }
   /** Writes the key unless it is refused. */
@@ -388,11 +391,24 @@ t.test('a write rate counts each put that passes, and no deletion', async (t) =>
   t.equal(put('/a/k'), 'etcdserver: limit "rate" exceeded: at most 5 writes per second')
   t.equal(refusalOf({ txn: txnRequest({ success: [op.delete({ key: '/a/k' })] }) }), undefined)
   await seconds(1)
-  t.match(metrics.render(), containing('quorate_limit_used{resource="writes-per-second",rule="rate"} 31\n'))
+  t.match(metrics.render(), containing('quorate_limit_used{resource="writes-per-second",rule="rate"} 21\n'))
   const large = { txn: txnRequest({ success: Array.from({ length: 12 }, (_, i) => op.put({ key: `/a/${i}` })) }) }
   t.equal(refusalOf(large), undefined, 'a transaction above the rate passes')
   await seconds(1)
   t.equal(written('/a/k'), 0, 'and is paid for afterwards')
   await seconds(1)
   t.equal(written('/a/k'), 3)
+})
+
+t.test('where a limit would refuse, a denial comes first and is not counted', async (t) => {
+  const { caller, put, metrics, seconds } = await open(`
+    size: { prefix: /a/, bytes: { hard: 100 } }
+    rate: { prefix: /b/, writes-per-second: { hard: 1 } }`)
+  put('/b/k')
+  caller.isPermitted = false
+  const { message } = errors.permissionDenied
+  t.same([put('/a/k', 'x'.repeat(100)), put('/b/k')], [message, message])
+  await seconds(1)
+  t.notMatch(metrics.render(), /^quorate_limit_(reached|refused_total).* [1-9]/m)
+  t.equal(put('/b/k'), undefined, 'within the limits the log decides')
 })

@@ -8,7 +8,7 @@ import { type etcdserverpb, messageOf, quoratepb } from '../../proto/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { ClientLimits } from './client-limits.js'
 import type { Limit } from './limit.js'
-import { type MeteredStore, PrefixLimits } from './prefix-limits.js'
+import { type Authorize, type MeteredStore, PrefixLimits } from './prefix-limits.js'
 import { type Rules, parseRules } from './rules.js'
 
 export const CHECK_EVERY_MS = 1000
@@ -86,8 +86,8 @@ export class Limits {
   readonly limiter: CallLimiter = (method, request, call, caller) => this.#clients.check(method, request, call, caller)
 
   /** See `PrefixLimits.admit`. */
-  admit(request: etcdserverpb.InternalRaftRequest, isPermitted: () => boolean): Steps<Status | undefined> | undefined {
-    return this.#prefixes?.admit(request, isPermitted)
+  admit(request: etcdserverpb.InternalRaftRequest, authorize: Authorize): Steps<Status | undefined> | undefined {
+    return this.#prefixes?.admit(request, authorize)
   }
 
   states(): quoratepb.LimitState[] {

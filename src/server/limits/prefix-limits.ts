@@ -34,6 +34,11 @@ interface Demand {
   writes: number
 }
 
+type Met = readonly [SizeLimit | RateLimit, Demand]
+
+/** Checks the permissions of a request's caller, and returns the denial, if any. */
+export type Authorize = () => Steps<Status | undefined>
+
 export class PrefixLimits {
   readonly limits: Limit[] = []
   readonly #store: MeteredStore
@@ -82,16 +87,13 @@ export class PrefixLimits {
 
   /**
    * Returns the check of a client's request, which ends with its refusal or undefined; undefined if none is needed. A
-   * request takes nothing of a rate or a reserve if it is refused, or if its caller lacks the permission.
+   * request takes nothing of a rate or a reserve if it is refused. Without the permission it does not count at all.
    */
-  admit(
-    { put, txn }: etcdserverpb.InternalRaftRequest,
-    isPermitted: () => boolean,
-  ): Steps<Status | undefined> | undefined {
+  admit({ put, txn }: etcdserverpb.InternalRaftRequest, authorize: Authorize): Steps<Status | undefined> | undefined {
     if (this.#checked.size === 0) return undefined
-    if (put !== undefined) return this.#store.meterOf(keyOf(put.key)) && this.#checkSteps([put], isPermitted)
+    if (put !== undefined) return this.#store.meterOf(keyOf(put.key)) && this.#checkSteps([put], authorize)
     const puts = operationsOf(txn).flatMap((op) => op.requestPut ?? [])
-    return puts.length === 0 ? undefined : this.#checkSteps(puts, isPermitted)
+    return puts.length === 0 ? undefined : this.#checkSteps(puts, authorize)
   }
 
   /** Updates the rates and the reserves. Call it once a second. */
@@ -104,7 +106,7 @@ export class PrefixLimits {
   }
 
   /** A key counts once in all branches, with its largest growth. */
-  *#checkSteps(puts: readonly etcdserverpb.PutRequest[], isPermitted: () => boolean): Steps<Status | undefined> {
+  *#checkSteps(puts: readonly etcdserverpb.PutRequest[], authorize: Authorize): Steps<Status | undefined> {
     const demands = new Map<PrefixMeter, Demand>()
     const counted = new TextMap<Key, number>()
     for (const [i, put] of puts.entries()) {
@@ -124,27 +126,32 @@ export class PrefixLimits {
         demand.bytes += more
       }
     }
-    return this.#decide(demands, puts, isPermitted)
+    const met: Met[] = []
+    for (const [meter, demand] of demands)
+      for (const one of this.#checked.get(meter) ?? [])
+        if ('rate' in one || this.#exceeds(one, demand)) met.push([one, demand])
+    if (met.length === 0) return undefined
+    const denial = yield* authorize()
+    if (denial === undefined) return this.#decide(met, puts)
+    // This member's roles may be stale, so the log decides. Beyond a limit it must not, or the write might get through.
+    return met.some(([one, demand]) => this.#exceeds(one, demand)) ? denial : undefined
   }
 
   /** Sizes refuse only growth, so that a full prefix can still be updated and shrunk. */
-  #decide(
-    demands: ReadonlyMap<PrefixMeter, Demand>,
-    puts: readonly etcdserverpb.PutRequest[],
-    isPermitted: () => boolean,
-  ): Status | undefined {
-    const nowMs = this.#clock.monotonicMs()
+  #exceeds(one: SizeLimit | RateLimit, demand: Demand): boolean {
+    if ('rate' in one) return !one.rate.hasRoom(this.#clock.monotonicMs())
+    return demand[one.resource] > 0 && one.limit.used() + demand[one.resource] > one.limit.levels.hard
+  }
+
+  #decide(met: readonly Met[], puts: readonly etcdserverpb.PutRequest[]): Status | undefined {
     const takes: (() => void)[] = []
-    const exceeded: (readonly [SizeLimit | RateLimit, Demand])[] = []
-    for (const [meter, demand] of demands) {
-      for (const one of this.#checked.get(meter) ?? []) {
-        if ('rate' in one) {
-          if (one.rate.offer(demand.writes, nowMs)) takes.push(() => one.rate.take(demand.writes))
-          else exceeded.push([one, demand])
-        } else if (demand[one.resource] > 0 && one.limit.used() + demand[one.resource] > one.limit.levels.hard)
-          exceeded.push([one, demand])
-      }
+    const exceeded: Met[] = []
+    for (const [one, demand] of met) {
+      if ('rate' in one) one.rate.offer(demand.writes)
+      if (this.#exceeds(one, demand)) exceeded.push([one, demand])
+      else if ('rate' in one) takes.push(() => one.rate.take(demand.writes))
     }
+    const nowMs = this.#clock.monotonicMs()
     if (exceeded.length > 0) {
       // Kubernetes puts one key in a request.
       const key = keyOf(puts[0]!.key)
@@ -161,7 +168,7 @@ export class PrefixLimits {
         }
       }
     }
-    if (takes.length > 0 && isPermitted()) for (const take of takes) take()
+    for (const take of takes) take()
     return undefined
   }
 

@@ -27,9 +27,13 @@ export class WriteRate {
     this.#spares = { 1: spare(), 2: spare() }
   }
 
-  /** Counts the writes of a request, and reports whether the rate has room for the first. The others become a debt. */
-  offer(writes: number, nowMs: number): boolean {
+  /** Counts the writes of a request for `measured`. */
+  offer(writes: number): void {
     this.#bucket.requests += writes
+  }
+
+  /** Reports whether the rate has room for the first write of a request. The others become a debt. */
+  hasRoom(nowMs: number): boolean {
     return this.#bucket.fill(nowMs).tokens >= 1
   }
 

@@ -267,8 +267,7 @@ export class MemberWiring {
       disk,
       guards: {
         prefix_limit: limits && {
-          check: (request, caller) =>
-            limits.admit(request, () => member.check((request.put ?? request.txn)!, caller) === undefined),
+          check: (request, caller) => limits.admit(request, () => member.denialSteps(request, caller)),
         },
         key_index: limitIndex(env, indexes, resources),
         tombstones: new DeletionLimit({ store, memory: env.memory, disk }),

@@ -144,3 +144,28 @@ t.test('a member counts its prefixes again after a restart and after a snapshot'
   })
   t.match(await locking.text(), /limit \\"tenant\\" exceeded/)
 })
+
+t.test('no metric counts a denied put as refused, even if only a late key of its lease is read-only', async (t) => {
+  const workbench = new Workbench(t)
+  const flag = limitsFlag(workbench, 'tenant: { prefix: /t/full/, keys: { hard: 0 } }')
+  const server = await workbench.start('quorate', { flags: [...AUTH_FLAGS, flag] })
+  const operator = new Operator(workbench, server.endpoint)
+  const anonymous = await operator.connect()
+  const { id: lease } = await anonymous.lease(600, { keepAlive: false })
+  await Promise.all(Array.from({ length: 300 }, (_, i) => anonymous.put(`/t/${i}`, '', { lease })))
+  await anonymous.put('/u', '', { lease })
+  await enableUsers(anonymous, { ann: ['/t/'] })
+  await (await operator.as('root').connect()).auth.allow('ann', 'read', '/u')
+  const ann = await operator.as('ann').connect()
+  const counted = async (): Promise<number> =>
+    [
+      ...(await (await fetch(`${server.url}/metrics`)).text()).matchAll(
+        /^quorate_(limit_refused|admission_writes)_total.* [1-9]/gm,
+      ),
+    ].length
+  await t.rejects(anonymous.put('/t/full/k', ''), /user name is empty/)
+  await t.rejects(ann.put('/t/full/k', '', { lease }), /permission denied/)
+  t.equal(await counted(), 0)
+  await rejects(t, ann.put('/t/full/k', ''), REFUSED)
+  t.equal(await counted(), 2)
+})
