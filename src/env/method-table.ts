@@ -78,8 +78,11 @@ export interface StreamCall<Res> extends ServerCall {
    * transport has no flow control.
    */
   holdRequests?(isHeld: boolean): void
-  /** Ends the stream after the queued messages; only the first call of `end` or `fail` has an effect. */
-  end(): void
+  /**
+   * Ends the stream after the queued messages; only the first call of `end` or `fail` has an effect. `hidden` is a
+   * failure that the client is not told, for the audit log.
+   */
+  end(hidden?: Status): void
   fail(status: Status): void
 }
 

@@ -2,7 +2,7 @@
 // nothing is sent while there is none. A slow reader may miss announcements, but never the newest one.
 
 import { copyBytes } from '../../base/index.js'
-import type { LocalChannel } from '../invoker/index.js'
+import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import type { StreamCall, StreamHandler } from '../../env/index.js'
 import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
 import { InnerCalls } from './inner-calls.js'
@@ -25,7 +25,7 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
   }
 
   onMessage({ name }: v3electionpb.LeaderRequest): void {
-    const end = (): void => this.#call.end()
+    const end = (error: unknown): void => this.#call.end(error instanceof CallFailed ? error.status : undefined)
     // Any inner failure ends the stream with OK: clients then observe again (as in etcd).
     this.#observe(queueOf(name)).then(end, end)
   }

@@ -40,6 +40,7 @@ interface Trail extends AuditedRequest, Proposing {
   /** Fields that name the call and its caller; empty until the service has the call. */
   head: Uint8Array
   isUnauthenticated: boolean
+  caller: Caller | undefined
   request: unknown
 }
 
@@ -107,6 +108,7 @@ const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Trail
   kind,
   head: EMPTY_BYTES,
   isUnauthenticated: false,
+  caller: undefined,
   request,
   isPlainPut,
   id: undefined,
@@ -139,11 +141,14 @@ class CallLines {
       kind,
       head: this.#heads.of(info.method, kind, call, caller),
       isUnauthenticated: this.#effects.isUnauthenticated(caller),
+      caller,
       request,
     }
   }
 
   readonly record = (asked: AuditedRequest & Partial<Proposing>, outcome: AuditOutcome, response: unknown): void => {
+    if (outcome.withoutAccount !== undefined && this.#effects.lacksAccount(asked.caller))
+      outcome = outcome.withoutAccount
     const changes = this.#effects.claim(response, asked)
     if (!(changes instanceof LargeChanges)) {
       if (changes.length === 0 && this.#callers === 'services') return
@@ -162,6 +167,7 @@ class CallLines {
           const trail = trailOf(call as InvokedUnary)!
           trail.head = this.#heads.of(method.name, trail.kind, call, caller)
           trail.isUnauthenticated = this.#effects.isUnauthenticated(caller)
+          trail.caller = caller
           const outer = this.#effects.call
           this.#effects.call = trail
           method.handle(request, call, caller)

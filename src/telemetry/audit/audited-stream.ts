@@ -3,7 +3,7 @@
 import { RingQueue } from '../../base/index.js'
 import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { OK, type AuditOutcome, outcomeOf, refusedWatch } from './outcome.js'
+import { OK, type AuditOutcome, denialIn, outcomeOf, refusedWatch } from './outcome.js'
 import type { AuditedRequest } from './recorder.js'
 
 const { RangeStreamResponse, WatchRequest, WatchResponse } = etcdserverpb
@@ -64,7 +64,9 @@ export class AuditedStream implements StreamCall<unknown> {
     return this.#call.send(message)
   }
 
-  end(): void {
+  end(hidden?: Status): void {
+    const denial = hidden && denialIn(hidden.message)
+    if (denial !== undefined && this.#waiting.length > 0) this.#answer(denial, undefined)
     this.#call.end()
   }
 

@@ -67,6 +67,11 @@ export class Effects implements MemberObserver {
     return this.#parts.authStore.enabled && caller?.kind !== 'user' && caller?.kind !== 'member'
   }
 
+  /** Reports whether the caller has a name, as from a certificate, that no user has. */
+  lacksAccount(caller: Caller | undefined): boolean {
+    return caller?.kind === 'user' && this.#parts.authStore.user(caller.name) === undefined
+  }
+
   onProposed(id: bigint): void {
     if (this.call !== undefined) this.#calls.set((this.call.id ??= id), this.call)
     else if (this.#ownIds.add(id).size > OWN_IDS_MAX) this.#ownIds.delete(this.#ownIds.values().next().value!)

@@ -11,6 +11,8 @@ export interface AuditOutcome {
   /** Whether the call failed, but its entry may be in the log. */
   readonly mayTakeEffect: boolean
   readonly fields: Uint8Array
+  /** Replaces this outcome if the caller has no account: the user that was not found is then the caller. */
+  readonly withoutAccount?: AuditOutcome
 }
 
 export const OK: AuditOutcome = { isDenied: false, mayTakeEffect: false, fields: ascii(',"outcome":"ok"') }
@@ -37,17 +39,29 @@ const CODE_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(Code).map
 
 export function outcomeOf(status: Status | undefined): AuditOutcome {
   if (status === undefined || status.code === Code.ok) return OK
-  return failure(status.code, FIXED_TEXTS.has(status.message) ? status.message : undefined)
+  const { code, message } = status
+  const outcome = failure(code, FIXED_TEXTS.has(message) ? message : undefined)
+  return message === errors.userNotFound.message
+    ? { ...outcome, withoutAccount: failure(code, message, true) }
+    : outcome
 }
 
 /** Returns the outcome of a watcher that was canceled at its creation. All reasons are fixed texts. */
 export function refusedWatch(reason: string): AuditOutcome {
-  const denial = DENIALS.find(({ message }) => reason.endsWith(message))
-  return denial === undefined ? failure(Code.canceled, reason) : outcomeOf(denial)
+  return denialIn(reason) ?? failure(Code.canceled, reason)
 }
 
-function failure(code: Code, text: string | undefined): AuditOutcome {
-  const isDenied = DENIALS.some(({ message }) => message === text)
+/** Returns the outcome for the text of an error, if that ends with a denial. */
+export function denialIn(text: string): AuditOutcome | undefined {
+  const denial = DENIALS.find(({ message }) => text.endsWith(message))
+  return denial && outcomeOf(denial)
+}
+
+function failure(
+  code: Code,
+  text: string | undefined,
+  isDenied = DENIALS.some(({ message }) => message === text),
+): AuditOutcome {
   const cause = field('code', CODE_NAMES.get(code)) + field('error', text)
   const mayTakeEffect = UNDECIDED.some(({ message }) => message === text)
   return { isDenied, mayTakeEffect, fields: ascii(field('outcome', isDenied ? 'denied' : 'failed') + cause) }

@@ -1,7 +1,7 @@
 // Selects the events that the flags ask for, and formats their lines.
 
 import { type Key, copyBytes, keyOf } from '../../base/index.js'
-import type { Random } from '../../env/index.js'
+import type { Caller, Random } from '../../env/index.js'
 import type { StoredChange, Steps } from '../../core/mvcc/index.js'
 import { keyText } from './key-text.js'
 import { LargeChanges } from './large-changes.js'
@@ -28,6 +28,7 @@ export interface AuditedRequest {
   readonly request: unknown
   /** Whether the caller has no valid login while authentication is on. */
   readonly isUnauthenticated?: boolean
+  readonly caller?: Caller | undefined
   /** Whether the request is a put without a lease. */
   readonly isPlainPut?: boolean
   /** Whether it is a log entry without a call, which gets a line only for its deletions. */

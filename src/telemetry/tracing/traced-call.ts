@@ -114,9 +114,9 @@ export class TracedStream<Res> extends TracedCall<StreamCall<Res>> implements St
     this.call.holdRequests?.(isHeld)
   }
 
-  end(): void {
+  end(hidden?: Status): void {
     this.ended(undefined)
-    this.call.end()
+    this.call.end(hidden)
   }
 
   fail(status: Status): void {

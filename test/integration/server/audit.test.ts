@@ -192,6 +192,8 @@ t.test('one member', async (t) => {
     watch.send({ create_request: { key: bytes('b') } })
     await watch.next()
     watch.cancel()
+    await client.collect('v3electionpb.Election/Observe', { name: bytes('v') })
+    await client.attempt('Auth/UserGet', { name: 'typo' }, { metadata: { token } })
     t.same(await briefs(), [
       'Authenticate grpc - denied',
       'Authenticate grpc - ok',
@@ -200,6 +202,8 @@ t.test('one member', async (t) => {
       'Range grpc - denied get:b',
       'Unlock grpc - denied delete:b',
       'Watch grpc - denied watch:b',
+      'Observe grpc - denied queue:v/',
+      'UserGet grpc root failed',
     ])
     for (const secret of [SECRET, value.toString('base64'), token, /[^ -~\n]/]) t.notMatch(audit.text, secret)
   })
@@ -256,6 +260,18 @@ t.test(
     await client.call('Auth/AuthEnable')
     await client.attempt('KV/Range', { key: bytes('k') })
     matches(t, (await audit.next(4))[3], { call: 'Range', user: 'client', certificate: 'client', outcome: 'denied' })
+    // No user has the name of this certificate.
+    for (const name of [
+      'Auth/AuthDisable',
+      'Maintenance/Snapshot',
+      'Maintenance/Defragment',
+      'Cluster/MemberRemove',
+      'KV/Compact',
+      'v3electionpb.Election/Observe',
+    ]) {
+      await client.collect(name, {}).catch(() => undefined)
+      matches(t, await audit.next(1), [{ call: name.split('/')[1], user: 'client', outcome: 'denied' }])
+    }
   },
 )
 
