@@ -3,7 +3,7 @@
 // Events are never queued for a client that is behind. Its watchers leave their feeds, and continue from the cluster's
 // history when it reads again.
 
-import { RingQueue } from '../../base/index.js'
+import { NO_CLUSTER, RingQueue } from '../../base/index.js'
 import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
@@ -16,6 +16,11 @@ type QueuedRequest = ProxyWatcher | bigint | 'progress'
 type WatchResponse = etcdserverpb.WatchResponse
 
 const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream'
+/** The client watches again, and sees the new ID as it would without a proxy. */
+const OTHER_CLUSTER: Status = {
+  code: Code.unavailable,
+  message: 'grpc-proxy: cannot resume a watch: the cluster ID has changed',
+}
 
 export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
   readonly headers: CallHeaders
@@ -35,6 +40,8 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   /** Newest header of a member. */
   #header = new etcdserverpb.ResponseHeader()
   #lastEventRevision = 0
+  /** The cluster in which the revisions of this stream count. Another proxy in between may name none. */
+  #clusterId = NO_CLUSTER
 
   constructor(call: StreamCall<WatchResponse>, feeds: WatchFeeds) {
     this.#call = call
@@ -82,6 +89,9 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   }
 
   onCreated(watcher: ProxyWatcher, response: WatchResponse): void {
+    const clusterId = response.header?.clusterId ?? NO_CLUSTER
+    if (this.#clusterId === NO_CLUSTER) this.#clusterId = clusterId
+    else if (clusterId !== NO_CLUSTER && clusterId !== this.#clusterId) return this.fail(OTHER_CLUSTER)
     if (watcher.isCreated) {
       // Only the client can renew its token. After UNAVAILABLE it does, and watches again from its last revision.
       if (response.canceled)

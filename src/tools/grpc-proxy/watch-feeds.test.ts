@@ -1,9 +1,9 @@
 // Random histories of clients that come, stall and leave, before members that lag, compact and break their streams.
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { type Key, type MemberId, NO_CLUSTER, keyOf } from '../../base/index.js'
+import { type ClusterId, type Key, type MemberId, NO_CLUSTER, keyOf } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { type StreamCall, noMetrics } from '../../env/index.js'
+import { Code, type StreamCall, noMetrics } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import {
   encodeDeletion,
@@ -52,7 +52,12 @@ class MemberStream {
   }
 
   response(fields: Partial<WatchResponse>): WatchResponse {
-    const header = { clusterId: NO_CLUSTER, memberId: this.#memberId, revision: this.#members.revision, raftTerm: 1 }
+    const header = {
+      clusterId: this.#members.clusterId,
+      memberId: this.#memberId,
+      revision: this.#members.revision,
+      raftTerm: 1,
+    }
     return messageOf(WatchResponse, { header, ...fields })
   }
 
@@ -112,6 +117,7 @@ class Members {
     metrics: noMetrics,
     receiveBytesMax: Infinity,
   })
+  clusterId = NO_CLUSTER
   compacted = 0
   created = 0
   notifies = (): boolean => false
@@ -414,4 +420,26 @@ t.test('progress is not reported behind an event that has passed it', async (t) 
   behind!.step(() => true)
   await members.move(30)
   t.same(client.reports, ['0 at 2', '1 at 3'])
+})
+
+t.test('streams end when their watchers would resume in another cluster', async (t) => {
+  const members = new Members()
+  const [live, paused] = [new Client(members, 'ann'), new Client(members, 'ann')]
+  const reconnect = async (id: bigint): Promise<void> => {
+    members.clusterId = id as ClusterId
+    for (const stream of members.streams) stream.isBroken = true
+    await members.move(15)
+  }
+  for (const client of [live, paused]) for (const key of ['a', 'b']) client.watch(key)
+  for (const id of [0n, 1n, 0n, 1n]) await reconnect(id)
+  t.same([live.failures, paused.failures], [[], []], 'the ID 0 names no cluster')
+  paused.bufferedBytes = Infinity
+  members.keys.push('a', 'b')
+  await members.move(5)
+  await reconnect(2n)
+  paused.drain()
+  await members.move(15)
+  const ended = [{ code: Code.unavailable, message: 'grpc-proxy: cannot resume a watch: the cluster ID has changed' }]
+  t.same([live.failures, paused.failures], [ended, ended])
+  t.same([members.feeds.watcherCount, members.watchCount], [0, 0])
 })

@@ -110,7 +110,7 @@ export class WatchFeeds implements WatchLaneOwner {
   }
 
   *onCreated(feed: Feed, response: WatchResponse): LaneSteps {
-    const { revision = 0, memberId } = response.header ?? {}
+    const { revision = 0, clusterId, memberId } = response.header ?? {}
     const { lane, isReopening } = feed
     const isEarly = !isReopening && feed.from > revision
     feed.isReopening = false
@@ -128,7 +128,7 @@ export class WatchFeeds implements WatchLaneOwner {
     const { hasleader = '', token } = lane.headers
     const user = token === undefined ? undefined : this.#users.get(token)
     const owner = user === undefined ? (token === undefined ? '' : `t${token}`) : `u${user}`
-    feed.kind = `${memberId}${hasleader} ${owner.length} ${owner}${feed.spec}`
+    feed.kind = `${clusterId} ${memberId}${hasleader} ${owner.length} ${owner}${feed.spec}`
     if (!isEarly) return yield* this.#merge(feed)
     // A watch that starts in the future makes the member ignore the progress requests of the whole lane.
     yield* this.#join(feed, this.#joinable.get(`+${feed.kind}`))
