@@ -1,8 +1,9 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { fakeCluster } from '#support/client/links.js'
+import type { Key } from '../base/index.js'
 import { Code } from '../env/index.js'
-import { etcdserverpb } from '../proto/index.js'
+import { encodeDeletion, etcdserverpb } from '../proto/index.js'
 import type { EtcdClient } from './api.js'
 import { errorOf } from './link/link.js'
 
@@ -124,4 +125,22 @@ t.test('a turn starts over if its key gets a revision that a late deletion may n
   Object.assign(members[0], { unary })
   await (await client.lock('job', { lease })).release()
   t.equal((await client.lock('job', { lease })).revision, 12)
+})
+
+t.test('a scan reads all pages at one revision, also if it is given 0', async (t) => {
+  for (const [revision, expected] of [
+    [undefined, [0, 11, 11]],
+    [0, [0, 11, 11]],
+    [5, [5, 5, 5]],
+  ] as const) {
+    const { members, client } = fakeCluster(1)
+    const asked: number[] = []
+    const unary = async (...given: unknown[]) => {
+      const page = asked.push(given.find((each) => each instanceof etcdserverpb.RangeRequest)!.revision)
+      return { header: { clusterId: 1n, revision: 10 + page }, kvs: [encodeDeletion('a' as Key, 1)], more: page < 3 }
+    }
+    Object.assign(members[0], { unary })
+    for await (const { key } of client.scan('a', { revision })) t.equal(key, 'a')
+    t.same(asked, expected)
+  }
 })

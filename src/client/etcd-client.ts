@@ -102,13 +102,13 @@ export class LinkedClient implements EtcdClient {
     const { pageSize = PAGE_SIZE, ...others } = checkedForRange(options, OPTIONS_OF.scan)
     const { key, rangeEnd } = rangeOf(keys)
     let from = key
-    let { revision } = others
+    let revision = others.revision ?? 0
     for (;;) {
       const response = await readRange(this.#channel, { key: from, rangeEnd }, { ...others, revision, limit: pageSize })
       const page = keyValuesIn(response)
       yield* page
       if (!response.more) return
-      revision ??= page.revision
+      if (revision <= 0) revision = page.revision
       from = keyAfter(page.at(-1)!.keyBytes)
     }
   }

@@ -33,3 +33,10 @@ t.test('copies bytes and refuses values of other types', async (t) => {
   t.same(taken, Uint8Array.of(1))
   t.throws(() => bytesOf(1 as unknown as string), TypeError)
 })
+
+t.test('a range with another name for its end is refused, unless it has `to` too', async (t) => {
+  for (const name of ['end', 'rangeEnd', 'range_end']) {
+    t.throws(() => rangeOf({ from: 'a', [name]: 'b' }), /a range is \{ from, to \}/)
+    t.equal(utf8Text(rangeOf({ from: 'a', to: 'c', [name]: 'b' }).rangeEnd), 'c')
+  }
+})

@@ -37,9 +37,15 @@ export const prefixOf = (prefix: Data): KeyRange => {
   return key.length === 0 ? { key: ZERO, rangeEnd: ZERO } : { key, rangeEnd: prefixEndBytes(key) }
 }
 
+/** Names that other clients have for `to`. Ignoring one would extend the range to the last key. */
+const OTHER_ENDS = ['end', 'rangeEnd', 'range_end']
+
+/** @throws TypeError */
 export const rangeOf = (keys: Keys): KeyRange => {
   if (typeof keys === 'string' || keys instanceof Uint8Array) return prefixOf(keys)
   const [from, to] = [bytesOf(keys.from), keys.to === undefined ? ZERO : bytesOf(keys.to)]
+  const other = keys.to === undefined ? OTHER_ENDS.find((name) => Reflect.get(keys, name) !== undefined) : undefined
+  if (other !== undefined) throw new TypeError(`a range is { from, to }, and has no "${other}"`)
   return { key: from.length === 0 ? ZERO : from, rangeEnd: to.length === 0 ? ZERO : to }
 }
 
