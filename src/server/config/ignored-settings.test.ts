@@ -40,3 +40,16 @@ t.test("says what a set-up for Bitnami's image lacks, until it has it", async (t
   const { lines } = mustRun({ env: { ETCD_ROOT_PASSWORD: 'x' } })
   t.equal(lines.find(({ message }) => message.startsWith(DATA))!.fields['data-dir'], 'default.etcd')
 })
+
+t.test('names the variables of OpenTelemetry that tracing ignores, without their values', async (t) => {
+  const env = { OTEL_RESOURCE_ATTRIBUTES: 'a=hush', OTEL_EXPORTER_OTLP_HEADERS: 'key=hush', OTEL_SERVICE_NAME: '' }
+  for (const tracing of [{ argv: ['--enable-distributed-tracing'] }, { file: 'enable-distributed-tracing: true' }]) {
+    t.same(warningsOf({ ...tracing, env }, /tracing/), [
+      'tracing ignores OTEL_EXPORTER_OTLP_HEADERS, OTEL_RESOURCE_ATTRIBUTES; only the --distributed-tracing flags configure it',
+    ])
+    const { earlyLines, lines } = mustRun({ ...tracing, env })
+    t.notMatch(JSON.stringify([earlyLines, lines]), /hush/)
+    t.same(warningsOf(tracing, /tracing/), [])
+  }
+  t.same(warningsOf({ env }, /tracing/), [])
+})

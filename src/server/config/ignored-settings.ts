@@ -33,3 +33,12 @@ export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir
   }
   return lines
 }
+
+/** Names OpenTelemetry's variables, which etcd's tracing reads. Their values may hold a collector's credentials. */
+export function openTelemetryLines(settings: Settings, env: NodeJS.ProcessEnv): DeferredLine[] {
+  const variables = Object.keys(env).filter((name) => name.startsWith('OTEL_') && (env[name] ?? '') !== '')
+  if (variables.length === 0 || !settings.get('enable-distributed-tracing')) return []
+  return [
+    line('warn', `tracing ignores ${variables.sort().join(', ')}; only the --distributed-tracing flags configure it`),
+  ]
+}

@@ -13,7 +13,7 @@ import { applySuccessors, deprecationLines, removedFlagsProblem } from './succes
 import { FLAG_NAMES, isOwnText } from './flag-table.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
-import { besideFileLines, bitnamiLines } from './ignored-settings.js'
+import { besideFileLines, bitnamiLines, openTelemetryLines } from './ignored-settings.js'
 import { loggingConfig } from './logging-config.js'
 import { type ConfigOutcome, type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
 import type { LoggingConfig } from './server-config.js'
@@ -136,6 +136,7 @@ class Loading {
     }
     const config = buildConfig({ settings, logging, ...start }, lines)
     lines.push(...quotaLines(config.quotaConfiguredBytes), ...bitnamiLines(settings, env, config.dataDir))
+    lines.push(...openTelemetryLines(settings, env))
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }
 
