@@ -2,7 +2,7 @@ import t from 'tap'
 import { isPending } from '../auth/index.js'
 import { quickClock } from '#support/env.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
+import { authpb, errors, etcdserverpb } from '../../proto/index.js'
 import { TestMachine, account, entry, make, op, request } from '#support/core/apply.js'
 
 const ALL = { key: 'k/', rangeEnd: 'k0' }
@@ -58,5 +58,13 @@ t.test('a limited user needs the permission for every key of a large lease, whic
     const verdict = machine.machine.permissions.beginCheck(caller, read)
     t.ok(isPending(verdict) && [...verdict].length >= 3)
     t.equal(machine.machine.permissions.check(caller, read), errors.permissionDenied)
+  }
+  for (const [permType, refusal] of [
+    [authpb.PermissionType.READ, undefined],
+    [authpb.PermissionType.WRITE, errors.permissionDenied],
+  ] as const) {
+    t.equal(machine.apply(account.grant('r', permType, 'secret', ''), 1, ['root', authRevision]).status, undefined)
+    const caller = { kind: 'user', name: 'ann', authRevision: machine.authStore.revision } as const
+    t.equal(machine.machine.permissions.check(caller, new etcdserverpb.LeaseLeasesRequest()), refusal, 'a list reads')
   }
 })

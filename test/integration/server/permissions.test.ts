@@ -61,6 +61,7 @@ await addUser('root')
 await addUser('ann', ['READWRITE', 'a', 'b'])
 await addUser('writer', ['WRITE', 'a', 'b'])
 await addUser('one', ['READ', 'a', ''])
+await addUser('late', ['READWRITE', 'l/', 'l0'], ['READ', 'y', ''], ['WRITE', 'z', ''])
 const { ID: foreignLease } = await client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: 1000 })
 await client.call('KV/Put', { key: bytes('secret'), value: bytes('v'), lease: foreignLease })
 await client.call('KV/Put', { key: bytes('a'), value: bytes('v') })
@@ -184,6 +185,28 @@ t.test('streams opened before a change continue with the current permissions', a
   renewals.send({ ID })
   await t.rejects(renewals.next(), CallFailure)
   watches.cancel()
+})
+
+t.test('a key in a later slice of a large lease needs the same permission as the first', async (t) => {
+  const late = await User.login('late')
+  const lease = 4711
+  t.equal(await root.try('Lease/LeaseGrant', { ID: lease, TTL: 1000 }), 'ok')
+  for (let i = 0; i < 6; i++)
+    t.equal(await root.txn(...Array.from({ length: 100 }, (_, n) => put(`l/${i}/${n}`, { lease }))), 'ok')
+  // With such a range, the member that receives a transaction checks it too.
+  const inverted = { request_range: { key: bytes('l/2'), range_end: bytes('l/1') } }
+  const writes = async (): Promise<string[]> => [
+    await late.try('KV/Put', { key: bytes('l/0/0'), lease }),
+    await late.txn(put('l/0/0', { lease })),
+    await late.txn(inverted, put('l/0/0', { lease })),
+    await late.try('Lease/LeaseKeepAlive', { ID: lease }),
+  ]
+  const read = (): Promise<string> => late.try('Lease/LeaseTimeToLive', { ID: lease, keys: true })
+  const revoke = (): Promise<string> => late.try('Lease/LeaseRevoke', { ID: lease })
+  await root.txn(put('y', { lease }))
+  t.same([await writes(), await read(), await revoke()], [Array(4).fill(DENIED), 'ok', DENIED], 'a read-only key')
+  await root.txn(put('y'), put('z', { lease }))
+  t.same([await writes(), await read(), await revoke()], [Array(4).fill('ok'), DENIED, 'ok'], 'a write-only key')
 })
 
 t.test('narrowing one of two ranges with the same start key ends the writes, and keeps the watches', async (t) => {
