@@ -40,6 +40,8 @@ const DEAD_MARK = 0x64
 
 /** Bytes that one revision adds to a chunk row besides its data. */
 export const CHUNK_ENTRY_BYTES = ENTRY_BYTES
+/** Size of a chunk row without revisions. */
+export const CHUNK_HEADER_BYTES = HEADER_BYTES
 
 const readUint32 = (bytes: Uint8Array, at: number): number =>
   ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0

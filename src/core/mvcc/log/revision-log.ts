@@ -6,6 +6,7 @@ import type { Backend, BackendRow, Bucket, RowSink, TakeBytes } from '../../../e
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
+  CHUNK_HEADER_BYTES,
   ChunkBuilder,
   type ChunkView,
   deadRowKey,
@@ -23,11 +24,8 @@ import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from '../slices.js'
 import { Tail, TailRevision } from './tail.js'
 
-/**
- * Revisions are packed whenever the tail reaches this size, not all at once for a batch: that spreads the work, and
- * packed revisions no longer live in many small objects.
- */
-const TAIL_BYTES_MAX = CHUNK_BYTES
+/** Most bytes that a revision takes in a chunk besides its KeyValue. */
+const REVISION_BYTES = CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES
 
 interface WrittenBatch {
   readonly batch: number
@@ -79,7 +77,7 @@ export class RevisionLog {
 
   /** Estimated size of the tail once it is packed in chunks. */
   #tailRowBytes(): number {
-    return this.#tail.bytes + (CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES) * this.#tail.length
+    return this.#tail.bytes + REVISION_BYTES * this.#tail.length
   }
 
   /** Number of revisions that are in no chunk yet. */
@@ -139,8 +137,10 @@ export class RevisionLog {
   /** Adds a revision after all others; `kv` is its KeyValue in stored form, frozen. */
   append(main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
     if (this.#loneRow !== undefined) return this.#appendLone(main, sub, this.#loneRow)
+    // Packing chunk by chunk spreads the work of a batch, and frees many small objects. A tail beyond one chunk would
+    // leave a second row that is too small for a reusable slot (row-memory.ts).
+    if (CHUNK_HEADER_BYTES + this.#tailRowBytes() + REVISION_BYTES + kv.length > CHUNK_BYTES) this.pack()
     this.#tail.push(new TailRevision(main, sub, tombstone, kv))
-    if (this.#tail.bytes >= TAIL_BYTES_MAX) this.pack()
   }
 
   #appendLone(main: number, sub: number, row: Buffer): void {
@@ -157,7 +157,7 @@ export class RevisionLog {
     if (this.#tail.length === 0) return
     let open = this.#reopenLast()
     for (const revision of this.#tail.take()) {
-      const bytes = CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES + revision.kv.length
+      const bytes = REVISION_BYTES + revision.kv.length
       if (open !== undefined && this.#builder.rowBytes + bytes > CHUNK_BYTES) {
         this.#close(open)
         open = undefined
