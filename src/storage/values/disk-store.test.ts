@@ -1,6 +1,7 @@
 import { linkSync, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import '#support/poison.js'
 import { type Backend, type BackendRow, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { nodeFileSystem } from '../../host/index.js'
@@ -70,4 +71,33 @@ t.test('a scan reads rows that alternate between two files with one call for eac
   await store.close()
   t.ok(found.length === rows.length && found.every(({ value }, name) => rows[name]!.value.equals(value)))
   t.equal(reads, 2)
+})
+
+t.test('the batches of a cleaning share their memory, and keep all values', async (t) => {
+  const directory = temporaryDirectory(t)
+  const buffers = new Set<ArrayBufferLike>()
+  const open = (): Promise<Backend> =>
+    openDiskStore(directory, {
+      fs: nodeFileSystem(),
+      clock: new HandClock({ turns: 'process' }),
+      logger: silentLogger,
+      hintOf: ({ key, value }) => (buffers.add(value.buffer), key),
+    })
+  // The last value is larger than a piece.
+  const rows = Array.from({ length: 40 }, (_, name) => ({
+    ...row(name),
+    value: Buffer.alloc(name === 39 ? 2 * MIB : MIB / 4, name),
+  }))
+  let store = await open()
+  await store.write(rows)
+  await store.close()
+  store = await open()
+  await store.write([row(0, false)])
+  buffers.clear()
+  await store.reclaim()
+  t.equal(buffers.size, 1)
+  await store.close()
+  store = await open()
+  t.ok(rows.slice(1).every(({ key, value }) => value.equals(store.get('key', key)!)))
+  await store.close()
 })

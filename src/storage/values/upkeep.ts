@@ -7,6 +7,7 @@
 // A file is emptied from its end. When the rest of it does not fit on the disk, or a move fails, the dead end is cut
 // off. So each step frees what the one before has taken, and a few MiB of free space suffice for a store of any size.
 
+import { EMPTY_BYTES, poison } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import type { UpkeepRoom, Room } from './disk-room.js'
 import type { KeyRenewal } from './renewal.js'
@@ -58,6 +59,8 @@ export class Upkeep {
   #nextFree: Promise<void> | undefined
   /** `writtenBytes` of the log at the last move. */
   #writtenBytes = 0
+  /** Holds the rows of one move after another during a cleaning. New memory for each would wait for a full collection. */
+  #moveMemory: Uint8Array = EMPTY_BYTES
   /** Wakes the job that waits for the readers of a file. */
   #onReleased: (() => void) | undefined
   #cleanTimer: Timer | undefined
@@ -198,6 +201,8 @@ export class Upkeep {
     } catch (error) {
       await Promise.allSettled([freed])
       throw error
+    } finally {
+      this.#moveMemory = EMPTY_BYTES
     }
     await freed
   }
@@ -235,22 +240,32 @@ export class Upkeep {
     const bytesMax = Math.min(MOVE_BYTES_MAX, Math.max(MOVE_BYTES_MIN, 2 * (writtenBytes - this.#writtenBytes)))
     this.#writtenBytes = writtenBytes
     const pieces = [...file.livePieces(file.tailWithin(stepBytes))]
+    const groups: number[][][] = []
+    let bytes = 0
+    while (bytes < bytesMax && pieces.length > 0) {
+      groups.push(pieces.splice(-PARALLEL))
+      // The rows keep the whole piece in memory.
+      for (const records of groups.at(-1)!) bytes += file.spanBytes(records)
+    }
+    // Batches differ in size, so some room is added.
+    if (this.#moveMemory.length < bytes) this.#moveMemory = Buffer.allocUnsafeSlow(Math.ceil(1.5 * bytes))
+    let end = 0
+    const take = (sizeBytes: number): Uint8Array => this.#moveMemory.subarray(end, (end += sizeBytes))
     const moved: Moved[] = []
-    for (let bytes = 0; bytes < bytesMax && pieces.length > 0;) {
+    for (const group of groups) {
       if (this.#isClosed) throw new Error('the store is closed')
       const read = async (records: number[]): Promise<void> => {
-        // The rows keep the whole piece in memory.
-        bytes += file.spanBytes(records)
-        const rows = await file.read(records)
+        const rows = await file.read(records, take)
         const renewed = (await this.#parts.renewal?.renew('key', rows)) ?? rows
         for (const [i, row] of renewed.entries()) moved.push({ row, record: records[i]! })
       }
-      await allSettle(pieces.splice(-PARALLEL).map(read))
+      await allSettle(group.map(read))
     }
     await this.#log.move(
       file,
       moved.sort((a, b) => a.record - b.record),
     )
+    poison?.(this.#moveMemory, 0, end)
   }
 
   /**
