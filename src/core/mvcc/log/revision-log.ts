@@ -139,7 +139,7 @@ export class RevisionLog {
     if (this.#loneRow !== undefined) return this.#appendLone(main, sub, this.#loneRow)
     // Packing chunk by chunk spreads the work of a batch, and frees many small objects. A tail beyond one chunk would
     // leave a second row that is too small for a reusable slot (row-memory.ts).
-    if (CHUNK_HEADER_BYTES + this.#tailRowBytes() + REVISION_BYTES + kv.length > CHUNK_BYTES) this.pack()
+    if (CHUNK_HEADER_BYTES + this.#tailRowBytes() + REVISION_BYTES + kv.length > CHUNK_BYTES) this.#pack(true)
     this.#tail.push(new TailRevision(main, sub, tombstone, kv))
   }
 
@@ -154,8 +154,13 @@ export class RevisionLog {
 
   /** Packs the tail into chunks, so that all revisions can be walked. */
   pack(): void {
+    this.#pack(false)
+  }
+
+  /** `isFull`: the next revision would not fit into one chunk with the tail. */
+  #pack(isFull: boolean): void {
     if (this.#tail.length === 0) return
-    let open = this.#reopenLast()
+    let open = this.#reopenLast(isFull)
     for (const revision of this.#tail.take()) {
       const bytes = REVISION_BYTES + revision.kv.length
       if (open !== undefined && this.#builder.rowBytes + bytes > CHUNK_BYTES) {
@@ -176,10 +181,11 @@ export class RevisionLog {
    * each. Not when more arrives than fits into it: then its row, once handed out, need not be written again among newer
    * ones (docs/internals/storage.md).
    */
-  #reopenLast(): Chunk | undefined {
+  #reopenLast(isFull: boolean): Chunk | undefined {
     const last = this.#directory.last
     if (last?.view === undefined || last.rowBytes >= SMALL_CHUNK_BYTES) return undefined
-    if (last.batch !== this.nextBatch && last.rowBytes + this.#tailRowBytes() > CHUNK_BYTES) return undefined
+    if (last.batch !== this.nextBatch && (isFull || last.rowBytes + this.#tailRowBytes() > CHUNK_BYTES))
+      return undefined
     const { view } = last
     for (let i = 0; i < view.count; i++) this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
     return last
