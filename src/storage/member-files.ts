@@ -9,6 +9,7 @@ import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-nam
 import { isLevelFile } from './leveldb/index.js'
 import { isSnapDirectoryFile } from './snap/snap-directory.js'
 import { fileNumberOf } from './values/value-file.js'
+import { parseMark } from './store-mark.js'
 
 /** `data` is a data directory: `member/etcd` is one too. `guard` is `ENCRYPTION_GUARD`. */
 type DirectoryKind = 'data' | 'member' | 'wal' | 'snap' | 'store' | 'guard'
@@ -44,7 +45,7 @@ const FILES: Record<DirectoryKind, (name: string) => boolean> = {
   member: (name) => name === SETTING_ASIDE_FILE || MEMBER_FILES.some((pattern) => pattern.test(name)),
   wal: (name) => isSegment(name) || isBrokenSegment(name) || isLogTemporary(name) || name === LOG_RESERVE_FILE,
   snap: isSnapDirectoryFile,
-  store: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || /^origin(?:\.tmp)?$/.test(name),
+  store: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || parseMark(name) !== undefined,
   guard: (name) => /^README(?:\.tmp)?$/.test(name),
 }
 

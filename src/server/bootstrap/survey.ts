@@ -19,6 +19,7 @@ import {
   type StoreSurvey,
   type StoreVolume,
   type WalCorrupt,
+  hasUsualLog,
   hasWal,
   isEncrypted,
   isSegment,
@@ -128,7 +129,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   const survey: DirectorySurvey = {
     ...logs,
     origin: await surveyOrigin(fs, directory, slot, logs.wal, parts.originOf ?? originOf),
-    isLogAlone: logs.log === 'present' && walDir !== `${memberDir}/wal` && !hasState,
+    isLogAlone: logs.log === 'present' && !hasUsualLog(directory) && !hasState,
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await listFiles(fs, snapDir, isSnapTemporary)).length > 0 || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',

@@ -15,7 +15,7 @@ import { decodeV2Store } from '../snap/v2-store.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
 import { type Metadata, decodeEntry, decodeMetadata } from '../format/messages.js'
-import { type SegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
+import { type SegmentName, newestRun, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { readRecords, readSegment } from './segment-reader.js'
 
 export interface LogSurvey {
@@ -59,13 +59,14 @@ const BEGINNING_BYTES = 64 * 1024
 
 /** Tells whether the first segment is left, and has a leader's entry but no record of a restore. */
 export async function beganWithoutRestore(fs: FileSystem, directory: string): Promise<boolean> {
-  const path = `${directory}/${segmentName(0, 0)}`
+  const [first] = newestRun(segmentsOf(await fs.list(directory)))
+  if (first?.index !== 0) return false
   let [isRestored, hasLeader] = [false, false]
   const visit = (type: number, bytes: Uint8Array, start: number, end: number): void => {
     if (type === RecordType.entry) hasLeader ||= decodeEntry(bytes, start, end).term > 1
     if (type === RecordType.snapshot) isRestored ||= walpb.SnapshotCodec.decode(bytes, start, end).term === 1
   }
-  if (await fs.exists(path)) await tolerant(() => readRecords(fs, path, 0, BEGINNING_BYTES, 0, { visit }))
+  await tolerant(() => readRecords(fs, `${directory}/${first.name}`, 0, BEGINNING_BYTES, 0, { visit }))
   return hasLeader && !isRestored
 }
 
