@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "5c3c26cec203bedb6322f295242802080731e8efd7aa06d2cb8514c0b0ed059a"
+    quorate/pod-template: "6d4635756dd8e3ee61b5558b4cf3f51e1458947ef88e7d3af9d076c5a82115d2"
 spec:
   serviceName: etcd
   replicas: 3
@@ -175,7 +175,7 @@ spec:
               quorate/cluster: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.7.0
+          image: registry.example/quorate:0.8.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd
