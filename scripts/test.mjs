@@ -30,7 +30,7 @@ const USAGE = `Usage: node scripts/test.mjs [flags] [path or word]...
 Builds, and runs tests. Without arguments, it runs lint and all tests (npm run test:all).
 
   node scripts/test.mjs src/core/lease         the test files whose path contains this text
-  node scripts/test.mjs src/core/raft/log.ts   the tests nearest to this file
+  node scripts/test.mjs FILE                   the tests nearest to this source file or page
 
   --changed              lint and the tests nearest to your changes since main (npm run check)
   --quick                unit and smoke tests, which need only Node.js (npm test)
