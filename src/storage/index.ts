@@ -11,7 +11,7 @@ export { createWal, cutTail, hasWal, inspectWal, openWal, readWal } from './wal/
 export type { TornTail } from './wal/recover.js'
 export { salvageLog, visitEntries } from './wal/salvage.js'
 export { sealLog } from './wal/seal-log.js'
-export { beganWithoutRestore, surveyLog } from './wal/survey.js'
+export { emptyBeginningOf, surveyLog } from './wal/survey.js'
 export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'
 
 export { isBrokenSegment, isSegment } from './format/segment-name.js'

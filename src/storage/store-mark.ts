@@ -42,16 +42,17 @@ export async function writeMark(fs: FileSystem, directory: string, mark: StoreMa
 
 export const isMarkOf = (mark: StoreMark, log: Metadata): boolean => markName(mark) === markName({ ...mark, log })
 
+const PATH_REMEDY =
+  'Correct --data-dir or --wal-dir, or mount the right disk; if the matching files are lost, move the files of both away, ' +
+  'and let the member join again or restore it'
+
 /** Two sound parts of a data directory do not belong together. This is no corruption, and nothing heals it. */
 export class OriginMismatch extends Error {
   override readonly name = 'OriginMismatch'
 
-  /** Each argument is a result of `partText`. */
-  constructor(one: string, other: string) {
-    super(
-      `different origins: ${one}, but ${other}. Nothing was changed. Correct --data-dir or --wal-dir, or mount the right ` +
-        `disk; if the matching files are lost, empty or restore both directories (${ORIGIN_RUNBOOK})`,
-    )
+  /** `one` and `other` are clauses, as `partText` returns them. */
+  constructor(one: string, other: string, remedy = PATH_REMEDY) {
+    super(`different origins: ${one}, but ${other}. Nothing was changed. ${remedy} (${ORIGIN_RUNBOOK})`)
   }
 }
 

@@ -25,6 +25,7 @@ const AIMED: Record<string, Partial<SlipPlan>> = {
   'the old store meets the restored log': { slip: 'data dir', source: 'older', isLate: true },
   'a store meets the log of another cluster': { slip: 'wal dir', source: 'foreign', isLate: true },
   'a forgotten order to force meets an empty data directory': { runbook: 'force', slip: 'data dir', isLate: true },
+  'a forgotten order to force meets a restore': { slip: 'order' },
   'one member is restored from another snapshot of the same revision': { slip: 'snapshot', source: 'foreign' },
   'a member that had joined the old cluster is not restored': { source: 'older', wasReplaced: true },
   'the old cluster has removed the ID of the restored member': {
@@ -38,7 +39,7 @@ const AIMED: Record<string, Partial<SlipPlan>> = {
 const results = new Map<string, readonly string[]>()
 for (const [name, plan] of hasFixedSeeds() ? Object.entries(AIMED) : [])
   results.set(name, await playSlip(1, { ...USUAL, ...plan }))
-for (const seed of seedsToRun(4)) results.set(`seed ${seed}`, await playSlip(seed))
+for (const seed of seedsToRun(3, [101])) results.set(`seed ${seed}`, await playSlip(seed))
 
 // Loaded last, as in server.test.ts.
 const { default: t } = await import('tap')

@@ -49,7 +49,7 @@ const STATES = product<DirectorySurvey>({
   receivedIndex: [undefined],
   orders: [[]],
   origin: ['unknown'],
-  isLogAlone: [false],
+  isNewDirectory: [false],
   inUse: [undefined, new FileLocked('/wal/0.wal')],
   hasLeftovers: BOTH,
   keyring: ['missing', 'unused', 'converting', 'complete'],

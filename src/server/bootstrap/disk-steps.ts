@@ -41,7 +41,7 @@ export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
 
 export async function runDiskStep(
   step: DiskStep,
-  { store, database, wal, isLogAlone }: DirectorySurvey,
+  { store, database, wal, isNewDirectory }: DirectorySurvey,
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
@@ -61,9 +61,9 @@ export async function runDiskStep(
   }
   switch (step.kind) {
     case 'record order':
-      if (isLogAlone)
+      if (isNewDirectory)
         logger.warn(
-          'ignored --quorate-force-once, because the data directory is empty; to force this log, give a new ID',
+          'ignored --quorate-force-once, because the data directory is empty or just restored; to force it, give a new ID',
         )
       return writeWhole(fs, memberDir, step.name, '')
     case 'cut tail':

@@ -6,7 +6,8 @@ import {
   BboltCorrupt,
   EtcdDatabase,
   OriginMismatch,
-  beganWithoutRestore,
+  WRITTEN_TXID,
+  emptyBeginningOf,
   isMarkOf,
   partText,
   readMarks,
@@ -19,12 +20,27 @@ import type { FoundLog, ReadLog } from './log-survey.js'
 /** `originOf`, perhaps with a remembered result. */
 export type OriginOf = (database: EtcdDatabase) => Promise<Origin>
 
-/** `store` is the member's store, if entries were applied to one. */
+interface Surveyed {
+  /** The store that has the member's state, if one does. */
+  readonly store: StoreDirectory | undefined
+  readonly log: FoundLog | undefined
+  /** quorate has run on this data directory. */
+  readonly hasRun: boolean
+}
+
+/** etcd's database, as a restore has written it. */
+interface Restored {
+  readonly origin: Origin
+  /** Members of the new cluster. A restore by etcd 3.4 leaves the old ones in the database. */
+  readonly memberIds: readonly MemberId[] | undefined
+  /** quorate has written the file, and no etcd has opened it. */
+  readonly isUnopened: boolean
+}
+
 export async function surveyOrigin(
   fs: FileSystem,
   { memberDir, snapDir, walDir }: EtcdDirectory,
-  store: StoreDirectory | undefined,
-  log: FoundLog | undefined,
+  { store, log, hasRun }: Surveyed,
   originOf: OriginOf,
 ): Promise<Origin | OriginMismatch> {
   if (log === undefined) return 'unknown'
@@ -37,37 +53,44 @@ export async function surveyOrigin(
   if (mismatch !== undefined) return mismatch
 
   const marked = marks.find((mark) => mark.origin !== 'unknown' && isMarkOf(mark, log))?.origin ?? 'unknown'
-  const restored = await findRestored(fs, databasePath, log, originOf)
+  const emptyUntil = await emptyBeginningOf(fs, walDir)
+  const restored = await findRestored(fs, databasePath, log, emptyUntil, originOf)
   const origin = restored?.origin ?? marked
   const state = partText(restored === undefined ? storePath : databasePath, origin)
+  if (store !== undefined && originsDiffer(origin, marked)) {
+    const remedy = 'To keep the store, move that database away; to use the database, restore into empty directories'
+    return new OriginMismatch(state, partText(storePath, marked), remedy)
+  }
   // Restored data needs the log of a restore, even if that records no origin.
-  const logged = log.origin ?? (origin !== 'unknown' && (await beganWithoutRestore(fs, walDir)) ? 'empty' : 'unknown')
+  const logged = log.origin ?? (emptyUntil === NO_INDEX ? 'unknown' : 'empty')
   if (originsDiffer(origin, logged) || restored?.memberIds?.includes(log.memberId) === false)
     return new OriginMismatch(state, partText(walDir, logged, log))
-  if (store !== undefined && originsDiffer(origin, marked))
-    return new OriginMismatch(state, partText(storePath, marked))
+  // The log of an earlier restore may have the same IDs, and the same origin or none.
+  if (restored?.isUnopened === true && !hasRun && log.end.term > 1)
+    return new OriginMismatch(`${state} and was never used`, `${walDir} holds the log of a cluster that has run`)
   return log.origin ?? origin
 }
 
-/** Describes etcd's database if it is still as a restore has written it. */
+/** `emptyUntil` is the result of `emptyBeginningOf`. */
 async function findRestored(
   fs: FileSystem,
   path: string,
   log: ReadLog,
+  emptyUntil: number,
   originOf: OriginOf,
-): Promise<{ readonly origin: Origin; readonly memberIds: readonly MemberId[] | undefined } | undefined> {
+): Promise<Restored | undefined> {
   if (!(await fs.exists(path))) return undefined
   return withSource(fs, path, async (source) => {
     const database = await EtcdDatabase.open(source)
     const [{ consistentIndex: index = NO_INDEX }, members] = [await database.meta(), await database.members()]
     const hasNewMembers = index === members.length && members.every(({ clientUrls }) => clientUrls.length === 0)
-    // A restore by etcd 3.4 leaves the old members in the database.
-    const hasNewLog = log.first === index && log.end.term === 1
-    if (index === NO_INDEX || !(hasNewMembers || hasNewLog)) return undefined
+    const isBeforeWrites = index <= emptyUntil || (log.first === index && log.end.term === 1)
+    if (index === NO_INDEX || !(hasNewMembers || isBeforeWrites)) return undefined
     const origin = await originOf(database)
     // An etcd that was killed during its bootstrap leaves such a database too.
     if (origin === 'empty' && log.first !== index) return undefined
-    return { origin, memberIds: hasNewMembers ? members.map(({ id }) => id) : undefined }
+    const memberIds = hasNewMembers ? members.map(({ id }) => id) : undefined
+    return { origin, memberIds, isUnopened: database.file.meta.txid === WRITTEN_TXID }
   }).catch((error: unknown) => {
     // The survey of the database, or its import, reports that.
     if (error instanceof BboltCorrupt) return undefined

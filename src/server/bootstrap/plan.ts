@@ -112,11 +112,12 @@ const RULES: readonly Rule[] = [
   access,
   twoLogs,
   oneOrigin,
+  forgottenOrder,
   replacement,
   etcdFiles,
   consistency,
-  voidOrder,
   conversion,
+  voidOrder,
   firstStart,
 ]
 
@@ -151,12 +152,9 @@ export const REPLACE_BY_HAND =
 const openOrder = ({ forceOrder }: Intent, { orders }: DirectorySurvey): string | undefined =>
   forceOrder === undefined || orders.includes(forceOrder) ? undefined : forceOrder
 
-/**
- * Tells whether the member has a log in which something may be committed. A log without its data directory does not
- * count: the records of the orders that were carried out on it are missing.
- */
-const hasHistory = ({ log, wal, isLogAlone }: DirectorySurvey): boolean =>
-  !isLogAlone && log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
+/** Tells whether the member has a log in which something may be committed. */
+const hasHistory = ({ log, wal }: DirectorySurvey): boolean =>
+  log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
 
 /** Rule: the directory must be free, readable with the given keys, and without leftovers. */
 function access(
@@ -200,6 +198,12 @@ const logText = (log: FoundLog): string =>
 /** Rule: entries are applied only to the state from which their log began. Both are sound, so nothing is healed. */
 function oneOrigin(_: Intent, { origin }: DirectorySurvey): StartStep | undefined {
   return origin instanceof Error ? refuse(origin) : undefined
+}
+
+/** Rule: a new data directory cannot know that an order was carried out, so the order is void before a store is built. */
+function forgottenOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefined {
+  const name = openOrder(intent, survey)
+  return name !== undefined && survey.isNewDirectory ? { kind: 'record order', name } : undefined
 }
 
 const DISK_LOST =

@@ -26,6 +26,7 @@ import {
   isSnapTemporary,
   listFiles,
   originOf,
+  originalName,
   surveyLog,
 } from '../../storage/index.js'
 import { type FoundLog, findLog } from './log-survey.js'
@@ -52,8 +53,8 @@ export interface DirectorySurvey {
   readonly store: StoreState
   /** The origin that the log and the state share, or the error that names both. */
   readonly origin: Origin | OriginMismatch
-  /** `--wal-dir` has a log, but the data directory has neither a store, not even an empty one, nor a database. */
-  readonly isLogAlone: boolean
+  /** There is a log, but no server has run on the data directory: it is empty beside `--wal-dir`, or just restored. */
+  readonly isNewDirectory: boolean
   /** Index of a snapshot whose store was received, and waits for the log to begin with it. */
   readonly receivedIndex: Index | undefined
   /** `unknown`: the log, which tells how the database relates to the store, is corrupt. */
@@ -87,7 +88,7 @@ export const EMPTY_DIRECTORY: DirectorySurvey = {
   otherWal: undefined,
   store: { kind: 'empty' },
   origin: 'unknown',
-  isLogAlone: false,
+  isNewDirectory: false,
   receivedIndex: undefined,
   database: { kind: 'missing' },
   isImportUnfinished: false,
@@ -123,13 +124,16 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   await encryption?.reread()
   const fs = readOnly(encryption?.fs ?? parts.fs)
   const logs = await surveyLogs(fs, directory, stores)
-  const slot = stores.state.kind === 'found' ? stores.state.directory : undefined
+  // A store that etcd has left behind is replaced by an import.
+  const store = stores.state.kind === 'found' && logs.database.kind !== 'newer' ? stores.state.directory : undefined
   const names = await fs.list(memberDir)
-  const hasState = logs.database.kind !== 'missing' || STORE_DIRECTORIES.some((name) => names.includes(name))
+  const hasRun = [...STORE_DIRECTORIES, originalName(1)].some((name) => names.includes(name))
+  const isLogAlone = logs.log === 'present' && !hasUsualLog(directory) && logs.database.kind === 'missing'
+  const isRestored = logs.wal?.kind === 'read' && logs.wal.first > 0 && logs.wal.end.term === 1
   const survey: DirectorySurvey = {
     ...logs,
-    origin: await surveyOrigin(fs, directory, slot, logs.wal, parts.originOf ?? originOf),
-    isLogAlone: logs.log === 'present' && !hasUsualLog(directory) && !hasState,
+    origin: await surveyOrigin(fs, directory, { store, log: logs.wal, hasRun }, parts.originOf ?? originOf),
+    isNewDirectory: !hasRun && (isLogAlone || isRestored),
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await listFiles(fs, snapDir, isSnapTemporary)).length > 0 || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',

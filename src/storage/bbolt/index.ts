@@ -8,7 +8,7 @@ export { BboltReader } from './reader.js'
 export { snapshotProblem } from './snapshot-problem.js'
 
 export { type BucketRows, planDatabase } from './plan.js'
-export { writeDatabase } from './writer.js'
+export { WRITTEN_TXID, writeDatabase } from './writer.js'
 export { planPlainFile, planSnapshotFile } from './snapshot-file.js'
 export { openSnapshot, withSha256 } from './trailer.js'
 export { EtcdDatabase } from './etcd-database.js'

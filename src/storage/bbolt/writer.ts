@@ -12,7 +12,7 @@ import { type PageSink, TreeShape } from './tree-shape.js'
 
 const CHUNK_BYTES = 64 * 1024
 /** Even, so that bbolt's next transaction writes page 1 and leaves this meta until then. */
-const TXID = 2n
+export const WRITTEN_TXID = 2n
 
 /** Thrown when the rows differ from those of the first pass: the output so far is not a valid database. */
 export class RowsChanged extends Error {
@@ -33,8 +33,8 @@ export async function* writeDatabase(
   const { pageBytes, root, highWater } = plan
   const output = new PageOutput(pageBytes, chunkBytes)
   const meta = { pageBytes, root, freelist: FREELIST_PAGE, highWater }
-  encodeMeta(output.page(pageBytes).bytes, 0, { ...meta, txid: TXID })
-  encodeMeta(output.page(pageBytes).bytes, 1, { ...meta, txid: TXID - 1n })
+  encodeMeta(output.page(pageBytes).bytes, 0, { ...meta, txid: WRITTEN_TXID })
+  encodeMeta(output.page(pageBytes).bytes, 1, { ...meta, txid: WRITTEN_TXID - 1n })
   encodePageHeader(output.page(pageBytes).bytes, FREELIST_PAGE, PageFlag.FREELIST, 0, 0)
 
   const headers: LeafRow[] = []

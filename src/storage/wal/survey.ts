@@ -1,6 +1,6 @@
 // Salvages the identity and the peer URLs from a corrupt log and its snapshots, and tells how a log began.
 
-import type { MemberId } from '../../base/index.js'
+import { type Index, type MemberId, NO_INDEX } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
 import {
   MalformedMember,
@@ -57,17 +57,23 @@ export async function surveyLog(fs: FileSystem, directory: string, snapDirectory
 /** Holds all that a restore writes, which is one entry for each member and a snapshot record. */
 const BEGINNING_BYTES = 64 * 1024
 
-/** Tells whether the first segment is left, and has a leader's entry but no record of a restore. */
-export async function beganWithoutRestore(fs: FileSystem, directory: string): Promise<boolean> {
+/**
+ * Returns the index of the last entry that adds an initial member, if the log shows that it began empty: a leader's entry
+ * follows, and no record of a restore. Returns 0 for any other log, also one whose beginning was purged.
+ */
+export async function emptyBeginningOf(fs: FileSystem, directory: string): Promise<Index> {
   const [first] = newestRun(segmentsOf(await fs.list(directory)))
-  if (first?.index !== 0) return false
-  let [isRestored, hasLeader] = [false, false]
+  if (first?.index !== 0) return NO_INDEX
+  let [last, isRestored, hasLeader] = [NO_INDEX, false, false]
   const visit = (type: number, bytes: Uint8Array, start: number, end: number): void => {
-    if (type === RecordType.entry) hasLeader ||= decodeEntry(bytes, start, end).term > 1
     if (type === RecordType.snapshot) isRestored ||= walpb.SnapshotCodec.decode(bytes, start, end).term === 1
+    if (type !== RecordType.entry) return
+    const { term, index } = decodeEntry(bytes, start, end)
+    if (term === 1) last = index
+    else hasLeader = true
   }
   await tolerant(() => readRecords(fs, `${directory}/${first.name}`, 0, BEGINNING_BYTES, 0, { visit }))
-  return hasLeader && !isRestored
+  return hasLeader && !isRestored ? last : NO_INDEX
 }
 
 /** Returns the member that an entry adds or updates, if any. */

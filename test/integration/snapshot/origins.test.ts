@@ -116,6 +116,7 @@ t.test("a restore by etcd's tools is used only with its own log", async (t) => {
   member.useFlags({ kind: 'quorate', extra: [] })
 
   await restore(ETCDCTL_34, newer, cluster, member, wal('3.4'))
+  matches(t, await refusalOf(member, wal('etcd')), /snap\/db was restored at revision 3 .* began empty/)
   member.wipe()
   matches(t, await refusalOf(member, wal('3.4')), /the state of the snapshot there is missing/)
 
@@ -149,6 +150,29 @@ t.test("a restore by etcd's tools is used only with its own log", async (t) => {
   t.equal(await valueAt(member.endpoint), newer)
   t.equal(await originAt(member), origin, 'the encrypted store keeps the origin')
   t.notOk(member.log.includes('store/origin.'), 'its mark is no plain text to warn of')
+})
+
+t.test('a second restore refuses the log of the first, but etcd may leave a store behind', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.makeCluster({ size: 1, token: TOKEN })
+  const member = cluster.members[0]!
+  const wal = (): string => `--wal-dir=${workbench.directory()}/wal`
+  const [first, second] = [wal(), wal()]
+  await restore(PROGRAM, newer, cluster, member, first)
+  await member.start({ kind: 'reference', extra: [first] })
+  await member.terminate()
+  await restore(PROGRAM, newer, cluster, member, second)
+  member.useFlags({ kind: 'quorate' })
+  matches(t, await refusalOf(member), /was never used, but .* holds the log of a cluster that has run/)
+  await member.start({ extra: [second] })
+  await member.terminate()
+
+  rmSync(join(member.dataDir, 'member/snap'), { recursive: true })
+  await member.start({ kind: 'reference', extra: [wal()] })
+  for (let i = 0; i < 10; i++) await member.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.from('etcd') })
+  await member.terminate()
+  await member.start({ kind: 'quorate' })
+  t.equal(await valueAt(member.endpoint), 'etcd')
 })
 
 t.test('etcd runs on a log with an origin, and repeats it in the next segment', async (t) => {

@@ -17,6 +17,7 @@ import { DATA_DIR, Disks, WAL_DIR } from './disks.js'
 import type { Machine } from './machine.js'
 import { BASE_FLAGS } from './scenario.js'
 import { type Stage, type Three, play, putOf } from './stage.js'
+import { REPLACE_BY_HAND } from '#src/server/bootstrap/plan.js'
 
 const SOURCES = ['empty', 'older', 'foreign'] as const
 
@@ -24,9 +25,10 @@ export interface SlipPlan {
   readonly runbook: 'restore' | 'archive' | 'force' | 'replace'
   /**
    * The first four name what comes from `source` on one member; `both` is a skipped step. `others`: only one member gets
-   * the step. `snap`: the members lose `member/snap`, and then one is replaced.
+   * the step. `snap`: the members lose `member/snap`, and then one is replaced. `order`: a flag of an earlier
+   * forced recovery is still there.
    */
-  readonly slip: 'data dir' | 'wal dir' | 'both' | 'snapshot' | 'others' | 'repeat' | 'snap'
+  readonly slip: 'data dir' | 'wal dir' | 'both' | 'snapshot' | 'others' | 'repeat' | 'snap' | 'order'
   readonly source: (typeof SOURCES)[number]
   /** The slip comes with a restart, after the recovered cluster has served. */
   readonly isLate: boolean
@@ -163,6 +165,7 @@ class Slip {
     const { runbook, slip, source, isLate } = this.#plan
     await machine.stop()
     if (slip === 'snapshot') return this.#restore(machine, this.#wrongSnapshot)
+    if (slip === 'order') return void (machine.flags = [...machine.flags, '--quorate-force-once=1'])
     if (slip === 'repeat') {
       if (runbook === 'replace') await this.#prepareJoin(machine)
       // The order to force is still in the flags.
@@ -230,6 +233,7 @@ class Slip {
       machine.disks = await (this.#plan.slip === 'data dir' ? combine(right, used) : combine(used, right))
       return machine.start()
     }
+    if (hasQuorum && said.includes(REPLACE_BY_HAND)) return this.#prepareJoin(machine).then(() => machine.start())
     const isExplained = said.includes(ORIGIN_REMEDY) || WRONG_DATA.test(said) || NO_CLUSTER.test(said)
     assert(isExplained || isArchiveUnused, `no remedy: ${said.slice(-600)}`)
     if (hasQuorum) {
@@ -282,7 +286,7 @@ class Slip {
     machine.flags = this.#flags()
     if (this.#plan.state === 'auto' || this.#plan.state === 'join') return
     const { members } = await stage.retry(at, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
-    for (const { id } of members.filter(({ name }) => name === machine.name))
+    for (const { id } of members.filter(({ peerUrls }) => peerUrls.includes(machine.peerUrl)))
       await stage.retry(at, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
     await stage.retry(at, CLUSTER.memberAdd, messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [machine.peerUrl] }))
     machine.flags = this.#flags('existing')
