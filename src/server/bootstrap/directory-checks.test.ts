@@ -99,7 +99,7 @@ t.test('names the path that cannot be written to', async (t) => {
     ['.touch/', 'cannot access data directory: open', []],
     ['member/.touch/', 'cannot access member directory: open', []],
     ['member/snap/.touch/', 'cannot access snap directory: open', []],
-    ['member/wal/.touch/', 'cannot write to WAL directory: open', ['member/wal/0.wal']],
+    ['member/wal/.touch/', 'cannot write to WAL directory: open', ['member/wal/0000000000000000-0000000000000000.wal']],
     ['member', 'cannot access member directory: open', []],
   ]
   for (const [obstacle, message, others] of cases) {
