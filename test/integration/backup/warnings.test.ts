@@ -83,7 +83,7 @@ t.test('the restore of an empty state names the last span that was used', async 
   matches(t, await restore(`--from=${from}`), { code: 0, stderr: advice })
   matches(t, await restore(`--from=${from}`, '--span=0000000a'), { code: 0, stdout: /^1 keys/m, stderr: '' })
   const { log } = await workbench.start('quorate', { flags: [`--quorate-restore-from=${from}`] })
-  t.match(log, advice)
+  matches(t, log, advice)
   t.match(log, /"authentication":"off"/)
 })
 
