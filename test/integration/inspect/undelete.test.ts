@@ -202,10 +202,14 @@ t.test('fails if a compaction hides deletions between two pages', async (t) => {
   await client.deletePrefix('p/0')
   const relay = workbench.own(await relayTo(server.url))
   const held = relay.holdAt('restored')
-  const undelete = new Operator(workbench, relay.endpoint).attempt('undelete', '--prefix', 'p/', '--apply')
+  // Without pings, the connection outlasts a compaction of any length.
+  const args = ['undelete', '--prefix', 'p/', '--apply', '--keepalive-time=0']
+  const undelete = new Operator(workbench, relay.endpoint).spawn(args)
   const release = await held
   await operator.run('compaction', '--physical', `${revision}`)
   release()
   const stderr = new RegExp(`^Warning: a compaction hides .* to ${revision};`, 'm')
-  matches(t, await undelete, { code: 1, stderr, stdout: /Restored 1,000 keys \([^)]*\)\.\n$/ })
+  t.equal((await undelete.exited).code, 1)
+  matches(t, undelete.stderr, stderr)
+  t.match(undelete.stdout, /Restored 1,000 keys \([^)]*\)\.\n$/)
 })
