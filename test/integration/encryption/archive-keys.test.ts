@@ -96,14 +96,15 @@ t.test('an archiver that starts with such a key file takes one full snapshot', a
 
 t.test('locked files are retained as long as they would be with their keys', async (t) => {
   const names = filesIn(archivers.directory)
-  const removedBy = (ids: readonly string[], nowMs: number): Promise<string[]> => {
+  const removedBy = (ids: readonly string[], oldestMs: number): Promise<string[]> => {
     const files = new DirectoryStore({ fs: nodeFileSystem(), path: archivers.directory })
     files.remove = async () => undefined
     const store = new SealedStore(
       files,
       ids.map((id) => testKey(id)),
     )
-    return prune({ store, logger: silentLogger, nowMs, keepMs: 0, currentTimeline: undefined })
+    const keepMs = 86_400_000
+    return prune({ store, logger: silentLogger, nowMs: oldestMs + keepMs, keepMs, currentTimeline: undefined })
   }
   const times = names.map((name) => Number(name.split('-')[2]) * 1000)
   const counts = new Set<number>()
@@ -113,5 +114,7 @@ t.test('locked files are retained as long as they would be with their keys', asy
     if (locked.some((name) => !open.includes(name))) t.fail(`removed too early: ${locked.join()}`)
     counts.add(locked.length)
   }
-  t.ok(counts.has(0) && counts.has(names.length), 'they are deleted eventually')
+  const lastSpan = names[times.indexOf(Math.max(...times))]!.split(/[-.]/)[3]!
+  const older = names.filter((name) => !name.includes(lastSpan))
+  t.same([Math.min(...counts), Math.max(...counts)], [0, older.length], 'all but the last span are deleted eventually')
 })
