@@ -62,7 +62,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
       await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
       const key = Buffer.from('k')
       await today.client.call('KV/Put', { key })
-      t.notOk((await away.client.attempt('KV/Range', { key, serializable: true }, { timeoutMs: 500 })).ok)
+      t.notOk(away.isReady)
       await away.terminate()
       await away.start({ mainPath: undefined })
       t.same((await away.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann'], 'it has skipped nothing')
