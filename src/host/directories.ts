@@ -28,8 +28,8 @@ interface DiskState {
 }
 
 export interface HeldDirectory {
-  /** Tells whether its path still leads to it. */
-  isInPlace(): Promise<boolean>
+  /** Tells whether a path leads to it, by default the one by which it was opened. */
+  isInPlace(at?: string): Promise<boolean>
   close(): Promise<void>
 }
 
@@ -116,9 +116,9 @@ export const nodeDirectories: Directories = {
     if (fd === undefined) return undefined
     const held: HeldDirectory = {
       // Both are read each time: some file systems renumber their inodes.
-      isInPlace: async () => {
+      isInPlace: async (at = path) => {
         const own = await promisify(fstat)(fd, { bigint: true })
-        const found = await stat(path, { bigint: true }).catch(unlessGone)
+        const found = await stat(at, { bigint: true }).catch(unlessGone)
         return found?.dev === own.dev && found.ino === own.ino
       },
       close: () => promisify(close)(fd),

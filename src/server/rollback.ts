@@ -1,7 +1,7 @@
 // Decides whether a member keeps etcd's database in its data directory, and how current (`--quorate-etcd-database`).
 
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
-import type { Backend, FileSystem, PeerNetwork } from '../env/index.js'
+import { type Backend, type FileSystem, type PeerNetwork, STORE_DIRECTORIES } from '../env/index.js'
 import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
 import { type KeepDecision, KeptDatabase, OLDEST_ETCD } from './import/index.js'
 import type { DiskSpace } from './disk/disk-space.js'
@@ -48,13 +48,19 @@ export async function openEtcdDatabase(
       keptFreeBytes: (path) => space.keptFreeBytes('etcdDatabase', path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
       wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),
-      isReplaced: () => space.isReplaced(),
+      // `rsync --delete` from a restore keeps the directories, but takes the store away.
+      isReplaced: async () => (await space.isReplaced()) || !(await hasStore(fs, memberDir)),
     },
     parts.started,
   )
   const help = 'Age of the state in member/snap/db: 0 while it is the current one, +Inf without the file.'
   metrics.gaugeFrom('quorate_etcd_database_age_seconds', help, () => database.ageMs / 1000)
   return database
+}
+
+async function hasStore(fs: FileSystem, memberDir: string): Promise<boolean> {
+  const names = await fs.list(memberDir)
+  return STORE_DIRECTORIES.some((name) => names.includes(name))
 }
 
 /** Reports whether the cluster may roll back to etcd; undefined while the member cannot know. */

@@ -3,7 +3,7 @@
 import { errorText } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
-import { hasWal, isEncrypted } from '../../storage/index.js'
+import { damagedPlaces, hasWal, isEncrypted } from '../../storage/index.js'
 import { StartFailed } from '../start-failed.js'
 
 type DataDirParts = Pick<ServerEnvironment, 'directories' | 'fs' | 'logger'>
@@ -93,4 +93,24 @@ async function failAs(purpose: string, work: () => Promise<void>): Promise<void>
     const why = errorText(error)
     throw new Error(`cannot ${purpose}: ${why}`, { cause: error })
   }
+}
+
+/**
+ * Returns the `*.damaged` paths that lead to a directory in use. Self-healing up to 0.7.0 renamed a link in this way, and
+ * the operator may have made the link again.
+ */
+export async function liveAliases(
+  { snapDir, walDir }: Pick<ServerConfig, 'snapDir' | 'walDir'>,
+  { directories }: Pick<DataDirParts, 'directories'>,
+): Promise<string[]> {
+  const aliases: string[] = []
+  for (const [directory, kind] of [
+    [snapDir, 'snap'],
+    [walDir, 'wal'],
+  ] as const) {
+    const { beside } = damagedPlaces(directory, kind)
+    const held = await directories.hold(beside)
+    if (await held?.isInPlace(directory).finally(() => held.close())) aliases.push(beside)
+  }
+  return aliases
 }

@@ -39,7 +39,7 @@ import { DiskSpace } from '../disk/disk-space.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { DataDir } from './data-dir.js'
-import { isSnapApart, prepareDataDir } from './directory-checks.js'
+import { isSnapApart, liveAliases, prepareDataDir } from './directory-checks.js'
 import { type DiskParts, needsOf, runDiskStep } from './disk-steps.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { type DirectorySurvey, surveyDirectory } from './survey.js'
@@ -107,7 +107,8 @@ export class DiskDataDir implements DataDir {
     const { MemberEncryption } = await import('../../storage/encryption/index.js')
     const { clock, logger, metrics } = env
     const parts = { clock, fs: space.fs, logger, metrics, onProgress: options.onProgress }
-    const encryption = await MemberEncryption.open(config.encryptionKeys, config, parts)
+    const directories = { ...config, aliases: await liveAliases(config, env) }
+    const encryption = await MemberEncryption.open(config.encryptionKeys, directories, parts)
     return new DiskDataDir(config, env, options, space, encryption)
   }
 

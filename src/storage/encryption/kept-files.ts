@@ -48,6 +48,8 @@ export interface MemberDirectories {
   readonly memberDir: string
   readonly snapDir: string
   readonly walDir: string
+  /** Other paths of these directories. The files there are in use, and must not be sealed as kept ones. */
+  readonly aliases?: readonly string[]
 }
 
 /** Call it with the plain file system, when store and log are open. Can be repeated after a crash. */
@@ -128,7 +130,7 @@ const isKeptFile = (ownPath: string): boolean =>
 async function* unencrypted(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<Unencrypted> {
   const dataDir = dirname(resolve(directories.memberDir))
   const roots = [dataDir, directories.memberDir, ...logPlaces(directories)].map((root) => resolve(root))
-  const seen = new Set<string>()
+  const seen = new Set(directories.aliases?.map((path) => resolve(path)))
   async function* visit(directory: string): AsyncGenerator<Unencrypted> {
     if (seen.has(directory)) return
     seen.add(directory)
@@ -173,7 +175,7 @@ async function sealFile(fs: FileSystem, path: string, sealer: Sealer, onProgress
 
 /** Yields the paths of all kept files. */
 export async function* keptFiles(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<string> {
-  const seen = new Set<string>()
+  const seen = new Set(directories.aliases?.map((path) => resolve(path)))
   async function* visit(directory: string): AsyncGenerator<string> {
     if (seen.has(resolve(directory))) return
     seen.add(resolve(directory))

@@ -107,9 +107,33 @@ t.test('a member leaves alone what has taken the place of its directory', async 
   await swap(await restored(), async () => t.equal((await server.terminate()).signal, 'SIGTERM'))
   // This member keeps the database for the sake of member/etcd, which the new directory lacks.
   await swap(await restored(), () => waitForLog(server, 'was moved or replaced'))
+  // Only the files change, as with `rsync --delete`.
+  const [synced, isDirectory] = [await restored(), /^(?:snap|wal)$/]
+  await client.call('Maintenance/Hash')
+  for (const name of files.readdirSync(memberDir, { recursive: true, encoding: 'utf8' }))
+    if (!isDirectory.test(name)) files.rmSync(join(memberDir, name), { recursive: true, force: true })
+  files.cpSync(synced, memberDir, { recursive: true })
+  await server.terminate()
+  t.same(files.readFileSync(join(memberDir, 'snap/db')), files.readFileSync(join(synced, 'snap/db')))
+  ;({ server, client } = await start())
   // A copy has a store too, whose files LevelDB would remove.
   await server.terminate()
   files.cpSync(memberDir, join(root, 'copy'), { recursive: true })
   ;({ server, client } = await start())
   await swap(join(root, 'copy'), () => client.attempt('Maintenance/Defragment'))
+})
+
+t.test('encryption does not take the log for an old one that a link leads to', async (t) => {
+  const workbench = new Workbench(t)
+  const root = workbench.directory()
+  const [dataDir, walDir, keys] = [join(root, 'data'), join(root, 'wal'), join(root, 'keys')]
+  files.symlinkSync(walDir, `${walDir}.damaged`)
+  files.writeFileSync(keys, `k1: ${Buffer.alloc(32, 7).toString('base64')}\n`, { mode: 0o600 })
+  const encrypted = [`--quorate-encryption-keys=${keys}`]
+  for (const [i, more] of [[], encrypted, encrypted].entries()) {
+    const server = await workbench.start('quorate', { dataDir, flags: [`--wal-dir=${walDir}`, ...more] })
+    const put = await workbench.own(new GrpcClient(server.endpoint)).call('KV/Put', { key: Buffer.from('k') })
+    matches(t, put, { header: { revision: String(i + 2) } })
+    await server.kill()
+  }
 })
