@@ -1,7 +1,7 @@
 import t from 'tap'
 import { finish } from '../../core/mvcc/index.js'
-import { Code } from '../../env/index.js'
-import { etcdserverpb as pb } from '../../proto/index.js'
+import { Code, MEMBER } from '../../env/index.js'
+import { errors, etcdserverpb as pb } from '../../proto/index.js'
 import { DeletionLimit } from './deletion-limit.js'
 import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
 import { matches } from '#support/match.js'
@@ -26,13 +26,22 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
       yield void claims.push(n)
     },
   }
-  const limit = new DeletionLimit({ store, memory, disk: undefined })
-  const check = (request: Partial<pb.InternalRaftRequest>) => limit.check(make(pb.InternalRaftRequest, request))
+  let isDenied = false
+  function* denialSteps() {
+    yield
+    return isDenied ? errors.permissionDenied : undefined
+  }
+  const limit = new DeletionLimit({ store, memory, disk: undefined, denialSteps })
+  const check = (request: Partial<pb.InternalRaftRequest>) => limit.check(make(pb.InternalRaftRequest, request), MEMBER)
   t.equal(check({ deleteRange: upTo(2000) }), undefined, 'nothing is counted while all keys fit')
 
   memory.freeBytes = 0
   t.equal(finish(check({ deleteRange: upTo(2000) })!), undefined, 'memory that others have borrowed refuses nothing')
   t.same(claims, [2000 * 45])
+  isDenied = true
+  finish(check({ deleteRange: upTo(2000) })!)
+  t.equal(claims.length, 1, 'a caller without the permission claims nothing')
+  isDenied = false
 
   memory.deletionBytesMax = 1000 * 45
   t.equal(finish(check({ deleteRange: upTo(1000) })!), undefined)

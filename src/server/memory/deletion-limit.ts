@@ -9,7 +9,7 @@
 
 import { keyOf } from '../../base/index.js'
 import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.js'
-import { Code, type DiskSizes, type Status, roomFor } from '../../env/index.js'
+import { type Caller, Code, type DiskSizes, type Status, roomFor } from '../../env/index.js'
 import { type etcdserverpb, operationsOf } from '../../proto/index.js'
 import type { MemoryBudget } from './memory-budget.js'
 
@@ -22,6 +22,7 @@ export interface DeletionLimitOptions {
   readonly store: Pick<Store, 'tombstoneBytes' | 'tombstoneSteps' | 'pendingBytes' | 'writingBytes'>
   readonly memory: Pick<MemoryBudget, 'deletionBytesMax' | 'freeBytes' | 'deletionClaimSteps'>
   readonly disk: { readonly data: DiskSizes & { readonly path: string }; readonly tombstoneGrowth: number } | undefined
+  readonly denialSteps: (request: etcdserverpb.InternalRaftRequest, caller: Caller) => Steps<Status | undefined>
 }
 
 export class DeletionLimit {
@@ -32,7 +33,8 @@ export class DeletionLimit {
   }
 
   /** Returns the check of a client's request, as `Guard.check` does. */
-  check({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined {
+  check(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> | undefined {
+    const { deleteRange, txn } = request
     if (deleteRange === undefined && txn === undefined) return undefined
     // Most transactions end here, without a look at the ledger.
     if (deleteRange?.rangeEnd.length === 0 || (txn !== undefined && !deletesRange(txn))) return undefined
@@ -42,7 +44,7 @@ export class DeletionLimit {
     const ranges = [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]
       .filter((range) => range !== undefined)
       .filter((range) => range.rangeEnd.length > 0)
-    return this.#checkSteps(ranges)
+    return this.#checkSteps(ranges, this.#options.denialSteps(request, caller))
   }
 
   /** Size of the rows that fit into memory. */
@@ -56,7 +58,10 @@ export class DeletionLimit {
     return disk === undefined ? Infinity : roomFor('deletion', disk.data) / disk.tombstoneGrowth
   }
 
-  *#checkSteps(ranges: readonly etcdserverpb.DeleteRangeRequest[]): Steps<Status | undefined> {
+  *#checkSteps(
+    ranges: readonly etcdserverpb.DeleteRangeRequest[],
+    denial: Steps<Status | undefined>,
+  ): Steps<Status | undefined> {
     const { store, memory, disk } = this.#options
     const onDisk = Math.max(0, this.#diskRowBytes() - store.pendingBytes - store.writingBytes)
     const roomBytes = Math.min(onDisk, this.#memoryRowBytes())
@@ -72,7 +77,8 @@ export class DeletionLimit {
       })
     }
     if (keys.all <= Math.max(keys.fitting, DELETABLE_MIN)) {
-      yield* memory.deletionClaimSteps(bytes * MEMORY_GROWTH)
+      // A claim closes idle connections, which a caller without the permission must not cause.
+      if ((yield* denial) === undefined) yield* memory.deletionClaimSteps(bytes * MEMORY_GROWTH)
       return undefined
     }
     const what = `to delete ${keys.all} keys at once`

@@ -270,7 +270,12 @@ export class MemberWiring {
           check: (request, caller) => limits.admit(request, () => member.denialSteps(request, caller)),
         },
         key_index: limitIndex(env, indexes, resources),
-        tombstones: new DeletionLimit({ store, memory: env.memory, disk }),
+        tombstones: new DeletionLimit({
+          store,
+          memory: env.memory,
+          disk,
+          denialSteps: (request, caller) => member.denialSteps(request, caller),
+        }),
       },
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
