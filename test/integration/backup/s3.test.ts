@@ -455,14 +455,15 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const place = `s3://${BUCKET}/hang`
     const archivers = new Archivers(workbench, server.endpoint, random, [], { place, env: environment })
     const store = await open('hang', { isWriter: true })
+    // A log without a snapshot holds no state, so it needs no successor to be removed.
+    const outdated = await store.create('log-2-1-0000000a-0000000b.events')
+    await outdated.append(Buffer.from('of a cluster long ago'), true)
+    await outdated.close()
+    t.equal((await store.list()).length, 1)
     let release: () => void = () => undefined
     const held = new Promise<void>((resolve) => (release = resolve))
     let logs = 0
     storage.hold = (line) => (/^PUT .*events/.test(line) ? (logs++, held) : undefined)
-    const outdated = async function* () {
-      yield Buffer.from('of a cluster long ago')
-    }
-    await store.save(outdated(), async () => FULL)
     const first = archivers.start()
     await waitFor('the first log', () => logs > 0)
     await waitFor('deletion of old files while no log can be written', async () => (await store.list()).length === 0, {
