@@ -94,7 +94,7 @@ t.test('the archiver stays with a member while the bytes of its watch arrive', a
     signal: new AbortController().signal,
     newTimeline: () => 'timeline',
     onPosition: nothing,
-    onAuthRevision: nothing,
+    onAuth: nothing,
   } as unknown as SessionOptions)
   let failure = ''
   session.run().catch(({ message }: Error) => (failure = message))
