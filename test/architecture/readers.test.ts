@@ -17,6 +17,7 @@ const OTHER_READERS = {
   ],
   'the interface of the disk, and its wrappers': [
     ...['env/file-system.ts', 'host/file-system.ts', 'server/disk/disk-space.ts', 'server/bootstrap/survey.ts'],
+    'server/disk/held-directories.ts',
     'server/disk/write-slots.ts',
     ...['storage/encryption/sealed-file-system.ts', 'tools/cli/common/read-progress.ts'],
   ],

@@ -9,7 +9,7 @@ const ANYWHERE = ['etcd.keys', 'notes.broken', 'disk.damaged/db']
 const IN_MEMBER = [...ANYWHERE, 'db', 'etcd.bak/member/snap/db', 'files.moved']
 const IN_SNAP = [...ANYWHERE, '0.snap', '0-monday.snap.db', 'feb.snap.db', 'tmp-copy/db', 'tmp1/db', 'tmp.txt']
 const IN_LOG = [...ANYWHERE, 'db', 'etcd', 'notes.wal', '2027.tmp', `${ZEROS}-${ZEROS}.wal.bak`, 'moving/boxes']
-const IN_ARCHIVE = ['.dump.sql.part', '.backup-1.part', '.0000000a-notes.part', 'full-backup.db', 'log-1.events']
+const IN_ARCHIVE = ['.dump.sql.part', '.backup-1.part', '.0000000a-notes.part', 'full.db.bak', 'log.events.txt']
 
 const below = (directory: string, names: readonly string[]): string[] => names.map((name) => `${directory}/${name}`)
 
