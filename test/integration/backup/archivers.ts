@@ -1,11 +1,10 @@
 // Runs up to two `quorate backup run` processes on one archive, started and killed on demand.
 
 import assert from 'node:assert/strict'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { SeededRandom } from '#support/base.js'
-import { FOREIGN_CONTENT, changedOf, foreignInArchive } from '#support/storage/foreign-files.js'
-import { nodeFileSystem } from '#src/host/index.js'
+import { FOREIGN_CONTENT, foreignInArchive } from '#support/storage/foreign-files.js'
 import type { Child } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -29,7 +28,7 @@ export class Archivers {
   readonly #running: Child[] = []
   /** Output of processes that have ended. */
   #log = ''
-  /** Files of the operator, which are in the directory from `start` to `stop`. */
+  /** Files of the operator, which are in the directory while an archiver runs. */
   #foreign: string[] = []
 
   constructor(
@@ -85,6 +84,7 @@ export class Archivers {
     if (child === undefined) return
     await child.kill()
     this.#log += child.stderr
+    if (this.count === 0) this.#checkForeign()
   }
 
   async stop(): Promise<void> {
@@ -92,7 +92,13 @@ export class Archivers {
       await child.terminate()
       this.#log += child.stderr
     }
-    assert.deepEqual(await changedOf(nodeFileSystem(), this.#foreign), [])
-    for (const path of this.#foreign.splice(0)) rmSync(path)
+    this.#checkForeign()
+  }
+
+  #checkForeign(): void {
+    for (const path of this.#foreign.splice(0)) {
+      assert.deepEqual(readFileSync(path), FOREIGN_CONTENT)
+      rmSync(path)
+    }
   }
 }
