@@ -16,11 +16,10 @@ type QueuedRequest = ProxyWatcher | bigint | 'progress'
 type WatchResponse = etcdserverpb.WatchResponse
 
 const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream'
-/** The client watches again, and sees the new ID as it would without a proxy. */
-const OTHER_CLUSTER: Status = {
+const cannotResume = (why: string): Status => ({
   code: Code.unavailable,
-  message: 'grpc-proxy: cannot resume a watch: the cluster ID has changed',
-}
+  message: `grpc-proxy: cannot resume a watch: ${why}`,
+})
 
 export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
   readonly headers: CallHeaders
@@ -91,11 +90,12 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   onCreated(watcher: ProxyWatcher, response: WatchResponse): void {
     const clusterId = response.header?.clusterId ?? NO_CLUSTER
     if (this.#clusterId === NO_CLUSTER) this.#clusterId = clusterId
-    else if (clusterId !== NO_CLUSTER && clusterId !== this.#clusterId) return this.fail(OTHER_CLUSTER)
+    // The client watches again, and sees the new ID as it would without a proxy.
+    if (clusterId !== NO_CLUSTER && clusterId !== this.#clusterId)
+      return this.fail(cannotResume('the cluster ID has changed'))
     if (watcher.isCreated) {
       // Only the client can renew its token. After UNAVAILABLE it does, and watches again from its last revision.
-      if (response.canceled)
-        this.fail({ code: Code.unavailable, message: `grpc-proxy: cannot resume a watch: ${response.cancelReason}` })
+      if (response.canceled) this.fail(cannotResume(response.cancelReason))
       return
     }
     this.#creating.delete(watcher)
