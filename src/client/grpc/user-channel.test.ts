@@ -85,18 +85,19 @@ t.test('a call without a login is repeated while users change before it is appli
 })
 
 t.test('a timeout ends the token only of a user who asks for that', async (t) => {
-  const loginsOf = async (logsInAfterTimeout: boolean, code: Code): Promise<number> => {
+  const loginsOf = async (logsInAfterTimeout: boolean, code: Code, count = 3): Promise<number> => {
     let logins = 0
     const unary = async (_service: string, { name }: { name: string }): Promise<object> => {
       if (name === 'Authenticate') return { token: `token.${++logins}` }
       throw failureOf(code, 'failed')
     }
     const calls = new UserChannel({ unary } as never, { name: 'a', password: 'b', logsInAfterTimeout }, new HandClock())
-    for (let i = 0; i < 2; i++)
+    for (let i = 0; i < count; i++)
       await t.rejects(calls.unary(KVService.name, KVService.methods.range, new RangeRequest()))
     return logins
   }
   t.equal(await loginsOf(true, Code.deadlineExceeded), 2)
+  t.equal(await loginsOf(true, Code.deadlineExceeded, 2), 1, 'the call that logged in keeps its token')
   t.equal(await loginsOf(true, Code.unavailable), 1)
   t.equal(await loginsOf(false, Code.deadlineExceeded), 1)
 })

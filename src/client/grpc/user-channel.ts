@@ -98,13 +98,15 @@ export class UserChannel {
     const startMs = this.#clock.monotonicMs()
     const isAnonymous = this.#user === undefined
     for (let attempt = 0; ; attempt++) {
-      const token = this.#token ?? (await this.login(this.#rest(call, startMs)))
+      const earlier = this.#token
+      const token = earlier ?? (await this.login(this.#rest(call, startMs)))
       const rest = isAnonymous && attempt === 0 ? call : this.#rest(call, startMs)
       try {
         return await this.#channel.unary(service, method, request, rest, token)
       } catch (error) {
         const isLate = callFailure(error)?.code === Code.deadlineExceeded
-        if (isLate && this.#user?.logsInAfterTimeout === true && this.#token === token) this.#token = undefined
+        // A token that this call has waited for stays: the login took a part of its time.
+        if (isLate && this.#user?.logsInAfterTimeout === true && this.#token === earlier) this.#token = undefined
         const mayRepeat = isAnonymous
           ? callFailure(error)?.details === OLD_REVISION && attempt + 1 < CERTIFICATE_ATTEMPTS
           : this.#isRefused(error, token) && attempt === 0
