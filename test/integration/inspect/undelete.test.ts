@@ -191,6 +191,11 @@ t.test('names the compacted revisions of its range, and fails only if it was to 
     matches(t, await undelete(range, ...source), { code: 0, stderr, stdout: /Would restore 1 key/ })
     matches(t, await undelete(range, ...source, '--apply'), { code: 1, stderr, stdout: /Restored 1 key/ })
     await client.delete('c/3')
+    const one = (key: string) =>
+      operator.attempt('undelete', key, `--deleted-at=${first}-${first + 4}`, ...source, '--apply')
+    matches(t, await one('c/4'), { code: 0, stderr: '', stdout: /Restored 1 key/ })
+    matches(t, await one('c/0'), { code: 1, stderr })
+    await client.delete('c/4')
   }
   matches(t, await undelete('--apply'), { code: 0, stderr: /^Note: .* revisions 2 to /, stdout: /Restored 2 keys/ })
 })

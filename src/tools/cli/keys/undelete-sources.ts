@@ -36,7 +36,7 @@ export interface FormerKey {
 
 type FormerKeys = AsyncIterable<readonly FormerKey[]>
 
-/** Receives the compact revision of a history before each page of its deletions. */
+/** Receives the compact revision of a history before each page of its deletions, unless the only chosen key is found. */
 export type OnCompacted = (deletions: Deletions, compactRevision: number) => void
 
 export interface Source {
@@ -96,7 +96,11 @@ export async function snapshotSource(
       ?.findLast((change) => change.revision <= at)
       ?.read()
   function* keys(): Iterable<readonly FormerKey[]> {
-    if (typeof when !== 'number') onCompacted(when, compactRevision)
+    if (typeof when !== 'number') {
+      const only = selection.isPrefix ? undefined : changes.get(keyOf(selection.key))?.at(-1)
+      if (only?.deleted !== true || !isWithin(when, only.revision) || only.revision <= compactRevision)
+        onCompacted(when, compactRevision)
+    }
     let page: FormerKey[] = []
     for (const [name, list] of changes) {
       const [key, newest] = [bytesOfKey(name), list.at(-1)!]
@@ -128,10 +132,12 @@ async function* deletedKeys(
   Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? PAGE_KEYS : 1 })
   do {
     const { entries, next, compactRevision } = await calls.keys(request)
-    onCompacted(deletions, compactRevision)
-    yield entries
+    const found = entries
       .filter(({ key, modRevision }) => isSelected(selection, key) && isWithin(deletions, modRevision))
       .map(({ key, modRevision: deletedAt }) => ({ key, deletedAt, read: () => calls.get(key, deletedAt - 1) }))
+    if (selection.isPrefix || !found.some(({ deletedAt }) => deletedAt > compactRevision))
+      onCompacted(deletions, compactRevision)
+    yield found
     request.from = next
   } while (selection.isPrefix && request.from.length > 0)
 }
