@@ -1,6 +1,7 @@
 import t from 'tap'
 import { Archive } from './archive.js'
 import { cover, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
+import { openPointInTime } from './restore.js'
 import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { rejects } from '#support/match.js'
 
@@ -92,4 +93,32 @@ t.test('reads logs from long before the snapshot only for missing revisions, and
   }
   t.same(await restore(23), [timeOf(23), [21], 1])
   t.same(await restore(21), [timeOf(21), [2], 3])
+})
+
+t.test('a time gets the snapshot that was taken by then, and in doubt one with authentication', async (t) => {
+  // The first snapshot is from before the time, and the others are of revision 5, after it.
+  for (const [revision, states, expected] of [
+    [5, 'on off', 0],
+    [3, 'on off', 0],
+    [5, 'on on', 0],
+    [5, 'off off', 0],
+    [3, 'off off', 1],
+    [5, 'off on', 1],
+    [5, 'off on off', 1],
+    [5, 'off off on', 2],
+    [5, 'corrupt off', 1],
+    // The log after this one is gone.
+    [2, 'on off', 1],
+  ] as const) {
+    const files = new TestingArchive()
+    files.log(A, ONE, 3, 5)
+    for (const [i, state] of states.split(' ').entries()) {
+      if (state === 'corrupt') files.full(A, revision)
+      else await files.soundFull(A, i === 0 ? revision : 5, timeOf(i === 0 ? revision : 5 + i), state === 'on')
+    }
+    const archive = await Archive.open(files)
+    const target = { kind: 'time', timeMs: timeOf(6) - 3000 } as const
+    const { base, timeline } = await openPointInTime({ archive, target, bumpRevision: 0, onCorruption: t.error })
+    t.equal(timeline.fulls.indexOf(base), expected, `${revision}: ${states}`)
+  }
 })

@@ -46,7 +46,8 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
   const point = await findPointInTime(archive, target, timeline)
   const { revision, leases, ttlOf } = point
   const wanted = { revision, leases, ttlOf, historyBytesMax, bumpRevision }
-  for (const [i, base] of point.bases.entries()) {
+  const best = target.kind === 'time' ? await baseAt(archive, point, target.timeMs) : point.bases[0]!
+  for (const [i, base] of [best, ...point.bases.filter((full) => full !== best)].entries()) {
     const pieces = await cover(archive, point.timeline, base, revision)
     const logs = pieces.map(({ log }) => log)
     const source = options.sourceFor?.([base], logs) ?? archive.store
@@ -58,6 +59,45 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
     }
   }
   throw new NotInArchive(`${archive.store.location}: no full snapshot`)
+}
+
+/**
+ * Chooses the snapshot for a time. Authentication changes without a revision, at an unknown moment between two
+ * snapshots, so one that has it on wins. Only the newest one has to be readable.
+ */
+const baseAt = async (
+  archive: Archive,
+  { timeline, bases, revision }: PointInTime,
+  timeMs: number,
+): Promise<FullFile> => {
+  const newest = bases[0]!
+  const before = bases.find((full) => full.timeMs <= timeMs)
+  const after = bases.findLast((full) => full.revision === revision && full.timeMs > timeMs)
+  if (before === undefined || after === undefined) return newest
+  const readable: FullFile[] = []
+  for (const full of new Set(before.revision === revision ? [before, after, newest] : [after, before, newest])) {
+    try {
+      await cover(archive, timeline, full, revision)
+      if ((await checkFull(archive.store, full)).isAuthEnabled) return full
+      readable.push(full)
+    } catch {
+      // Older files may be pruned, in cold storage, or need a retired key.
+    }
+  }
+  return readable.includes(newest) ? readable.find((full) => full.revision === revision)! : newest
+}
+
+/**
+ * Reads the whole snapshot.
+ * @throws BboltCorrupt, or the error of the store
+ */
+export const checkFull = async (store: ArchiveSource, full: FullFile): Promise<{ isAuthEnabled: boolean }> => {
+  const file = await store.open(full.name)
+  try {
+    return { isAuthEnabled: (await (await openFull(full, file)).auth()).enabled }
+  } finally {
+    await file.close()
+  }
 }
 
 export type StateOptions = Omit<MergeSource, 'database' | 'changes'>

@@ -276,10 +276,11 @@ export class Archiver {
       logger.warn('backup: the clock was set ahead; old files stay until the next full snapshot')
       return
     }
+    const { signal } = this.#stopping
     try {
-      await prune({ store, logger, nowMs: clock.wallMs(), keepMs, currentTimeline: this.#position?.timeline })
+      await prune({ store, logger, nowMs: clock.wallMs(), keepMs, currentTimeline: this.#position?.timeline, signal })
     } catch (error) {
-      logger.warn('backup: cannot remove old files', { place: store.location, error })
+      if (!signal.aborted) logger.warn('backup: cannot remove old files', { place: store.location, error })
     }
   }
 

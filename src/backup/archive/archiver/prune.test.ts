@@ -46,16 +46,16 @@ const pruneAt = async (store: TestingArchive, hour: number) => {
 }
 
 /** Timeline a has snapshots at the hours 1 and 5, and ends at hour 50 in a log that began at hour 5. */
-const archiveWithA = (): TestingArchive => {
+const archiveWithA = async (): Promise<TestingArchive> => {
   const store = new TestingArchive()
-  for (const revision of [1, 5]) store.full('0000000a', revision)
+  for (const revision of [1, 5]) await store.soundFull('0000000a', revision)
   store.log('0000000a', '00000001', 1, 5)
   store.log('0000000a', '00000001', 5, 50)
   return store
 }
 
 t.test('the last state of a timeline stays until a later snapshot is old enough', async (t) => {
-  const store = archiveWithA()
+  const store = await archiveWithA()
   const lastState = { fulls: [5], logs: 1, warnings: [] }
   store.full('0000000c', 40)
   store.log('0000000b', '00000002', 100, 101)
@@ -66,23 +66,52 @@ t.test('the last state of a timeline stays until a later snapshot is old enough'
 })
 
 t.test('leaves a timeline alone while another archiver writes it, also with the same cluster ID', async (t) => {
-  const store = archiveWithA()
+  const store = await archiveWithA()
   store.log('0000000b', '00000002', 20, 50)
   matches(t, await pruneAt(store, 50.1), { fulls: [1, 5], logs: 2, warnings: [/another archiver.*its own --to/] })
   t.same(await pruneAt(store, 51), { fulls: [5], logs: 1, warnings: [] })
 })
 
 t.test('waits for the next mark of a timeline that was written just before its own began', async (t) => {
-  const store = archiveWithA()
+  const store = await archiveWithA()
   store.log('0000000b', '00000002', 50, 50)
   t.same(await pruneAt(store, 50.001), { fulls: [1, 5], logs: 2, warnings: [] })
   t.same(await pruneAt(store, 50.1), { fulls: [5], logs: 1, warnings: [] })
 })
 
 t.test('an unreadable timeline stays, and the others are pruned', async (t) => {
-  const store = archiveWithA()
+  const store = await archiveWithA()
   for (const revision of [60, 70]) store.full('0000000b', revision)
   store.open = () => Promise.reject(new Error('in cold storage'))
   matches(t, await pruneAt(store, 100), { fulls: [1, 5], warnings: [/cannot remove/] })
   t.equal((await Archive.open(store)).timelines.at(-1)!.fulls.length, 1)
 })
+
+t.test('older snapshots of a stopped timeline stay if the last one is corrupt', async (t) => {
+  const store = await archiveWithA()
+  store.full('0000000a', 5)
+  matches(t, await pruneAt(store, 100), { fulls: [1, 5], logs: 2, warnings: [/cannot remove/] })
+})
+
+t.test(
+  'only a later timeline or one of the same history replaces a stopped one, however often it is pruned',
+  async (t) => {
+    for (const [what, firstHour, ahead, fulls] of [
+      ['another cluster', 40, 500, [5]],
+      ['a second archiver', 40, 0, []],
+      ['a gap within the rounding of names', 50, 500, []],
+    ] as const) {
+      const store = await archiveWithA()
+      for (let hour = firstHour; hour < 100; hour += 5) {
+        store.full('0000000b', hour + ahead, timeOf(hour))
+        store.log('0000000b', '00000002', hour + ahead, hour + ahead + 5, -ahead * HOUR_MS - 1)
+        await pruneAt(store, hour + 5)
+      }
+      t.same((await pruneAt(store, 100)).fulls, fulls, what)
+      const archive = await Archive.open(store)
+      const own = archive.timelines.at(-1)!
+      t.same([own.fulls.length, own.logs.length], [2, 2 + fulls.length])
+      await cover(archive, own, own.fulls[0]!, 100 + ahead)
+    }
+  },
+)

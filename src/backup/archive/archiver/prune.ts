@@ -1,10 +1,12 @@
 // Removes old files and keeps every point in time within `keepMs` restorable. The last state of a timeline counts as
-// the present until another timeline has a later snapshot, so no outage is long enough to make it old.
+// the present until a later timeline has a snapshot, so no outage is long enough to make it old.
 
 import { KeyRefused, type Logger } from '../../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
 import { MARKS_APART_MAX_MS } from '../log-scan.js'
-import { NAME_STEP_MS, startMsOf, type Timeline } from '../names.js'
+import { type ArchiveLog, NAME_STEP_MS, startMsOf, type Timeline } from '../names.js'
+import { checkFull } from '../restore.js'
+import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveStore } from '../store.js'
 
 /** Silence after which another archiver counts as stopped. It allows for restarts and for different clocks. */
@@ -19,27 +21,55 @@ export interface PruneOptions {
   readonly keepMs: number
   /** Timeline that is being written; it is kept regardless of its age. */
   readonly currentTimeline: string | undefined
+  readonly signal?: AbortSignal
 }
 
 /** Resolves with the names of the removed files. */
 export const prune = async (options: PruneOptions): Promise<string[]> => {
-  const { store, logger, nowMs, keepMs, currentTimeline } = options
-  const archive = await Archive.open(store)
+  const { store, logger, nowMs, keepMs, currentTimeline, signal } = options
+  const archive = await Archive.open(signal === undefined ? store : stoppableSource(store, signal))
   const current = archive.timelines.find(({ id }) => id === currentTimeline)
-  const removed = current === undefined ? [] : await outdated(archive, current, nowMs - keepMs)
+  const old = current === undefined ? [] : await outdated(archive, current, nowMs - keepMs)
   const beganMs = current === undefined ? nowMs : startMsOf(current)
+  const kept = new Set<string>()
   for (const timeline of archive.timelines) {
+    if (timeline === current) continue
+    let overlaps: readonly ArchiveLog[] | undefined
     try {
-      if (timeline !== current) removed.push(...(await outdatedOfOther(archive, timeline, beganMs, options)))
+      overlaps = await overlapsOf(archive, timeline)
+      old.push(...(await outdatedOfOther(archive, timeline, overlaps, beganMs, options)))
     } catch (error) {
+      if (signal?.aborted === true) return []
       logger.warn('backup: cannot remove old files', { place: store.location, span: timeline.id, error })
     }
+    // If the end of the timeline is unknown, the oldest log may be the one that overlaps it.
+    for (const { name } of overlaps ?? current?.logs.slice(0, 1) ?? []) kept.add(name)
   }
   // Remove snapshots first: a snapshot without its log would look like a restorable point in time.
-  removed.sort()
+  const removed = old.filter((name) => !kept.has(name)).sort()
   for (const name of removed) await store.remove(name)
   if (removed.length > 0) logger.info('backup: removed old files', { files: removed.length, place: store.location })
   return removed
+}
+
+/**
+ * One log of each timeline that began before this one ended and outlasted it, unless it has the same cluster ID and
+ * revision there. These logs stay: without them, a pruned timeline would seem to have begun later.
+ */
+const overlapsOf = async (archive: Archive, timeline: Timeline): Promise<ArchiveLog[]> => {
+  if (timeline.fulls.length === 0) return []
+  const { revision, timeMs: endMs } = await archive.reachOf(timeline)
+  const scanOf = async (log: ArchiveLog | undefined) => log && archive.scan(log).catch(() => undefined)
+  const overlaps: ArchiveLog[] = []
+  for (const other of archive.timelines) {
+    // Names of logs round down, and those of snapshots up.
+    const log = other.logs.findLast(({ timeMs }) => timeMs + 2 * NAME_STEP_MS <= endMs)
+    if (other === timeline || log === undefined || newestNameMs(other) <= endMs) continue
+    const [own, scan] = [await scanOf(timeline.logs.at(-1)), await scanOf(log)]
+    const hasRevision = log.after <= revision && revision <= (scan?.lastMark?.revision ?? 0)
+    if (!hasRevision || own?.cluster !== scan?.cluster) overlaps.push(log)
+  }
+  return overlaps
 }
 
 /**
@@ -49,6 +79,7 @@ export const prune = async (options: PruneOptions): Promise<string[]> => {
 const outdatedOfOther = async (
   archive: Archive,
   timeline: Timeline,
+  overlaps: readonly ArchiveLog[],
   beganMs: number,
   { store, logger, nowMs, keepMs }: PruneOptions,
 ): Promise<string[]> => {
@@ -64,10 +95,18 @@ const outdatedOfOther = async (
   }
   if (silentMs < NEXT_MARK_MS) return []
   const isReplaced = archive.timelines.some(
-    (other) => other !== timeline && other.fulls.some(({ timeMs }) => endMs < timeMs && timeMs <= oldestMs),
+    (other) =>
+      other !== timeline &&
+      !overlaps.some((log) => log.timeline === other.id) &&
+      other.fulls.some(({ timeMs }) => endMs < timeMs && timeMs <= oldestMs),
   )
   const isOver = Math.max(endMs, newestNameMs(timeline)) < oldestMs && (isReplaced || timeline.fulls.length === 0)
-  return isOver ? [...timeline.fulls, ...timeline.logs].map(({ name }) => name) : outdated(archive, timeline, oldestMs)
+  if (isOver) return [...timeline.fulls, ...timeline.logs].map(({ name }) => name)
+  const names = await outdated(archive, timeline, oldestMs)
+  const survivor = timeline.fulls.find(({ name }) => !names.includes(name))
+  // No archiver will replace this snapshot if it is corrupt.
+  if (survivor !== timeline.fulls[0]) await checkFull(archive.store, survivor!)
+  return names
 }
 
 /** Files that neither the last state of the timeline needs, nor any since `oldestMs`. */

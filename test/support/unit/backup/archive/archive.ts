@@ -6,6 +6,8 @@ import { memorySource } from '#src/storage/index.js'
 import { fullName, logName } from '#src/backup/archive/names.js'
 import { encodeRecord, encodeSeen, encodeStart, RecordKind } from '#src/backup/archive/records.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '#src/backup/archive/store.js'
+import { bucketOf } from '#src/backup/snapshot/index.js'
+import { History } from './history.js'
 
 export const HOUR_MS = 3_600_000
 const START_MS = 1_000 * HOUR_MS
@@ -31,6 +33,14 @@ export class TestingArchive implements ArchiveStore {
 
   full(timeline: string, revision: number, timeMs = timeOf(revision)): void {
     this.#files.set(fullName(revision, timeMs, timeline), EMPTY_BYTES)
+  }
+
+  /** Adds a snapshot with content. */
+  async soundFull(timeline: string, revision: number, timeMs = timeOf(revision), hasAuth = false): Promise<void> {
+    const history = new History()
+    while (history.revision < revision) history.put(['k'], NO_LEASE)
+    const auth = bucketOf('auth', [{ key: Buffer.from('authEnabled'), value: Uint8Array.of(Number(hasAuth)) }])
+    this.#files.set(fullName(revision, timeMs, timeline), await history.snapshot(revision, undefined, [auth]))
   }
 
   /** `shiftMs` delays the log. */
