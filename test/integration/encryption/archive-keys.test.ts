@@ -34,7 +34,7 @@ const metric = async (name: string): Promise<number> =>
   Number(
     new RegExp(`^quorate_backup_${name} (.*)`, 'm').exec(await (await fetch(`http://${metrics}/metrics`)).text())![1],
   )
-const fulls = (): string[] => filesIn(archivers.directory).filter((name) => /^full-.*\.db$/.test(name))
+const fulls = (): string[] => filesIn(archivers.directory).filter((name) => /^full-\d.*\.db$/.test(name))
 /** Waits for `count` full snapshots, then archives ten more revisions. */
 const goOn = async (count: number): Promise<void> => {
   await wait(`${count} full snapshots`, () => fulls().length === count)
