@@ -120,6 +120,8 @@ export class SpaceGuard implements Throttle {
   #isLow = false
   #isRefusing = false
   #reclaims = 0
+  /** Calls of `#shorten` in progress. */
+  #shortenings = 0
   /** Space beyond the margin that the largest pending proposal takes, if every member has one like it. */
   #excessBytes = 0
 
@@ -216,6 +218,8 @@ export class SpaceGuard implements Throttle {
     const headroomBytes = this.#headroomBytes()
     if (DISK_USES.data.growth * bytes * membership.size < headroomBytes) return true
     if (headroomBytes <= 0) void this.#check()
+    // Space is about to come back. A write that overshoots the headroom now would raise the urgent alarm.
+    else if (this.#shortenings > 0 && membership.size > 1) return false
     else if (this.#excessBytes === 0 || committer.unflushedBytes === 0) return proposer().isIdle
     // Start a commit soon. The store's further copies of each key show in the headroom only once they are written, and
     // the next regular commit may come after the request's timeout.
@@ -318,7 +322,8 @@ export class SpaceGuard implements Throttle {
     const { disk, shortenLog } = this.#options
     if (this.#timer === undefined) return
     this.#shortenedAt = disk.logWrittenUnits
-    await shortenLog()
+    this.#shortenings++
+    await shortenLog().finally(() => this.#shortenings--)
     await disk.measure()
   }
 
