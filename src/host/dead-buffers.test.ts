@@ -34,9 +34,9 @@ function heapWithLimit(limitMib: number) {
 }
 
 t.test('dead buffers beyond the limit get a minor collection, and a major one if that frees too little', async (t) => {
-  const { after, trims } = heapWithLimit(16)
+  const { after, trims } = heapWithLimit(6)
   t.same(after({}), [], 'no dead buffers')
-  t.same(after({ young: 16 }), [], 'at the limit')
+  t.same(after({ young: 6 }), [], 'at the limit')
   t.same(after({ old: 1 }), ['minor'], 'beyond the limit, and mostly young')
   t.same(after({ old: 20 }), ['minor', 'major'], 'beyond the limit, and old')
   t.equal(trims(), 2, 'free pages go back to the system each time')
@@ -55,12 +55,12 @@ for (const [rule, growth, collections] of [
   })
 }
 
-t.test("with a limit as high as V8's own, a minor collection runs for each 16 MiB, and no major one", async (t) => {
+t.test("with a limit as high as V8's own, a minor collection runs for each 8 MiB, and no major one", async (t) => {
   const { after, trims } = heapWithLimit(64)
   t.same(after({}), [], 'no dead buffers')
   t.same(after({ old: 100 }), ['minor'], 'old buffers are left to V8')
-  t.same(after({ young: 16 }), [], '16 MiB since that collection')
-  t.same(after({ young: 17 }), ['minor'], 'more than 16 MiB')
+  t.same(after({ young: 8 }), [], '8 MiB since that collection')
+  t.same(after({ young: 9 }), ['minor'], 'more than 8 MiB')
   t.equal(trims(), 0, 'the pages stay for the next buffers')
 })
 

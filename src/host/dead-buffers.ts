@@ -10,7 +10,7 @@ import type { Heap } from './v8-heap.js'
 /** Size of dead buffers from which V8 collects by itself. */
 const V8_BYTES_MAX = 64 * 1024 * 1024
 /** Growth of the buffers that gets a minor collection, with any limit. */
-const YOUNG_BYTES_MAX = 16 * 1024 * 1024
+const YOUNG_BYTES_MAX = 8 * 1024 * 1024
 /** Size of the objects from which a full collection in one piece would pause the member for too long. */
 const OBJECT_BYTES_MAX = 192 * 1024 * 1024
 /** Least time between two looks, so that callers may ask for each response. */

@@ -48,7 +48,12 @@ t.test('the young generation stops growing at the limit, unless a flag sets its 
 })
 
 /** Returns the flags that V8 is given while the heap has each of these sizes in turn, and what V8 prints about them. */
-function growthFlags(heapMibs: readonly number[], nodeFlags: readonly string[] = []): [flags: string, stderr: string] {
+function growthFlags(
+  heapMibs: readonly number[],
+  nodeFlags: readonly string[] = [],
+  gapMs = 100,
+  kind = 'MAJOR',
+): [flags: string, stderr: string] {
   const url = new URL('./v8-settings.js', import.meta.url).href
   const script = `
     import { syncBuiltinESMExports } from 'node:module'
@@ -63,7 +68,9 @@ function growthFlags(heapMibs: readonly number[], nodeFlags: readonly string[] =
     hooks.PerformanceObserver = function (callback) { return (look = callback), { observe() {} } }
     syncBuiltinESMExports()
     boundFullCollections()
-    while (look !== undefined && sizes.length > 0) look()`
+    const detail = { kind: hooks.constants.NODE_PERFORMANCE_GC_${kind} }
+    for (let startTime = 0; look !== undefined && sizes.length > 0; startTime += ${gapMs})
+      look({ getEntries: () => [{ startTime, detail }] })`
   const args = [...nodeFlags, '--input-type=module', '-e', script]
   const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   return [stdout, stderr]
@@ -74,8 +81,14 @@ t.test('the growth between full collections follows the size of the heap, unless
   t.equal(growthPercent(64 * MIB), 200)
   t.equal(growthPercent(1024 * MIB), 50)
   t.same([growthPercent(128 * MIB, 32 * MIB), growthPercent(1024 * MIB, 32 * MIB)], [25, 10], 'with little memory')
-  const flags = [300, 200, 50].map((percent) => `--heap-growing-percent=${percent}\n`).join('')
-  t.same(growthFlags([8, 64, 66, 1024]), [flags, ''], 'V8 accepts them; a small change sets none')
+  const flags = (...percents: number[]) => [
+    percents.map((percent) => `--heap-growing-percent=${percent}\n`).join(''),
+    '',
+  ]
+  const sizes = [8, 8, 8, 64, 66, 1024]
+  t.same(growthFlags(sizes), flags(100, 300, 200, 50), 'V8 accepts them; a small change sets none')
+  t.same(growthFlags(sizes, [], 2000), flags(100, 50), 'a heap with rare full collections only doubles')
+  t.same(growthFlags(sizes, [], 100, 'MINOR'), flags(100, 50), 'minor ones do not count')
   t.same(growthFlags([8, 64], ['--heap-growing-percent=10']), ['', ''])
 })
 

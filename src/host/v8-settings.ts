@@ -1,6 +1,6 @@
 // Tunes V8 for a server whose objects mostly live for one request. docs/internals/runtime.md has the gain of each flag.
 
-import { PerformanceObserver } from 'node:perf_hooks'
+import { type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver, constants } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 /**
@@ -76,6 +76,12 @@ const STRIDE_BYTES = 128 * 1024 * 1024
 /** Minimum and maximum growth. V8's own maximum is 300. */
 const GROWTH_PERCENT_MIN = 50
 const GROWTH_PERCENT_MAX = 300
+/**
+ * Maximum growth while full collections are at least `CALM_MS` apart. If it always held, writes of 500 kB would take a
+ * third more CPU time.
+ */
+const GROWTH_PERCENT_CALM = 100
+const CALM_MS = 2000
 /** Minimum growth when memory is short. Below it V8 would collect all the time. */
 const GROWTH_PERCENT_SHORT = 10
 
@@ -88,9 +94,11 @@ const GROWTH_PERCENT_SHORT = 10
  */
 export const boundFullCollections = (garbageBytes = (): number => Infinity): void => {
   if (isGiven(/heap[-_]growing/)) return
-  let percent = 0
-  afterCollections(() => {
-    const wanted = growthPercent(getHeapStatistics().used_heap_size, garbageBytes())
+  let [percent, fullMs, gapMs] = [0, -Infinity, Infinity]
+  afterCollections((collections) => {
+    for (const { startTime } of collections.filter(isFull)) [gapMs, fullMs] = [startTime - fullMs, startTime]
+    const allowed = growthPercent(getHeapStatistics().used_heap_size, garbageBytes())
+    const wanted = gapMs < CALM_MS ? allowed : Math.min(allowed, GROWTH_PERCENT_CALM)
     // Small changes are not worth a flag.
     if (Math.abs(wanted - percent) < percent / 10) return
     percent = wanted
@@ -106,10 +114,13 @@ export const growthPercent = (bytes: number, garbageBytes = Infinity): number =>
 }
 
 /** Calls `look` now, and after each turn with a collection: only those change the sizes that V8 reads. */
-function afterCollections(look: () => void): void {
-  look()
-  new PerformanceObserver(look).observe({ entryTypes: ['gc'] })
+function afterCollections(look: (collections: readonly PerformanceEntry[]) => void): void {
+  look([])
+  new PerformanceObserver((list) => look(list.getEntries())).observe({ entryTypes: ['gc'] })
 }
+
+const isFull = ({ detail }: PerformanceEntry & { readonly detail?: unknown }): boolean =>
+  (detail as NodeGCPerformanceDetail).kind === constants.NODE_PERFORMANCE_GC_MAJOR
 
 /** Reports whether the user has set a flag of this name. */
 const isGiven = (flag: RegExp): boolean => flag.test([...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' '))
