@@ -95,13 +95,13 @@ t.test('reads logs from long before the snapshot only for missing revisions, and
   t.same(await restore(21), [timeOf(21), [2], 3])
 })
 
-t.test('a time gets the snapshot that was taken by then, and in doubt one with authentication', async (t) => {
+t.test('a time gets the newest snapshot of its revision, unless only an earlier one has authentication', async (t) => {
   // The first snapshot is from before the time, and the others are of revision 5, after it.
   for (const [revision, states, expected] of [
     [5, 'on off', 0],
     [3, 'on off', 0],
-    [5, 'on on', 0],
-    [5, 'off off', 0],
+    [5, 'on on', 1],
+    [5, 'off off', 1],
     [3, 'off off', 1],
     [5, 'off on', 1],
     [5, 'off on off', 1],

@@ -62,8 +62,8 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
 }
 
 /**
- * Chooses the snapshot for a time. Authentication changes without a revision, at an unknown moment between two
- * snapshots, so one that has it on wins. Only the newest one has to be readable.
+ * Chooses the snapshot for a time: the newest of its revision, unless that would lose the login. Authentication is
+ * switched without a revision, at an unknown moment between two snapshots.
  */
 const baseAt = async (
   archive: Archive,
@@ -74,17 +74,15 @@ const baseAt = async (
   const before = bases.find((full) => full.timeMs <= timeMs)
   const after = bases.findLast((full) => full.revision === revision && full.timeMs > timeMs)
   if (before === undefined || after === undefined) return newest
-  const readable: FullFile[] = []
-  for (const full of new Set(before.revision === revision ? [before, after, newest] : [after, before, newest])) {
+  for (const full of new Set([newest, after, before])) {
     try {
       await cover(archive, timeline, full, revision)
       if ((await checkFull(archive.store, full)).isAuthEnabled) return full
-      readable.push(full)
     } catch {
       // Older files may be pruned, in cold storage, or need a retired key.
     }
   }
-  return readable.includes(newest) ? readable.find((full) => full.revision === revision)! : newest
+  return newest
 }
 
 /**
