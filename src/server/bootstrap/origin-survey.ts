@@ -21,11 +21,13 @@ import type { FoundLog, ReadLog } from './log-survey.js'
 export type OriginOf = (database: EtcdDatabase) => Promise<Origin>
 
 interface Surveyed {
-  /** The store that has the member's state, if one does. */
+  /** The member's store, if entries were applied to one. */
   readonly store: StoreDirectory | undefined
   readonly log: FoundLog | undefined
   /** quorate has run on this data directory. */
   readonly hasRun: boolean
+  /** etcd has run since, so an import will replace the store. */
+  readonly isLeftBehind: boolean
 }
 
 /** etcd's database, as a restore has written it. */
@@ -40,7 +42,7 @@ interface Restored {
 export async function surveyOrigin(
   fs: FileSystem,
   { memberDir, snapDir, walDir }: EtcdDirectory,
-  { store, log, hasRun }: Surveyed,
+  { store, log, hasRun, isLeftBehind }: Surveyed,
   originOf: OriginOf,
 ): Promise<Origin | OriginMismatch> {
   if (log === undefined) return 'unknown'
@@ -50,7 +52,9 @@ export async function surveyOrigin(
   if (log.kind === 'corrupt') return marks[0]?.origin ?? 'unknown'
   const [storePath, databasePath] = [`${memberDir}/${slots[0]}`, `${snapDir}/db`]
   const mismatch = store && (await storeMismatch(fs, storePath, walDir, log))
-  if (mismatch !== undefined) return mismatch
+  // The member may have joined its cluster again under etcd, with a new ID and a log without an origin.
+  const hasRejoined = isLeftBehind && marks.every((mark) => mark.log.clusterId === log.clusterId)
+  if (mismatch !== undefined && !hasRejoined) return mismatch
 
   const marked = marks.find((mark) => mark.origin !== 'unknown' && isMarkOf(mark, log))?.origin ?? 'unknown'
   const emptyUntil = await emptyBeginningOf(fs, walDir)

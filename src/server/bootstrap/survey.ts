@@ -124,15 +124,19 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   await encryption?.reread()
   const fs = readOnly(encryption?.fs ?? parts.fs)
   const logs = await surveyLogs(fs, directory, stores)
-  // A store that etcd has left behind is replaced by an import.
-  const store = stores.state.kind === 'found' && logs.database.kind !== 'newer' ? stores.state.directory : undefined
+  const store = stores.state.kind === 'found' ? stores.state.directory : undefined
   const names = await fs.list(memberDir)
   const hasRun = [...STORE_DIRECTORIES, originalName(1)].some((name) => names.includes(name))
   const isLogAlone = logs.log === 'present' && !hasUsualLog(directory) && logs.database.kind === 'missing'
   const isRestored = logs.wal?.kind === 'read' && logs.wal.first > 0 && logs.wal.end.term === 1
   const survey: DirectorySurvey = {
     ...logs,
-    origin: await surveyOrigin(fs, directory, { store, log: logs.wal, hasRun }, parts.originOf ?? originOf),
+    origin: await surveyOrigin(
+      fs,
+      directory,
+      { store, log: logs.wal, hasRun, isLeftBehind: logs.database.kind === 'newer' },
+      parts.originOf ?? originOf,
+    ),
     isNewDirectory: !hasRun && (isLogAlone || isRestored),
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await listFiles(fs, snapDir, isSnapTemporary)).length > 0 || (await hasPlainStore(fs, memberDir)),

@@ -167,11 +167,18 @@ t.test('a second restore refuses the log of the first, but etcd may leave a stor
   await member.start({ extra: [second] })
   await member.terminate()
 
-  rmSync(join(member.dataDir, 'member/snap'), { recursive: true })
-  await member.start({ kind: 'reference', extra: [wal()] })
-  for (let i = 0; i < 10; i++) await member.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.from('etcd') })
-  await member.terminate()
-  await member.start({ kind: 'quorate' })
+  const runEtcd = async (token: string): Promise<void> => {
+    rmSync(join(member.dataDir, 'member/snap'), { recursive: true })
+    await member.start({ kind: 'reference', token, extra: [wal()] })
+    for (let i = 0; i < 10; i++)
+      await member.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.from('etcd') })
+    await member.terminate()
+    member.useFlags({ kind: 'quorate' })
+  }
+  await runEtcd('another cluster')
+  matches(t, await refusalOf(member), /different origins/)
+  await runEtcd(TOKEN)
+  await member.start()
   t.equal(await valueAt(member.endpoint), 'etcd')
 })
 
