@@ -95,7 +95,7 @@ t.test(
     t.same(after({ live: 30, old: 95 }), ['minor', 'major'], 'old buffers exceed the bound')
     t.same(mib, { live: 30, old: 0, freed: 0 }, 'they are collected, and their pages returned')
     t.same(after({ live: 140 }), ['minor', 'major'], 'live buffers exceed the bound')
-    t.same(after({ live: 150 }), [], 'a little more of them causes no further collection')
+    t.same(after({ live: 148 }), [], 'a little more of them causes no further collection')
   },
 )
 

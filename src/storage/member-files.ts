@@ -22,6 +22,9 @@ const isOriginal = (name: string): boolean => /^etcd(?:\.[1-9]\d{0,2})?$/.test(n
 export const movedLogName = (number: number): string => (number === 1 ? 'wal.moved' : `wal.moved.${number}`)
 const isMovedLog = (name: string): boolean => /^wal\.moved(?:\.[1-9]\d{0,2})?$/.test(name)
 
+/** Name of `member` while a restore writes it. */
+export const UNFINISHED_RESTORE = 'member.part'
+
 /** Empty file in `member/` while the old files of log and snapshots move to `damagedPlaces`. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
 

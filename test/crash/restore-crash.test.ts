@@ -13,6 +13,8 @@ import { databaseBuckets } from '#src/member/index.js'
 import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
 import { NO_LEASE } from '#src/base/index.js'
+import { rejects } from '#support/match.js'
+import { changedOf, plant } from '#support/storage/foreign-files.js'
 
 t.setTimeout(0)
 
@@ -131,3 +133,17 @@ for (const walDir of [undefined, '/log/m1', VOLUME]) {
     t.same([...outcomes].sort(), walDir === undefined ? ['complete', 'nothing'] : ['complete', 'nothing', 'refused'])
   })
 }
+
+t.test('a restore that fails leaves the files of a server that has started meanwhile', async (t) => {
+  const fs = new SimFileSystem({ random: seededRandom(1) })
+  await (await fs.open('/backup.db', 'create')).write(await snapshotFile(), 0)
+  const files = [`${DATA}/member/store/CURRENT`, '/log/0000000000000000-0000000000000000.wal']
+  const rename = fs.rename.bind(fs)
+  fs.rename = async (from, to) => {
+    if (to !== `${DATA}/member`) return rename(from, to)
+    await plant(fs, files)
+    throw new Error('ENOTEMPTY')
+  }
+  await rejects(t, restore(fs, '/log'), /ENOTEMPTY/)
+  t.same(await changedOf(fs, files), [])
+})

@@ -17,6 +17,7 @@ import type { MemberRecord } from '../../proto/index.js'
 import {
   type ByteSource,
   EtcdDatabase,
+  UNFINISHED_RESTORE,
   createWal,
   encodeV2Store,
   hasWal,
@@ -61,7 +62,6 @@ class RestoreRefused extends Error {
   override readonly name = 'RestoreRefused'
 }
 
-const PART = 'member.part'
 const WAL_PART = 'restore.part'
 /** Belongs to the volume that is mounted there. */
 const LOST_AND_FOUND = 'lost+found'
@@ -85,11 +85,17 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
   const { fs, dataDir, walDir, keys = [] } = options
   await checkDirectories(options)
   const members = initialMembers(options.initial, options.token)
-  const part = `${dataDir}/${PART}`
+  const part = `${dataDir}/${UNFINISHED_RESTORE}`
   const walPart = walDir === undefined ? `${part}/wal` : `${walDir}/${WAL_PART}`
   const database = walDir === undefined ? 'db' : 'db.part'
   const isNewWalDir = walDir !== undefined && !(await fs.exists(walDir))
-  const made = [part, isNewWalDir ? walDir : walPart]
+  const made = [part, walPart]
+  // A server that has started meanwhile makes the rename fail, and its directory is not ours to remove.
+  const putInPlace = async (from: string, to: string): Promise<void> => {
+    await fs.rename(from, to)
+    made.push(to)
+    await fs.syncDirectory(dirname(to))
+  }
   try {
     for (const path of [part, walPart]) await fs.removeTree(path)
     await fs.makeDirectory(`${part}/snap`)
@@ -102,24 +108,27 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
     await makeLog(target, walPart, `${part}/snap`, origin)
     await fs.syncDirectory(`${part}/snap`)
     const memberDir = `${dataDir}/member`
-    made.push(memberDir)
-    await putInPlace(fs, part, memberDir)
+    await putInPlace(part, memberDir)
     if (walDir === undefined) return
     const [segment = ''] = (await fs.list(walPart)).filter(isSegment)
-    made.push(`${walDir}/${segment}`)
-    await putInPlace(fs, `${walPart}/${segment}`, `${walDir}/${segment}`)
+    await putInPlace(`${walPart}/${segment}`, `${walDir}/${segment}`)
     await fs.removeTree(walPart)
-    await putInPlace(fs, `${memberDir}/snap/${database}`, `${memberDir}/snap/db`)
+    await putInPlace(`${memberDir}/snap/${database}`, `${memberDir}/snap/db`)
   } catch (error) {
     for (const path of made.reverse()) await fs.removeTree(path).catch(() => undefined)
+    if (isNewWalDir) await removeIfEmpty(fs, walDir).catch(() => undefined)
     throw error
   }
+}
+
+const removeIfEmpty = async (fs: FileSystem, directory: string): Promise<void> => {
+  if ((await fs.list(directory)).length === 0) await fs.removeTree(directory)
 }
 
 const checkDirectories = async ({ fs, dataDir, walDir }: RestoreTarget): Promise<void> => {
   const names = await fs.list(dataDir).catch(() => ['unreadable'])
   // A killed restore may have left this directory; it is replaced.
-  if (names.some((name) => name !== PART && name !== LOST_AND_FOUND)) {
+  if (names.some((name) => name !== UNFINISHED_RESTORE && name !== LOST_AND_FOUND)) {
     throw new RestoreRefused(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`)
   }
   if (walDir === undefined) return
@@ -208,10 +217,4 @@ const makeLog = async (
     const added = { 'added-peer-id': hexId(id), 'added-peer-peer-urls': peerUrls, 'added-peer-is-learner': false }
     logger.info('added member', { 'cluster-id': hexId(clusterId), 'local-member-id': '0', ...added })
   }
-}
-
-/** Renames durably. */
-const putInPlace = async (fs: FileSystem, from: string, to: string): Promise<void> => {
-  await fs.rename(from, to)
-  await fs.syncDirectory(dirname(to))
 }

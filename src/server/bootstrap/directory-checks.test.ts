@@ -109,3 +109,9 @@ t.test('names the path that cannot be written to', async (t) => {
   const { config, parts } = world(['member/wal/.touch/'])
   await t.resolves(prepareDataDir(config, parts), 'without a log nothing is written there yet')
 })
+
+t.test('a member does not start empty beside an unfinished restore', async (t) => {
+  const [unfinished, used] = [world(['member.part/']), world(['member.part/', 'member/'])]
+  await rejects(t, identifyDataDir(unfinished.config, unfinished.parts), /holds an unfinished restore/)
+  await t.resolves(identifyDataDir(used.config, used.parts))
+})

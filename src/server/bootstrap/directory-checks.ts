@@ -3,7 +3,7 @@
 import { errorText } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
-import { damagedPlaces, hasWal, isEncrypted } from '../../storage/index.js'
+import { UNFINISHED_RESTORE, damagedPlaces, hasWal, isEncrypted } from '../../storage/index.js'
 import { StartFailed } from '../start-failed.js'
 
 type DataDirParts = Pick<ServerEnvironment, 'directories' | 'fs' | 'logger'>
@@ -35,6 +35,10 @@ export async function identifyDataDir({ dataDir }: ServerConfig, { directories, 
   }
   if (names.includes(PROXY)) {
     throw new StartFailed('v2 http proxy has already been deprecated in 3.6', { 'dir-type': PROXY }, 'panic')
+  }
+  if (!isMember && names.includes(UNFINISHED_RESTORE)) {
+    const remedy = `let the restore finish, or run it again; to start without its data, remove ${dataDir}/${UNFINISHED_RESTORE}`
+    throw new StartFailed('the data directory holds an unfinished restore', { remedy })
   }
   const message = isMember ? 'server has already been initialized' : 'Initialize and start etcd server'
   logger.info(message, { 'data-dir': dataDir, 'dir-type': isMember ? MEMBER : 'empty' })
