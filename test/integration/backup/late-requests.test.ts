@@ -123,7 +123,9 @@ for (const seed of seedsToRun(2)) {
         bucket.objects.set(logName(i, 0, OLD_TIMELINE, writer), Buffer.alloc(0))
         await insist(() => store.save(emptySnapshot.chunks(), async () => fullName(1, clock.wallMs(), timeline)))
       }
-      await insist(() => prune({ store, logger, nowMs: clock.wallMs(), keepMs: DAY_MS, currentTimeline: timeline }))
+      // The old timeline goes only when the current one has a snapshot older than `keepMs`.
+      const nowMs = clock.wallMs() + 2 * DAY_MS
+      await insist(() => prune({ store, logger, nowMs, keepMs: DAY_MS, currentTimeline: timeline }))
       const log = new LogWriter({
         store,
         clock,
