@@ -114,7 +114,11 @@ export async function liveAliases(
   ] as const) {
     const { beside } = damagedPlaces(directory, kind)
     const held = await directories.hold(beside)
-    if (await held?.isInPlace(directory).finally(() => held.close())) aliases.push(beside)
+    try {
+      if (await held?.isInPlace(directory)) aliases.push(beside)
+    } finally {
+      await held?.close()
+    }
   }
   return aliases
 }
