@@ -2,7 +2,7 @@
 //
 // Needs: etcd 3.7, etcd 3.4
 import { execFile } from 'node:child_process'
-import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
@@ -144,12 +144,19 @@ t.test("a restore by etcd's tools is used only with its own log", async (t) => {
   copyFileSync(join(directory, 'db'), database)
   matches(t, await refusalOf(member), /snap\/db was restored at revision 2 .*store was restored at revision 3/)
   rmSync(database)
+  // A member that has received a snapshot has its store in the other slot.
+  renameSync(join(member.dataDir, 'member/store'), join(member.dataDir, 'member/store.next'))
+  matches(
+    t,
+    await refusalOf(member, wal('older')),
+    /store\.next \(member \w+ of cluster \w+\) was restored at revision 3/,
+  )
 
   writeFileSync(join(directory, 'keys'), `k1: ${Buffer.alloc(32, 7).toString('base64')}\n`, { mode: 0o600 })
   await member.start({ extra: [wal('right'), `--quorate-encryption-keys=${join(directory, 'keys')}`] })
   t.equal(await valueAt(member.endpoint), newer)
   t.equal(await originAt(member), origin, 'the encrypted store keeps the origin')
-  t.notOk(member.log.includes('store/origin.'), 'its mark is no plain text to warn of')
+  t.notOk(member.log.includes('/origin.'), 'its mark is no plain text to warn of')
 })
 
 t.test('a second restore refuses the log of the first, but etcd may leave a store behind', async (t) => {
