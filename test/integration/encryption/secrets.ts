@@ -20,9 +20,10 @@ export const keysFlag = (directory: string, ...ids: readonly string[]): string =
   return `--quorate-encryption-keys=${path}`
 }
 
+/** A running process may rename a file after it was listed. */
 export const filesIn = (directory: string): string[] =>
   (readdirSync(directory, { recursive: true }) as string[])
-    .filter((name) => statSync(join(directory, name)).isFile())
+    .filter((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.isFile())
     .sort()
 
 /** Like `grep -rl`, for the secret and for the membership in log and `.snap` files. */
