@@ -3,6 +3,7 @@
 // Runs: long, computing
 import assert from 'node:assert/strict'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
+import type { MemberId } from '#src/base/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { readWal } from '#src/storage/index.js'
@@ -42,6 +43,16 @@ async function forceStale(stage: Stage): Promise<{ stale: Machine; majority: Mac
   return { stale, majority, refusals }
 }
 
+async function remove(stage: Stage, at: Machine, id: MemberId): Promise<void> {
+  const request = messageOf(etcdserverpb.MemberRemoveRequest, { id })
+  await stage.until(
+    'the removal',
+    async () => typeof (await stage.client.call(at, CLUSTER.memberRemove, request)) !== 'string',
+  )
+}
+
+const idOf = ({ process }: Machine): MemberId => process!.server.memberId!
+
 const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
   'a majority keeps its data beside a forced member, and serves again without it': async (stage) => {
     const { stale } = await forceStale(stage)
@@ -54,6 +65,41 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
     const { majority, refusals } = await forceStale(stage)
     for (const [i, machine] of majority.entries()) machine.start([...machine.flags, refusals[i]!.split(' ').at(-1)!])
     for (const machine of majority) assert.equal(await stage.count(machine, 'k/'), 0)
+  },
+
+  'a forced member keeps its writes when the old majority removes it': async (stage) => {
+    const [forced, ...majority] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
+    const id = idOf(forced)
+    await Promise.all(stage.world.machines.map((machine) => machine.stop()))
+    forced.start([...stage.flags('join'), '--quorate-force-once=a'])
+    await stage.put(forced, 'k/0')
+    await forced.stop()
+    for (const machine of majority) machine.start()
+    await remove(stage, majority[0], id)
+    forced.start()
+    const refusal = await exitWith(stage, forced, /keeps its data.*was forced apart/)
+    assert(!(await hasSetAside(stage, forced)))
+    forced.start([...forced.flags, refusal.split(' ').at(-1)!])
+    assert.equal(await stage.count(forced, 'k/'), 0)
+  },
+
+  'a member that is forced just before it would set its data aside keeps that data': async (stage) => {
+    const [last, ...others] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
+    const id = idOf(last)
+    await stage.put(last, 'k/0')
+    await last.stop()
+    await remove(stage, others[0], id)
+    const { data } = last.disks
+    last.start(stage.flags('join'))
+    while (!(await data.exists(`${DATA_DIR}/member/rebuild.json`))) await stage.world.timeline.sleep(0.01)
+    for (const machine of stage.world.machines) machine.kill()
+    await Promise.all(stage.world.machines.map((machine) => machine.stop()))
+    assert.match(Buffer.from(data.content(`${DATA_DIR}/member/rebuild.json`)).toString(), /"replaced"/)
+    last.start([...last.flags, '--quorate-force-once=a'])
+    await stage.put(last, 'k/1')
+    await last.stop()
+    last.start()
+    assert.equal(await stage.count(last, 'k/'), 2)
   },
 
   'members join a forced one that has their whole log by themselves': async (stage) => {
@@ -72,12 +118,8 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
 
   'a member that an operator removed while it was down rejoins by itself': async (stage) => {
     const [first, second] = (await stage.bootstrap(2, 'auto')) as [Machine, Machine]
-    const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: second.process!.server.memberId! })
     await stage.put(first, 'k/1')
-    await stage.until(
-      'the removal',
-      async () => typeof (await stage.client.call(first, CLUSTER.memberRemove, request)) !== 'string',
-    )
+    await remove(stage, first, idOf(second))
     await second.stop()
     second.start()
     await stage.until('the old data to be set aside', () => hasSetAside(stage, second))

@@ -166,6 +166,8 @@ async function open(
     parts,
     resources,
   )
+  // The next start would set the forced data aside. Not earlier: if the data cannot be opened, the replacement goes on.
+  if (isForced && survey.record?.stage === 'replaced') await dataDir.change({ kind: 'cancel replacement' }, survey)
   // The order is recorded after it was carried out. A crash in between repeats it, which is harmless, because no member
   // can have joined yet.
   if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)

@@ -18,6 +18,8 @@ const ROWS: readonly [string, Partial<LossEvidence>, RegExp | undefined][] = [
   ['the forced log is longer, but of an earlier term', { reports: [end(30, 2, 18)] }, /ends at index 20 of term 3/],
   ['the forced log is of a later term, and has the commit', { reports: [end(19, 4, 18)] }, undefined],
   ['the forced log is of a later term, and lacks the commit', { reports: [end(30, 4, 17)] }, /was forced/],
+  ['both sides were forced', { reports: [end(30, 3, 30)], removals: new Map([['1', end(9, 2, 9)]]) }, /forced apart/],
+  ['a member that was forced out is gone', { reports: ['all'], removals: new Map([['2', 'unknown']]) }, undefined],
   ['the own log is corrupt', { end: undefined, reports: [end(30, 4, 30)] }, /is corrupt/],
 ]
 

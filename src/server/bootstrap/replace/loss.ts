@@ -12,11 +12,16 @@ export interface LossEvidence {
   readonly present: readonly MemberId[]
   /** Records of the removal, from those members that have one. */
   readonly reports: readonly KeptLog[]
+  /** The member's own records of removals, by hex ID. */
+  readonly removals?: ReadonlyMap<string, KeptLog> | undefined
 }
 
 /** Returns why the cluster may lack a committed entry of the member; undefined if it provably has all. */
-export function whyLoss({ end, known, present, reports }: LossEvidence): string | undefined {
+export function whyLoss({ end, known, present, reports, removals }: LossEvidence): string | undefined {
   if (end?.commit === 0) return undefined
+  // Both sides of a forced removal have gone on, so neither a quorum nor an index there says anything about this log.
+  if (present.some((id) => (removals?.get(hexId(id)) ?? 'all') !== 'all'))
+    return 'the data here was forced apart from that cluster, and may have been written to since'
   const forced = reports.find((kept) => kept !== 'all')
   if (forced === undefined) {
     // Forcing a member removes all others, so two that are left show that nobody was forced.

@@ -16,7 +16,7 @@ import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
-import { recordedClusterId } from '../formation/cluster-record.js'
+import { readClusterRecord, recordedClusterId } from '../formation/cluster-record.js'
 import { fetchClusterRecord } from '../formation/probe.js'
 import type { FoundLog } from '../log-survey.js'
 import { lossRefusal, whyLoss } from './loss.js'
@@ -188,11 +188,13 @@ export async function refusalToLose(
     const kept = record.kept?.get(ofMember) ?? (record.removals.get(ofMember) === true ? 'all' : undefined)
     return kept === undefined ? [] : [kept]
   })
+  const own = await readClusterRecord(fs, config.memberDir)
   const why = whyLoss({
     end: log.kind === 'read' ? log.end : undefined,
     known: (await surveyLog(fs, config.walDir, config.snapDir)).memberIds,
     present: members.map((member) => member.id),
     reports,
+    removals: own?.clusterId === ofCluster ? own.kept : undefined,
   })
   return why === undefined ? undefined : lossRefusal(id, why)
 }
