@@ -1,6 +1,6 @@
 // The procedure of docs/operating/lost-majority.md for a single member with a corrupt value.
 import { execFileSync } from 'node:child_process'
-import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { matches } from '#support/match.js'
@@ -111,4 +111,21 @@ t.test('etcd restores the snapshots', { skip: missing('etcd') || missing('etcdut
     t.same(await stateOf(member), REST)
     await member.kill()
   }
+})
+
+t.test('an old copy of the log does not replace a store that has later writes', async (t) => {
+  const walDir = join(directory, 'wal')
+  member.wipe()
+  await member.start({ kind: 'quorate', extra: [] })
+  await put('a', '1')
+  await member.terminate()
+  cpSync(join(dataDir, 'member/wal'), walDir, { recursive: true })
+  await member.start({ extra: [`--wal-dir=${walDir}`] })
+  await put('b', '2')
+  await member.terminate()
+  const store = join(dataDir, 'member/store')
+  for (const name of readdirSync(store)) if (name.startsWith('MANIFEST')) rmSync(join(store, name))
+  const args = [snapshot, `--data-dir=${dataDir}`]
+  matches(t, await salvage(...args), { code: 3, stdout: /revision 3, [^]*ends before the store.*--wal-dir/ })
+  matches(t, await salvage(...args, `--wal-dir=${walDir}`), { code: 0, stdout: /revision 3, .*\nNothing is lost/ })
 })

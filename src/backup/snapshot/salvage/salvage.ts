@@ -95,8 +95,7 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
       if (await fs.exists(directory))
         stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue }))
     }
-    const state = await readState({ ...options, fs }, stores)
-    const replayed = await replay(state.rows, state.log, clock)
+    const { state, replayed } = await bestState({ ...options, fs }, stores)
     const counts = await listLosses(state, replayed, options.onFinding)
     const buckets = databaseBuckets(state.rows).map((bucket) =>
       bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
@@ -109,28 +108,43 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   }
 }
 
-async function readState(options: SalvageOptions, stores: readonly SalvagedStore[]): Promise<State> {
-  const { fs, dataDir, walDir } = options
+async function bestState(
+  options: SalvageOptions,
+  stores: readonly SalvagedStore[],
+): Promise<{ state: State; replayed: Replayed }> {
+  const { fs, clock, dataDir, walDir } = options
+  const withReplay = async (state: State) => ({ state, replayed: await replay(state.rows, state.log, clock) })
   const snapDir = `${dataDir}/member/snap`
   // A received store holds a committed state too. One without its catalogue is the last choice, but for an empty one.
   const rankOf = ({ others }: SalvagedStore): number => (others instanceof Error ? 0.5 : pointOf(others).index)
   const store = [...stores].sort((a, b) => rankOf(b) - rankOf(a))[0]
   const state = store && (await readStore(options, store))
-  if (state?.doubts.length === 0 && state.corruptions.every(({ kind }) => kind === 'repaired')) return state
+  if (state?.doubts.length === 0 && state.corruptions.every(({ kind }) => kind === 'repaired')) return withReplay(state)
   const { log, corruption } = await salvageLog(fs, walDir, snapDir, NO_INDEX)
   const applied = store === undefined || store.others instanceof Error ? NO_INDEX : pointOf(store.others).index
   if (log !== undefined && corruption === undefined && continues(log, NO_POINT) && log.entries.length >= applied) {
     const where = `${dataDir}/member: the store, from the whole log`
     const hardState = { ...log.hardState, commit: Math.max(log.hardState.commit, applied) as Index }
-    return {
+    const whole = await withReplay({
       rows: new SalvagedRows(),
       log: { ...log, hardState },
       corruptions: [{ kind: 'repaired', where }],
       doubts: [],
-    }
+    })
+    // Without its catalogue, only the revisions of a store show that the log is an old copy. An entry makes at most one.
+    const reached = whole.replayed.store.revision + whole.replayed.unapplied.length
+    if (state === undefined || reached >= (await lastRevisionIn(state.rows))) return whole
+    const doubt = `the log in ${walDir} ends before the store: if the member has another --wal-dir, repeat with that`
+    return withReplay({ ...state, doubts: [...state.doubts, doubt] })
   }
   if (state === undefined) throw new Error(`${dataDir}/member: no store of quorate`)
-  return state
+  return withReplay(state)
+}
+
+async function lastRevisionIn(rows: SalvagedRows): Promise<number> {
+  let last = 0
+  for await (const slice of scanRevisions(rows)) for (const { key } of slice) last = mainOf(key, 0)
+  return last
 }
 
 async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: SalvagedStore): Promise<State> {
