@@ -69,6 +69,8 @@ export interface LogStorage {
    * released. Absent where etcd cannot read the log.
    */
   saveCheckpoint?(snapshot: LogSnapshot): Promise<void>
+  /** Makes the commit index durable, which `append` may leave for a later write. */
+  saveCommit?(): Promise<void>
   /**
    * Replaces the whole log by a received snapshot. Its file and record are durable before anything that follows: then
    * come `hardState` and `entries`, as in `append`. Later calls of `append` are written later.

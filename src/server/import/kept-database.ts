@@ -124,6 +124,8 @@ export class KeptDatabase {
   /** Bytes appended to the log since the start, now and at the start of the last refresh. */
   #logBytes = 0
   #refreshLogBytes = 0
+  /** The last append had no entries, so the log may hold its commit index only in memory. */
+  #isCommitUnsaved = false
   /** Size of the last file, also after its removal. */
   #sizeBytes = 0
   #failures = 0
@@ -150,6 +152,7 @@ export class KeptDatabase {
     this.log = {
       append: (hardState, entries) => {
         this.#count(entries)
+        if (hardState !== undefined || entries.length > 0) this.#isCommitUnsaved = entries.length === 0
         return log.append(hardState, entries)
       },
       saveSnapshot: (snapshot) => this.#saveSnapshot(snapshot),
@@ -203,7 +206,10 @@ export class KeptDatabase {
   /** Starts the refreshes. */
   start(member: KeptMember): void {
     this.#member = member
-    this.#timer = this.#parts.clock.every(this.#tickMs(), () => void this.#check())
+    this.#timer = this.#parts.clock.every(this.#tickMs(), () => {
+      this.#saveCommit()
+      void this.#check()
+    })
     void this.#check()
   }
 
@@ -328,6 +334,14 @@ export class KeptDatabase {
 
   #count(entries: readonly LogEntry[]): void {
     for (const { data } of entries) this.#logBytes += RECORD_BYTES + data.length
+  }
+
+  /** etcd's --force-new-cluster drops the entries after the commit index on disk. */
+  #saveCommit(): void {
+    if (this.#file === undefined || !this.#isCommitUnsaved) return
+    this.#isCommitUnsaved = false
+    // A log that has failed refuses the member's next append.
+    this.#log.saveCommit?.().catch(() => undefined)
   }
 
   async #saveSnapshot(snapshot: LogSnapshot): Promise<void> {

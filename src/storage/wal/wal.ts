@@ -212,9 +212,13 @@ export class Wal implements LogStorage {
     this.#noteSnapshot(snapshot)
   }
 
+  saveCommit(): Promise<void> {
+    return this.#submit({ hardState: undefined, entries: [], snapshot: undefined, replaces: false, mustSync: true })
+  }
+
   async saveCheckpoint(snapshot: LogSnapshot): Promise<void> {
     // A checkpoint takes effect when the commit index on disk has reached it.
-    await this.#submit({ hardState: undefined, entries: [], snapshot: undefined, replaces: false, mustSync: true })
+    await this.saveCommit()
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot, 'checkpoint')
     await removeCheckpoints(this.#fs, this.#snapDirectory, snapshot.index - 1)
   }

@@ -2,6 +2,9 @@
 import { copyFileSync, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { NO_INDEX } from '#src/base/index.js'
+import { nodeFileSystem } from '#src/host/index.js'
+import { salvageLog } from '#src/storage/index.js'
 import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -75,6 +78,19 @@ t.test('after an import the file is kept until member/etcd is removed, or the fl
   rmSync(join(member.dataDir, 'member/etcd'), { recursive: true })
   await isThere(false)
   t.pass('removed while the member runs')
+})
+
+t.test('etcd, forced after a SIGKILL, keeps the last write of an idle member', { skip }, async (t) => {
+  const member = (await new Workbench(t).makeCluster({ kind: 'quorate', size: 1 })).members[0]!
+  await member.start({ extra: ['--quorate-etcd-database=1h'] })
+  await put(member, 5)
+  const index = Number((await member.status(10_000))!.raftIndex)
+  const [walDir, snapDir] = [join(member.dataDir, 'member/wal'), join(member.dataDir, 'member/snap')]
+  const read = () => salvageLog(nodeFileSystem(), walDir, snapDir, NO_INDEX)
+  await waitFor('the commit index on disk', async () => ((await read()).log?.hardState.commit ?? 0) >= index, PATIENCE)
+  await member.kill()
+  await member.start({ kind: 'reference', version: '3.7', extra: ['--force-new-cluster'] })
+  matches(t, await member.client.call('KV/Range', { key: Buffer.from('k4') }), { count: '1' })
 })
 
 t.test('etcd starts after a member without a quorum was stopped', { skip }, async (t) => {
