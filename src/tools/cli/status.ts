@@ -136,7 +136,9 @@ class Survey {
       )
       return isListed ? [] : [unlistedState(endpoint, probe)]
     })
-    return { state: clusterOf([...known, ...others], probes, map), linked }
+    const state = clusterOf([...known, ...others], probes, map)
+    const problem = sharedIdIn(given)
+    return { state: problem === undefined ? state : { ...state, healthy: false, problem }, linked }
   }
 
   async #withNewLinks(probe: Probe): Promise<Probe> {
@@ -240,6 +242,20 @@ const isLinked = (member: ListedMember, probes: readonly Probe[]): boolean =>
     probes.map(({ eventHistory }) => eventHistory),
     member,
   )
+
+/** Servers that were first started with the default URLs are clusters of one, all with the same IDs. */
+function sharedIdIn(probes: readonly Probe[]): string | undefined {
+  const pages = probes.flatMap(({ status, eventHistory }) => (status && eventHistory?.id ? [eventHistory] : []))
+  for (const { id, name } of pages) {
+    const twin = pages.find((page) => page.id === id && page.name !== name)
+    if (twin === undefined) continue
+    return (
+      `${name} and ${twin.name} have the same member ID, so they are not one cluster: ` +
+      'each was first started without --initial-cluster, or on a copy of the same data directory'
+    )
+  }
+  return undefined
+}
 
 /** /health makes a linearizable read, which passes only on a member that has caught up. */
 function standingByHealth({ isHealthy, reason }: Probe): Standing | undefined {

@@ -187,3 +187,15 @@ t.test('a member that has not bootstrapped yet reports what it waits for', async
   t.notMatch(stdout, 'an alias')
   t.match(stdout, /m1\uFFFD2J: asked \(of m2\)$/m)
 })
+
+t.test('servers that were first started alone are no cluster, although their IDs are equal', async (t) => {
+  const workbench = new Workbench(t)
+  const { members } = await workbench.makeCluster({ kind: 'quorate', size: 2 })
+  const url = members[0]!.peerUrl
+  for (const member of members)
+    await member.start({ initialCluster: `${member.name}=${url}`, extra: [`--initial-advertise-peer-urls=${url}`] })
+  const status = (...at: number[]) =>
+    quorateCommand(workbench, [...STATUS, `--endpoints=${at.map((i) => members[i]!.endpoint).join()}`])
+  matches(t, await status(0, 1), { code: 1, stderr: /m1 and m2 have the same member ID/ })
+  matches(t, await status(0, 0), { code: 0 })
+})
