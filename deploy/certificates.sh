@@ -24,7 +24,15 @@ mkdir -p -- "$directory"
 quorate=$(dirname "$0")/../bin/quorate.js
 [ -d "$(dirname "$0")/../bundle" ] || quorate=quorate
 "$quorate" cert create --dir="$directory" --no-settings --client=client -- "$@"
-# Containers run as another user. The parent directory keeps out the other users of this machine.
+# Containers run as another user. The parent directory must keep out the other users of this machine.
+case $(ls -ldL -- "$directory") in
+  d?????[-S]??[-T]*) ;;
+  *)
+    echo "Warning: other users can enter $directory, so the keys were not made readable for containers." \
+      "Run chmod 700 on it, and then this script again" >&2
+    exit 0
+    ;;
+esac
 for member; do
   chmod -- 755 "$directory/${member%%=*}"
   chmod -- 644 "$directory/${member%%=*}"/*
