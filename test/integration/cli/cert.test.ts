@@ -244,6 +244,71 @@ t.test('certificates of an own CA verify, or none is written', { skip: missingOp
   await moving.must('rotate 1')
 })
 
+const company = workbench.own(new CertificateLab())
+company.createCa('top')
+for (const name of ['a', 'b', 'sibling']) company.certificate('top', name, { isCa: true, usage: '', names: '' })
+const bundle = (...names: string[]): string => names.map((name) => company.text(`${name}.crt`)).join('')
+
+function putCa(directory: string, ...chain: string[]): void {
+  mkdirSync(directory)
+  writeFileSync(join(directory, 'ca.key'), company.read(`${chain[0]}.key`))
+  writeFileSync(join(directory, 'ca.crt'), bundle(...chain))
+}
+
+t.test('members trust the issuing CAs and further ones, but none above them', async (t) => {
+  for (const chain of [['a', 'top'], ['top']]) {
+    const [pki, old] = [new Pki(workbench), chain[0]!]
+    const gives = async (line: string, member: string, ...names: string[]): Promise<void> => {
+      t.notMatch(await pki.must(line), /members trust/)
+      t.equal(pki.read(`${member}/ca.crt`), bundle(...names), line)
+    }
+    putCa(pki.path, ...chain)
+    await gives('create m1', 'm1', old)
+    appendFileSync(pki.at('ca.crt'), bundle('sibling'))
+    writeFileSync(pki.at('m1/ca.crt'), '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n')
+    await gives('renew', 'm1', old, 'sibling')
+    putCa(pki.at('ca.new'), 'b', 'top')
+    for (const line of ['rotate 1', 'rotate 1', 'rotate 2', 'renew']) await gives(line, 'm1', old, 'sibling', 'b')
+    await gives('create m2', 'm2', old, 'sibling', 'b')
+    await gives('rotate 3', 'm1', 'b', 'sibling')
+    t.equal(pki.read('ca.crt'), bundle('b', 'top', 'sibling'), 'clients of OpenSSL need the root')
+  }
+})
+
+t.test('members that trust the root keep it, with a warning, until a rotation ends', async (t) => {
+  const pki = new Pki(workbench)
+  putCa(pki.path, 'a', 'top')
+  await pki.must('create m1')
+  // As release 0.7.0 left it.
+  writeFileSync(pki.at('m1/ca.crt'), bundle('a', 'top'))
+  putCa(pki.at('ca.new'), 'b', 'top')
+  for (const line of ['create m2', 'renew', 'rotate 1']) {
+    t.match(await pki.must(line), /Warning: members trust every certificate below "CN=top"/, line)
+    for (const name of ['m1', 'm2']) t.match(pki.read(`${name}/ca.crt`), containing(bundle('a', 'top')))
+  }
+  await pki.must('rotate 2')
+  t.match(await pki.must('rotate 3'), /Warning: members no longer trust "CN=top"/)
+  t.equal(pki.read('m1/ca.crt'), bundle('b'))
+})
+
+t.test('deploy/certificates.sh opens no key in a directory that others can enter', async (t) => {
+  const pki = new Pki(workbench)
+  mkdirSync(pki.path)
+  for (const [mode, keyMode, stderr] of [
+    [0o755, 0o600, /chmod 700/],
+    [0o750, 0o600, /chmod 700/],
+    [0o700, 0o644, /^$/],
+  ] as const) {
+    chmodSync(pki.path, mode)
+    const result = spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, 'm1'], { encoding: 'utf8' })
+    matches(t, result, { status: 0, stderr })
+    t.same(
+      ['', 'm1/peer.key'].map((name) => statSync(pki.at(name)).mode & 0o777),
+      [mode, keyMode],
+    )
+  }
+})
+
 t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {
   const pki = new Pki(workbench)
   const script = (...args: string[]) =>

@@ -4,13 +4,14 @@
 import { join } from 'node:path'
 import { boolFlag, textFlag } from '../common/flags.js'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, certificatesText, daysOf } from './authority.js'
+import { Authority, DAYS_FLAG, daysOf } from './authority.js'
 import { Changes } from './changes.js'
 import { Cluster } from './cluster.js'
 import { DIRECTORY_FLAG, type Holder, type Pair, commonNameIn, directoryOf, readDirectory } from './directory.js'
 import { CA, LOCAL_HOSTS, type MemberArgument, hostsOf, parseMember, parseName } from './names.js'
 import { Report } from './report.js'
 import { PEER_NAME, SETTINGS_FILE } from './settings.js'
+import { trustedText } from './trusted.js'
 
 interface ClientArgument {
   readonly name: string
@@ -83,7 +84,8 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     const hasSettings = hasMembers ? cluster.hasSettings : !flags.isOn('no-settings')
     // The settings come first: a member that has keys but no settings is then never one that was cut short.
     const resettled = hasSettings ? cluster.settle(added, directory === undefined, members.length > 0) : []
-    for (const member of added) await addMember(run, member, directory?.ca ?? authority.ca, hasSettings)
+    const trusted = trustedText({ path, holders, report }, directory?.ca ?? authority.ca, directory?.next)
+    for (const member of added) await addMember(run, member, trusted, hasSettings)
     for (const client of clients) await maybeAddClient(run, client, holderOf(client.name))
     await changes.write()
 
@@ -104,11 +106,11 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
   },
 }
 
-/** `trusted` has the certificates of the member's CA file. */
+/** `trusted` is the text of the member's CA file. */
 async function addMember(
   run: Run,
   { name, hosts }: MemberArgument,
-  trusted: Pair,
+  trusted: string,
   hasSettings: boolean,
 ): Promise<void> {
   const { authority, changes, report } = run
@@ -119,7 +121,7 @@ async function addMember(
     authority.issue(join(directory, role), { ...profile, subject: { commonName } })
   const server = await issue('server', name)
   changes.directory(directory, 0o755)
-  changes.file('create', join(directory, `${CA}.crt`), certificatesText(trusted))
+  changes.file('create', join(directory, `${CA}.crt`), trusted)
   changes.pair('create', server)
   changes.pair('create', await issue('peer', hasSettings ? PEER_NAME : name))
   report.pair(`Created member ${name} in ${directory}`, server)

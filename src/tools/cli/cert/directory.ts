@@ -44,7 +44,7 @@ export interface Holder {
 }
 
 export interface Directory {
-  /** All certificates of its file are those that members trust. */
+  /** Members trust the certificates of its file that `trustedText` chooses. */
   readonly ca: Pair
   /** The CA that a rotation leads to. */
   readonly next: Pair | undefined

@@ -3,11 +3,12 @@
 import { join } from 'node:path'
 import { boolFlag } from '../common/flags.js'
 import { CommandFailed, type Subcommand } from '../common/run.js'
-import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey } from './authority.js'
+import { Authority, DAYS_FLAG, daysOf, newKey } from './authority.js'
 import { Changes } from './changes.js'
 import { DIRECTORY_FLAG, directoryOf, readExisting } from './directory.js'
 import { CA } from './names.js'
 import { Report } from './report.js'
+import { trustedText } from './trusted.js'
 
 export const renew: Subcommand = {
   usage: '[NAME]... [flags]',
@@ -27,10 +28,10 @@ export const renew: Subcommand = {
     const unknown = names.find((name) => !holders.some((holder) => holder.name === name))
     if (unknown !== undefined) throw new CommandFailed(`${path} has no member or client ${JSON.stringify(unknown)}`)
     const authority = flags.isOn('ca') ? await Authority.renew(ca, nowMs, days) : new Authority(signer, nowMs, days)
-    const trusted = certificatesText(flags.isOn('ca') ? authority.ca : ca)
 
     const changes = new Changes()
     const report = new Report(nowMs)
+    const trusted = trustedText({ path, holders, report }, flags.isOn('ca') ? authority.ca : ca, next)
     if (flags.isOn('ca')) {
       changes.certificate('replace', authority.ca)
       report.pair('Renewed the CA', authority.ca)

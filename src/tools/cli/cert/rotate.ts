@@ -12,7 +12,7 @@ import type { X509Certificate } from 'node:crypto'
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey } from './authority.js'
+import { Authority, DAYS_FLAG, daysOf, newKey } from './authority.js'
 import { Changes } from './changes.js'
 import {
   DIRECTORY_FLAG,
@@ -26,6 +26,7 @@ import {
 } from './directory.js'
 import { CA } from './names.js'
 import { Report } from './report.js'
+import { finalTrustedText, trustedText } from './trusted.js'
 
 interface Run extends Directory {
   readonly path: string
@@ -77,7 +78,7 @@ async function trustBoth(run: Run): Promise<void> {
   if (next === undefined) changes.pair('create', last)
   else changes.certificate('replace', last)
   const both = { ...ca, all: distinct([...ca.all, ...last.all]) }
-  giveToMembers(run, both)
+  giveToMembers(run, trustedText(run, both, last))
   changes.certificate('replace', both)
   report.pair(`${next === undefined ? 'Created' : 'Kept'} the new CA in ${last.stem}.crt`, last)
   report.line(`${ca.stem}.crt now trusts both CAs`)
@@ -109,7 +110,7 @@ function dropOld(run: Run): void {
   const next = trustedNext(run)
   const old = holders.flatMap(({ pairs }) => pairs).find((pair) => !isFrom(pair, next))
   if (old !== undefined) throw new CommandFailed(`${old.stem}.crt comes from the old CA. Run round 2 first`)
-  giveToMembers(run, next)
+  giveToMembers(run, finalTrustedText(run, next))
   // The key goes first: the earlier ca.crt has its certificate too, so an interrupted round can be run again.
   changes.pair('replace', { ...next, stem: ca.stem })
   changes.remove(next)
@@ -129,9 +130,9 @@ function trustedNext({ path, ca, next }: Run): Pair {
   throw new CommandFailed(`${path} is not in a rotation. Begin one with round 1`)
 }
 
-function giveToMembers({ path, holders, changes }: Run, trusted: Pair): void {
+function giveToMembers({ path, holders, changes }: Run, trusted: string): void {
   for (const { kind, name } of holders) {
-    if (kind === 'member') changes.file('replace', join(path, name, `${CA}.crt`), certificatesText(trusted))
+    if (kind === 'member') changes.file('replace', join(path, name, `${CA}.crt`), trusted)
   }
 }
 

@@ -1,0 +1,65 @@
+// Chooses the certificates of the members' ca.crt. The directory's own file goes up to the root, which clients of OpenSSL
+// need. A member that trusted this root would admit the certificates of every other CA below it.
+
+import type { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
+import { readPem } from '../../../base/index.js'
+import { readOperatorFileNow } from '../../../files/index.js'
+import { type Holder, type Pair, chainOf } from './directory.js'
+import { CA } from './names.js'
+import type { Report } from './report.js'
+
+interface Run {
+  readonly path: string
+  readonly holders: readonly Holder[]
+  readonly report: Report
+}
+
+/**
+ * Returns the file of `ca` without the CAs above it and above `next`. Those that a member trusts already stay, with a
+ * warning: clients may depend on them.
+ */
+export function trustedText(run: Run, ca: Pair, next: Pair | undefined): string {
+  const above = ancestorsOf(ca, next)
+  const kept = above.filter((certificate) => isTrusted(run, certificate))
+  if (kept.length > 0) {
+    run.report.warn(
+      `members trust every certificate below ${namesOf(kept)}, also those of other CAs. ` +
+        `Unless clients need that, remove it from ${CA}.crt in each member's directory, and copy these files again`,
+    )
+  }
+  return ca.all.filter((certificate) => kept.includes(certificate) || !above.includes(certificate)).join('')
+}
+
+/** Like `trustedText`, for the end of a rotation. No CA above `next` stays, since the old CA may be below it too. */
+export function finalTrustedText(run: Run, next: Pair): string {
+  const above = ancestorsOf(next, undefined)
+  const dropped = above.filter((certificate) => isTrusted(run, certificate))
+  if (dropped.length > 0) {
+    run.report.warn(
+      `members no longer trust ${namesOf(dropped)}. If clients have certificates of another CA below it, ` +
+        `append that CA to ${join(run.path, CA)}.crt, and run "quorate cert renew" before you copy the files`,
+    )
+  }
+  return next.all.filter((certificate) => !above.includes(certificate)).join('')
+}
+
+/** Returns the certificates in the file of `ca` that are above one of the two CAs, and belong to neither. */
+function ancestorsOf(ca: Pair, next: Pair | undefined): X509Certificate[] {
+  const nextKey = next && keyOf(next.certificate)
+  const issuing = ca.all.filter((each) => keyOf(each).equals(keyOf(ca.certificate)) || nextKey?.equals(keyOf(each)))
+  const chains = issuing.flatMap((certificate) => chainOf({ ...ca, certificate }))
+  return ca.all.filter((certificate) => chains.includes(certificate) && !issuing.includes(certificate))
+}
+
+/** Searches for the key, which an extended CA keeps. A member's file may be corrupt: a renewal replaces it. */
+const isTrusted = ({ path, holders }: Run, certificate: X509Certificate): boolean =>
+  holders
+    .filter(({ kind }) => kind === 'member')
+    .flatMap(({ name }) => readPem(readOperatorFileNow(join(path, name, `${CA}.crt`))).blocks)
+    .some(({ der }) => Buffer.from(der).includes(keyOf(certificate)))
+
+const keyOf = ({ publicKey }: X509Certificate): Buffer => publicKey.export({ type: 'spki', format: 'der' })
+
+const namesOf = (certificates: readonly X509Certificate[]): string =>
+  certificates.map(({ subject = '' }) => JSON.stringify(subject.replaceAll('\n', ', '))).join(' and ')
