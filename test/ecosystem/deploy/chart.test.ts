@@ -280,6 +280,26 @@ t.test('refuses invalid values and names them', { skip }, (t) => {
   t.end()
 })
 
+t.test('the notes warn of values that protect nothing, and of a leftover restore.from', { skip }, (t) => {
+  const warnedOf = (values: string): string[] => {
+    const { code, stdout, stderr } = helm(['install', 'etcd', CHART, '--dry-run=client', `--set=${values}`])
+    t.equal(code, 0, stderr)
+    return stdout.match(/(?<=^WARNING: )\S+/gm) ?? []
+  }
+  const switches = ['auth.client.enableAuthentication', 'certManager.enabled']
+  const texts = ['auth.rbac.rootPassword', ...['rbac', 'client', 'peer'].map((name) => `auth.${name}.existingSecret`)]
+  const all = [
+    ...switches.map((name) => `${name}=true`),
+    ...[...texts, 'certManager.issuerRef.name'].map((name) => `${name}=given`),
+  ].join()
+  t.same(warnedOf(all).sort(), [...switches, ...texts].sort())
+  t.same(warnedOf(`${all},auth.rbac.create=true,auth.client.secureTransport=true,auth.peer.secureTransport=true`), [])
+  t.same(warnedOf('backup.to=s3://b/new,restore.from=s3://b/old'), ['restore.from'])
+  for (const restore of ['from=', 'from=s3://b/new/', 'from=s3://b/old,restore.enabled=false'])
+    t.same(warnedOf(`backup.to=s3://b/new,restore.${restore}`), [], restore)
+  t.end()
+})
+
 t.test('values.schema.json knows every value of values.yaml, and no other', (t) => {
   interface Schema {
     readonly properties?: Readonly<Record<string, Schema>>
