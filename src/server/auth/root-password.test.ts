@@ -10,6 +10,7 @@ const rootWith = (password: string): authpb.User =>
 /** A member whose "hash" is the password itself. An undefined `file` cannot be read. */
 const start = async (file: string | undefined, stored: string) => {
   const world = { file, root: rootWith(stored), enabled: true, hashes: 0, errors: [] as string[], wait: '' }
+  const warnings: string[] = []
   const clock = new HandClock()
   let gauge = (): number => NaN
   const end = watchRootPassword({
@@ -26,7 +27,11 @@ const start = async (file: string | undefined, stored: string) => {
         : { password: world.file, released: world.file },
     clock,
     eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
-    logger: { error: (message) => void world.errors.push(message), warn: () => undefined, info: () => undefined },
+    logger: {
+      error: (message) => void world.errors.push(message),
+      warn: (message) => void warnings.push(message),
+      info: () => undefined,
+    },
     metrics: { gaugeFrom: (_name, _help, read) => void (gauge = read) },
   })
   await clock.settle()
@@ -36,7 +41,7 @@ const start = async (file: string | undefined, stored: string) => {
     await clock.settle()
     return gauge()
   }
-  return { world, next, end }
+  return { world, warnings, next, end }
 }
 
 t.test('reports a wrong file at once, and until it is corrected', async (t) => {
@@ -60,6 +65,18 @@ t.test('notices a password that is changed in the cluster, while authentication 
   t.equal(await next(), 0)
   world.enabled = true
   t.equal(await next(), 1)
+})
+
+t.test('warns once each time that authentication is off', async (t) => {
+  const { world, warnings, next } = await start('old', 'old')
+  const counts = []
+  for (const enabled of [true, false, false, true, false]) {
+    world.enabled = enabled
+    await next()
+    counts.push(warnings.length)
+  }
+  t.same(counts, [0, 1, 1, 1, 2])
+  t.match(warnings[0], /authentication is off/)
 })
 
 t.test('checks nothing after its end', async (t) => {

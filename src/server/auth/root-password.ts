@@ -11,6 +11,8 @@ const MISMATCH = '--quorate-root-password-file does not match the password of ro
 const REMEDY = 'put the password that the data has into the file, or change it with `etcdctl user passwd root`'
 const AS_RELEASED =
   'the password of root includes the byte order mark, UTF-16 or blank lines of --quorate-root-password-file, since an earlier release stored it so'
+const OFF = 'authentication is off in spite of --quorate-root-password-file: clients need no password'
+const OFF_REMEDY = 'run `etcdctl user add root`, `etcdctl user grant-role root root` and `etcdctl auth enable`'
 const SPACES = 'the password in --quorate-root-password-file starts or ends with white space, which is part of it'
 
 export interface RootPasswordParts {
@@ -32,11 +34,14 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
   const { authStore, hasher, eventHistory, logger } = parts
   let compared: { readonly released: string; readonly hash: Uint8Array | undefined } | undefined
   let differs = false
+  let wasEnabled = true
   let state: 'idle' | 'checking' | 'ended' = 'idle'
   const help = '1 if --quorate-root-password-file does not match the password of root.'
   parts.metrics.gaugeFrom('quorate_root_password_mismatch', help, () => Number(differs))
 
   const compare = async (): Promise<boolean> => {
+    if (wasEnabled && !authStore.enabled) logger.warn(OFF, { remedy: OFF_REMEDY })
+    wasEnabled = authStore.enabled
     if (!authStore.enabled) {
       compared = undefined
       return false
