@@ -9,7 +9,7 @@ scripts=$(cd "$(dirname "$0")" && pwd)
 root=$scripts/../../.reference
 . "$scripts/debian.sh"
 declare -A suite_of=([3.5]=sid [3.4]=bookworm)
-declare -A module_of=([3.6]=v3.6.14 [3.7]=v3.7.5)
+declare -A module_of=([3.6]=v3.6.18 [3.7]=v3.7.5)
 
 # Succeeds if the directory has the programs, and not of a release before the module's, where one is given.
 is_current() {
