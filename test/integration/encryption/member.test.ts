@@ -64,8 +64,11 @@ t.test('the rotation of docs/operating/encryption.md', async (t) => {
   const [secrets, cwd] = [secretLedger(), workbench.directory()]
   const keys = join(cwd, 'keys')
   const run = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd })
-  run(example('docs/operating/encryption.md', '(umask 077; echo'))
+  const create = example('docs/operating/encryption.md', '(umask 077; set')
+  run(create)
   const first = readFileSync(keys)
+  t.throws(() => run(`exec 2>&1; ${create}`))
+  t.same(readFileSync(keys), first, 'a second run keeps the key')
   const cluster = await workbench.startCluster({ size: 1, flags: [...flags, `--quorate-encryption-keys=${keys}`] })
   const member = cluster.members[0]!
   const shows = async (line: string): Promise<void> => {
