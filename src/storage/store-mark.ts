@@ -44,7 +44,7 @@ export const isMarkOf = (mark: StoreMark, log: Metadata): boolean => markName(ma
 
 const PATH_REMEDY =
   'Correct --data-dir or --wal-dir, or mount the right disk; if the matching files are lost, move the files of both away, ' +
-  'and let the member join again or restore it'
+  'and let the member join again or restore it. Keep the moved files: they may hold the only copy of some writes'
 
 /** Two sound parts of a data directory do not belong together. This is no corruption, and nothing heals it. */
 export class OriginMismatch extends Error {
@@ -65,7 +65,10 @@ export async function storeMismatch(
   directory: string,
   walDir: string,
   log: Metadata,
+  remedy?: string,
 ): Promise<OriginMismatch | undefined> {
   const mark = (await readMarks(fs, directory)).find((each) => !isMarkOf(each, log))
-  return mark && new OriginMismatch(partText(directory, mark.origin, mark.log), partText(walDir, log.origin, log))
+  return (
+    mark && new OriginMismatch(partText(directory, mark.origin, mark.log), partText(walDir, log.origin, log), remedy)
+  )
 }

@@ -51,7 +51,10 @@ export async function surveyOrigin(
   const marks = (await Promise.all(slots.map((slot) => readMarks(fs, `${memberDir}/${slot}`)))).flat()
   if (log.kind === 'corrupt') return marks[0]?.origin ?? 'unknown'
   const [storePath, databasePath] = [`${memberDir}/${slots[0]}`, `${snapDir}/db`]
-  const mismatch = store && (await storeMismatch(fs, storePath, walDir, log))
+  const advice = (await fs.exists(databasePath))
+    ? `If etcd last ran on this log and ${databasePath}, move only ${storePath} away. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
+    : undefined
+  const mismatch = store && (await storeMismatch(fs, storePath, walDir, log, advice))
   // The member may have joined its cluster again under etcd, with a new ID and a log without an origin.
   const hasRejoined = isLeftBehind && marks.every((mark) => mark.log.clusterId === log.clusterId)
   if (mismatch !== undefined && !hasRejoined) return mismatch

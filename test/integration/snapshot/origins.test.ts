@@ -183,7 +183,14 @@ t.test('a second restore refuses the log of the first, but etcd may leave a stor
     member.useFlags({ kind: 'quorate' })
   }
   await runEtcd('another cluster')
-  matches(t, await refusalOf(member), /different origins/)
+  matches(t, await refusalOf(member), /different origins.*move only \S+member\/store away/)
+  const [store, away] = [join(member.dataDir, 'member/store'), join(workbench.directory(), 'store')]
+  renameSync(store, away)
+  await member.start()
+  t.equal(await valueAt(member.endpoint), 'etcd', 'the remedy keeps the writes of etcd')
+  await member.terminate()
+  rmSync(store, { recursive: true })
+  renameSync(away, store)
   await runEtcd(TOKEN)
   await member.start()
   t.equal(await valueAt(member.endpoint), 'etcd')
