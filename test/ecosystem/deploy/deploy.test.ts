@@ -140,6 +140,11 @@ t.test('each variable of etcd-backup.service is a flag of `backup run`', (t) => 
   t.end()
 })
 
+t.test('etcd-backup.service starts after network disks are mounted', (t) => {
+  t.match(read('deploy/etcd-backup.service'), /^After=.*\bremote-fs\.target\b/m)
+  t.end()
+})
+
 t.test('etcd-backup.service: credentials are stored where the service can read them', (t) => {
   const unit = read('deploy/etcd-backup.service')
   t.match(unit, /^ProtectHome=yes$/m)

@@ -4,7 +4,7 @@
 //   gap         the archive cannot be continued: a new timeline begins at the cluster's current revision, with a
 //               full snapshot
 //
-// A timeline whose newest state needs a key that the archiver no longer has counts as a gap.
+// A timeline whose newest state needs a lost log, or a key that the archiver no longer has, counts as a gap.
 //
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
@@ -17,7 +17,8 @@ import { HistoryProof, Unproven } from './history-proof.js'
 import { ArchiveKeyCheck } from './key-check.js'
 import { Lag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
-import { LogWriter } from './log-writer.js'
+import { LogCheck } from './log-check.js'
+import { LogWriter, type StoredLog } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type Resumed, resume } from './resume.js'
@@ -58,6 +59,7 @@ export class Archiver {
   readonly #metrics: ArchiverMetrics
   readonly #lag: Lag
   readonly #log: LogWriter
+  readonly #logCheck: LogCheck
   readonly #clockJump: ClockJump
   readonly #proof: HistoryProof
   readonly #keyCheck: ArchiveKeyCheck | undefined
@@ -78,7 +80,8 @@ export class Archiver {
     this.#metrics = archiverMetrics(metrics)
     this.#clockJump = new ClockJump(clock)
     this.#lag = new Lag(clock.wallMs())
-    const onDurable = (revision: number): void => {
+    const onDurable = (revision: number, log: StoredLog): void => {
+      this.#logCheck.noteDurable(revision, log)
       this.#lag.durable(revision)
       this.#metrics.revision.set(revision)
     }
@@ -98,6 +101,10 @@ export class Archiver {
       this.#locked = { timeline, reason }
       if (this.#position?.timeline === timeline) this.#session.abort()
     }
+    const onLost = (timeline: string, reason: string): void => {
+      if (this.#position?.timeline === timeline) onLocked(timeline, reason)
+    }
+    this.#logCheck = new LogCheck({ store, clock, logger, signal, onLost })
     this.#keyCheck = options.encrypts
       ? new ArchiveKeyCheck({ store, clock, logger, metrics, signal, onLocked })
       : undefined
@@ -120,7 +127,13 @@ export class Archiver {
   async open(): Promise<void> {
     const resumed = await resume(this.#options.store, this.#options.encrypts)
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
-    this.#running = Promise.all([this.#runSessions(resumed), this.#takeFulls(resumed), this.#report(), checks])
+    this.#running = Promise.all([
+      this.#runSessions(resumed),
+      this.#takeFulls(resumed),
+      this.#report(),
+      checks,
+      this.#logCheck.run(resumed.logs ?? []),
+    ])
   }
 
   /** Reasons why the backup does not work now; empty if it does. */

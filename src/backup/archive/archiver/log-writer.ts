@@ -30,8 +30,13 @@ export interface LogWriterOptions {
    * after the next start.
    */
   readonly signal: AbortSignal
-  /** Called when everything up to `revision` is durable. */
-  onDurable(revision: number): void
+  /** Called when everything up to `revision` is durable; `log` has the last record. */
+  onDurable(revision: number, log: StoredLog): void
+}
+
+export interface StoredLog {
+  readonly name: string
+  readonly timeline: string
 }
 
 /** Point in a history after which the following records belong. */
@@ -52,6 +57,7 @@ interface Pending {
 }
 
 interface OpenLog {
+  readonly name: string
   readonly start: WatchStart
   readonly writer: ArchiveWriter
   readonly sinceMs: number
@@ -72,7 +78,7 @@ export class LogWriter {
   #isAddedWhole = true
   #isWrittenWhole = true
   #written = 0
-  #storedTimeline: string | undefined
+  #stored: StoredLog | undefined
   /** Start of the latest watch that began with nothing left to write. */
   #begunAfter = 0
   /** The archiver has stopped before the store took all records. */
@@ -123,7 +129,7 @@ export class LogWriter {
 
   /** Timeline of the newest log in the store. */
   get storedTimeline(): string | undefined {
-    return this.#storedTimeline
+    return this.#stored?.timeline
   }
 
   /** Call it after `signal` has aborted and the last record was added. */
@@ -182,7 +188,7 @@ export class LogWriter {
       metrics.bytes.inc(bytes.length)
       this.#isWrittenWhole = last.isWhole
       this.#written = last.complete
-      onDurable(last.complete)
+      onDurable(last.complete, this.#stored!)
     }
   }
 
@@ -209,7 +215,7 @@ export class LogWriter {
         await log.writer.append(bytes, endsLog)
         log.isOver = endsLog
         log.sizeBytes += bytes.length
-        this.#storedTimeline = log.start.timeline
+        this.#stored = { name: log.name, timeline: log.start.timeline }
         if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.location })
         this.#complainedMs = -Infinity
         metrics.health.set('log_failed', undefined)
@@ -242,8 +248,9 @@ export class LogWriter {
   async #openLog(start: WatchStart): Promise<OpenLog> {
     const { store, clock, writer } = this.#options
     const sinceMs = clock.wallMs()
-    const file = await store.create(logName(start.after, sinceMs, start.timeline, writer))
-    this.#log = { start, writer: file, sinceMs, sizeBytes: 0, isOver: false }
+    const name = logName(start.after, sinceMs, start.timeline, writer)
+    const file = await store.create(name)
+    this.#log = { name, start, writer: file, sinceMs, sizeBytes: 0, isOver: false }
     return this.#log
   }
 

@@ -19,6 +19,8 @@ export interface Resumed {
   readonly leases: ReadonlyMap<LeaseId, number>
   /** Releases up to 0.7.0 cannot restore the end of the archive until it has another snapshot. */
   readonly needsFull?: boolean
+  /** Logs of the timeline that is continued. */
+  readonly logs?: Timeline['logs']
 }
 
 /**
@@ -65,5 +67,11 @@ export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Re
   for (const listing of scan.listings) applyListing(leases, listing)
   const revisions = new RevisionJoiner(to, scan.digest)
   const needsFull = full !== undefined && (await overdueLogs(archive, timeline, full, to)).length > 0
-  return { position: { timeline: timeline.id, cluster: scan.cluster!, revisions }, gap: undefined, leases, needsFull }
+  return {
+    position: { timeline: timeline.id, cluster: scan.cluster!, revisions },
+    gap: undefined,
+    leases,
+    needsFull,
+    logs: timeline.logs,
+  }
 }

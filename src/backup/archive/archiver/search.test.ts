@@ -32,6 +32,8 @@ const NEWEST = { kind: 'newest' } as const
 class Site {
   readonly clock = new HandClock()
   readonly files = new TestingArchive()
+  /** Logs whose appends succeed, but do not reach `files`. */
+  readonly unlinked = new Set<string>()
   cluster = new ModelCluster(1n)
   /** The archive may have changes that 0.7.0 does not find. */
   #mayBeOverdue = false
@@ -48,7 +50,10 @@ class Site {
     list: () => this.files.list(),
     open: (name) => this.files.open(name),
     remove: (name) => this.files.remove(name),
-    create: async (name) => ({ append: async (bytes) => this.files.append(name, bytes), close: async () => undefined }),
+    create: async (name) => ({
+      append: async (bytes) => void (this.unlinked.has(name) || this.files.append(name, bytes)),
+      close: async () => undefined,
+    }),
     save: async (chunks, nameOf) => {
       const parts: Uint8Array[] = []
       for await (const chunk of chunks) parts.push(chunk)
@@ -231,4 +236,29 @@ t.test('a member that does not report its authentication causes no further snaps
   await site.check()
   t.equal(site.cluster.snapshots, 1)
   await site.stop()
+})
+
+t.test('a running archiver begins a new span only if a lost log is needed', async (t) => {
+  const cases: [string, (site: Site) => unknown, number][] = [
+    ['the open log', () => undefined, 2],
+    ['a closed log', (site) => site.clock.skip(3 * HOUR_MS), 2],
+    ['a log of the previous run', (site) => site.outage(1000), 2],
+    ['a log before the newest snapshot', (site) => site.clock.skip(DAY_MS), 1],
+  ]
+  for (const [which, step, spans] of cases) {
+    const site = new Site()
+    const write = (): void => site.cluster.toggle(['a'])
+    for (const next of [() => site.start(), write, step, write]) {
+      await next(site)
+      await site.check()
+    }
+    const { name } = (await Archive.open(site.files)).timelines[0]!.logs[0]!
+    site.unlinked.add(name)
+    await site.files.remove(name)
+    await site.clock.advance(300_000)
+    write()
+    await site.check()
+    t.equal((await Archive.open(site.files)).timelines.length, spans, which)
+    await site.stop()
+  }
 })

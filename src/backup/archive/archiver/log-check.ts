@@ -1,0 +1,70 @@
+// Notices that the archive has lost a log which its newest state needs. Appends do not: they still succeed after the
+// file was removed, or a disk was mounted over its directory.
+
+import { type Clock, type Logger, pause } from '../../../env/index.js'
+import { Archive } from '../archive.js'
+import { cover, NotInArchive } from '../point-in-time.js'
+import { stoppableSource } from '../stoppable-source.js'
+import type { ArchiveFile, ArchiveSource } from '../store.js'
+import type { StoredLog } from './log-writer.js'
+
+const CHECK_EVERY_MS = 300_000
+
+interface LogCheckOptions {
+  readonly store: ArchiveSource
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly signal: AbortSignal
+  readonly onLost: (timeline: string, reason: string) => void
+}
+
+export class LogCheck {
+  readonly #options: LogCheckOptions
+  /** Names of the logs that the last check has listed, or that were written since. */
+  readonly #known = new Set<string>()
+  #end: (StoredLog & { readonly revision: number }) | undefined
+
+  constructor(options: LogCheckOptions) {
+    this.#options = options
+  }
+
+  noteDurable(revision: number, log: StoredLog): void {
+    this.#known.add(log.name)
+    this.#end = { ...log, revision }
+  }
+
+  /** `logs` are those of the timeline that the archiver continues. Resolves when `signal` aborts. */
+  async run(logs: readonly ArchiveFile[]): Promise<void> {
+    const { store, clock, logger, signal, onLost } = this.#options
+    for (const { name } of logs) this.#known.add(name)
+    for (;;) {
+      await pause(clock, CHECK_EVERY_MS, signal)
+      if (signal.aborted) return
+      const end = this.#end
+      if (end === undefined) continue
+      try {
+        await this.#check(end, end.revision)
+      } catch (error) {
+        if (signal.aborted) return
+        if (error instanceof NotInArchive) onLost(end.timeline, error.message)
+        else logger.warn('backup: cannot check the change logs', { place: store.location, error })
+      }
+    }
+  }
+
+  /** Reads logs only if one is gone, which may also be the work of `--keep`. */
+  async #check(last: StoredLog, revision: number): Promise<void> {
+    const { store, signal } = this.#options
+    const expected = [...this.#known]
+    const archive = await Archive.open(stoppableSource(store, signal))
+    const timeline = archive.timelines.find(({ id }) => id === last.timeline)
+    const listed = new Set(timeline?.logs.map(({ name }) => name))
+    if (timeline === undefined || !listed.has(last.name))
+      throw new NotInArchive(`${store.location}: ${last.name} is gone`)
+    const gone = expected.filter((name) => !listed.has(name))
+    const full = timeline.fulls.at(-1)
+    if (gone.length > 0 && full !== undefined) await cover(archive, timeline, full, revision)
+    for (const name of gone) this.#known.delete(name)
+    for (const name of listed) this.#known.add(name)
+  }
+}
