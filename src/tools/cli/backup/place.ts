@@ -32,6 +32,7 @@ const prepareTarget = async (flags: FlagValues, writer: string, logger: Logger):
     await store.prepare(systemClock.wallMs())
     return store
   }
+  refuseUrl(flags.text(TO_FLAG.name))
   await checkDirectory(TO_FLAG.name, path)
   const store = new DirectoryStore({ fs: nodeFileSystem(), path, writer })
   try {
@@ -40,6 +41,16 @@ const prepareTarget = async (flags: FlagValues, writer: string, logger: Logger):
     throw fileError(error, path)
   }
   return store
+}
+
+/** Readers still take such a URL for a directory, since releases up to 0.7.0 wrote there. */
+const refuseUrl = (url: string): void => {
+  if (!/^[a-z][a-z\d+.-]+:\/\//i.test(url)) return
+  throw badArguments(
+    `--to: ${url} is neither a directory nor s3://bucket/prefix; for a store other than Amazon S3, use s3:// and set ` +
+      `AWS_ENDPOINT_URL_S3. Releases up to 0.7.0 wrote to the local directory ./${url.replace(/\/+/g, '/')} instead: ` +
+      'give that path to --from or --to',
+  )
 }
 
 /** Opens the archive for reading. */

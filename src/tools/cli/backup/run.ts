@@ -22,6 +22,8 @@ import { type FlagValues, TIMER_MAX_MS, durationFlag, textFlag } from '../common
 import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
 import { openTarget, TO_FLAG } from './place.js'
 
+const KEYS_VARIABLE = 'QUORATE_ENCRYPTION_KEYS'
+
 export const run: Subcommand = {
   usage: '--endpoints {members} --to {archive} [flags]',
   summary: 'Archives a cluster: a full snapshot, then every change as it happens',
@@ -43,6 +45,8 @@ export const run: Subcommand = {
     refuseArguments('backup run', args)
     const urls = flags.text('endpoints').split(',').filter(Boolean)
     if (urls.length === 0) throw badArguments('--endpoints is empty')
+    const keepMs = flags.durationMs('keep')
+    if (keepMs < 0) throw badArguments('--keep must not be negative; 0 keeps everything')
     const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
     logRuntimeWarnings(logger)
     const connection = await connectionOf(flags)
@@ -56,6 +60,11 @@ export const run: Subcommand = {
     const writer = randomId()
     const store = await openTarget(flags, writer, logger)
     const keyFile = flags.text(KEYS_FLAG.name)
+    if (keyFile === '' && mentionsKeys(flags)) {
+      logger.warn(
+        `backup: the archive is not encrypted; to encrypt it, name a key file in --${KEYS_FLAG.name} or ETCDCTL_${KEYS_VARIABLE}`,
+      )
+    }
     const archiver = new Archiver({
       store,
       encrypts: keyFile !== '',
@@ -66,7 +75,7 @@ export const run: Subcommand = {
       newTimeline: randomId,
       endpoints,
       fullEveryMs: durationAtLeast(flags, 'full-every', 1_000),
-      keepMs: flags.durationMs('keep'),
+      keepMs,
       syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),
       leaseIntervalMs: durationAtLeast(flags, 'lease-interval', 200),
     })
@@ -94,6 +103,12 @@ export const run: Subcommand = {
     })
   },
 }
+
+/** Also counts an empty value, and the server's variable, which commands do not read. */
+const mentionsKeys = (flags: FlagValues): boolean =>
+  flags.isGiven(KEYS_FLAG.name) ||
+  `ETCDCTL_${KEYS_VARIABLE}` in process.env ||
+  Boolean(process.env[`ETCD_${KEYS_VARIABLE}`])
 
 const randomId = (): string => randomBytes(4).toString('hex')
 
