@@ -1,10 +1,10 @@
 // --quorate-restore-from waits and names the cause, unless it finds a whole archive that is young enough, or nothing at
 // all.
-import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { RecordKind, encodeRecord, encodeSeen } from '#src/backup/archive/records.js'
-import { putRecord } from '#support/backup/archive/archive.js'
+import { putRecord, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { seededRandom } from '#support/base.js'
 import { containing, matches } from '#support/match.js'
 import { mustRun } from '#support/server/config.js'
@@ -14,7 +14,7 @@ import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { UNREAD } from '#src/server/bootstrap/formation/decide.js'
 import { FirstState } from '#src/server/bootstrap/formation/first-state.js'
 import type { ServerEnvironment } from '#src/server/index.js'
-import { levelDirectories } from '#src/storage/index.js'
+import { EtcdDatabase, levelDirectories, memorySource, openSnapshot } from '#src/storage/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../../support/object-storage.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -247,4 +247,67 @@ t.test('backup restore warns of a corrupt end', async (t) => {
   await putFiles(from, HALF_ZEROED)
   const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
   matches(t, await quorateCommand(workbench, args), { code: 0, stderr: /is corrupt from byte/ })
+})
+
+const directoryOf = async (archive: TestingArchive): Promise<string> => {
+  const at = workbench.directory()
+  for (const { name, sizeBytes } of await archive.list())
+    await putFiles(at, { [name]: await (await archive.open(name)).read(0, sizeBytes) })
+  return at
+}
+
+t.test('a further restore goes beyond the revisions of earlier ones', async (t) => {
+  const archive = new TestingArchive()
+  await archive.soundFull('0000000a', 2)
+  archive.log('0000000a', '00000001', 2, 6)
+  const path = join(workbench.directory(), 'restored.db')
+  const restored = async (): Promise<number> => {
+    const source = { restoreFrom: await directoryOf(archive), restoreToTimeMs: timeOf(4), encryptionKeys: '' }
+    await newestStates.saveState(source, path, { fs: nodeFileSystem(), logger: silentLogger }, () => undefined)
+    const { database } = await openSnapshot(memorySource(path, readFileSync(path)))
+    return (await EtcdDatabase.open(database)).currentRevision()
+  }
+  t.equal(await restored(), 1e9 + 4)
+  archive.full('0000000b', 1e9 + 3, timeOf(7))
+  t.equal(await restored(), 2e9 + 4)
+  archive.full('0000000b', 1e9 + 5000, timeOf(8))
+  t.equal(await restored(), 2e9 + 4, 'members agree while the archive grows')
+  archive.scriptedLog('0000000c', '00000001', 2e9 + 4, 'start@36000')
+  t.equal(await restored(), 3e9 + 4, 'a span without a snapshot counts')
+
+  const args = ['backup', 'restore', '--from', await directoryOf(archive), '--output', path, '--to-revision=4']
+  const manual = (by: number) => quorateCommand(workbench, [...args, `--bump-revision=${by}`, '--mark-compacted'])
+  matches(t, await manual(1e9), { code: 0, stderr: /restore again with --bump-revision=3000000000 / })
+  matches(t, await manual(3e9), { code: 0, stderr: /^$/ })
+})
+
+t.test('an older snapshot replaces a corrupt one only if it has authentication on', async (t) => {
+  for (const hadAuth of [true, false]) {
+    const archive = new TestingArchive()
+    await archive.soundFull('0000000a', 2, timeOf(2), hadAuth)
+    await archive.soundFull('0000000a', 3, timeOf(3), true)
+    archive.log('0000000a', '00000001', 2, 4)
+    const from = await directoryOf(archive)
+    const newest = join(from, (await archive.list())[1]!.name)
+    writeFileSync(newest, readFileSync(newest).fill('X', 9000, 9001))
+    if (!hadAuth) {
+      t.match(await read(from), /^waits: .*full-3-.* has authentication off.* move it out/)
+      rmSync(newest)
+    }
+    t.match(await read(from), /^read the newest state.*"revision":4,/)
+  }
+})
+
+t.test('an archiver warns if its settings mention keys, but give it none', async (t) => {
+  // The bad interval ends the command before it connects.
+  const args = ['backup', 'run', '--endpoints', server.endpoint, '--to', workbench.directory(), '--full-every=1ms']
+  for (const [flags, env, warns] of [
+    [[], {}, false],
+    [['--quorate-encryption-keys='], {}, true],
+    [[], { ETCDCTL_QUORATE_ENCRYPTION_KEYS: '' }, true],
+    [[], { ETCD_QUORATE_ENCRYPTION_KEYS: 'keys' }, true],
+  ] as const) {
+    const { stderr } = await quorateCommand(workbench, [...args, ...flags], env)
+    t.equal(stderr.includes('the archive is not encrypted'), warns, JSON.stringify([flags, env]))
+  }
 })

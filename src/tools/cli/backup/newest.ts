@@ -17,11 +17,9 @@ import type { Archives } from '../../../server/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
 import { keysIn } from '../common/encryption-keys.js'
 import { fileError } from '../common/file-error.js'
+import { BUMP, bumpBeyond } from './bump.js'
 import { openArchive, withoutSlash } from './place.js'
 import { warnIfEmpty, warnOfCorruption } from './restore-warnings.js'
-
-/** More revisions than clients can have seen after the archive's last one: the number in etcd's manual. */
-const BUMP = 1_000_000_000
 
 /** Number of foreign files that an error names. */
 const NAMED_MAX = 3
@@ -49,13 +47,16 @@ export const newestStates: Archives = {
       const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
       if (timeMs === undefined) await checkLastLog(archive)
       const target: RecoveryTarget = timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs }
+      const corruptions: Error[] = []
       const point = await openPointInTime({
         archive,
         target,
         bumpRevision: BUMP,
-        onCorruption: warnOfCorruption(logger),
+        onCorruption: (error) => void corruptions.push(error),
       })
       try {
+        if (corruptions.length > 0 && !point.state.isAuthEnabled) throw loginMayBeLost(corruptions[0]!)
+        corruptions.forEach(warnOfCorruption(logger))
         // Only a time that reaches the last readable change can depend on those after it.
         const isEnd = timeMs !== undefined && point.revision === (await archive.reachOf(point.timeline)).revision
         if (isEnd) await checkLastLog(archive)
@@ -67,7 +68,7 @@ export const newestStates: Archives = {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
-        const { buckets } = bumpedState(point.state, BUMP)
+        const { buckets } = bumpedState(point.state, bumpBeyond(archive, point.revision))
         await saveSnapshot(fs, path, partsOfFile(await planSnapshotFile(buckets)))
         const authentication = point.state.isAuthEnabled ? 'on' : 'off'
         logger.info('read the state of the archive', {
@@ -97,6 +98,14 @@ const hasOrder = async (store: Store, id: string): Promise<boolean> => (await st
 
 const foreignNames = async (store: Store): Promise<string[]> =>
   (await store.listOthers()).filter((name) => !name.startsWith(ORDER))
+
+/** Only snapshots record `auth enable`, and a corrupt one cannot tell whether it did. */
+const loginMayBeLost = (cause: Error): Error =>
+  new Error(
+    `${cause.message}; the snapshot that would replace it has authentication off. Replace the file with an intact ` +
+      'copy, or move it out of the archive to restore a cluster that needs no login',
+    { cause },
+  )
 
 const checkLastLog = async (archive: Archive): Promise<void> => {
   const lostEnd = await findLostEnd(archive)

@@ -8,6 +8,7 @@ import {
   warnIfInexact,
 } from '../../../backup/archive/index.js'
 import type { Logger } from '../../../env/index.js'
+import { BUMP, bumpBeyond } from './bump.js'
 
 export type Warnings = Pick<Logger, 'warn'>
 
@@ -46,4 +47,17 @@ export const warnIfEmpty = async (
     logger.warn(`this state has no keys; for the span before it, run quorate backup restore --span ${earlier.id}`)
     return
   }
+}
+
+/**
+ * Warns instead of raising the revision further: the command may run once for each member, and must give the last one
+ * the same state, even if the archive has a span of the new cluster by then.
+ */
+export const warnIfReused = (archive: Archive, { state, revision }: OpenPointInTime, logger: Warnings): void => {
+  const needed = bumpBeyond(archive, revision)
+  if (state.bumpRevision === 0 || needed <= Math.max(BUMP, state.bumpRevision)) return
+  logger.warn(
+    'the archive has higher revisions, as from an earlier restore, so watchers may miss events; unless other members ' +
+      `already run with this state, restore again with --bump-revision=${needed} --mark-compacted`,
+  )
 }

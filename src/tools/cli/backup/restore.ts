@@ -25,7 +25,7 @@ import { type Subcommand, badArguments, refuseArguments } from '../common/run.js
 import { FROM_FLAG, openSource } from './place.js'
 import { targetOf } from './recovery-target.js'
 import { summaryOf } from './restore-summary.js'
-import { warnAbout, warnOfCorruption } from './restore-warnings.js'
+import { warnAbout, warnIfReused, warnOfCorruption } from './restore-warnings.js'
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
@@ -86,6 +86,7 @@ const restorePointInTime = async (
   const open = async (): Promise<StoredState> => {
     point = await openPointInTime({ archive, target, timeline, bumpRevision, onCorruption })
     await warnAbout(archive, point, target, logger)
+    warnIfReused(archive, point, logger)
     return bumpedState(point.state, point.state.bumpRevision)
   }
   try {
