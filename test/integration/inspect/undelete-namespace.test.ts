@@ -64,6 +64,11 @@ t.test('a namespace gets back what belongs to it, and nothing that was deleted m
     t.ok((await createdAt(service)) < (await createdAt(address)), 'an address follows its Service')
     await remove(claim, service, address, role, grandchild, volume, namespace)
   }
+  t.match(
+    await operator.run('undelete', '--prefix', root, ...offered.split(' ')),
+    /\nWould restore 7 keys /,
+    'although they were deleted again',
+  )
   const { lines } = await undelete('--namespace=shop', `--to-revision=${began - 1}`)
   t.same(
     lines.map(({ key }) => key).sort(),

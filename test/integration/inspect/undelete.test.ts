@@ -124,6 +124,23 @@ t.test('a snapshot file gives its keys, those of a revision, or those of a delet
   matches(t, await operator.attempt(...args), { code: 1, stdout: /^$/, stderr: /^Error: .*snapshot\.db.*\n$/ })
 })
 
+t.test('a chosen deletion includes a key that was created and deleted again', async (t) => {
+  for (const key of ['t/again', 't/once']) await client.put(key, 'real')
+  const { revision } = await client.deletePrefix('t/')
+  for (const key of ['t/again', 't/later']) await client.put(key, 'default')
+  await client.deletePrefix('t/')
+  const file = join(workbench.directory(), 'snapshot.db')
+  await operator.run('snapshot', 'save', file)
+  for (const source of [[], ['--snapshot', file]]) {
+    await operator.run('undelete', '--prefix', 't/', `--deleted-at=${revision}`, '--apply', ...source)
+    t.same(await stateOf('t/'), [
+      ['t/again', 'real', 0n],
+      ['t/once', 'real', 0n],
+    ])
+    await client.deletePrefix('t/')
+  }
+})
+
 t.test('never overwrites a key that is written while it runs', async (t) => {
   const keyAt = (i: number): string => `race/${String(i).padStart(4, '0')}`
   await fill(client, 2500, keyAt, 'restored')

@@ -80,10 +80,13 @@ export class PatientCalls {
 
   /** Returns the revision of the last deletion of a key, which may exist again. */
   async lastDeletionOf(key: Uint8Array): Promise<number | undefined> {
-    const request = messageOf(quoratepb.HistoryRequest, { key, limit: REVISIONS_MAX })
-    const { history } = quoratepb.InspectService.methods
-    const { revisions } = await this.#patiently(() => this.#session.inspect(history, request))
-    return revisions.find(({ deleted }) => deleted)?.revision
+    return (await this.history(key, 0)).revisions.find(({ deleted }) => deleted)?.revision
+  }
+
+  /** Lists the changes of a key from `revision` backwards. 0 is the newest revision. */
+  history(key: Uint8Array, revision: number): Promise<quoratepb.HistoryResponse> {
+    const request = messageOf(quoratepb.HistoryRequest, { key, revision, limit: REVISIONS_MAX })
+    return this.#patiently(() => this.#session.inspect(quoratepb.InspectService.methods.history, request))
   }
 
   isAlive(id: LeaseId): Promise<boolean> {

@@ -9,7 +9,7 @@ import type { Warnings } from '../backup/restore-warnings.js'
 import type { FlagValues } from '../common/flags.js'
 import { CommandFailed } from '../common/run.js'
 import { RangePages } from './pages.js'
-import type { PatientCalls } from './undelete-calls.js'
+import { type PatientCalls, inBatches } from './undelete-calls.js'
 
 const PAGE_KEYS = 1000
 /** Changes of a snapshot file that are indexed in memory. Their values stay in the file. */
@@ -24,6 +24,8 @@ export interface ChosenKeys {
 export interface Deletions {
   readonly first: number
   readonly last: number
+  /** Of several deletions of one key, the last of these is chosen, or else the first after them. */
+  readonly preferred?: Deletions
 }
 
 export interface FormerKey {
@@ -97,17 +99,18 @@ export async function snapshotSource(
       ?.read()
   function* keys(): Iterable<readonly FormerKey[]> {
     if (typeof when !== 'number') {
-      const only = selection.isPrefix ? undefined : changes.get(keyOf(selection.key))?.at(-1)
-      if (only?.deleted !== true || !isWithin(when, only.revision) || only.revision <= compactRevision)
-        onCompacted(when, compactRevision)
+      const only = selection.isPrefix ? undefined : changes.get(keyOf(selection.key))
+      if ((chosenDeletion(only ?? [], when) ?? compactRevision) <= compactRevision) onCompacted(when, compactRevision)
     }
     let page: FormerKey[] = []
     for (const [name, list] of changes) {
       const [key, newest] = [bytesOfKey(name), list.at(-1)!]
       if (typeof when === 'number') {
         if (!newest.deleted) page.push({ key, read: () => newest.read() })
-      } else if (newest.deleted && isWithin(when, newest.revision))
-        page.push({ key, deletedAt: newest.revision, read: () => at(key, newest.revision - 1) })
+      } else {
+        const deletedAt = chosenDeletion(list, when)
+        if (deletedAt !== undefined) page.push({ key, deletedAt, read: () => at(key, deletedAt - 1) })
+      }
       if (page.length < PAGE_KEYS) continue
       yield page
       page = []
@@ -118,6 +121,17 @@ export async function snapshotSource(
 }
 
 export const isWithin = ({ first, last }: Deletions, revision: number): boolean => first <= revision && revision <= last
+
+/** Returns the revision of the deletion to undo. `changes` are those of one key, oldest first. */
+function chosenDeletion(
+  changes: readonly { revision: number; deleted: boolean }[],
+  deletions: Deletions,
+): number | undefined {
+  const revisions = changes.flatMap(({ deleted, revision }) =>
+    deleted && isWithin(deletions, revision) ? revision : [],
+  )
+  return revisions.findLast((revision) => isWithin(deletions.preferred ?? deletions, revision)) ?? revisions[0]
+}
 
 const known = (kv: mvccpb.KeyValue): FormerKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
 
@@ -130,15 +144,33 @@ async function* deletedKeys(
 ): FormerKeys {
   const request = new quoratepb.KeysRequest()
   Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? PAGE_KEYS : 1 })
+  const { first, last } = deletions.preferred ?? deletions
   do {
-    const { entries, next, compactRevision } = await calls.keys(request)
-    const found = entries
-      .filter(({ key, modRevision }) => isSelected(selection, key) && isWithin(deletions, modRevision))
-      .map(({ key, modRevision: deletedAt }) => ({ key, deletedAt, read: () => calls.get(key, deletedAt - 1) }))
+    const page = await calls.keys(request)
+    let { compactRevision } = page
+    const keys = page.entries
+      .filter(({ key }) => isSelected(selection, key))
+      .map(({ key, modRevision }) => ({ key, changes: [{ revision: modRevision, deleted: true }] }))
+    // The page has only the last deletion of each key, which may hide a chosen one.
+    const later = keys.filter(({ changes }) => changes[0]!.revision > last)
+    await inBatches(later, async ({ key, changes }) => {
+      let revision = Math.min(deletions.last, changes[0]!.revision - 1)
+      while (revision >= first && revision > Math.max(0, compactRevision)) {
+        const history = await calls.history(key, revision)
+        compactRevision = Math.max(compactRevision, history.compactRevision)
+        changes.unshift(...history.revisions.filter(({ deleted }) => deleted).reverse())
+        if (changes[0]!.revision <= last || !history.more) return
+        revision = history.revisions.at(-1)!.revision - 1
+      }
+    })
+    const found = keys.flatMap(({ key, changes }) => {
+      const deletedAt = chosenDeletion(changes, deletions)
+      return deletedAt === undefined ? [] : { key, deletedAt, read: () => calls.get(key, deletedAt - 1) }
+    })
     if (selection.isPrefix || !found.some(({ deletedAt }) => deletedAt > compactRevision))
       onCompacted(deletions, compactRevision)
     yield found
-    request.from = next
+    request.from = page.next
   } while (selection.isPrefix && request.from.length > 0)
 }
 

@@ -76,7 +76,8 @@ export const undelete = keyCommand('undelete', {
     const chosen = whenOf(flags)
     const namespace = namespaceOf(flags, chosen)
     // What belongs to a namespace may be deleted after it.
-    const when = namespace === undefined || typeof chosen === 'number' ? chosen : { ...chosen, last: Infinity }
+    const when =
+      namespace === undefined || typeof chosen === 'number' ? chosen : { ...chosen, last: Infinity, preferred: chosen }
     const archive = flags.isGiven('from') ? await archiveOf(flags, selection, report) : undefined
     const calls = new PatientCalls(await Session.open(flags), report.notify)
     const onCompacted = compactionReporter(flags, report)
