@@ -48,3 +48,4 @@ export * from './member-files.js'
 
 // Storage in memory, for members without a disk.
 export * from './memory/index.js'
+export { replaceOutput } from './output-file.js'

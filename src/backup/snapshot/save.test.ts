@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { rejects } from '#support/match.js'
-import { saveSnapshot, type SnapshotPart } from './save.js'
+import { outputSnapshot, type SnapshotPart } from './save.js'
 
 const database = Buffer.alloc(1024, 'data')
 const whole = Buffer.concat([database, createHash('sha256').update(database).digest()])
@@ -24,6 +24,7 @@ t.test('the file gets its name only when it is complete and valid', async (t) =>
   const fs = nodeFileSystem()
   writeFileSync(path, 'old')
   writeFileSync(`${path}.part`, 'left by a killed one')
+  writeFileSync(`${path}.run-0123abcd.part`, 'left by another')
   const corrupt = Buffer.from(whole).fill(0, 3, 4)
   const cases: [AsyncIterable<SnapshotPart>, RegExp][] = [
     [sent(corrupt, 500), /corrupted in transit/],
@@ -32,15 +33,41 @@ t.test('the file gets its name only when it is complete and valid', async (t) =>
     [sent(whole, 500, new Error('gone')), /^gone$/],
   ]
   for (const [parts, message] of cases) {
-    await rejects(t, saveSnapshot(fs, path, parts), { message })
+    await rejects(t, outputSnapshot(fs, path, parts), { message })
     t.equal(readFileSync(path, 'utf8'), 'old')
-    t.notOk(existsSync(`${path}.part`))
+    t.same(readdirSync(dir), ['x.db'])
   }
   for (const blobBytes of [1, 31, 32, 33, 1024, 1040, 2000]) {
     const shares: number[] = []
-    const saved = await saveSnapshot(fs, path, sent(whole, blobBytes), (share) => shares.push(share))
+    const saved = await outputSnapshot(fs, path, sent(whole, blobBytes), (share) => shares.push(share))
     t.same(saved, { sizeBytes: 1056, version: '3.7.0' })
     t.same(readFileSync(path), whole)
     t.equal(shares.at(-1), 1)
   }
+})
+
+t.test('runs that overlap each save their own complete file', async (t) => {
+  const dir = temporaryDirectory(t)
+  const path = join(dir, 'x.db')
+  const others = ['x.db.20270101.part', 'y.db.run-0123abcd.part']
+  for (const name of others) writeFileSync(join(dir, name), '')
+  /** Starts a run, and returns the function that finishes it. */
+  const begin = () =>
+    new Promise<() => Promise<unknown>>((begun) => {
+      async function* parts(): AsyncGenerator<SnapshotPart> {
+        await new Promise<void>((resume) =>
+          begun(() => {
+            resume()
+            return saved
+          }),
+        )
+        yield* sent(whole, 500)
+      }
+      const saved = outputSnapshot(nodeFileSystem(), path, parts())
+    })
+  for (const finish of [await begin(), await begin()]) {
+    await finish()
+    t.ok(readFileSync(path).equals(whole))
+  }
+  t.same(readdirSync(dir).sort(), ['x.db', ...others])
 })

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { equalBytes, writeBatched } from '../../base/index.js'
 import { type DatabaseFile, type FileSystem, replaceFile } from '../../env/index.js'
+import { replaceOutput } from '../../storage/index.js'
 import { WrongChecksum } from './snapshot-status.js'
 
 const HASH_BYTES = 32
@@ -54,25 +55,33 @@ export async function* checkedBlobs(parts: AsyncIterable<SnapshotPart>): AsyncGe
 }
 
 /**
- * Writes `path`.part, syncs it and renames it. On failure it removes the part and keeps an older file at `path`.
+ * Writes a part, syncs it and renames it. On failure it removes the part and keeps an older file at `path`.
  * @throws WrongChecksum when the last 32 bytes are not the SHA-256 of those before
  */
-export const saveSnapshot = async (
-  fs: FileSystem,
-  path: string,
-  parts: AsyncIterable<SnapshotPart>,
-  onProgress?: (share: number) => void,
-): Promise<SavedFile> => {
-  let position = 0
-  let version = ''
-  const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const { blob, remainingBytes, version: reported } of checkedBlobs(parts)) {
-      yield blob
-      position += blob.length
-      version ||= reported
-      onProgress?.(position / (position + remainingBytes))
+const saveThrough =
+  (replace: typeof replaceOutput) =>
+  async (
+    fs: FileSystem,
+    path: string,
+    parts: AsyncIterable<SnapshotPart>,
+    onProgress?: (share: number) => void,
+  ): Promise<SavedFile> => {
+    let position = 0
+    let version = ''
+    const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+      for await (const { blob, remainingBytes, version: reported } of checkedBlobs(parts)) {
+        yield blob
+        position += blob.length
+        version ||= reported
+        onProgress?.(position / (position + remainingBytes))
+      }
     }
+    await replace(fs, path, (file) => writeBatched(file, blobs()))
+    return { sizeBytes: position, version }
   }
-  await replaceFile(fs, path, (file) => writeBatched(file, blobs()), `${path}.part`)
-  return { sizeBytes: position, version }
-}
+
+/** Saves a file of a member, which knows and encrypts the part by its name, `path`.part. */
+export const saveSnapshot = saveThrough((fs, path, write) => replaceFile(fs, path, write, `${path}.part`))
+
+/** Saves the output of a command, which may run several times at once. */
+export const outputSnapshot = saveThrough(replaceOutput)

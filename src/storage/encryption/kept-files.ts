@@ -14,7 +14,15 @@ import {
   isSealed,
   replaceFile,
 } from '../../env/index.js'
-import { type ByteSource, damagedPlaces, hasUsualLog, isAbandonedDatabase, isOwnPath, withSource } from '../index.js'
+import {
+  type ByteSource,
+  damagedPlaces,
+  hasUsualLog,
+  isAbandonedDatabase,
+  isOwnPath,
+  withSource,
+  replaceOutput,
+} from '../index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
 // The patterns of this file sort the paths that `isOwnPath` accepts. Those start in `member/`, with the log in `wal`.
@@ -207,7 +215,7 @@ export async function unsealFiles(fs: FileSystem, from: string, to: string, seal
       const content = await openSealedFile(source, sealer)
       const target = to + path.slice(from.length)
       await fs.makeDirectory(dirname(target))
-      await replaceFile(fs, target, (file) => writeChunks(file, chunksOf(content)), target + UNFINISHED)
+      await replaceOutput(fs, target, (file) => writeChunks(file, chunksOf(content)))
       count++
     })
   }

@@ -1,7 +1,7 @@
 import { type Endpoints, NO_LEADER, messageIn } from '../../client/index.js'
 import { STORE_DIRECTORIES } from '../../env/index.js'
 import { giveToOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
-import { leaveDatabaseIn, saveSnapshot } from '../../backup/snapshot/index.js'
+import { leaveDatabaseIn, outputSnapshot } from '../../backup/snapshot/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { CONNECTION_FLAGS, reach, timeoutOf } from './common/connection.js'
 import { KEYS_FLAG } from './common/encryption-keys.js'
@@ -74,7 +74,7 @@ async function download(endpoints: Endpoints, path: string, timeoutMs: number): 
       const call = { timeoutMs: endMs - performance.now(), needsLeader: length > 1 && failures < length }
       const parts = endpoint.stream(service, service.methods.snapshot, new SnapshotRequest(), call)
       const show = (share: number): void => progress.show(`saving ${path}`, share)
-      return saveSnapshot(nodeFileSystem(), path, parts, show).finally(() => progress.end())
+      return outputSnapshot(nodeFileSystem(), path, parts, show).finally(() => progress.end())
     },
     {
       onLost: (error, url) => {

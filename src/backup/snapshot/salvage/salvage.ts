@@ -31,7 +31,7 @@ import {
   storeMismatch,
   visitEntries,
 } from '../../../storage/index.js'
-import { partsOfFile, saveSnapshot } from '../save.js'
+import { partsOfFile, outputSnapshot } from '../save.js'
 import { type Replayed, replay } from './replay.js'
 import { partsOf } from './requests.js'
 import { type Corruption, SalvagedRows } from './salvaged-rows.js'
@@ -100,7 +100,7 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
     const buckets = databaseBuckets(state.rows).map((bucket) =>
       bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
     )
-    const { sizeBytes } = await saveSnapshot(options.fs, options.path, partsOfFile(await planSnapshotFile(buckets)))
+    const { sizeBytes } = await outputSnapshot(options.fs, options.path, partsOfFile(await planSnapshotFile(buckets)))
     return { revision: replayed.store.revision, sizeBytes, ...counts, doubts: [...state.doubts, ...replayed.doubts] }
   } finally {
     for (const store of stores) await store.close()

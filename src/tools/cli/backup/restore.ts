@@ -12,7 +12,7 @@ import {
   bumpedState,
   partsOfFile,
   restoreState,
-  saveSnapshot,
+  outputSnapshot,
   type StoredState,
 } from '../../../backup/snapshot/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
@@ -92,7 +92,7 @@ const restorePointInTime = async (
   try {
     if (member === undefined) {
       const file = await planSnapshotFile((await open()).buckets)
-      await saveSnapshot(fs, output, partsOfFile(file), show)
+      await outputSnapshot(fs, output, partsOfFile(file), show)
     } else {
       const onProgress = (_step: string, share: number): void => show(share)
       await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, open)
