@@ -39,8 +39,9 @@ export const checkHistory = (known: HistoryPosition, current: HistoryPosition): 
   throw restored(`its revision has gone back from ${known.revision} to ${current.revision}`)
 }
 
-const restored = (evidence: string): EtcdError =>
-  new EtcdError('DATA_LOSS', `the cluster was restored or replaced: ${evidence}`)
+export const RESTORED = 'the cluster was restored or replaced'
+
+const restored = (evidence: string): EtcdError => new EtcdError('DATA_LOSS', `${RESTORED}: ${evidence}`)
 
 /** Tells whether a compaction or a restore has removed changes, so that the reader has to read the keys again. */
 export const isHistoryLost = (error: unknown): boolean => hasCode(error, 'OUT_OF_RANGE') || hasCode(error, 'DATA_LOSS')

@@ -69,12 +69,15 @@ export const auth = group('auth', {
   },
 })
 
+function warnOfEmptyPassword(name: string): void {
+  process.stderr.write(`Warning: the password of ${name} is empty, so anybody can log in as that user\n`)
+}
+
 async function askPassword({ flags, input }: Context, name: string): Promise<string> {
   if (!flags.isOn(INTERACTIVE_FLAG.name)) {
     // Differs: etcdctl leaves the rest of the line, such as the end of CR LF, as the password of the next command.
     const word = (await input.password('')).trim().split(/\s/)[0]!
-    if (word === '')
-      process.stderr.write(`Warning: the password of ${name} is empty, so anybody can log in as that user\n`)
+    if (word === '') warnOfEmptyPassword(name)
     return word
   }
   const password = await input.password(`Password of ${name}: `)
@@ -91,7 +94,9 @@ async function newUserOf(context: Context, text: string): Promise<{ name: string
   const colon = text.indexOf(':')
   if (colon === 0) throw badArguments('empty user name is not allowed')
   if (colon < 0) return { name: text, password: await askPassword(context, text) }
-  return { name: text.slice(0, colon), password: text.slice(colon + 1) }
+  const [name, password] = [text.slice(0, colon), text.slice(colon + 1)]
+  if (password === '') warnOfEmptyPassword(name)
+  return { name, password }
 }
 
 export const user = group('user', {

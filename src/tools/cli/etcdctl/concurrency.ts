@@ -50,9 +50,17 @@ async function withClient(
 const read = (context: Context, key: string): Promise<Reply<pb.RangeResponse>> =>
   context.call(KVService, KVService.methods.range, { key: Buffer.from(key) })
 
+/** The revision of a read that lacks the key may be that of the next holder. */
+async function readHeld(context: Context, { key, signal }: Turn): Promise<Reply<pb.RangeResponse>> {
+  const reply = await read(context, key)
+  if (reply.response.kvs.length === 0) throw new CommandFailed(`session expired: the key ${key} is gone`)
+  if (signal.aborted) throw new CommandFailed(`session expired: ${errorText(signal.reason)}`)
+  return reply
+}
+
 /** Prints the key of `turn`, and resolves when `stop` aborts. */
 async function hold(context: Context, turn: Turn, stop: AbortSignal): Promise<void> {
-  await context.show('get', await read(context, turn.key))
+  await context.show('get', await readHeld(context, turn))
   if (!stop.aborted) await Promise.race([turn.ended(), new Promise((resolve) => (stop.onabort = resolve))])
   if (!stop.aborted) throw new CommandFailed(`session expired: ${errorText(turn.signal.reason)}`)
 }
@@ -71,7 +79,7 @@ export const lock = single('lock', {
       const lease = await client.lease(ttl > 0 ? ttl : SESSION_SECONDS, { signal })
       const turn = await client.lock(name, { lease, signal, timeoutMs: Infinity })
       if (program.length === 0) return hold(context, turn, signal)
-      const { header } = (await read(context, turn.key)).response
+      const { header } = (await readHeld(context, turn)).response
       // The program may be in the middle of a write, so it is only warned about.
       const warn = (): void =>
         void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)

@@ -5,7 +5,16 @@
 // unknown ends the command, as in etcdctl: if it were repeated, the first one could still arrive after later changes.
 
 import { concatBytes } from '../../../base/index.js'
-import { type Endpoint, EtcdError, type MethodOf, hasCode } from '../../../client/index.js'
+import {
+  type Endpoint,
+  EtcdError,
+  type MethodOf,
+  NO_POSITION,
+  RESTORED,
+  checkHistory,
+  hasCode,
+  positionOf,
+} from '../../../client/index.js'
 import { bytesOfText, etcdserverpb as pb, keyBytesOf, messageOf, modRevisionOf, valueOf } from '../../../proto/index.js'
 import { type FlagValues, boolFlag, intFlag, parseFlags, textFlag, uintFlag } from '../common/flags.js'
 import { reasonOf } from '../common/members.js'
@@ -87,7 +96,7 @@ interface Prefixes {
 
 function adviceAfter({ message }: Error, nextRevision: number | undefined, { from, to }: Prefixes): string {
   if (nextRevision === undefined) return 'Not all keys are copied: start it again'
-  if (message.includes(COMPACTED))
+  if (message.includes(COMPACTED) || message.includes(RESTORED))
     return `It cannot resume from revision ${nextRevision}. Without --rev it copies all keys again, but no missed deletion`
   const keepsPrefix = IS_ETCDCTL && from !== '' && from === to
   return `Resume with --rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
@@ -206,6 +215,8 @@ class Mirror {
   readonly #oldPrefixBytes: number
   readonly #newPrefix: Uint8Array
   readonly #operationsMax: number
+  /** The source's id, and the highest revision that it has shown. */
+  #position = NO_POSITION
 
   constructor(source: Cluster, destination: Cluster, { from, to }: Prefixes, operationsMax: number) {
     this.#source = source
@@ -224,7 +235,9 @@ class Mirror {
       0,
     )
     while (!pages.isDone) {
-      for (const kv of (await pages.next(false)).kvs) {
+      const page = await pages.next(false)
+      if (this.#position === NO_POSITION) this.#position = positionOf(page)
+      for (const kv of page.kvs) {
         await this.#destination.call(KVService.methods.put, { key: this.#keyOf(kv), value: valueOf(kv) })
         this.copied++
       }
@@ -261,6 +274,9 @@ class Mirror {
       const { header, created, canceled, cancelReason, compactRevision, fragment, events } = response
       if (compactRevision > 0) throw new CommandFailed(COMPACTED)
       if (canceled) throw new CommandFailed(`watch was canceled (${reasonOf(cancelReason)})`)
+      if (created) await this.#checkSource(endpoint, backlog.failed)
+      else if (header!.revision > this.#position.revision)
+        this.#position = { ...this.#position, revision: header!.revision }
       for (const event of eventsOf(response)) {
         if (changes.length > 0 && modRevisionOf(event.kv!) !== modRevisionOf(changes[0]!.kv!)) await endRevision()
         changes.push(event)
@@ -271,6 +287,15 @@ class Mirror {
       await backlog.add(EVENT_BYTES, async () => void (this.nextRevision = next))
     }
     throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
+  }
+
+  /** After a restore, revisions name other changes. The header of a watch cannot tell, since its member may lag. */
+  async #checkSource(endpoint: Endpoint, signal: AbortSignal): Promise<void> {
+    const { range } = KVService.methods
+    const request = requestOf(range, { key: this.#range.key, countOnly: true })
+    const current = positionOf(await endpoint.unary(KVService, range, request, { needsLeader: true, signal }))
+    checkHistory(this.#position, current)
+    this.#position = current
   }
 
   async #write(events: readonly Event[]): Promise<void> {

@@ -1,0 +1,55 @@
+// Commands of etcdctl whose cluster changes under them, or that get an empty variable.
+import t from 'tap'
+import { matches } from '#support/match.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { relayTo } from '../embed/relay.js'
+import { Operator } from '../inspect/support.js'
+
+t.setTimeout(5 * 60_000)
+const workbench = new Workbench(t)
+const server = await workbench.start('quorate', { flags: ['--bcrypt-cost=4'] })
+const operator = new Operator(workbench, server.endpoint)
+const client = await operator.connect()
+
+t.test('user add warns of an empty password', async (t) => {
+  matches(t, await operator.attempt('user', 'add', 'a:'), { code: 0, stderr: /^Warning: the password of a is empty/ })
+  matches(t, await operator.attempt('user', 'add', 'b', '--no-password'), { code: 0, stderr: '' })
+})
+
+t.test('lock neither reports nor uses a lock that is already lost', async (t) => {
+  for (const program of [[], ['--', process.execPath, '--version']]) {
+    const relay = workbench.own(await relayTo(server.url))
+    const claim = relay.holdAt('mutex/')
+    const lock = new Operator(workbench, relay.endpoint).spawn(['lock', '--keepalive-time=0', 'mutex', ...program])
+    const releaseClaim = await claim
+    // The last read opens a connection of its own.
+    const read = relay.holdAt('PRI * HTTP/2')
+    releaseClaim()
+    const releaseRead = await read
+    t.equal((await client.deletePrefix('mutex/')).deleted, 1)
+    releaseRead()
+    t.same([(await lock.exited).code, lock.stdout], [1, ''])
+    t.match(lock.stderr, /session expired: the key mutex\/\w+ is gone/)
+  }
+})
+
+t.test('make-mirror stops when its source has another history', async (t) => {
+  await client.put('from/k', 'v')
+  for (const [name, flags, evidence] of [
+    ['same', [], /its revision has gone back/],
+    ['other', ['--initial-cluster-token=other'], /its id has changed/],
+  ] as const) {
+    const relay = workbench.own(await relayTo(server.url))
+    const args = ['make-mirror', '--prefix=from/', `--dest-prefix=${name}/`, server.endpoint]
+    const mirror = new Operator(workbench, relay.endpoint).spawn(args)
+    const replacement = await workbench.start('quorate', { flags })
+    await waitFor('the copy', async () => (await client.count(`${name}/`)) === 1)
+    relay.lead(replacement.url)
+    relay.cut()
+    await waitFor('the end of the mirror', () => !mirror.running)
+    t.equal((await mirror.exited).code, 1)
+    matches(t, mirror.stderr, evidence)
+    t.match(mirror.stderr, /at the source\. It cannot resume/)
+  }
+})
