@@ -21,6 +21,7 @@ for member; do
   case $member in *=?*) set -- "$@" "$member,$name" ;; *) set -- "$@" "$name" ;; esac
 done
 mkdir -p -- "$directory"
+[ -n "$(ls -A -- "$directory")" ] || chmod -- 700 "$directory"
 quorate=$(dirname "$0")/../bin/quorate.js
 [ -d "$(dirname "$0")/../bundle" ] || quorate=quorate
 "$quorate" cert create --dir="$directory" --no-settings --client=client -- "$@"
@@ -28,9 +29,9 @@ quorate=$(dirname "$0")/../bin/quorate.js
 case $(ls -ldL -- "$directory") in
   d?????[-S]??[-T]*) ;;
   *)
-    echo "Warning: other users can enter $directory, so the keys were not made readable for containers." \
+    echo "Error: other users can enter $directory, so the keys were not made readable for containers." \
       "Run chmod 700 on it, and then this script again" >&2
-    exit 0
+    exit 1
     ;;
 esac
 for member; do

@@ -294,6 +294,7 @@ t.test('members that trust the root keep it, with a warning, until a rotation en
 t.test('deploy/certificates.sh opens no key in a directory that others can enter', async (t) => {
   const pki = new Pki(workbench)
   mkdirSync(pki.path)
+  writeFileSync(pki.at('notes'), '')
   for (const [mode, keyMode, stderr] of [
     [0o755, 0o600, /chmod 700/],
     [0o750, 0o600, /chmod 700/],
@@ -301,7 +302,7 @@ t.test('deploy/certificates.sh opens no key in a directory that others can enter
   ] as const) {
     chmodSync(pki.path, mode)
     const result = spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, 'm1'], { encoding: 'utf8' })
-    matches(t, result, { status: 0, stderr })
+    matches(t, result, { status: mode === 0o700 ? 0 : 1, stderr })
     t.same(
       ['', 'm1/peer.key'].map((name) => statSync(pki.at(name)).mode & 0o777),
       [mode, keyMode],
@@ -313,6 +314,8 @@ t.test('deploy/certificates.sh has the command line and the files of release 0.3
   const pki = new Pki(workbench)
   const script = (...args: string[]) =>
     spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, ...args], { encoding: 'utf8' })
+  mkdirSync(pki.path)
+  chmodSync(pki.path, 0o755)
   matches(t, script(), { status: 0, stderr: /^$/ })
   const before = pki.contents()
   const files = MEMBER_FILES.filter((name) => name !== 'etcd.env')
