@@ -17,7 +17,8 @@ export async function replaceOutput(
   write: (file: FileHandle) => Promise<void>,
 ): Promise<void> {
   const name = basename(path)
-  for (const other of await fs.list(dirname(path))) {
+  // The directory may be one that this user can only write to.
+  for (const other of await fs.list(dirname(path)).catch(() => [])) {
     const ending = other.slice(name.length)
     // A part stays if it is in use, or another user's.
     if (other.startsWith(name) && PART_ENDING.test(ending))

@@ -71,3 +71,9 @@ t.test('runs that overlap each save their own complete file', async (t) => {
   }
   t.same(readdirSync(dir).sort(), ['x.db', ...others])
 })
+
+t.test('saves into a directory that cannot be listed', async (t) => {
+  const path = join(temporaryDirectory(t), 'x.db')
+  await outputSnapshot({ ...nodeFileSystem(), list: () => Promise.reject(new Error('EACCES')) }, path, sent(whole, 500))
+  t.same(readFileSync(path), whole)
+})
