@@ -52,7 +52,7 @@ export async function surveyOrigin(
   if (log.kind === 'corrupt') return marks[0]?.origin ?? 'unknown'
   const [storePath, databasePath] = [`${memberDir}/${slots[0]}`, `${snapDir}/db`]
   const advice = (await fs.exists(databasePath))
-    ? `If etcd last ran on this log and ${databasePath}, move only ${storePath} away. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
+    ? `If etcd last ran on this log and ${databasePath}, move only ${storePath} away, and keep it. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
     : undefined
   const mismatch = store && (await storeMismatch(fs, storePath, walDir, log, advice))
   // The member may have joined its cluster again under etcd, with a new ID and a log without an origin.

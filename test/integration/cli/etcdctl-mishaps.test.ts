@@ -50,6 +50,6 @@ t.test('make-mirror stops when its source has another history', async (t) => {
     await waitFor('the end of the mirror', () => !mirror.running)
     t.equal((await mirror.exited).code, 1)
     matches(t, mirror.stderr, evidence)
-    t.match(mirror.stderr, /at the source\. It cannot resume/)
+    matches(t, mirror.stderr, /Delete the copied keys.*lost no change, resume with --rev=\d/)
   }
 })

@@ -96,10 +96,12 @@ interface Prefixes {
 
 function adviceAfter({ message }: Error, nextRevision: number | undefined, { from, to }: Prefixes): string {
   if (nextRevision === undefined) return 'Not all keys are copied: start it again'
-  if (message.includes(COMPACTED) || message.includes(RESTORED))
+  if (message.includes(COMPACTED))
     return `It cannot resume from revision ${nextRevision}. Without --rev it copies all keys again, but no missed deletion`
   const keepsPrefix = IS_ETCDCTL && from !== '' && from === to
-  return `Resume with --rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
+  const flags = `--rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
+  if (!message.includes(RESTORED)) return `Resume with ${flags}`
+  return `Delete the copied keys, and start it without --rev. Only if the source has lost no change, resume with ${flags}`
 }
 
 function prefixesOf(flags: FlagValues): Prefixes {
