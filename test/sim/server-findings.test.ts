@@ -27,7 +27,8 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   },
   {
     bug: 'an empty member votes under its old ID',
-    scenario: { ...TRIAL, state: 'new', features: ['empty start'] },
+    // With this bug, two members can refuse each other's entries without end, once in each round trip.
+    scenario: { ...TRIAL, roundTripMs: 20, state: 'new', features: ['empty start'] },
     finding: /^(lost write|exit: .*beyond the log's end)/,
   },
   {
