@@ -53,6 +53,22 @@ async function remove(stage: Stage, at: Machine, id: MemberId): Promise<void> {
 
 const idOf = ({ process }: Machine): MemberId => process!.server.memberId!
 
+/** Forces a member and writes a key there. The old majority then returns, and removes it. */
+async function removeForced(stage: Stage) {
+  const [forced, ...majority] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
+  const id = idOf(forced)
+  await Promise.all(stage.world.machines.map((machine) => machine.stop()))
+  forced.start([...stage.flags('join'), '--quorate-force-once=a'])
+  await stage.put(forced, 'k/0')
+  await forced.stop()
+  for (const machine of majority) machine.start()
+  await remove(stage, majority[0], id)
+  forced.start()
+  const refusal = await exitWith(stage, forced, /keeps its data.*was forced apart/)
+  assert(!(await hasSetAside(stage, forced)))
+  return { forced, majority, refusal }
+}
+
 const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
   'a majority keeps its data beside a forced member, and serves again without it': async (stage) => {
     const { stale } = await forceStale(stage)
@@ -68,17 +84,13 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
   },
 
   'a forced member keeps its writes when the old majority removes it': async (stage) => {
-    const [forced, ...majority] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
-    const id = idOf(forced)
-    await Promise.all(stage.world.machines.map((machine) => machine.stop()))
-    forced.start([...stage.flags('join'), '--quorate-force-once=a'])
-    await stage.put(forced, 'k/0')
-    await forced.stop()
-    for (const machine of majority) machine.start()
-    await remove(stage, majority[0], id)
-    forced.start()
-    const refusal = await exitWith(stage, forced, /keeps its data.*was forced apart/)
-    assert(!(await hasSetAside(stage, forced)))
+    const { forced, majority } = await removeForced(stage)
+    for (const machine of majority) machine.wipe()
+    assert.equal(await stage.count(forced, 'k/'), 1)
+  },
+
+  'a forced member that the old majority has removed can accept the loss': async (stage) => {
+    const { forced, refusal } = await removeForced(stage)
     forced.start([...forced.flags, refusal.split(' ').at(-1)!])
     assert.equal(await stage.count(forced, 'k/'), 0)
   },
