@@ -32,7 +32,7 @@ const GATES = {
   FastLeaseKeepAlive: {
     initial: true,
     stage: 'BETA',
-    effect: inert('always on: a renewal waits for a quorum to confirm the leader, but not for applying'),
+    effect: inert('leases are always renewed as if this gate were on'),
   },
   PriorityRequest: {
     initial: false,

@@ -22,7 +22,8 @@ export function flagDocs(): string {
     '## Flags without effect',
     inertByReason([...Object.values(current).flat(), ...ignored].map(([name, { effect }]) => [`--${name}`, effect])),
     '## Deprecated',
-    'Each of these stands for the flag without `experimental-`, or for the feature gate in parentheses:',
+    'These old names still work. The new name is the same without `experimental-`. If a feature gate has replaced ' +
+      'the flag, it is named in parentheses.',
     renamed.map(oldName).join(', '),
     '## Removed',
     'Deployment tools still pass these flags. Only the values shown are supported.',

@@ -11,8 +11,7 @@ const removed = <K extends FlagKind>(kind: K, initial: string, why: string): Fla
 
 const NO_V2 = 'the v2 API was removed'
 const NO_PROXY = 'the v2 proxy was removed; use the command grpc-proxy or gateway'
-const NO_DISCOVERY =
-  'v2 discovery was removed; a new cluster can use --discovery-endpoints, a running one needs neither'
+const NO_DISCOVERY = 'v2 discovery was removed; drop the flag, and use --discovery-endpoints to create a cluster'
 
 export const removedFlags = {
   'enable-v2': removed('bool', 'false', NO_V2),
