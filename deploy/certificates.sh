@@ -21,7 +21,8 @@ for member; do
   case $member in *=?*) set -- "$@" "$member,$name" ;; *) set -- "$@" "$name" ;; esac
 done
 mkdir -p -- "$directory"
-[ -n "$(ls -A -- "$directory")" ] || chmod -- 700 "$directory"
+# Only its owner can close it. The check below has the remedy for others.
+[ -n "$(ls -A -- "$directory")" ] || chmod -- 700 "$directory" 2>/dev/null || true
 quorate=$(dirname "$0")/../bin/quorate.js
 [ -d "$(dirname "$0")/../bundle" ] || quorate=quorate
 "$quorate" cert create --dir="$directory" --no-settings --client=client -- "$@"
@@ -30,7 +31,7 @@ case $(ls -ldL -- "$directory") in
   d?????[-S]??[-T]*) ;;
   *)
     echo "Error: other users can enter $directory, so the keys were not made readable for containers." \
-      "Run chmod 700 on it, and then this script again" >&2
+      "Run chmod 700 on it, and then this script again. If it is not yours, name a new directory" >&2
     exit 1
     ;;
 esac

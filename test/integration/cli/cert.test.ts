@@ -310,6 +310,18 @@ t.test('deploy/certificates.sh opens no key in a directory that others can enter
   }
 })
 
+t.test('deploy/certificates.sh names a remedy if it cannot close an empty directory', async (t) => {
+  const pki = new Pki(workbench)
+  mkdirSync(pki.path)
+  chmodSync(pki.path, 0o777)
+  const programs = workbench.directory()
+  writeFileSync(join(programs, 'chmod'), '#!/bin/sh\nexit 1\n', { mode: 0o755 })
+  const env = { ...process.env, PATH: `${programs}:${process.env['PATH']}` }
+  const script = join(repositoryRoot, 'deploy/certificates.sh')
+  matches(t, spawnSync(script, [pki.path, 'm1'], { encoding: 'utf8', env }), { status: 1, stderr: /a new directory/ })
+  t.equal(spawnSync(script, [pki.at('new'), 'm1']).status, 0)
+})
+
 t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {
   const pki = new Pki(workbench)
   const script = (...args: string[]) =>
