@@ -18,7 +18,7 @@ export class Workbench {
   #directories: string[] = []
   #servers: Server[] = []
   #children: Child[] = []
-  #closers: (() => void | Promise<void>)[] = []
+  #closers: (() => Promise<void>)[] = []
   #onExit = (): void => this.#endNow()
 
   constructor(t?: Test) {
@@ -72,13 +72,15 @@ export class Workbench {
     return thing
   }
 
-  /** Idempotent. */
+  /** Idempotent. If something fails to close, the rest still ends before that error is thrown. */
   async close(): Promise<void> {
-    for (const close of this.#closers.splice(0).reverse()) await close()
+    const errors: unknown[] = []
+    for (const close of this.#closers.splice(0).reverse()) await close().catch((error) => errors.push(error))
     await Promise.all(this.#children.splice(0).map((child) => child.kill()))
     await Promise.all(this.#servers.splice(0).map((server) => server.kill()))
     this.#removeDirectories()
     process.removeListener('exit', this.#onExit)
+    if (errors.length > 0) throw errors[0]
   }
 
   #clusterOptions(options: ClusterStartOptions): ClusterOptions {

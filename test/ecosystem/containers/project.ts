@@ -48,7 +48,7 @@ export class Project {
       JSON.stringify({ services: Object.fromEntries([...ports.keys()].map((name) => [name, service])) }),
     )
     const project = new Project(engine, override, ports, directory)
-    workbench.own({ close: () => project.compose('--profile', 'tls', 'down', '--volumes', '--rmi', 'local') })
+    workbench.own({ close: () => project.#remove() })
     workbench.own({ close: () => project.removeLone() })
     return project
   }
@@ -111,6 +111,14 @@ ${this.#engine.composeCommand === 'docker compose' ? own : own.replace(/^(.*) --
       await this.#engine.run('docker', kind, 'rm', '--force', this.lone)
     }
     await this.#engine.run('docker', 'network', 'rm', this.lone)
+  }
+
+  async #remove(): Promise<void> {
+    await this.compose('--profile', 'tls', 'down', '--volumes')
+    // `down --rmi` removes the images in parallel, which can fail because they share layers.
+    const images = await this.#engine.docker('images', '--format={{.Repository}}')
+    for (const image of images.match(new RegExp(`^${this.#name}[-_].*`, 'gm')) ?? [])
+      await this.#engine.docker('rmi', image)
   }
 
   #withOwnNames(text: string): string {

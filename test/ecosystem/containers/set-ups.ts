@@ -85,12 +85,13 @@ const SET_UPS: readonly SetUp[] = [
   // patroni/patroni, docker-compose.yml. That file is for Patroni's own image, and advertises no client URL itself.
   {
     name: 'Patroni: three members, with flags and variables',
-    members: ['a', 'b', 'c'],
+    // Compose takes a volume's name of one letter for a Windows drive.
+    members: ['m1', 'm2', 'm3'],
     service: {
       command: `etcd ${PEER}`,
       environment: {
         ...VARIABLES,
-        ETCD_INITIAL_CLUSTER: 'a=http://a:2380,b=http://b:2380,c=http://c:2380',
+        ETCD_INITIAL_CLUSTER: 'm1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380',
         ETCD_UNSUPPORTED_ARCH: 'arm64',
       },
       volumes: ['NAME:/var/lib/etcd'],
