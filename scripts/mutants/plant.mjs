@@ -4,6 +4,7 @@ import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, wr
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { root } from '../test/suites.mjs'
+import { referenceRoot } from '../tools.mjs'
 import { mutatedText } from './sites.mjs'
 
 /** Returns the root of a copy of the build that lasts as long as this process. */
@@ -30,6 +31,8 @@ export function plantForTests(mutants) {
   const copy = copyBuild()
   for (const name of ['README.md', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'test'])
     cpSync(join(root, name), join(copy, name), { recursive: true })
+  // Without it, tests that need a real etcd are skipped, and their mutants survive.
+  symlinkSync(referenceRoot, join(copy, '.reference'), 'junction')
   mkdirSync(join(copy, 'bundle'))
   writeFileSync(join(copy, 'bundle/main.js'), "import '../dist/main.js'\n")
   plant(mutants, copy)
