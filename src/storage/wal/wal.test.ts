@@ -462,6 +462,17 @@ t.test('a checkpoint is the start only if it is whole, matches an entry, and the
   await wal.close()
 })
 
+t.test('a checkpoint takes effect although no entry followed its commit', async (t) => {
+  const { create, startAt } = setUp(t)
+  const wal = await create()
+  await wal.append(state(1, 1n, 0), entries(1, 5, 1, 400))
+  await wal.append(state(1, 1n, 5), [])
+  const confState = { voters: [1n as MemberId], ...EMPTY_CONF }
+  await wal.saveCheckpoint({ index: index(4), term: term(1), confState, data: new Uint8Array() })
+  matches(t, await startAt(5), { isCheckpoint: true, snapshot: { index: 4 } })
+  await wal.close()
+})
+
 t.test('a log starts at the applied index of the store if its entries lead from there to the end', async (t) => {
   const { create, open, startAt, snap } = setUp(t)
   const wal = await create()

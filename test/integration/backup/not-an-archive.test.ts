@@ -294,7 +294,9 @@ t.test('an older snapshot replaces a corrupt one only if it has authentication o
       t.match(await read(from), /^waits: .*full-3-.* has authentication off.* move it out/)
       rmSync(newest)
     }
-    t.match(await read(from), /^read the newest state.*"revision":4,/)
+    const warnings: string[] = []
+    t.match(await read(from, { logger: warningsTo(warnings) }), /^read the newest state.*"revision":4,/)
+    t.equal(warnings.join().includes('corrupt snapshot, using an older one'), hadAuth)
   }
 })
 

@@ -35,13 +35,14 @@ t.test('lock neither reports nor uses a lock that is already lost', async (t) =>
 })
 
 t.test('make-mirror stops when its source has another history', async (t) => {
-  await client.put('from/k', 'v')
-  for (const [name, flags, evidence] of [
+  const { revision } = await client.put('from/k', 'v')
+  for (const [name, flags, evidence, ...start] of [
     ['same', [], /its revision has gone back/],
     ['other', ['--initial-cluster-token=other'], /its id has changed/],
+    ['resumed', ['--initial-cluster-token=other'], /its id has changed/, `--rev=${revision}`],
   ] as const) {
     const relay = workbench.own(await relayTo(server.url))
-    const args = ['make-mirror', '--prefix=from/', `--dest-prefix=${name}/`, server.endpoint]
+    const args = ['make-mirror', '--prefix=from/', `--dest-prefix=${name}/`, ...start, server.endpoint]
     const mirror = new Operator(workbench, relay.endpoint).spawn(args)
     const replacement = await workbench.start('quorate', { flags })
     await waitFor('the copy', async () => (await client.count(`${name}/`)) === 1)

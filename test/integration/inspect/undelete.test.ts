@@ -141,6 +141,15 @@ t.test('a chosen deletion includes a key that was created and deleted again', as
   }
 })
 
+t.test('a range of revisions finds a deletion that 1,100 updates have followed', async (t) => {
+  await client.put('busy', 'real')
+  const { revision } = await client.deletePrefix('busy')
+  await Promise.all(Array.from({ length: 1100 }, () => client.put('busy', 'default')))
+  await client.deletePrefix('busy')
+  await operator.run('undelete', 'busy', `--deleted-at=${revision}-${revision + 1100}`, '--apply')
+  t.same(await stateOf('busy'), [['busy', 'real', 0n]])
+})
+
 t.test('never overwrites a key that is written while it runs', async (t) => {
   const keyAt = (i: number): string => `race/${String(i).padStart(4, '0')}`
   await fill(client, 2500, keyAt, 'restored')

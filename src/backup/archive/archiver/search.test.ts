@@ -119,6 +119,10 @@ class Site {
     this.#store.logAgeMaxMs = HOUR_MS
   }
 
+  closeLogsAfter(ms: number): void {
+    this.#store.logAgeMaxMs = ms
+  }
+
   async check(): Promise<void> {
     await this.clock.advance(SETTLE_MS)
     const { history, isAuthEnabled } = this.cluster
@@ -242,6 +246,7 @@ t.test('a running archiver begins a new span only if a lost log is needed', asyn
   const cases: [string, (site: Site) => unknown, number][] = [
     ['the open log', () => undefined, 2],
     ['a closed log', (site) => site.clock.skip(3 * HOUR_MS), 2],
+    ['a log that was closed before any check', (site) => site.closeLogsAfter(1000), 2],
     ['a log of the previous run', (site) => site.outage(1000), 2],
     ['a log before the newest snapshot', (site) => site.clock.skip(DAY_MS), 1],
   ]
