@@ -264,6 +264,9 @@ t.test('a further restore goes beyond the revisions of earlier ones', async (t) 
   const restored = async (): Promise<number> => {
     const source = { restoreFrom: await directoryOf(archive), restoreToTimeMs: timeOf(4), encryptionKeys: '' }
     await newestStates.saveState(source, path, { fs: nodeFileSystem(), logger: silentLogger }, () => undefined)
+    return revisionOfFile()
+  }
+  const revisionOfFile = async (): Promise<number> => {
     const { database } = await openSnapshot(memorySource(path, readFileSync(path)))
     return (await EtcdDatabase.open(database)).currentRevision()
   }
@@ -279,6 +282,8 @@ t.test('a further restore goes beyond the revisions of earlier ones', async (t) 
   const manual = (by: number) => quorateCommand(workbench, [...args, `--bump-revision=${by}`, '--mark-compacted'])
   matches(t, await manual(1e9), { code: 0, stderr: /restore again with --bump-revision=3000000000 / })
   matches(t, await manual(3e9), { code: 0, stderr: /^$/ })
+  await manual(4e9)
+  t.equal(await revisionOfFile(), 4e9 + 4)
 })
 
 t.test('an older snapshot replaces a corrupt one only if it has authentication on', async (t) => {
