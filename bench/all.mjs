@@ -19,7 +19,7 @@ const REDIRECT = '--server-flags=--quorate-redirect-clients'
 /** Minutes on two cores, the command, further flags that a brief run leaves out, and the rows. */
 const STEPS = [
   [12, 'ordinary-day', '--rounds 1', 'day,limit,busy,busy-groups,busy-weight,busy-nice'],
-  [27, 'kubernetes', '--rounds 5 --contender etcd,quorate'],
+  [17, 'kubernetes', '--rounds 3 --contender etcd,quorate'],
   [4, 'loads', '--rounds 1', ONE],
   [2, 'loads --members 3', '--rounds 1 --warmup 10', THREE],
   [2, 'outages', '--kills 3 --rounds 1 --seconds 10', 'kill,freeze,link'],
