@@ -21,8 +21,10 @@ for member; do
   case $member in *=?*) set -- "$@" "$member,$name" ;; *) set -- "$@" "$name" ;; esac
 done
 mkdir -p -- "$directory"
-# Only its owner can close it. The check below has the remedy for others.
-[ -n "$(ls -A -- "$directory")" ] || chmod -- 700 "$directory" 2>/dev/null || true
+if [ -z "$(ls -A -- "$directory")" ] && ! chmod -- 700 "$directory"; then
+  echo "Error: cannot close $directory to other users. If it is not yours, name a new directory" >&2
+  exit 1
+fi
 quorate=$(dirname "$0")/../bin/quorate.js
 [ -d "$(dirname "$0")/../bundle" ] || quorate=quorate
 "$quorate" cert create --dir="$directory" --no-settings --client=client -- "$@"

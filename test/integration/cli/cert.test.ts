@@ -1,7 +1,7 @@
 // `quorate cert`: its files, what it refuses, and real etcd with its certificates.
 import { spawnSync } from 'node:child_process'
 import { type X509Certificate, generateKeyPairSync } from 'node:crypto'
-import { appendFileSync, chmodSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { containing, matches } from '#support/match.js'
@@ -319,6 +319,7 @@ t.test('deploy/certificates.sh names a remedy if it cannot close an empty direct
   const env = { ...process.env, PATH: `${programs}:${process.env['PATH']}` }
   const script = join(repositoryRoot, 'deploy/certificates.sh')
   matches(t, spawnSync(script, [pki.path, 'm1'], { encoding: 'utf8', env }), { status: 1, stderr: /a new directory/ })
+  t.same(readdirSync(pki.path), [])
   t.equal(spawnSync(script, [pki.at('new'), 'm1']).status, 0)
 })
 
