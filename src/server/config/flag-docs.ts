@@ -22,8 +22,8 @@ export function flagDocs(): string {
     '## Flags without effect',
     inertByReason([...Object.values(current).flat(), ...ignored].map(([name, { effect }]) => [`--${name}`, effect])),
     '## Deprecated',
-    'These old names still work. The new name is the same without `experimental-`. If a feature gate has replaced ' +
-      'the flag, it is named in parentheses.',
+    'These old names still work. To update one, remove `experimental-` from it. If a feature gate follows it ' +
+      'in parentheses, use that gate instead.',
     renamed.map(oldName).join(', '),
     '## Removed',
     'Deployment tools still pass these flags. Only the values shown are supported.',
