@@ -11,7 +11,8 @@ const removed = <K extends FlagKind>(kind: K, initial: string, why: string): Fla
 
 const NO_V2 = 'the v2 API was removed'
 const NO_PROXY = 'the v2 proxy was removed; use the command grpc-proxy or gateway'
-const NO_DISCOVERY = 'v2 discovery was removed; drop the flag, and use --discovery-endpoints to create a cluster'
+const NO_DISCOVERY =
+  'v2 discovery was removed; a new cluster can use --discovery-endpoints, a running one needs neither'
 
 export const removedFlags = {
   'enable-v2': removed('bool', 'false', NO_V2),
