@@ -22,8 +22,16 @@ t.test('a member at rest', { skip: process.platform === 'linux' ? false : 'needs
   const { pid, endpoint } = await workbench.start('quorate')
   const client = workbench.own(new GrpcClient(endpoint))
   const emptyBytes = anonymousBytes(pid)
-  for (let i = 0; i < 300; i++) await client.call('KV/Put', { key: `k${i}`, value: Buffer.alloc(200_000, i) })
-  t.ok(anonymousBytes(pid) > emptyBytes + 30 * MIB, 'has grown in a burst')
+  const grownMib = (): number => (anonymousBytes(pid) - emptyBytes) / MIB
+  const patience = { timeoutMs: 120_000, detail: () => `${grownMib()} MiB more` }
+
+  // A member also gives memory back during a burst, so the burst goes on until the member has grown.
+  let puts = 0
+  const grows = async (): Promise<boolean> => {
+    await client.call('KV/Put', { key: `k${puts}`, value: Buffer.alloc(200_000, puts) })
+    return ++puts >= 300 && grownMib() > 30
+  }
+  await waitFor('growth in a burst', grows, { ...patience, intervalMs: 0 })
 
   let perSecond = 0
   const sleeps = async (): Promise<boolean> => {
@@ -32,7 +40,6 @@ t.test('a member at rest', { skip: process.platform === 'linux' ? false : 'needs
     return (perSecond = (wakeUpsOf(pid) - before) / 2) <= WAKE_UPS_MAX
   }
   await waitFor('few wake-ups', sleeps, { timeoutMs: 60_000, detail: () => `${perSecond} a second` })
-  const grownMib = (): number => (anonymousBytes(pid) - emptyBytes) / MIB
-  await waitFor('the memory', () => grownMib() < 10, { timeoutMs: 120_000, detail: () => `${grownMib()} MiB more` })
+  await waitFor('the memory', () => grownMib() < 10, patience)
   t.pass(`wakes up ${perSecond} times a second, and has ${grownMib().toFixed(0)} MiB more than at its start`)
 })
