@@ -118,6 +118,7 @@ export interface StatusResponse {
   raftAppliedIndex: string
   errors: string[]
   isLearner: boolean
+  storageVersion: string
 }
 
 interface ListedMember {

@@ -82,13 +82,12 @@ t.test('after an import the file is kept until member/etcd is removed, or the fl
 
 t.test('etcd, forced after a SIGKILL, keeps the last write of an idle member', { skip }, async (t) => {
   const member = (await new Workbench(t).makeCluster({ kind: 'quorate', size: 1 })).members[0]!
+  // A refresh after the writes would save the commit index too. A new member refreshes when it learns the cluster's
+  // version, and a restarted one has no reason to.
   await member.start({ extra: ['--quorate-etcd-database=1h'] })
-  // A refresh after the writes would save the commit index too.
-  await waitFor(
-    'the first refresh',
-    async () => (await ageOf(member)) !== undefined && existsSync(fileOf(member)),
-    PATIENCE,
-  )
+  await waitFor('the version', async () => Boolean((await member.status(10_000))?.storageVersion), PATIENCE)
+  await member.terminate()
+  await member.start({ extra: ['--quorate-etcd-database=1h'] })
   await put(member, 5)
   const index = Number((await member.status(10_000))!.raftIndex)
   const [walDir, snapDir] = [join(member.dataDir, 'member/wal'), join(member.dataDir, 'member/snap')]
