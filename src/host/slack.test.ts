@@ -26,12 +26,12 @@ function setUp(cores?: number) {
     slack.giveBack(Object.assign(now, change).held * MIB)
     return steps.splice(0).join()
   }
-  return { after, start: [after(), after(), after(), after()] }
+  return { now, after, start: Array.from({ length: 6 }, () => after()) }
 }
 
-t.test('collects once after the start and after a burst, and not for memory that is in use', async (t) => {
+t.test('collects after the start and once after a burst, and not for memory that is in use', async (t) => {
   const { after, start } = setUp()
-  t.same(start, ['trim', 'trim,shrink', 'trim', ''])
+  t.same(start, ['trim', 'trim,shrink', 'trim', 'shrink', 'trim', ''])
   t.same([after({ held: 100 }), after({ garbage: 3 })], ['', ''])
   t.same([after({ garbage: 6 }), after(), after(), after()], ['trim', 'trim,collect', 'trim', ''])
   t.same([after({ held: 0, garbage: 24, busy: 0.9 }), after()], ['', ''], 'a busy member keeps 24 MiB')
@@ -46,9 +46,18 @@ t.test('under load it returns freed blocks, and leaves the garbage for the next 
   t.same([after({ busy: 0 }), after()], ['trim', 'trim,shrink'])
 })
 
-t.test('growth that no collection frees costs only one', async (t) => {
+t.test('growth that no collection frees costs only two', async (t) => {
   const { after } = setUp()
-  t.same([after({ runtime: 50 }), after(), after(), after(), after()], ['trim', 'trim,collect', 'trim', '', ''])
+  t.same([after({ runtime: 50 }), after(), after()], ['trim', 'trim,collect', 'trim'])
+  t.same([after(), after({ busy: 0.2 }), after({ busy: 0 }), after()], ['shrink', 'trim', '', ''])
+})
+
+t.test('the garbage of work just after a collection goes once the member is idle', async (t) => {
+  const { now, after } = setUp()
+  t.same([after({ garbage: 6 }), after()], ['trim', 'trim,collect'])
+  t.same([after({ garbage: 50, busy: 0.3 }), after(), after()], ['trim', '', ''], 'not while the work goes on')
+  t.same([after({ busy: 0 }), after(), after()], ['shrink', 'trim', ''])
+  t.equal(now.garbage + now.freed, 0)
 })
 
 t.test('under a CPU limit it collects only at rest', async (t) => {

@@ -14,8 +14,8 @@ const SHRINK_GROWTH = 4
 const LOADED_GROWTH = 6
 /** A member is under load while its thread is busy for more than this part of its time. */
 const BUSY_PART_MAX = 1 / 2
-/** The same under a CPU limit below one core, where a collection stops the member until it has new quota. */
-const THROTTLED_BUSY_PART_MAX = 1 / 32
+/** A member is idle while its thread is busy for at most this part of its time. */
+const IDLE_PART_MAX = 1 / 32
 
 type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 'startCollection'>
 
@@ -27,15 +27,19 @@ export class Slack {
   /** What the holders had at that collection. What they have dropped since is new garbage. */
   #heldBytes = 0
   #state: 'lean' | 'grown' | 'collected' = 'lean'
+  /** `#leastBytes` has risen, perhaps by the garbage of work that followed the collection. */
+  #hasRisen = false
 
   constructor(heap: Parts, cores = Infinity) {
     this.#heap = heap
-    this.#busyPartMax = cores < 1 ? THROTTLED_BUSY_PART_MAX : BUSY_PART_MAX
+    // Under a CPU limit below one core, a collection stops the member until it has new quota.
+    this.#busyPartMax = cores < 1 ? IDLE_PART_MAX : BUSY_PART_MAX
   }
 
   /**
    * Called every `UNUSED_MS`. At rest, the first call that finds growth waits for the caches to age, the second
-   * collects, and the third returns the buffers that other threads have freed meanwhile.
+   * collects, and the third returns the buffers that other threads have freed meanwhile. Growth that is still
+   * there gets one more collection, once the member is idle.
    */
   giveBack(heldBytes: number): void {
     const heap = this.#heap
@@ -46,14 +50,27 @@ export class Slack {
       if (this.#growth(heldBytes) > LOADED_GROWTH) heap.trim()
       return
     }
+    if (state !== 'collected' && this.#hasRisen && busyPart <= IDLE_PART_MAX) {
+      this.#hasRisen = false
+      return this.#collect(heldBytes, true)
+    }
     if (state !== 'collected' && this.#growth(heldBytes) <= 1) return
     heap.trim()
-    if (state === 'collected') this.#leastBytes = heap.residentBytes() - Math.max(heldBytes, this.#heldBytes)
+    if (state === 'collected') {
+      const mostHeldBytes = Math.max(heldBytes, this.#heldBytes)
+      if (this.#growth(mostHeldBytes) > 1) this.#hasRisen = true
+      this.#leastBytes = heap.residentBytes() - mostHeldBytes
+    }
     const growth = this.#growth(heldBytes)
     if (growth <= 1 || busyPart > this.#busyPartMax) return
-    this.#state = state === 'grown' ? 'collected' : 'grown'
+    if (state === 'grown') this.#collect(heldBytes, growth > SHRINK_GROWTH)
+    else this.#state = 'grown'
+  }
+
+  #collect(heldBytes: number, shrinks: boolean): void {
+    this.#state = 'collected'
     this.#heldBytes = heldBytes
-    if (state === 'grown') heap.startCollection(growth > SHRINK_GROWTH)
+    this.#heap.startCollection(shrinks)
   }
 
   /** Returns the growth as a multiple of that which is worth a collection. */
