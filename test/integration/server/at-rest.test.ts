@@ -27,9 +27,10 @@ t.test('a member at rest', { skip: process.platform === 'linux' ? false : 'needs
 
   // A member also gives memory back during a burst, so the burst goes on until the member has grown.
   let puts = 0
+  const put = () => client.call('KV/Put', { key: `k${++puts}`, value: Buffer.alloc(200_000, puts) })
   const grows = async (): Promise<boolean> => {
-    await client.call('KV/Put', { key: `k${puts}`, value: Buffer.alloc(200_000, puts) })
-    return ++puts >= 300 && grownMib() > 30
+    await Promise.all(Array.from({ length: 20 }, put))
+    return puts >= 300 && grownMib() > 30
   }
   await waitFor('growth in a burst', grows, { ...patience, intervalMs: 0 })
 
