@@ -37,6 +37,7 @@ const TIMEOUTS = ['--dial-timeout=25s', '--command-timeout=25s']
 /** Maximum time by which the server may end a call before the client's deadline. */
 const DEADLINE_SLACK_MS = 100
 const RETRY_PAUSE_MS = 200
+const MEMBER_CHANGE = /^(Cluster\/Member|member )(add|remove|update|promote)/i
 
 export class Operator {
   readonly cluster: Cluster
@@ -44,6 +45,7 @@ export class Operator {
   readonly #version: EtcdctlVersion
   readonly #saved: Map<string, string>
   #firstGrantMs: number | undefined
+  #hasRepeated = false
 
   constructor(cluster: Cluster, version: EtcdctlVersion = '3.5', saved = new Map<string, string>()) {
     this.cluster = cluster
@@ -69,6 +71,8 @@ export class Operator {
     let result: CommandResult
     for (;;) {
       result = await etcdctl(this.#endpoints(at), words, { version: this.#version })
+      const isUnanswered = !line.includes('--command-timeout') && /^Error: .*deadline exceeded/m.test(result.stderr)
+      if (isUnanswered && this.#repeatsLost(line)) continue
       if (whileShown?.test(result.stdout + result.stderr) !== true || performance.now() > deadline) break
       await delay(RETRY_PAUSE_MS)
     }
@@ -93,7 +97,9 @@ export class Operator {
       const { timeoutMs = HANG_MS } = callOptions
       const startedMs = performance.now()
       const found = await this.member(at).client.attempt(method, request, { ...callOptions, timeoutMs })
-      const outcome = performance.now() - startedMs >= timeoutMs - DEADLINE_SLACK_MS ? endedByDeadline(found) : found
+      const isLate = performance.now() - startedMs >= timeoutMs - DEADLINE_SLACK_MS
+      if (isLate && callOptions.timeoutMs === undefined && this.#repeatsLost(method)) continue
+      const outcome = isLate ? endedByDeadline(found) : found
       const shown = outcome.ok ? 'answered' : `${status[outcome.failure.code]}: ${outcome.failure.details}`
       if (whileShown?.test(shown) === true && performance.now() < deadline) {
         await delay(RETRY_PAUSE_MS)
@@ -150,6 +156,17 @@ export class Operator {
     const value = this.#saved.get(name)
     if (value === undefined) throw new Error(`nothing was saved as ${name}`)
     return value
+  }
+
+  /**
+   * Raft may drop a proposal, and etcd then never answers a change of members. That silence is no result to compare
+   * with, so etcd gets one such request again. quorate must answer the first time.
+   */
+  #repeatsLost(request: string): boolean {
+    if (this.cluster.options.kind !== 'reference' || this.#hasRepeated || !MEMBER_CHANGE.test(request)) return false
+    console.log(`# note: etcd did not answer ${request}, and was asked again`)
+    this.#hasRepeated = true
+    return true
   }
 
   #record(title: string, observation: Observation): Observation {
