@@ -23,8 +23,14 @@ const loosePatterns = [
   selector,
   message: 'Write a regular expression in place, or use matches, rejects or throws of test/support/unit/match.ts.',
 }))
+/** A limit of a test's own fails on a busy machine. It cannot extend the runner's either. 0 means no limit. */
+const timeLimits = [
+  `${tap('setTimeout')}:not([arguments.0.value=0])`,
+  `${tap('test')} > ObjectExpression > Property[key.name='timeout']:not([value.value=0])`,
+].map((selector) => ({ selector, message: 'Set no time limit: the runner ends a file that hangs.' }))
 const everywhere = [
   ...loosePatterns,
+  ...timeLimits,
   {
     selector: "MethodDefinition[kind=/^[gs]et$/][key.type='PrivateIdentifier']",
     message: 'V8 calls its runtime for each use of a private accessor. Write a method.',

@@ -20,8 +20,6 @@ interface Sample {
   readonly yaml: string
 }
 
-t.setTimeout(5 * 60_000)
-
 const samples = readFileSync(join(import.meta.dirname, '../../src/kubernetes/testdata/samples.jsonl'), 'utf8')
   .trim()
   .split('\n')

@@ -15,8 +15,6 @@ import { quickClock } from '#support/env.js'
 import { simCatalogues } from '../support/sim-catalogues.js'
 import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 
-t.setTimeout(10 * 60_000)
-
 const APPLIED = { index: index(77), term: term(2) }
 
 /** Returns a member that was stopped when it had just begun to compact three of four values away. */

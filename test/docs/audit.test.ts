@@ -4,8 +4,6 @@ import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { HEALTHY, Machine, missingMachines } from './machine.js'
 
-t.setTimeout(5 * 60_000)
-
 const start = example('docs/operating/audit.md', 'quorate --quorate-audit-output')
 const search = example('docs/operating/audit.md', 'etcdctl put')
 const printed = example('docs/operating/audit.md', '2026-')

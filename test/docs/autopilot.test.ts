@@ -8,8 +8,6 @@ import { example } from './examples.js'
 
 const start = example('docs/operating/autopilot.md', 'etcd --name=a')
 
-t.setTimeout(60_000)
-
 t.test('members with one command line bootstrap a cluster once all are up', async (t) => {
   const workbench = new Workbench(t)
   const directory = workbench.directory()

@@ -8,9 +8,6 @@ import { HEALTHY, type Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
 import { matchesShown } from './shown-output.js'
 
-// Servers of several machines start while other tests run.
-t.setTimeout(10 * 60_000)
-
 const install = example('docs/operating/backup.md', 'install -m 644')
 const byHand = example('docs/operating/backup.md', 'quorate backup run')
 const toFile = example('docs/operating/backup.md', 'quorate backup restore')

@@ -7,8 +7,6 @@ import { example } from './examples.js'
 import { HEALTHY, Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
 
-t.setTimeout(20 * 60_000)
-
 const unit = example('docs/operating/hosts.md', 'useradd')
 const create = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 ')
 const start = example('docs/operating/hosts.md', 'systemctl enable')

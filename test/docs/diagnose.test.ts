@@ -6,8 +6,6 @@ import { example } from './examples.js'
 import { Machine, missingMachines } from './machine.js'
 import { isShown, matchesShown } from './shown-output.js'
 
-t.setTimeout(5 * 60_000)
-
 const limits = example('docs/operating/diagnose.md', 'events:')
 const RATES = /[\d.]+(?= calls)|(?<=^ +)[\d.]+(?= {2})/gm
 const SETUP = `until quorate health >/dev/null 2>&1; do sleep 0.2; done

@@ -8,9 +8,6 @@ import { example } from './examples.js'
 import { changeable, HEALTHY, Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
 
-// Servers of several machines start while other tests run.
-t.setTimeout(10 * 60_000)
-
 const clone = example('README.md', 'npm ci && npm start')
 const putAndGet = example('README.md', 'node bin/quorate.js put')
 const backup = example('README.md', 'node bin/quorate.js backup')

@@ -7,9 +7,6 @@ import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { changeable, HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 
-// Servers of several machines start while other tests run.
-t.setTimeout(10 * 60_000)
-
 const compaction = example('docs/operating/space.md', 'etcd --auto-compaction-mode')
 const restore = example('docs/operating/snapshots.md', 'quorate snapshot restore')
 const scraping = example('docs/operating/monitoring.md', 'scrape_configs:')

@@ -6,8 +6,6 @@ import { HEALTHY, Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
 import { matchesShown } from './shown-output.js'
 
-t.setTimeout(10 * 60_000)
-
 const unit = example('docs/operating/hosts.md', 'useradd')
 const certificates = example('docs/operating/hosts.md', 'quorate cert create m1=10.0.0.1 ')
 const start = example('docs/operating/hosts.md', 'systemctl enable')

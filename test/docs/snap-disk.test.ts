@@ -5,8 +5,6 @@ import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { HEALTHY, Machine, missingMachines } from './machine.js'
 
-t.setTimeout(5 * 60_000)
-
 const procedure = example('docs/operating/migration.md', 'disk=$(realpath')
 const skip = missingMachines('etcd 3.5', 'etcdctl 3.5', 'curl')
 const MIB = 1024 * 1024

@@ -6,8 +6,6 @@ import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 
-t.setTimeout(10 * 60_000)
-
 const procedure = example('docs/operating/space.md', 'etcdctl alarm list')
 const skip = missingMachines('etcdctl', 'curl')
 const MIB = 1024 * 1024

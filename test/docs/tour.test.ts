@@ -7,8 +7,6 @@ import { example } from './examples.js'
 import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 import { isShown, matchesShown } from './shown-output.js'
 
-t.setTimeout(10 * 60_000)
-
 const STATE = '/run/terminal'
 
 /** Returns a function that runs scripts with the directory, variables and functions that the earlier ones left. */

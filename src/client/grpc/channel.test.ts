@@ -19,7 +19,7 @@ async function silentServer(t: Test, scheme: string): Promise<[GrpcChannel, Prom
 
 const closeOf = (socket: Socket): Promise<unknown> => new Promise((resolve) => socket.once('close', resolve).resume())
 
-t.test('closes a socket that connects after the channel was closed', { timeout: 60_000 }, async (t) => {
+t.test('closes a socket that connects after the channel was closed', async (t) => {
   const [channel, accepted] = await silentServer(t, 'http')
   const onDial = (): void => void process.nextTick(() => channel.close())
   subscribe('net.client.socket', onDial)
@@ -28,7 +28,7 @@ t.test('closes a socket that connects after the channel was closed', { timeout: 
   await t.resolves(closeOf(await accepted))
 })
 
-t.test('closes a socket whose handshake is under way', { timeout: 60_000 }, async (t) => {
+t.test('closes a socket whose handshake is under way', async (t) => {
   const [channel, accepted] = await silentServer(t, 'https')
   channel.connect()
   const socket = await accepted
@@ -37,7 +37,7 @@ t.test('closes a socket whose handshake is under way', { timeout: 60_000 }, asyn
   await t.resolves(closeOf(socket))
 })
 
-t.test('stays closed when it is asked for a connection', { timeout: 60_000 }, async (t) => {
+t.test('stays closed when it is asked for a connection', async (t) => {
   const [channel] = await silentServer(t, 'http')
   channel.close()
   t.equal(channel.connect(), false)

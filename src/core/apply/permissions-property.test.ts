@@ -223,8 +223,6 @@ function keysRead(outcome: ApplyOutcome): string[] {
   return found
 }
 
-t.setTimeout(15 * 60_000)
-
 t.test('no caller reads or writes a key without the right to it', async (t) => {
   let allowed = 0
   let denied = 0

@@ -19,7 +19,6 @@ import { type Origin, type Upstream, failure } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
-t.setTimeout(600_000)
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
 const RESPONSE_BYTES = PROXY_LIMITS.unreadBytes / 2

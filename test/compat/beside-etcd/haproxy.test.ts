@@ -13,8 +13,6 @@ import { waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { checkFails, checkPasses, replace, writeOnEach } from './replacing.js'
 
-t.setTimeout(5 * 60_000)
-
 const skip = missingReference('3.7') || missing('haproxy')
 
 interface Settings {

@@ -11,7 +11,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const KILLS = Number(process.env.KILLS ?? 3)
-t.setTimeout(KILLS * 2 * 60_000)
 
 const VERSIONS: readonly ReferenceVersion[] = ['3.5', '3.6', '3.7']
 const LOAD = { lanes: 4, valueBytes: 1000, timeoutMs: 20_000 }

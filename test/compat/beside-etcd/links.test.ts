@@ -11,8 +11,6 @@ import { Traffic } from '../../integration/upgrade/traffic.js'
 
 const WRITES_PER_STAGE = 20
 
-t.setTimeout(5 * 60_000)
-
 const startEtcd = (workbench: Workbench, version: ReferenceVersion): Promise<Cluster> => {
   const options = { kind: 'reference', version, size: 2 } as const
   if (version !== '3.7') return workbench.startCluster(options)

@@ -21,8 +21,6 @@ const FLAGS = ['--snapshot-count=500']
 const RENEWAL_PAUSE_MS = 100
 const RENEWAL_TIMEOUT_MS = 2_000
 
-t.setTimeout(10 * 60_000)
-
 /** Certificates name the users. */
 async function enableAuth({ client }: ClusterMember): Promise<void> {
   for (const name of ['root', 'client']) {

@@ -18,8 +18,6 @@ const FIRST_WRITES = 400
 const WRITE_PAUSE_MS = 20
 const TIMEOUT_MS = 60_000
 
-t.setTimeout(10 * 60_000)
-
 async function replaceAll(t: Test, cluster: Cluster, current: ClusterMember[], kind: ServerKind): Promise<void> {
   for (const old of [...current]) {
     const joining = await cluster.add(current.at(-1)!, current, true)

@@ -9,8 +9,6 @@ import { type ReferenceVersion, missingReference } from '../../support/reference
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const WRITES = 60
 const VERSIONS = (process.env.VERSIONS ?? '3.7,3.6,3.5').split(',') as ReferenceVersion[]
 

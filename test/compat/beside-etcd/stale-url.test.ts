@@ -12,8 +12,6 @@ import { Workbench } from '../../support/workbench.js'
 
 const LONG = { timeoutMs: 60_000, intervalMs: 200 }
 
-t.setTimeout(5 * 60_000)
-
 for (const [version, order] of [
   ['3.7', ['m3', 'm2']],
   ['3.5', ['m2', 'm3']],

@@ -10,8 +10,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { checkFails, checkPasses, replace, writeOnEach } from './replacing.js'
 
-t.setTimeout(5 * 60_000)
-
 const skip = missingReference('3.7') || missingOpenssl
 
 t.test('the check fails while members have a client certificate that the others refuse', { skip }, async (t) => {

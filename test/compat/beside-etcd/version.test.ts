@@ -8,8 +8,6 @@ import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const remove = async (by: ClusterMember, member: ClusterMember): Promise<void> => {
   const ID = await member.id()
   const removed = () => by.client.attempt('Cluster/MemberRemove', { ID })

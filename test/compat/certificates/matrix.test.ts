@@ -8,8 +8,6 @@ import t from 'tap'
 import { repositoryRoot } from '../../support/repository.js'
 import { ADMITTED_BY_OPENSSL, REFUSED, compareVerdicts } from './matrix.js'
 
-t.setTimeout(10 * 60_000)
-
 compareVerdicts(t, 'main cases')
 
 t.test('the manual lists every difference', async (t) => {

@@ -165,70 +165,66 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
     const servers = clients.filter(
       ({ name }) => dials === 'all cases' || main.includes(name) || name.includes('signed each other'),
     )
-    t.test(
-      `gives etcd's verdicts with trusted ${trust}${hasCycle ? ' and cycles' : ''}`,
-      { skip, timeout: 300_000 },
-      async (t) => {
-        const workbench = new Workbench(t)
-        const caFile = lab.path(`${trust}.pem`)
-        writeFileSync(caFile, lab.text('ca.crt') + clients.map(({ trusted }) => trusted[trust]).join(''))
-        t.equal(new TrustedCas([readFileSync(caFile)]).hasCycle, hasCycle)
-        const compare = (where: string, ours: readonly boolean[], theirs: readonly boolean[]): void => {
-          const cases = where.includes('dials') ? servers : clients
-          const isListed = (name: string, isAdmitted: boolean): boolean =>
-            isAdmitted ? trust === 'roots' && name in ADMITTED_BY_OPENSSL : trust === 'issuers' && name in REFUSED
-          const differing = cases.flatMap(({ name }, i) =>
-            ours[i] === theirs[i] || isListed(name, ours[i]!) ? [] : [`${name}: ${ours[i] ? 'admitted' : 'refused'}`],
-          )
-          t.same(differing, [], `${where}: etcd admits ${theirs.filter(Boolean).length} of ${cases.length}`)
-          const admitted = cases.filter((_, i) => theirs[i]).map(({ name }) => name)
-          t.same(
-            [...ADMITTED, ...REFUSED_BY_ALL].filter((name) => admitted.includes(name)),
-            ADMITTED,
-          )
-        }
+    t.test(`gives etcd's verdicts with trusted ${trust}${hasCycle ? ' and cycles' : ''}`, { skip }, async (t) => {
+      const workbench = new Workbench(t)
+      const caFile = lab.path(`${trust}.pem`)
+      writeFileSync(caFile, lab.text('ca.crt') + clients.map(({ trusted }) => trusted[trust]).join(''))
+      t.equal(new TrustedCas([readFileSync(caFile)]).hasCycle, hasCycle)
+      const compare = (where: string, ours: readonly boolean[], theirs: readonly boolean[]): void => {
+        const cases = where.includes('dials') ? servers : clients
+        const isListed = (name: string, isAdmitted: boolean): boolean =>
+          isAdmitted ? trust === 'roots' && name in ADMITTED_BY_OPENSSL : trust === 'issuers' && name in REFUSED
+        const differing = cases.flatMap(({ name }, i) =>
+          ours[i] === theirs[i] || isListed(name, ours[i]!) ? [] : [`${name}: ${ours[i] ? 'admitted' : 'refused'}`],
+        )
+        t.same(differing, [], `${where}: etcd admits ${theirs.filter(Boolean).length} of ${cases.length}`)
+        const admitted = cases.filter((_, i) => theirs[i]).map(({ name }) => name)
+        t.same(
+          [...ADMITTED, ...REFUSED_BY_ALL].filter((name) => admitted.includes(name)),
+          ADMITTED,
+        )
+      }
 
-        const programs = [QUORATE, [mustFindTool('etcd', '3.7')]]
-        const [clientPort, peerPort] = [await freePort(), await freePort()]
-        const [clientUrl, peerUrl] = [`https://127.0.0.1:${clientPort}`, `https://127.0.0.1:${peerPort}`]
-        const member = (program: readonly string[], peers: readonly string[]): string[] => [
-          ...[...program, `--data-dir=${workbench.directory()}`, '--unsafe-no-fsync', ...QUICK_START],
-          ...[...tlsFlags(lab, '', caFile), ...tlsFlags(lab, 'peer-', caFile)],
-          ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
-          ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
-          `--initial-cluster=${[`default=${peerUrl}`, ...peers.map((url, i) => `m${i}=${url}`)].join(',')}`,
-        ]
-        const verdicts = new Map<string, boolean[][]>()
-        const note = (where: string, found: boolean[]) => verdicts.set(where, [...(verdicts.get(where) ?? []), found])
-        for (const program of programs) {
-          const [path, ...args] = member(program, [])
-          const server = workbench.spawn(path!, args)
-          await waitFor('the server is ready', () => server.stderr.includes(READY_LINE) || !server.running)
-          if (!server.running) throw new Error(server.stderr)
-          for (const [name, port] of Object.entries({ 'client port': clientPort, 'peer port': peerPort })) {
-            for (const version of ['TLSv1.3', 'TLSv1.2'] as const) {
-              const found: boolean[] = []
-              for (const one of clients) found.push(await responds(port, one, version))
-              note(`${name}, ${version}`, found)
-            }
+      const programs = [QUORATE, [mustFindTool('etcd', '3.7')]]
+      const [clientPort, peerPort] = [await freePort(), await freePort()]
+      const [clientUrl, peerUrl] = [`https://127.0.0.1:${clientPort}`, `https://127.0.0.1:${peerPort}`]
+      const member = (program: readonly string[], peers: readonly string[]): string[] => [
+        ...[...program, `--data-dir=${workbench.directory()}`, '--unsafe-no-fsync', ...QUICK_START],
+        ...[...tlsFlags(lab, '', caFile), ...tlsFlags(lab, 'peer-', caFile)],
+        ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
+        ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
+        `--initial-cluster=${[`default=${peerUrl}`, ...peers.map((url, i) => `m${i}=${url}`)].join(',')}`,
+      ]
+      const verdicts = new Map<string, boolean[][]>()
+      const note = (where: string, found: boolean[]) => verdicts.set(where, [...(verdicts.get(where) ?? []), found])
+      for (const program of programs) {
+        const [path, ...args] = member(program, [])
+        const server = workbench.spawn(path!, args)
+        await waitFor('the server is ready', () => server.stderr.includes(READY_LINE) || !server.running)
+        if (!server.running) throw new Error(server.stderr)
+        for (const [name, port] of Object.entries({ 'client port': clientPort, 'peer port': peerPort })) {
+          for (const version of ['TLSv1.3', 'TLSv1.2'] as const) {
+            const found: boolean[] = []
+            for (const one of clients) found.push(await responds(port, one, version))
+            note(`${name}, ${version}`, found)
           }
-          await server.kill()
-          note('a member dials', await dialedBy(servers, workbench, (urls) => member(program, urls), MEMBER_DIALS))
         }
-        for (const [where, [ours, theirs]] of verdicts) compare(where, ours!, theirs!)
+        await server.kill()
+        note('a member dials', await dialedBy(servers, workbench, (urls) => member(program, urls), MEMBER_DIALS))
+      }
+      for (const [where, [ours, theirs]] of verdicts) compare(where, ours!, theirs!)
 
-        if (hasCycle && dials === 'main cases') return
-        const command = (...words: string[]): Promise<boolean[]> =>
-          dialedBy(servers, workbench, (urls) => [
-            ...words,
-            `--endpoints=${urls.join(',')}`,
-            `--cacert=${caFile}`,
-            '--command-timeout=200s',
-          ])
-        const theirs = await command(mustFindTool('etcdctl', '3.7'), 'endpoint', 'health', '--dial-timeout=200s')
-        compare('a command dials by HTTPS', await command(...QUORATE, 'health'), theirs)
-        compare('the client dials', await dialedByClient(servers, readFileSync(caFile)), theirs)
-      },
-    )
+      if (hasCycle && dials === 'main cases') return
+      const command = (...words: string[]): Promise<boolean[]> =>
+        dialedBy(servers, workbench, (urls) => [
+          ...words,
+          `--endpoints=${urls.join(',')}`,
+          `--cacert=${caFile}`,
+          '--command-timeout=200s',
+        ])
+      const theirs = await command(mustFindTool('etcdctl', '3.7'), 'endpoint', 'health', '--dial-timeout=200s')
+      compare('a command dials by HTTPS', await command(...QUORATE, 'health'), theirs)
+      compare('the client dials', await dialedByClient(servers, readFileSync(caFile)), theirs)
+    })
   }
 }

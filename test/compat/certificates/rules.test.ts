@@ -10,8 +10,6 @@ import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { type Mutant, mutantOf } from './mutants.js'
 
-t.setTimeout(10 * 60_000)
-
 /** Rules that refuse some chains that Go admits. Each says so in rules.ts. */
 const STRICTER = ['no policy rules', 'form of times', 'form of URIs', 'form of domain constraints']
 const ADMITTED = 'admitted'

@@ -16,8 +16,6 @@ import { serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 /** Debian's own interpreter: others do not find its packages. */
 const PYTHON = '/usr/bin/python3'
 const noPython =

@@ -4,8 +4,6 @@ import t, { type Test } from 'tap'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(3 * 60_000)
-
 const open = async (t: Test, options: Partial<IOptions> = {}) => {
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate')

@@ -4,8 +4,6 @@ import { etcdctl, EtcdctlSession, type EtcdctlVersion } from '../../support/etcd
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(2 * 60_000)
-
 for (const version of ['3.4', '3.5'] as const satisfies readonly EtcdctlVersion[]) {
   const skip = missing(`etcdctl ${version}`)
 

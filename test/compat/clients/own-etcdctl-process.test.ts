@@ -15,13 +15,11 @@ import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing, mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(20 * 60_000)
-const LONG = { timeout: 10 * 60_000 }
-const ON_LINUX = { ...LONG, skip: process.platform !== 'linux' && 'it needs Linux' }
-const ON_X64 = { ...LONG, skip: ON_LINUX.skip || (process.arch !== 'x64' && 'it needs x64') }
+const ON_LINUX = { skip: process.platform !== 'linux' && 'it needs Linux' }
+const ON_X64 = { skip: ON_LINUX.skip || (process.arch !== 'x64' && 'it needs x64') }
 const ISOLATED = ['unshare', '--map-root-user', '--mount', '--net'] as const
 const canIsolate = spawnSync(ISOLATED[0], [...ISOLATED.slice(1), 'ip', 'link', 'set', 'lo', 'up']).status === 0
-const IN_NAMESPACES = { ...LONG, skip: !canIsolate && 'it needs user namespaces, and ip' }
+const IN_NAMESPACES = { skip: !canIsolate && 'it needs user namespaces, and ip' }
 
 const workbench = new Workbench(t)
 const server = await workbench.start('reference', { flags: [...QUICK_START, '--bcrypt-cost=4', '--unsafe-no-fsync'] })
@@ -149,7 +147,7 @@ await t.test('shared and closed output', ON_LINUX, async (t) => {
   )
 })
 
-await t.test('a terminal', { ...LONG, skip: ON_LINUX.skip || missing('script') }, async (t) => {
+await t.test('a terminal', { skip: ON_LINUX.skip || missing('script') }, async (t) => {
   await compare(
     t,
     'settings stay as a pager leaves them',
@@ -219,7 +217,7 @@ END
 
 await t.test(
   'options for another Node.js do not stop the executable',
-  { ...LONG, skip: !ours.has('executable') && 'it needs the executable' },
+  { skip: !ours.has('executable') && 'it needs the executable' },
   async (t) => {
     await compare(
       t,
@@ -284,7 +282,7 @@ await t.test('names without a response delay neither a call nor the exit', IN_NA
   )
 })
 
-await t.test('empty and odd values of each global flag and variable', LONG, async (t) => {
+await t.test('empty and odd values of each global flag and variable', async (t) => {
   const thread = workbench.own(new ProgramThread('etcdctl'))
   const port = server.clientPort
   const at = `127.0.0.1:${port}`

@@ -17,7 +17,6 @@ import type { Server } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(15 * 60_000)
 const PATIENT = ['--dial-timeout=60s', '--command-timeout=60s']
 const ALL = { key: Buffer.of(0), range_end: Buffer.of(0) }
 

@@ -17,8 +17,6 @@ import type { Server } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
-
 const FORMATS = ['simple', 'json', 'fields', 'table', 'protobuf'].map((format) => `-w ${format}`)
 const WITH_HEX = [...FORMATS, '--hex', '--hex -w json', '--hex -w fields']
 const PATIENT = ['--dial-timeout=60s', '--command-timeout=60s']

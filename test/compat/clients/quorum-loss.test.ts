@@ -13,8 +13,6 @@ import { findTool, missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const KEY = 'watched'
 const PYTHON = '/usr/bin/python3'
 const GO_VERSIONS = ['3.5', '3.6', '3.7']

@@ -5,8 +5,6 @@ import { missing } from '../../support/repository.js'
 import type { ServerKind } from '../../support/server.js'
 import { type Mode, MODES, Site } from './site.js'
 
-t.setTimeout(3 * 60_000)
-
 for (const version of ['3.4', '3.5'] as const satisfies readonly EtcdctlVersion[]) {
   for (const mode of MODES) {
     t.test(`etcdctl ${version}, ${mode}: a session`, { skip: missing('openssl', `etcdctl ${version}`) }, async (t) => {

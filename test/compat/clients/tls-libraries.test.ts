@@ -11,8 +11,6 @@ import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { type Mode, MODES, Site } from './site.js'
 
-t.setTimeout(3 * 60_000)
-
 /** Debian's own interpreter: others do not find its packages. */
 const PYTHON = '/usr/bin/python3'
 const noPython =

@@ -7,8 +7,6 @@ import type { ServerKind } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Site } from './site.js'
 
-t.setTimeout(3 * 60_000)
-
 const skip = missing('openssl', 'curl', 'etcd')
 
 /** Exit codes of curl for a connection closed in the handshake, without a response, while sending, while receiving. */

@@ -11,8 +11,6 @@ import { missing } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
 import { framed, type Mode, MODES, Site } from './site.js'
 
-t.setTimeout(3 * 60_000)
-
 const GRPC_HEADERS = ['content-type: application/grpc', 'te: trailers']
 const PUT_PATH = '/etcdserverpb.KV/Put'
 

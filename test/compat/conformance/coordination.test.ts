@@ -10,7 +10,6 @@ import { QUICK_START } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(3 * 60_000)
 t.jobs = 3
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')

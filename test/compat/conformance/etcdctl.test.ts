@@ -18,8 +18,6 @@ import { topics } from './topics/index.js'
 
 const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.7']
 
-t.setTimeout(14 * 60_000)
-
 const statusOf = async ({ url }: Server): Promise<object> =>
   (await (await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' })).json()) as object
 

@@ -10,8 +10,6 @@ import type { RangeResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const ALL = { key: Buffer.from('\0'), range_end: Buffer.from('\0') }
 const pairsOf = async (client: GrpcClient): Promise<string[]> =>
   (await client.call<RangeResponse>('KV/Range', ALL)).kvs.map(({ key, value }) => `${key}=${value}`)

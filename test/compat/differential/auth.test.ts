@@ -24,8 +24,6 @@ const FLAGS = ['--unsafe-no-fsync', ...QUICK_START, '--bcrypt-cost=4']
 const USERS = ['root', 'ann', 'bob', 'nobody'] as const
 const ROLES = ['r1', 'r2', 'r3'] as const
 
-t.setTimeout(14 * 60_000)
-
 /** All have different first keys: Go sorts equal ones in an order that depends on their number. */
 const RANGES: readonly (readonly [key: string, end: string])[] = [
   ['a', 'c'],

@@ -32,8 +32,6 @@ const SHOWN_MAX = 40
 /** Fast elections, and no fsync: the histories need neither. */
 const FLAGS = ['--unsafe-no-fsync', ...QUICK_START]
 
-t.setTimeout(14 * 60_000)
-
 /** Starts a pair of fresh servers with a client each. */
 const openPair = async (workbench: Workbench) => {
   const { reference, subject } = await workbench.startBoth({ version: '3.7', flags: FLAGS })

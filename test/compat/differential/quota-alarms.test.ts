@@ -9,8 +9,6 @@ import { Workbench } from '../../support/workbench.js'
 
 const { NOSPACE } = etcdserverpb.AlarmType
 
-t.setTimeout(5 * 60_000)
-
 for (const kind of ['reference', 'quorate'] as const) {
   t.test(`${kind}: the two members with the smaller quota raise NOSPACE`, async (t) => {
     const cluster = await new Workbench(t).makeCluster({ kind, version: '3.7', size: 3, flags: STEADY_LEADER })

@@ -14,8 +14,6 @@ const TXN_OPS = 50
 const LEASES = 5
 const MARK_BYTES = 12
 
-t.setTimeout(10 * 60_000)
-
 const base64 = (bytes: Buffer | string): string => Buffer.from(bytes).toString('base64')
 
 /** Returns undefined when the quota is full. */

@@ -15,8 +15,6 @@ import { GrpcClient } from '../../support/grpc-client.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(3 * 60_000)
-
 const FAST = ['--bcrypt-cost=4', '--unsafe-no-fsync', ...QUICK_START]
 /** Auth revision after `root` was added, given a role, and authentication was enabled. */
 const AUTH_REVISION = 3

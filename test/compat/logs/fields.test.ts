@@ -13,8 +13,6 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { type LogCalls, etcdCalls, ownCalls } from './sources.js'
 
-t.setTimeout(10 * 60_000)
-
 const TABLE = join(repositoryRoot, 'test/compat/logs/testdata/etcd-3.7.json')
 /** Fields of etcd that quorate leaves out, by message. The manual lists them. */
 const LEFT_OUT: Readonly<Record<string, readonly string[]>> = {

@@ -10,8 +10,6 @@ import { missingReference } from '../../support/reference-etcd.js'
 import { mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const skip = missingReference('3.7')
 const ROTATED = '--enable-log-rotation'
 /** DIR stands for the working directory. */

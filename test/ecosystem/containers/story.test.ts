@@ -18,8 +18,6 @@ import { PLAIN, Project, type Service, TLS } from './project.js'
 import { trySetUps } from './set-ups.js'
 import { underWrites } from './writes.js'
 
-t.setTimeout(40 * 60_000)
-
 const one = example('docs/operating/containers.md', 'docker build')
 const three = example('docs/operating/containers.md', 'docker compose up')
 const tls = example('docs/operating/containers.md', 'docker compose run')

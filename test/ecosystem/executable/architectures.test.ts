@@ -15,9 +15,7 @@ import { ARCHITECTURES, archivesUnderTest } from './archives.js'
 import { BareSystem } from './bare-system.js'
 import { BareMember } from './member.js'
 
-const LONG = { timeout: 10 * 60_000 }
 const ROOT = '--user=root:secret'
-t.setTimeout(40 * 60_000)
 
 const shared = new Workbench(t)
 const archives = archivesUnderTest(shared)
@@ -36,7 +34,7 @@ const hashOf = async (bare: BareMember, ...flags: string[]): Promise<number> =>
 for (const [i, from] of systems.entries()) {
   const to = systems[1 - i]!
   for (const isEncrypted of [false, true]) {
-    t.test(`${isEncrypted ? 'encrypted' : 'plain'} data of ${from.arch} opens on ${to.arch}`, LONG, async (t) => {
+    t.test(`${isEncrypted ? 'encrypted' : 'plain'} data of ${from.arch} opens on ${to.arch}`, async (t) => {
       const bare = await BareMember.make(new Workbench(t))
       const keys = join(bare.directory, 'keys')
       writeFileSync(keys, `first: ${'ab'.repeat(32)}\n`, { mode: 0o600 })
@@ -63,7 +61,7 @@ for (const [i, from] of systems.entries()) {
     })
   }
 
-  t.test(`${from.arch} converts the LevelDB store that the first release wrote on x64`, LONG, async (t) => {
+  t.test(`${from.arch} converts the LevelDB store that the first release wrote on x64`, async (t) => {
     const bare = await BareMember.make(new Workbench(t))
     const { commit, stored } = RELEASES[0]!
     const sample = readFileSync(join(repositoryRoot, `test/integration/upgrade/testdata/data-${commit}.tar.br`))

@@ -26,8 +26,6 @@ import { LIBRARIES } from './bare-system.js'
 /** The manual states it. */
 const GLIBC_MINOR_MAX = 28
 
-t.setTimeout(20 * 60_000)
-
 const workbench = new Workbench(t)
 const archives = archivesUnderTest(workbench)
 

@@ -15,16 +15,13 @@ import { ARCHITECTURES, archivesUnderTest, ownArchitecture, version } from './ar
 import { BareSystem } from './bare-system.js'
 import { BareMember, PATIENT, START_TIMEOUT_MS } from './member.js'
 
-const LONG = { timeout: 10 * 60_000 }
-t.setTimeout(40 * 60_000)
-
 const shared = new Workbench(t)
 const archives = archivesUnderTest(shared)
 
 for (const arch of ARCHITECTURES) {
   const system = new BareSystem(shared, archives, arch)
 
-  t.test(`${arch}: named etcd it serves, with a status page, logins by JWT, and commands`, LONG, async (t) => {
+  t.test(`${arch}: named etcd it serves, with a status page, logins by JWT, and commands`, async (t) => {
     const bare = await BareMember.make(new Workbench(t))
     const { member, directory } = bare
     const secret = join(directory, 'secret')
@@ -58,7 +55,7 @@ for (const arch of ARCHITECTURES) {
     matches(t, await system.run(['verify', '--data-dir', member.dataDir], mounts), { code: 0 })
   })
 
-  t.test(`${arch}: it reads a configuration file, and creates its own certificates`, LONG, async (t) => {
+  t.test(`${arch}: it reads a configuration file, and creates its own certificates`, async (t) => {
     const workbench = new Workbench(t)
     const [directory, { client, peer }] = [workbench.directory(), await freeAddress()]
     const [file, url] = [join(directory, 'etcd.yaml'), `https://127.0.0.1:${client}`]
@@ -77,7 +74,7 @@ for (const arch of ARCHITECTURES) {
 
 const system = new BareSystem(shared, archives, ownArchitecture)
 
-t.test('each command loads', LONG, async (t) => {
+t.test('each command loads', async (t) => {
   const commands = [...(await system.run(['--help'])).stdout.matchAll(/^ {2}([a-z][a-z-]+) {3,}[A-Z]/gm)]
   t.ok(commands.length >= 19)
   for (const [, name] of commands)
@@ -85,7 +82,7 @@ t.test('each command loads', LONG, async (t) => {
   matches(t, await system.run(['version']), { code: 0, stdout: containing(version) })
 })
 
-t.test('it keeps compiled code where the unit of systemd says', LONG, async (t) => {
+t.test('it keeps compiled code where the unit of systemd says', async (t) => {
   const cache = shared.directory()
   for (const start of ['first', 'second']) {
     const result = await system.run(['--version'], { writable: [cache], env: { XDG_CACHE_HOME: cache } })
@@ -94,6 +91,6 @@ t.test('it keeps compiled code where the unit of systemd says', LONG, async (t) 
   }
 })
 
-t.test('without /proc it needs a temporary directory, and says so', LONG, async (t) => {
+t.test('without /proc it needs a temporary directory, and says so', async (t) => {
   matches(t, await system.run(['--version'], { withoutProc: true }), { code: 1, stderr: /Mount \/proc; set TMPDIR/ })
 })

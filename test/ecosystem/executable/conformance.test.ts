@@ -28,15 +28,13 @@ const statusOf = (member: ClusterMember): Promise<StatusResponse> =>
   waitFor(`the status of ${member.name}`, () => member.status())
 const termOf = async (cluster: Cluster): Promise<number> => Number((await statusOf(await cluster.leader())).raftTerm)
 
-t.setTimeout(25 * 60_000)
-
 const shared = new Workbench(t)
 const system = new BareSystem(shared, archivesUnderTest(shared), ownArchitecture)
 const lab = shared.own(new CertificateLab())
 const { flags: tlsFlags = [], ...secure } = secured(lab, { size: 3 })
 for (const { name, steps, flags = [], isForOneMember = false } of topics) {
   if (isForOneMember || !name.includes(process.env['TOPIC'] ?? '')) continue
-  t.test(name, { timeout: 5 * 60_000 }, async (t) => {
+  t.test(name, async (t) => {
     const workbench = new Workbench(t)
     const options = { ...secure, flags: [...tlsFlags, ...FLAGS, ...flags] }
     const directory = workbench.directory()

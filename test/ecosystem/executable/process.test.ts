@@ -15,9 +15,6 @@ import { ARCHITECTURES, archivesUnderTest, ownArchitecture, unpack } from './arc
 import { expectOutput } from '../../support/log-check.js'
 import { type Command } from '../../support/program.js'
 
-const LONG = { timeout: 10 * 60_000 }
-t.setTimeout(40 * 60_000)
-
 const shared = new Workbench(t)
 const archives = archivesUnderTest(shared)
 
@@ -38,7 +35,7 @@ for (const arch of ARCHITECTURES) {
     ? [etcd]
     : [mustFindTool(`qemu-${machine}-static`), '-L', `/usr/${machine}-linux-gnu`, etcd]
 
-  t.test(`${arch}: NODE_OPTIONS runs no code`, LONG, async (t) => {
+  t.test(`${arch}: NODE_OPTIONS runs no code`, async (t) => {
     const [script, mark] = [join(directory, 'my agent.cjs'), join(directory, 'ran')]
     writeFileSync(script, `require('fs').writeFileSync(${JSON.stringify(mark)}, '')`)
     const forms = [`--require "${script}"`, `-r "${script}" "--import=${script}" --inspect=127.0.0.1:0`]
@@ -54,7 +51,7 @@ for (const arch of ARCHITECTURES) {
     }
   })
 
-  t.test(`${arch}: nohup keeps its effect`, LONG, async (t) => {
+  t.test(`${arch}: nohup keeps its effect`, async (t) => {
     const member = await start(t, ['nohup', ...program])
     member.signal('SIGHUP')
     t.equal(await put(member), 200)
@@ -64,7 +61,7 @@ for (const arch of ARCHITECTURES) {
   if (!isOwn) continue
   testOnAHost(t, program)
 
-  t.test('NODE_OPTIONS still raises the heap limit, beside an option that is dropped', LONG, async (t) => {
+  t.test('NODE_OPTIONS still raises the heap limit, beside an option that is dropped', async (t) => {
     // The lines of Node.js' report.
     expectOutput(t, /^([ {}]|$|Writing Node|Node\.js report)/)
     const NODE_OPTIONS = `-r /missing --max-old-space-size=9000 --report-on-signal --report-signal=SIGTRAP --report-filename=stdout`
@@ -77,7 +74,7 @@ for (const arch of ARCHITECTURES) {
 
   t.test(
     'without memory that is writable and executable it serves, and warns',
-    { ...LONG, skip: missingDenial() },
+    { skip: missingDenial() },
     async (t) => {
       const member = await start(t, ['python3', '-c', DENY, etcd])
       t.equal(await put(member), 200)

@@ -13,8 +13,6 @@ import { Machine } from './machine.js'
 import { Network } from './network.js'
 import { executableUnderTest } from './software.js'
 
-t.setTimeout(20 * 60_000)
-
 const DATA = '/var/lib/etcd/default'
 const SET_UPS = ['systemd', 'configuration file'] as const
 const examples = examplesOf('docs/operating/lost-majority.md', 'sh')

@@ -17,8 +17,6 @@ import { Machine } from './machine.js'
 import { Network } from './network.js'
 import { unitState } from './software.js'
 
-t.setTimeout(20 * 60_000)
-
 const MANUAL = {
   install: example('docs/getting-started.md', 'sha256sum'),
   installUnit: example('docs/operating/hosts.md', 'useradd'),

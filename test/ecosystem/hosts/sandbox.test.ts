@@ -50,8 +50,6 @@ function listedSettings(): string[] {
   return [...section.matchAll(/^\| `([^`]+)`/gm)].map(([, line]) => line!)
 }
 
-t.setTimeout(30 * 60_000)
-
 const listed = listedSettings()
 const workbench = new Workbench(t)
 const executable = executableUnderTest(workbench)

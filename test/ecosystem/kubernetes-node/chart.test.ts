@@ -15,7 +15,6 @@ import { Release, startWriting } from './release.js'
 /** Address of the node, where its pods find the object storage. */
 const STORAGE = 'https://10.0.0.11:5000'
 
-t.setTimeout(30 * 60_000)
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
 await node.addVolumes(20)

@@ -37,7 +37,6 @@ spec:
     - metadata: { name: data }
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 8Gi } } }`
 
-t.setTimeout(30 * 60_000)
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
 

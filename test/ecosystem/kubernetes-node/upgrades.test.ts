@@ -23,7 +23,6 @@ const SECRETS_RELEASE = '4626e09'
 const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 const ROLLOUT = ['--timeout=240s']
 
-t.setTimeout(30 * 60_000)
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
 await node.addVolumes(10)

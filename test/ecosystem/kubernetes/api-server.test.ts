@@ -19,8 +19,6 @@ const COUNT = 40
 /** Increase of the revision by the restore, so that earlier watches are below it. */
 const BUMP = 1_000_000
 
-t.setTimeout(5 * 60_000)
-
 const nameOf = (i: number): string => `map-${String(i).padStart(2, '0')}`
 
 /** Retries when the outcome is unknown: the object may exist then. */

@@ -21,8 +21,6 @@ interface Rendered {
 /** Kinds of operators, which a new API server does not know. */
 const FOREIGN = /^(?:cert-manager\.io|monitoring\.coreos\.com)\//
 
-t.setTimeout(3 * 60_000)
-
 t.test(
   'the API server of Kubernetes accepts all that the chart renders',
   { skip: missing('helm', 'openssl') },

@@ -23,8 +23,6 @@ interface StatefulSet {
   }
 }
 
-t.setTimeout(10 * 60_000)
-
 t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

@@ -12,7 +12,6 @@ import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { ControlPlane, missingControlPlane } from './control-plane.js'
 
-t.setTimeout(20 * 60_000)
 const PATIENT = { timeoutMs: 240_000, intervalMs: 250 }
 const WRITERS = 4
 const ENCRYPTION = {

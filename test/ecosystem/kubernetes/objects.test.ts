@@ -40,8 +40,6 @@ const LEASE = `{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name
 /** The API server's own records, which it does not serve. */
 const INTERNAL = /^\/registry\/(ranges|masterleases|peerserverleases)\//
 
-t.setTimeout(10 * 60_000)
-
 const documentsOf = (text: string): unknown[] =>
   parseAllDocuments(text, { intAsBigInt: true }).map((document) => document.toJS() as unknown)
 

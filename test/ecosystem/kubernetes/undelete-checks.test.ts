@@ -50,8 +50,6 @@ interface Item {
   readonly metadata: { readonly name: string; readonly uid: string }
 }
 
-t.setTimeout(15 * 60_000)
-
 t.test('undelete tells the truth', { skip: missingControlPlane }, async (t) => {
   const workbench = new Workbench(t)
   const encryption = join(workbench.directory(), 'encryption')

@@ -69,8 +69,6 @@ interface Item {
   readonly status?: { readonly phase?: string }
 }
 
-t.setTimeout(15 * 60_000)
-
 t.test('a deleted namespace is whole a minute after undelete', { skip: missingControlPlane }, async (t) => {
   const workbench = new Workbench(t)
   // A compaction would take the history that the test replays.

@@ -43,8 +43,6 @@ const TYPES: Readonly<Record<string, string>> = {
 /** A setting, which never changes. */
 const CONSTANT = new Set(['etcd_server_quota_backend_bytes'])
 
-t.setTimeout(10 * 60_000)
-
 t.test("etcd's alert rules and dashboard show load, a lost member and a lost quorum", async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({

@@ -14,8 +14,6 @@ const NAME = 'patroni'
 const PASSWORD = 'of-patroni'
 const WATCHED_MS = 6_000
 
-t.setTimeout(5 * 60_000)
-
 t.test('a primary stays primary when its token and its leases are gone', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

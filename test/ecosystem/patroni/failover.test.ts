@@ -11,8 +11,6 @@ import { PatroniNode, TTL_S } from './node.js'
 /** Timeout for steps that take Patroni and PostgreSQL some seconds on an idle machine. */
 const PATIENCE = { timeoutMs: 60_000, intervalMs: 200 }
 
-t.setTimeout(10 * 60_000)
-
 t.test(
   'PostgreSQL keeps its primary when etcd loses its leader, and gets a new one when the primary is lost',
   async (t) => {

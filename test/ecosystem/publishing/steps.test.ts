@@ -17,9 +17,6 @@ import { Engine } from '../containers/engine.js'
 import { ARCHITECTURES, archiveName, version } from '../executable/archives.js'
 import { PackageRegistry, startImageRegistry } from './registries.js'
 
-const LONG = { timeout: 20 * 60_000 }
-t.setTimeout(50 * 60_000)
-
 const workbench = new Workbench(t)
 const lab = workbench.own(new CertificateLab())
 const files = workbench.directory()
@@ -57,7 +54,7 @@ function saveStandIn(architecture: string): void {
   execFileSync('tar', ['-cf', join(files, `images/${architecture}.tar`), ...readdirSync(cwd)], { cwd })
 }
 
-await t.test('check wants the tag of this commit and version, a clean clone and a date', LONG, async (t) => {
+await t.test('check wants the tag of this commit and version, a clean clone and a date', async (t) => {
   const clone = workbench.directory()
   mkdirSync(join(clone, 'scripts'))
   for (const path of [RELEASE, 'package.json']) copyFileSync(join(repositoryRoot, path), join(clone, path))
@@ -80,13 +77,13 @@ await t.test('check wants the tag of this commit and version, a clean clone and 
   matches(t, await check(), { code: 0 })
 })
 
-await t.test('no registry has a default', LONG, async (t) => {
+await t.test('no registry has a default', async (t) => {
   for (const step of ['publish-image', 'publish-chart', 'publish-packages']) {
     matches(t, await run(RELEASE, [step], isolated), { code: 1, stderr: /^release: set \w+_REGISTRY\n$/ }, step)
   }
 })
 
-await t.test('build writes all files with their checksums', LONG, async (t) => {
+await t.test('build writes all files with their checksums', async (t) => {
   const SOURCE_URL = 'https://git.example/team/quorate'
   await must(RELEASE, ['build'], { ...downloading, RELEASE_DIR: files, IMAGE_REGISTRY: imageRegistry, SOURCE_URL })
   for (const name of ['quorate', 'quorate-client']) {
@@ -101,7 +98,7 @@ await t.test('build writes all files with their checksums', LONG, async (t) => {
   t.equal(await must('sha256sum', ['--check', 'SHA256SUMS'], isolated, files), names.map((n) => `${n}: OK\n`).join(''))
 })
 
-await t.test('docs/getting-started.md installs the package beside etcd', LONG, async (t) => {
+await t.test('docs/getting-started.md installs the package beside etcd', async (t) => {
   const [prefix, other] = [workbench.directory(), workbench.directory()]
   const etcd = join(prefix, 'bin/etcd')
   mkdirSync(join(prefix, 'bin'))
@@ -115,7 +112,7 @@ await t.test('docs/getting-started.md installs the package beside etcd', LONG, a
   t.equal(readFileSync(etcd, 'utf8'), 'the old etcd')
 })
 
-await t.test('publish-packages sends both packages, and continues after a failure', LONG, async (t) => {
+await t.test('publish-packages sends both packages, and continues after a failure', async (t) => {
   const registry = workbench.own(new PackageRegistry())
   const url = await registry.open()
   writeFileSync(join(home, '.npmrc'), `${url.slice('http:'.length)}:_authToken=test\nupdate-notifier=false\n`)
@@ -130,13 +127,13 @@ await t.test('publish-packages sends both packages, and continues after a failur
   }
 })
 
-await t.test('publish-chart pushes a chart that names the published image', LONG, async (t) => {
+await t.test('publish-chart pushes a chart that names the published image', async (t) => {
   await must(RELEASE, ['publish-chart'], { ...isolated, IMAGE_REGISTRY: imageRegistry })
   const args = ['template', 'etcd', `oci://${imageRegistry}/charts/quorate`, '--version', version]
   t.match(await must(mustFindTool('helm'), args, isolated), containing(`${imageRegistry}/quorate:${version}`))
 })
 
-await t.test('image builds and tries the image; publish-image gives both architectures one name', LONG, async (t) => {
+await t.test('image builds and tries the image; publish-image gives both architectures one name', async (t) => {
   const engine = await Engine.open(workbench)
   engine.provideBaseImages()
   const plugins = join(home, '.docker/cli-plugins')

@@ -14,8 +14,6 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
-t.setTimeout(10 * 60_000)
-
 const KEYS = 100
 
 const put = async (client: GrpcClient, key: string, value: string, lease = '0'): Promise<number> => {

@@ -9,8 +9,6 @@ import { relayTo } from '../embed/relay.js'
 import { AUTH_FLAGS, Operator, enableUsers } from '../inspect/support.js'
 import { Archivers } from './archivers.js'
 
-t.setTimeout(5 * 60_000)
-
 t.test('saves a snapshot with authentication, and logs in again at a cluster with a shorter log', async (t) => {
   const workbench = new Workbench(t)
   const start = () => workbench.start('reference', { flags: AUTH_FLAGS })

@@ -8,8 +8,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
-t.setTimeout(3 * 60_000)
-
 t.test('learns the current members from the previous ones', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ size: 1 })

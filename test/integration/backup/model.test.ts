@@ -39,7 +39,6 @@ const FLIPS = 25
 /** Time within which a running archiver sees a change, even on a busy machine. */
 const NOTICED_MS = 30_000
 
-t.setTimeout(5 * 60_000 + SECONDS * 1000)
 t.jobs = 2
 
 const run = promisify(execFile)

@@ -22,8 +22,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
-t.setTimeout(5 * 60_000)
-
 const HOUR_MS = 3_600_000
 const WRITES = 20
 const workbench = new Workbench(t)

@@ -11,8 +11,6 @@ import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 import { readState } from './state.js'
 
-t.setTimeout(3 * 60_000)
-
 const put = async ({ url }: Server, key: string): Promise<unknown> =>
   (await fetch(`${url}/v3/kv/put`, { method: 'POST', body: JSON.stringify({ key: btoa(key) }) })).json()
 

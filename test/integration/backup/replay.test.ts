@@ -22,8 +22,6 @@ import { Archivers } from './archivers.js'
 import { Model } from './model.js'
 import { ModelTraffic } from './traffic.js'
 
-t.setTimeout(5 * 60_000)
-
 const workbench = new Workbench(t)
 const verify = (from: string, ...flags: string[]) =>
   frequentCommand(workbench, ['backup', 'verify', `--from=${from}`, ...flags])

@@ -41,8 +41,6 @@ const REFUSALS: Readonly<Record<'text' | 'head', Readonly<Record<string, Refusal
   },
 }
 
-t.setTimeout(5 * 60_000)
-
 t.test('a store is trusted by its issuing CA alone, with and without a proxy', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

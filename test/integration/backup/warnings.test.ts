@@ -12,7 +12,6 @@ import { onTerminal } from '../../support/terminal.js'
 import { Workbench } from '../../support/workbench.js'
 import { Operator } from '../inspect/support.js'
 
-t.setTimeout(5 * 60_000)
 const workbench = new Workbench(t)
 const operator = new Operator(workbench, (await workbench.start('quorate')).endpoint)
 const client = await operator.connect()

@@ -15,8 +15,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { DAY_MS, Pki, ecKey } from './pki.js'
 
-t.setTimeout(10 * 60_000)
-
 const workbench = new Workbench(t)
 
 const daysLeft = ({ validTo }: X509Certificate): number => Math.round((Date.parse(validTo) - Date.now()) / DAY_MS)

@@ -7,7 +7,6 @@ import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
 import { missing, mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
 const workbench = new Workbench(t)
 const threads = new Map(['quorate', 'etcdctl', 'etcdutl'].map((name) => [name, workbench.own(new ProgramThread(name))]))
 const run = async (name: string, ...args: string[]): Promise<string> => (await threads.get(name)!.run({ args })).stdout

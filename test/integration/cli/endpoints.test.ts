@@ -18,8 +18,6 @@ const { KVService, MaintenanceService, PutRequest, StatusRequest } = etcdserverp
 /** A command that waited for a dead endpoint would outlast the test. */
 const PATIENT = ['--dial-timeout=1h', '--command-timeout=1h']
 
-t.setTimeout(5 * 60_000)
-
 t.test('commands do not wait for endpoints that refuse or are silent', async (t) => {
   const workbench = new Workbench(t)
   const etcd = workbench.own(await startEtcd())

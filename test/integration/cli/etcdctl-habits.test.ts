@@ -4,7 +4,6 @@ import { matches } from '#support/match.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
 const workbench = new Workbench(t)
 const { endpoint } = await workbench.start('quorate')
 const run = (line: string, env: Record<string, string> = {}) =>

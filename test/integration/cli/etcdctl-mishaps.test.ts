@@ -6,7 +6,6 @@ import { Workbench } from '../../support/workbench.js'
 import { relayTo } from '../embed/relay.js'
 import { Operator } from '../inspect/support.js'
 
-t.setTimeout(5 * 60_000)
 const workbench = new Workbench(t)
 const server = await workbench.start('quorate', { flags: ['--bcrypt-cost=4'] })
 const operator = new Operator(workbench, server.endpoint)

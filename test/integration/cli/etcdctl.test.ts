@@ -11,7 +11,6 @@ import { missing } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
 const workbench = new Workbench(t)
 const cluster = await workbench.startCluster({ size: 3, flags: ['--bcrypt-cost=4'] })
 const env = {

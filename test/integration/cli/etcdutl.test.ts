@@ -9,7 +9,6 @@ import { linkNamed } from '../../support/own-etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
 const workbench = new Workbench(t)
 const link = linkNamed(workbench, 'etcdutl')
 const etcdutl = (...args: string[]) => quorateCommand(workbench, args, {}, [process.execPath, link])

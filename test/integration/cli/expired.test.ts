@@ -13,8 +13,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Pki } from './pki.js'
 
-t.setTimeout(10 * 60_000)
-
 const END = '2020-01-02T03:04:05Z'
 const workbench = new Workbench(t)
 const pki = new Pki(workbench)

@@ -18,8 +18,6 @@ import { Workbench } from '../../support/workbench.js'
 import { Archivers } from '../backup/archivers.js'
 import { logged, startProxy } from '../proxy/support.js'
 
-t.setTimeout(5 * 60_000)
-
 const user = { name: 'root', password: 'open-sesame' }
 const USER = `--user=${user.name}:${user.password}`
 const ignore = (): void => undefined

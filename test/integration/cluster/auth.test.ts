@@ -8,8 +8,6 @@ import { waitFor } from '../../support/wait.js'
 import { freePort } from '../../support/ports.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const MISSED_WRITES = 400
 const WRITES_AT_ONCE = 20
 const FLAGS = ['--bcrypt-cost=4', '--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']

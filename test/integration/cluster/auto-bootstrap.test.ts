@@ -10,8 +10,6 @@ import { secured, startSecureCluster } from '../../support/secure-cluster.js'
 import { waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const AUTO = '--initial-cluster-state=auto'
 
 const makeCluster = async (t: Test, size: number): Promise<Cluster> => {

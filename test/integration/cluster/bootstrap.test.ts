@@ -5,8 +5,6 @@ import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { HANG_MS, waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 /** Prepares members that all get the same flags. */
 const makeCluster = async (t: Test, size: number, ...flags: string[]): Promise<Cluster> => {
   const cluster = await new Workbench(t).makeCluster({ size, flags })

@@ -21,7 +21,6 @@ const WRITES = 600
 const WRITES_IN_PAUSE = 2500
 const KEYS = 500
 
-t.setTimeout(10 * 60_000)
 t.jobs = 3
 
 /** Writes puts, deletes and a compaction; returns the last revision. */

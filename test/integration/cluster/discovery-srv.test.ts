@@ -13,8 +13,6 @@ import { READY_LINE, type ServerKind, serverCommand } from '../../support/server
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const DOMAIN = 'quorate.test'
 const MIXED = 'mixed.test'
 const SECURE = 'secure.test'

@@ -24,7 +24,6 @@ const PUT = { ...KEY, value: Buffer.from('v') }
 const OWN_STORE = { serializable: true }
 const WRITES = 10
 
-t.setTimeout(10 * 60_000)
 // Most of the time is spent waiting for elections and for the server's limit of a request.
 t.jobs = SIZES.length
 

@@ -10,8 +10,6 @@ import { freePort } from '../../support/ports.js'
 import { HANG_MS, waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const FLAGS = [...STEADY_LEADER, '--snapshot-count=10', '--snapshot-catchup-entries=2']
 const PATIENT = { timeoutMs: HANG_MS }
 const TUNNEL_LINE = 'speaks only HTTP/1.1; using a slower tunnel'

@@ -19,8 +19,6 @@ const AS_PROCESS_ONE = ['--pid', '--fork', '--kill-child', '--mount-proc']
 const PATIENT = ['--dial-timeout=20s', '--command-timeout=60s']
 const noNamespace = spawnSync('unshare', [...AS_PROCESS_ONE, 'true']).status !== 0 && 'needs unshare --pid, as root'
 
-t.setTimeout(5 * 60_000)
-
 t.test('with TLS and authentication, whether or not a variable names the CA', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

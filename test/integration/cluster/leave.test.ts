@@ -14,8 +14,6 @@ import { startSecureCluster } from '../../support/secure-cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 /** The defaults are for a machine without other load. */
 const LEAVE = ['leave', '--dial-timeout=10s', '--command-timeout=60s']
 

@@ -7,8 +7,6 @@ import type { KeyValue, RangeResponse } from '../../support/messages.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const LOCK = 'v3lockpb.Lock/Lock'
 

@@ -13,7 +13,6 @@ import { subjectKind } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
 t.jobs = 2
 
 const run = promisify(execFile)

@@ -11,8 +11,6 @@ import { Workbench } from '../../support/workbench.js'
 
 type Three = [ClusterMember, ClusterMember, ClusterMember]
 
-t.setTimeout(5 * 60_000)
-
 t.test(
   'a member that no peer can dial follows, gets a snapshot and leads, with TLS',
   { skip: missingOpenssl },

@@ -5,8 +5,6 @@ import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(2 * 60_000)
-
 const KEY = { key: Buffer.from('k') }
 const CALLS: readonly (readonly [string, object])[] = [
   ['Maintenance/Status', {}],

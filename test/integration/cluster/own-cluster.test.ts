@@ -10,7 +10,6 @@ import type { MemberListResponse, RangeResponse } from '../../support/messages.j
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
 // The tests mostly wait for the members' own timers.
 t.jobs = 3
 

@@ -21,7 +21,6 @@ const REQUIRE_LEADER = { metadata: { hasleader: 'true' } } as const
 /** Longer than the server's own limit of 11 s, for calls that have none on real etcd. */
 const LONG_ENOUGH = { timeoutMs: 13_000 }
 
-t.setTimeout(10 * 60_000)
 // Most of the time is spent waiting for the servers' timeouts.
 t.jobs = 2
 

@@ -18,7 +18,6 @@ const ALL = 'm1,m2,m3'
 /** Changes of members are refused until all have been connected for five seconds. */
 const UNHEALTHY = /unhealthy cluster/
 
-t.setTimeout(10 * 60_000)
 // Most of the time is spent waiting for elections and for connections to age.
 t.jobs = CLIENTS.length
 

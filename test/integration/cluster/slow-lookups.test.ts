@@ -7,8 +7,6 @@ import { READY_LINE, serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const HOSTS = { 'm0.quorate.test': '127.0.0.10', 'm1.quorate.test': '127.0.0.11' }
 const RESOLVER = 'search silent.test\noptions ndots:5 timeout:3\n'
 const urlOf = (i: number): string => `http://m${i}.quorate.test:2380`

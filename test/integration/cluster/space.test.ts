@@ -11,8 +11,6 @@ const VALUE_BYTES = 100_000
 const FLAGS = [`--quota-backend-bytes=${QUOTA_BYTES}`]
 const FULL = /database space exceeded/
 
-t.setTimeout(5 * 60_000)
-
 interface Alarms {
   readonly alarms: readonly { readonly memberID: string; readonly alarm: string }[]
 }

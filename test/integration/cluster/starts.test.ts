@@ -14,7 +14,6 @@ const UNHEALTHY = /unhealthy cluster/
 const MISMATCH = 'cluster ID mismatch'
 const REMOVED = 'the member has been permanently removed from the cluster'
 
-t.setTimeout(10 * 60_000)
 // Much of the time is spent waiting for connections to age.
 t.jobs = 3
 

@@ -13,7 +13,6 @@ import { startSecureCluster } from '../../support/secure-cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
 t.jobs = 2
 
 /** The defaults are for a machine without other load. A member that is down takes the whole dial timeout. */

@@ -14,8 +14,6 @@ import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const PATIENT = ['--dial-timeout=10s', '--command-timeout=60s']
 /** The member may or may not have noticed the stall by then. */
 const CAUSE = '(it lacks \\d+ entr|disk stalled: )'

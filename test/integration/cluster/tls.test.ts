@@ -6,8 +6,6 @@ import type { RangeResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(4 * 60_000)
-
 const value = Buffer.from('v')
 
 /** Writes through one member, and reads linearizably through another. */

@@ -11,8 +11,6 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const NO_TUNNEL = 'the URL speaks only HTTP/1.1, as a reverse proxy does, and the tunnel through it failed: '
 
 interface Line {

@@ -20,7 +20,6 @@ import { connectOn } from './hand-client.js'
 import { relayAt, relayTo } from './relay.js'
 
 const timeoutMs = HANG_MS
-t.setTimeout(5 * 60_000)
 
 const skipNames = missingOpenssl || (process.platform !== 'linux' && 'only Linux has 127.0.0.2')
 t.test('each address behind a name is tried, and TLS verifies the name', { skip: skipNames }, async (t) => {

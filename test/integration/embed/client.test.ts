@@ -8,7 +8,6 @@ import { everyday } from './everyday.js'
 import { sharedState } from './shared-state.js'
 import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.js'
 
-t.setTimeout(10 * 60_000)
 t.jobs = SUBJECTS.length
 for (const [name, open, skip] of SUBJECTS) {
   t.test(name, { skip, buffered: true }, async (t) => {

@@ -45,7 +45,6 @@ t.test('reports connections and failed attempts', async (t) => {
   await etcd.close()
 })
 
-t.setTimeout(5 * 60_000)
 t.test('a hook runs around each call', async (t) => {
   const etcd = await startEtcd()
   const calls: string[] = []

@@ -34,7 +34,6 @@ const streamsOf = async (t: Test, client: EtcdClient, root: EtcdClient) => {
   }
 }
 
-t.setTimeout(300_000)
 for (const [name, server, skip] of SERVERS) {
   t.test(name, { skip }, async (t) => {
     const workbench = new Workbench(t)

@@ -19,8 +19,6 @@ import { connectOn } from './hand-client.js'
 import { type Relay, relayTo } from './relay.js'
 import { eventsOf } from './subjects.js'
 
-t.setTimeout(5 * 60_000)
-
 type End = (stream: ServerHttp2Stream, status: (code: number) => void) => void
 
 const WAYS: Readonly<Record<string, End>> = {

@@ -24,8 +24,6 @@ import { relayTo } from './relay.js'
 const timeoutMs = HANG_MS
 const APP = { name: 'app', password: 'a' }
 
-t.setTimeout(300_000)
-
 t.test('a client with certificate files survives a reset at every stage', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

@@ -30,7 +30,6 @@ const whileTicking = async (clock: HandClock, work: Promise<unknown>): Promise<v
   await done
 }
 
-t.setTimeout(10 * 60_000)
 for (const kind of ['quorate', 'reference'] as const) {
   t.test(kind, { skip: kind === 'reference' && missingReference('3.7') }, async (t) => {
     const workbench = new Workbench(t)

@@ -15,8 +15,6 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { filesIn, keysFlag, secretLedger } from './secrets.js'
 
-t.setTimeout(10 * 60_000)
-
 const workbench = new Workbench(t)
 const [secrets, directory] = [secretLedger(), workbench.directory()]
 const flag = keysFlag(directory, 'first')

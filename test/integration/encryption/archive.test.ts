@@ -12,8 +12,6 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
 
-t.setTimeout(10 * 60_000)
-
 const workbench = new Workbench(t)
 const run = (...args: string[]): Promise<CommandResult> => quorateCommand(workbench, args)
 const [secrets, directory] = [secretLedger(), workbench.directory()]

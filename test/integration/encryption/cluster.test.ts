@@ -9,8 +9,6 @@ import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
 
-t.setTimeout(10 * 60_000)
-
 const flags = ['--snapshot-count=50', '--snapshot-catchup-entries=10']
 
 t.test('a wrong key is refused, while corruption is healed', async (t) => {

@@ -11,8 +11,6 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { SECRET, filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
 
-t.setTimeout(10 * 60_000)
-
 const flags = ['--snapshot-count=50', '--backend-batch-interval=20ms']
 const KILLS = Number(process.env.QUORATE_ENCRYPTION_KILLS ?? 2)
 

@@ -8,7 +8,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Operator } from './support.js'
 
-t.setTimeout(5 * 60_000)
 const PATIENT = { timeoutMs: 60_000 }
 const HOSTILE = '\x1b]0;x\x07\x1b[2J\u202e\r'
 

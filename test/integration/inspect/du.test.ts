@@ -10,8 +10,6 @@ import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, type Du, Operator, type UsageRow, enableUsers, fill } from './support.js'
 
-t.setTimeout(5 * 60_000)
-
 /** Writes the same history to any server. */
 async function writeHistory(client: EtcdClient): Promise<void> {
   const random = seededRandom()

@@ -8,7 +8,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.js'
 
-t.setTimeout(5 * 60_000)
 const REFUSED = { code: 'RESOURCE_EXHAUSTED', message: /limit "tenant" exceeded/ }
 
 function limitsFlag(workbench: Workbench, text: string): string {

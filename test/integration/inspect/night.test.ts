@@ -9,7 +9,6 @@ import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.js'
 
-t.setTimeout(5 * 60_000)
 const PATIENT = { intervalMs: 200 }
 const PODS = 300
 const WRITERS = 32

@@ -13,7 +13,6 @@ import { Workbench } from '../../support/workbench.js'
 import { Operator, fill } from './support.js'
 import { PACKAGE } from '../../support/program.js'
 
-t.setTimeout(10 * 60_000)
 const PATIENT = { timeoutMs: 60_000 }
 const [MAP, SECRET] = ['/registry/configmaps/shop/settings', '/registry/secrets/shop/login']
 

@@ -3,7 +3,6 @@ import t from 'tap'
 import { Workbench } from '../../support/workbench.js'
 import { Operator } from './support.js'
 
-t.setTimeout(5 * 60_000)
 export const workbench = new Workbench(t)
 export const server = await workbench.start('quorate')
 export const operator = new Operator(workbench, server.endpoint)

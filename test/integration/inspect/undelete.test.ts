@@ -10,7 +10,6 @@ import { Archivers } from '../backup/archivers.js'
 import { relayTo } from '../embed/relay.js'
 import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.js'
 
-t.setTimeout(5 * 60_000)
 const workbench = new Workbench(t)
 const server = await workbench.start('quorate')
 const operator = new Operator(workbench, server.endpoint)

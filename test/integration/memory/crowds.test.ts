@@ -35,12 +35,10 @@ const TRANSIENT = ['proposals', 'large_reads', 'send_queues', 'partial_requests'
 const LIMIT_BYTES = 256 * MIB
 const timeout = 1_200_000
 
-t.setTimeout(timeout)
-
 for (const [store, table] of Object.entries({ filled: ON_FILLED_STORE, empty: ON_EMPTY_STORE })) {
   const group = new MemoryGroup(LIMIT_BYTES)
   const skip = !group.isEnforced && 'no cgroup with a memory limit can be made (it takes Linux, and root)'
-  await t.test(`crowds stay within the limit and the ledger: ${store} store`, { skip, timeout }, async (t) => {
+  await t.test(`crowds stay within the limit and the ledger: ${store} store`, { skip }, async (t) => {
     const workbench = new Workbench()
     t.teardown(() => workbench.close().finally(() => group.close()))
     const [path, args] = group.command(...programWith([]))

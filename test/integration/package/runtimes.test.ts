@@ -40,7 +40,6 @@ const RUNTIMES = {
   deno: ['run', '--allow-all', '--cached-only', '--no-lock', '--node-modules-dir=manual'],
 }
 
-t.setTimeout(120_000)
 for (const [name, args] of Object.entries(RUNTIMES)) {
   for (const hasTls of [false, true]) {
     const skip = missing(name) || (hasTls && missingOpenssl)

@@ -6,7 +6,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Caller, PATIENT, b, logged, revisionsUntil, startProxy } from './support.js'
 
-t.setTimeout(300_000)
 const SHARING = 'etcd_grpc_proxy_watchers_coalescing_total'
 const HITS = 'etcd_grpc_proxy_cache_hits_total'
 const SERIALIZABLE = { serializable: true }

@@ -11,8 +11,6 @@ import { startProxy } from './support.js'
 const KEPT = 2048
 const BATCH = 128
 
-t.setTimeout(300_000)
-
 t.test('the proxy closes the longest idle connections beyond 32 MiB', async (t) => {
   const workbench = new Workbench(t)
   const { endpoint } = await startProxy(workbench, `127.0.0.1:${await freePort()}`)

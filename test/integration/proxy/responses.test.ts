@@ -9,7 +9,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Caller, PATIENT, b, logged, spawnProxy, startProxy } from './support.js'
 
-t.setTimeout(300_000)
 const skip = missingReference('3.7')
 const KINDS = ['quorate', 'reference'] as const
 const ALL = { key: b('\0'), range_end: b('\0') }

@@ -6,7 +6,6 @@ import { missingReference } from '../../support/reference-etcd.js'
 import { Workbench } from '../../support/workbench.js'
 import { Caller, b, startProxy } from './support.js'
 
-t.setTimeout(300_000)
 const STREAMS = 'grpc_server_started_total\\{.*"Watch".*\\}'
 const COUNT = 2000
 

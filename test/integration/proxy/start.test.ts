@@ -12,8 +12,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Caller, PATIENT, logged, spawnProxy, startProxy } from './support.js'
 
-t.setTimeout(300_000)
-
 t.test('TLS is checked on both sides', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

@@ -13,8 +13,6 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { waitFor } from '../../support/wait.js'
 import { type StartOptions, Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const SMALL = '--quorate-audit-buffer-bytes=131072'
 /** A binary key that makes a line of 3 KiB. */
 const LONG = '\x01'.repeat(1024)

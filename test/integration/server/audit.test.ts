@@ -15,8 +15,6 @@ import { missing } from '../../support/repository.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const SECRET = 'SECRETsecret'
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const value = bytes(SECRET)

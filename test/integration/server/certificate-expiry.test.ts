@@ -8,8 +8,6 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 t.test('reports each certificate and CA once, and follows replaced files', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())

@@ -8,8 +8,6 @@ import { cleanEnvironment } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(3 * 60_000)
-
 /** Prints whether V8 took the code of the server. */
 const SPY = `const vm = require('vm')
 vm.Script = class extends vm.Script {

@@ -14,7 +14,6 @@ import { Workbench } from '../../support/workbench.js'
 const UMASK = 0o022
 
 process.umask(UMASK)
-t.setTimeout(3 * 60_000)
 
 const pathsIn = (dataDir: string): string[] =>
   (readdirSync(join(dataDir, 'member'), { recursive: true }) as string[]).map((name) => join(dataDir, 'member', name))

@@ -6,8 +6,6 @@ import t from 'tap'
 import { PROGRAM } from '../../support/program.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const OTHER = 4242
 /** Root without its capabilities is an ordinary user, who can still read this checkout. */
 const DROP = ['--bounding-set=-all', '--inh-caps=-all']

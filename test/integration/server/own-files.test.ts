@@ -16,8 +16,6 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { stampOf } from '../encryption/secrets.js'
 
-t.setTimeout(5 * 60_000)
-
 const fs = nodeFileSystem()
 const SEGMENT = segmentName(0, 0)
 /** Root without its capabilities is an ordinary user, who can still read this checkout. */

@@ -18,8 +18,6 @@ import { READY_LINE, serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
-
 /** Writes a data directory as etcd leaves it. */
 async function etcdDirectory(
   workbench: Workbench,

@@ -10,7 +10,6 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
 const skip = missingOpenssl
 
 const serving = (lab: CertificateLab, name: string): string[] => [

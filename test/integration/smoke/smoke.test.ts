@@ -12,8 +12,6 @@ import type { RangeResponse, WatchResponse } from '../../support/messages.js'
 import { Workbench } from '../../support/workbench.js'
 import { programWith } from '../../support/program.js'
 
-t.setTimeout(3 * 60_000)
-
 const SEEDS = 10
 const STEPS = 5000
 

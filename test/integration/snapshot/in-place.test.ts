@@ -9,8 +9,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { type Facts, factsOf } from './facts.js'
 
-t.setTimeout(5 * 60_000)
-
 const ETCD: StartFlags = { kind: 'reference', version: '3.7' }
 const QUORATE: StartFlags = { kind: 'quorate' }
 const needs = missing('etcd 3.7')

@@ -12,8 +12,6 @@ import { missing } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
-
 const PATIENCE = { timeoutMs: 30_000, intervalMs: 50 }
 const skip = missing('etcd 3.7')
 

@@ -11,8 +11,6 @@ import type { ServerKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { factsOf } from './facts.js'
 
-t.setTimeout(5 * 60_000)
-
 /** Creates members with the addresses of `old`, and their data if it is in `directory`. */
 const membersOn = async (workbench: Workbench, kind: ServerKind, directory: string, old: Cluster): Promise<Cluster> => {
   const addresses = old.members.map(({ address }) => address)

@@ -14,8 +14,6 @@ import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
 import { RELEASES } from '../upgrade/releases.js'
 import { SAMPLES_DIRECTORY, unpack } from '../upgrade/samples.js'
 
-t.setTimeout(5 * 60_000)
-
 /** Returns all rows of the store's LevelDB, whose files change when it is opened, and the store's other files. */
 const contentOf = async (dataDir: string): Promise<string[]> => {
   const directory = join(dataDir, 'member/store')

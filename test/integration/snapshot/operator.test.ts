@@ -15,8 +15,6 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { type Facts, factsOf } from './facts.js'
 
-t.setTimeout(5 * 60_000)
-
 const KEYS = 20
 const WRITES = 100
 const COMPACTED = 40

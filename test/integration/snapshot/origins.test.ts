@@ -16,8 +16,6 @@ import { mustFindTool } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
-
 const ETCDUTL: Command = [mustFindTool('etcdutl', '3.7')]
 const ETCDCTL_34: Command = [mustFindTool('etcdctl', '3.4')]
 const TOKEN = 'same'

@@ -12,8 +12,6 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
-
 const workbench = new Workbench(t)
 const member = (await workbench.startCluster({ size: 1 })).members[0]!
 const { dataDir, name, peerUrl } = member

@@ -25,8 +25,6 @@ import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { programWith } from '../../support/program.js'
 
-t.setTimeout(10 * 60_000)
-
 const KEYS = 400
 const LANES = 4
 /** Any but root. */

@@ -10,7 +10,6 @@ import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.js'
 import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, textsOf } from './support.js'
 
-t.setTimeout(15 * 60_000)
 const BINARY = Buffer.from('/odd/\xff\x00"&key=#%41', 'latin1')
 
 /** Submits the form of the keys with the keyboard. */

@@ -9,8 +9,6 @@ import { Workbench } from '../../support/workbench.js'
 import { Operator } from '../inspect/support.js'
 import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, settled, textsOf } from './support.js'
 
-t.setTimeout(10 * 60_000)
-
 /** Returns a protobuf field of bytes, below 16 KiB. */
 function field(number: number, ...parts: readonly (string | Buffer)[]): Buffer {
   const body = Buffer.concat(parts.map((part) => Buffer.from(part)))

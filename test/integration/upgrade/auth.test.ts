@@ -11,8 +11,6 @@ import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
 import { RELEASES } from './releases.js'
 
-t.setTimeout(5 * 60_000)
-
 const addUser = async ({ client }: ClusterMember, name: string): Promise<string> => {
   const outcome = await client.attempt('Auth/UserAdd', { name, password: name })
   return outcome.ok ? 'ok' : outcome.failure.message

@@ -11,8 +11,6 @@ import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
 import { PROGRAM } from '../../support/program.js'
 
-t.setTimeout(5 * 60_000)
-
 /** The last release with these readings. */
 const COMMIT = 'e527203'
 const skip = cannotBuild(COMMIT)

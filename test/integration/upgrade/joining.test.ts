@@ -11,8 +11,6 @@ import { buildRelease, cannotBuild } from './build-release.js'
 
 const RELEASE = 'aa2450f'
 
-t.setTimeout(10 * 60_000)
-
 t.test(`waits while a member of ${RELEASE} leads`, { skip: cannotBuild(RELEASE) }, async (t) => {
   const workbench = new Workbench(t)
   const released = buildRelease(RELEASE, workbench.directory())

@@ -12,8 +12,6 @@ import { buildRelease, cannotBuild } from './build-release.js'
 const COMMIT = 'aa2450f'
 const CHECK_MS = 1000
 
-t.setTimeout(5 * 60_000)
-
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const put = (key: string) => ({ request_put: { key: bytes(key), value: bytes('v') } })
 

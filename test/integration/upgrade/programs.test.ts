@@ -91,7 +91,6 @@ const methodsOf = (types: ReadonlyMap<string, string>): string[] =>
     .flatMap((text) => text.match(/^export interface (?:EtcdClient|AuthApi|ClusterApi)\b[^]*?^\}/gm) ?? [])
     .flatMap((text) => [...text.matchAll(/^ {4}(\w+)[(<]/gm)].map(([, name]) => name!))
 
-t.setTimeout(600_000)
 for (const [i, { commit }] of RELEASES.entries()) {
   // The first release was only a server.
   const skip = cannotBuild(commit)

@@ -5,5 +5,4 @@ import t from 'tap'
 import { testBeside } from './mixed-clusters.js'
 import { RELEASES } from './releases.js'
 
-t.setTimeout(RELEASES.length * 5 * 60_000)
 for (const release of RELEASES.slice(0, -1)) testBeside(t, release)

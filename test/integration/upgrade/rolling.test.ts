@@ -5,5 +5,4 @@ import t from 'tap'
 import { testBeside } from './mixed-clusters.js'
 import { RELEASES } from './releases.js'
 
-t.setTimeout(10 * 60_000)
 testBeside(t, RELEASES.at(-1)!)

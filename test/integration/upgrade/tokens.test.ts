@@ -10,8 +10,6 @@ import { buildRelease, cannotBuild } from './build-release.js'
 
 const RELEASE = '235b9f2'
 
-t.setTimeout(10 * 60_000)
-
 t.test(`a cluster of ${RELEASE} learns its token`, { skip: cannotBuild(RELEASE) }, async (t) => {
   const workbench = new Workbench(t)
   const released = buildRelease(RELEASE, workbench.directory())

@@ -62,8 +62,6 @@ const mutate = (random: SeededRandom, bytes: Buffer): Buffer => {
   return copy
 }
 
-t.setTimeout(10 * 60_000)
-
 t.test('mutated requests never harm the server', async (t) => {
   t.comment(`note: ${requests} requests, SEED=${seed}`)
   const random = seededRandom(seed)

@@ -6,7 +6,6 @@ import { fill, Operator, type Du } from '../../integration/inspect/support.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(10 * 60_000)
 const KEYS = 1_000_000
 const KINDS = ['pods', 'events', 'secrets', 'leases', 'configmaps']
 

@@ -2,5 +2,4 @@
 import t from 'tap'
 import { holdsMany } from '../../integration/embed/many-locks.js'
 
-t.setTimeout(600_000)
 t.test('one client holds 10,000 locks and 10,000 watches on a few streams', (t) => holdsMany(t, 10_000))

@@ -23,8 +23,6 @@ const keyOf = (i: number): Buffer => Buffer.from(`key/${i}/`.padEnd(4000, 'x'))
 const largeKeyOf = (i: number): Buffer => Buffer.from(`large/${i % 8}`)
 const LARGE = { key: Buffer.from('large/'), range_end: Buffer.from('large0') }
 
-t.setTimeout(600_000)
-
 await t.test('a member survives a full index, slow watchers and large requests at once', async (t) => {
   const workbench = new Workbench()
   const group = new MemoryGroup(LIMIT_BYTES)

@@ -20,8 +20,6 @@ const RESOURCE_EXHAUSTED = 8
 /** Long keys fill the index with few requests. */
 const keyOf = (i: number): Buffer => Buffer.from(`key/${i}/`.padEnd(4000, 'x'))
 
-t.setTimeout(180_000)
-
 await t.test('a full key index refuses new keys and nothing else', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')

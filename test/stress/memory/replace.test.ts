@@ -21,8 +21,6 @@ const LOADERS = 8
 const WRITE_RATE = 1e6
 const WAIT_MS = IS_FULL ? 600_000 : 120_000
 
-t.setTimeout(6 * WAIT_MS)
-
 const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace-${i % 100}/pod-${i}`)
 
 /** Overwrites or creates the keys from `first` on. Repeats the request after an election or an overload. */

@@ -20,38 +20,34 @@ function limitFileOf(pid: number): string {
 
 t.setTimeout(0)
 
-await t.test(
-  'a lowered limit refuses keys, and the remedy of that error works',
-  { skip, timeout: 900_000 },
-  async (t) => {
-    const workbench = new Workbench(t)
-    const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`]
-    const [program, args] = serverCommand('quorate')
-    const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-peer-urls=${peerUrl}`]
-    const member = workbench.spawn(...group.command(program, [...args, ...urls, `--data-dir=${workbench.directory()}`]))
-    const logs = (text: string) => waitFor(text, () => member.stderr.includes(text), { detail: () => member.stderr })
-    const resize = async (mib: number): Promise<void> => {
-      writeFileSync(limitFileOf(member.pid), String(mib * MIB))
-      await logs(`"limit":"${mib}MiB"`)
+await t.test('a lowered limit refuses keys, and the remedy of that error works', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`]
+  const [program, args] = serverCommand('quorate')
+  const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-peer-urls=${peerUrl}`]
+  const member = workbench.spawn(...group.command(program, [...args, ...urls, `--data-dir=${workbench.directory()}`]))
+  const logs = (text: string) => waitFor(text, () => member.stderr.includes(text), { detail: () => member.stderr })
+  const resize = async (mib: number): Promise<void> => {
+    writeFileSync(limitFileOf(member.pid), String(mib * MIB))
+    await logs(`"limit":"${mib}MiB"`)
+  }
+  let keys = 0
+  /** Returns the error that comes before there are `keysMax` long keys. */
+  const fill = async (keysMax: number): Promise<string | undefined> => {
+    for (; keys < keysMax; keys += 100) {
+      const success = Array.from({ length: 100 }, (_, i) => ({
+        request_put: { key: btoa(`${keys + i}/`.padEnd(4000)) },
+      }))
+      const response = await fetch(`${url}/v3/kv/txn`, { method: 'POST', body: JSON.stringify({ success }) })
+      const text = await response.text()
+      if (!response.ok) return text
     }
-    let keys = 0
-    /** Returns the error that comes before there are `keysMax` long keys. */
-    const fill = async (keysMax: number): Promise<string | undefined> => {
-      for (; keys < keysMax; keys += 100) {
-        const success = Array.from({ length: 100 }, (_, i) => ({
-          request_put: { key: btoa(`${keys + i}/`.padEnd(4000)) },
-        }))
-        const response = await fetch(`${url}/v3/kv/txn`, { method: 'POST', body: JSON.stringify({ success }) })
-        const text = await response.text()
-        if (!response.ok) return text
-      }
-      return undefined
-    }
-    await logs('serving client traffic')
-    await resize(256)
-    t.match(await fill(60_000), /no memory for new keys.*raise the memory limit of the member's container/)
-    await resize(512)
-    t.equal(await fill(keys + 5000), undefined)
-  },
-)
+    return undefined
+  }
+  await logs('serving client traffic')
+  await resize(256)
+  t.match(await fill(60_000), /no memory for new keys.*raise the memory limit of the member's container/)
+  await resize(512)
+  t.equal(await fill(keys + 5000), undefined)
+})
 group.close()

@@ -20,86 +20,77 @@ function environmentWith(workbench: Workbench, rules: Record<string, string>): R
   return { ...cleanEnvironment(), LD_PRELOAD: library, ...rules }
 }
 
-const timeout = 600_000
 t.setTimeout(0)
 
-await t.test(
-  'on SMB they work, and keep others out',
-  { skip: missingCompiler() || missing('etcd'), timeout },
-  async (t) => {
-    const workbench = new Workbench(t)
-    const env = environmentWith(workbench, { SMB: '1' })
-    const etcd = await workbench.start('reference')
-    const { dataDir } = etcd.options
-    /** Takes the lock of the log as another machine would, which does not see the sockets of this one. */
-    const lockFromAfar = (call: string): string => {
-      const code = `
+await t.test('on SMB they work, and keep others out', { skip: missingCompiler() || missing('etcd') }, async (t) => {
+  const workbench = new Workbench(t)
+  const env = environmentWith(workbench, { SMB: '1' })
+  const etcd = await workbench.start('reference')
+  const { dataDir } = etcd.options
+  /** Takes the lock of the log as another machine would, which does not see the sockets of this one. */
+  const lockFromAfar = (call: string): string => {
+    const code = `
       import { openSync } from 'node:fs'
       import { lockFarByte, lockOpenFile } from ${JSON.stringify(import.meta.resolve('#src/host/libc.js'))}
       const fd = openSync(${JSON.stringify(segment())}, 'r+')
       process.stdout.write(${call})`
-      return spawnSync(process.execPath, ['--input-type=module', '-e', code], { encoding: 'utf8' }).stdout
-    }
-    const log = join(dataDir, 'member/wal')
-    const segment = (): string =>
-      join(
-        log,
-        readdirSync(log).findLast((name) => name.endsWith('.wal'))!,
-      )
-    t.equal(lockFromAfar('lockFarByte(fd, true)'), 'held', 'by etcd')
-    await etcd.terminate()
-    const whole = await nodeFileSystem().lock(segment())
-    t.equal(lockFromAfar('lockFarByte(fd, true)'), 'held', 'by the locks of 0.4.0')
-    await whole.release()
+    return spawnSync(process.execPath, ['--input-type=module', '-e', code], { encoding: 'utf8' }).stdout
+  }
+  const log = join(dataDir, 'member/wal')
+  const segment = (): string =>
+    join(
+      log,
+      readdirSync(log).findLast((name) => name.endsWith('.wal'))!,
+    )
+  t.equal(lockFromAfar('lockFarByte(fd, true)'), 'held', 'by etcd')
+  await etcd.terminate()
+  const whole = await nodeFileSystem().lock(segment())
+  t.equal(lockFromAfar('lockFarByte(fd, true)'), 'held', 'by the locks of 0.4.0')
+  await whole.release()
 
-    const server = await workbench.start('quorate', { dataDir, env })
-    await workbench.own(new GrpcClient(server.endpoint)).call('KV/Put', { key: Buffer.from('k') })
-    for (const call of ['lockFarByte(fd, true)', 'lockFarByte(fd, false)', 'lockOpenFile(fd)'])
-      t.equal(lockFromAfar(call), 'held', call)
-    await server.kill()
-    t.equal(lockFromAfar('lockFarByte(fd, true)'), 'locked')
-    await server.restart()
-    const archivers = new Archivers(workbench, server.endpoint, seededRandom(), [], { env })
-    archivers.start()
-    await waitFor('a snapshot', () => archivers.log.includes('saved a full snapshot'), { detail: () => archivers.log })
-  },
-)
+  const server = await workbench.start('quorate', { dataDir, env })
+  await workbench.own(new GrpcClient(server.endpoint)).call('KV/Put', { key: Buffer.from('k') })
+  for (const call of ['lockFarByte(fd, true)', 'lockFarByte(fd, false)', 'lockOpenFile(fd)'])
+    t.equal(lockFromAfar(call), 'held', call)
+  await server.kill()
+  t.equal(lockFromAfar('lockFarByte(fd, true)'), 'locked')
+  await server.restart()
+  const archivers = new Archivers(workbench, server.endpoint, seededRandom(), [], { env })
+  archivers.start()
+  await waitFor('a snapshot', () => archivers.log.includes('saved a full snapshot'), { detail: () => archivers.log })
+})
 
-await t.test(
-  'at its quota a member raises NOSPACE, serves, and recovers',
-  { skip: missingCompiler(), timeout },
-  async (t) => {
-    const workbench = new Workbench(t)
-    const dataDir = join(workbench.directory(), 'data')
-    const server = await workbench.start('quorate', { dataDir, env: environmentWith(workbench, { QUOTA: dataDir }) })
-    const client = workbench.own(new GrpcClient(server.endpoint))
-    const value = Buffer.from(seededRandom().bytes(100_000))
-    let keys = 0
-    const put = async (): Promise<boolean> => {
-      const { ok } = await client.attempt('KV/Put', { key: Buffer.from(`key${keys}`), value })
-      if (ok) keys++
-      return ok
-    }
-    const until = (what: string, check: () => Promise<boolean> | boolean, intervalMs: number) =>
-      waitFor(what, check, { timeoutMs: 120_000, intervalMs, detail: () => server.log.slice(-4000) })
-    const bytesOf = (path: string): number => Number.parseInt(execFileSync('du', ['-sB1', path], { encoding: 'utf8' }))
-    await until('some data', async () => (await put()) && keys === 300, 0)
-    await until('the reserve', () => bytesOf(join(dataDir, 'member/reserve')) > 25e6, 500)
-    symlinkSync(String(bytesOf(dataDir) + 2e6), `${dataDir}.quota`)
-    await until('a refusal', async () => !(await put()), 20)
-    await until('the alarm', () => server.log.includes('NOSPACE'), 100)
-    t.match(server.log, /the disk quota is exceeded/)
-    await client.call('KV/DeleteRange', { key: Buffer.from('key0') })
-    rmSync(`${dataDir}.quota`)
-    const disarm = async (): Promise<void> => {
-      const { alarms = [] } = await client.call<{ alarms?: object[] }>('Maintenance/Alarm')
-      for (const alarm of alarms) await client.call('Maintenance/Alarm', { ...alarm, action: 'DEACTIVATE' })
-    }
-    await until('a write', () => disarm().then(put), 1000)
-    await server.kill()
-    await server.restart()
-    const all = { key: Buffer.from('key'), range_end: Buffer.from('kez'), count_only: true }
-    const { count } = await workbench.own(new GrpcClient(server.endpoint)).call<{ count: string }>('KV/Range', all)
-    t.equal(Number(count), keys - 1)
-  },
-)
+await t.test('at its quota a member raises NOSPACE, serves, and recovers', { skip: missingCompiler() }, async (t) => {
+  const workbench = new Workbench(t)
+  const dataDir = join(workbench.directory(), 'data')
+  const server = await workbench.start('quorate', { dataDir, env: environmentWith(workbench, { QUOTA: dataDir }) })
+  const client = workbench.own(new GrpcClient(server.endpoint))
+  const value = Buffer.from(seededRandom().bytes(100_000))
+  let keys = 0
+  const put = async (): Promise<boolean> => {
+    const { ok } = await client.attempt('KV/Put', { key: Buffer.from(`key${keys}`), value })
+    if (ok) keys++
+    return ok
+  }
+  const until = (what: string, check: () => Promise<boolean> | boolean, intervalMs: number) =>
+    waitFor(what, check, { timeoutMs: 120_000, intervalMs, detail: () => server.log.slice(-4000) })
+  const bytesOf = (path: string): number => Number.parseInt(execFileSync('du', ['-sB1', path], { encoding: 'utf8' }))
+  await until('some data', async () => (await put()) && keys === 300, 0)
+  await until('the reserve', () => bytesOf(join(dataDir, 'member/reserve')) > 25e6, 500)
+  symlinkSync(String(bytesOf(dataDir) + 2e6), `${dataDir}.quota`)
+  await until('a refusal', async () => !(await put()), 20)
+  await until('the alarm', () => server.log.includes('NOSPACE'), 100)
+  t.match(server.log, /the disk quota is exceeded/)
+  await client.call('KV/DeleteRange', { key: Buffer.from('key0') })
+  rmSync(`${dataDir}.quota`)
+  const disarm = async (): Promise<void> => {
+    const { alarms = [] } = await client.call<{ alarms?: object[] }>('Maintenance/Alarm')
+    for (const alarm of alarms) await client.call('Maintenance/Alarm', { ...alarm, action: 'DEACTIVATE' })
+  }
+  await until('a write', () => disarm().then(put), 1000)
+  await server.kill()
+  await server.restart()
+  const all = { key: Buffer.from('key'), range_end: Buffer.from('kez'), count_only: true }
+  const { count } = await workbench.own(new GrpcClient(server.endpoint)).call<{ count: string }>('KV/Range', all)
+  t.equal(Number(count), keys - 1)
+})

@@ -23,7 +23,7 @@ const hashOf = async (client: GrpcClient): Promise<number> =>
 t.setTimeout(0)
 
 for (const [name, start, skip] of SERVICES) {
-  await t.test(`${name}: the restored store has the same hash`, { skip, timeout: 900_000 }, async (t) => {
+  await t.test(`${name}: the restored store has the same hash`, { skip }, async (t) => {
     const workbench = new Workbench(t)
     const [storage, server] = await Promise.all([ObjectStorage[start](workbench), workbench.start('quorate')])
     const client = workbench.own(new GrpcClient(server.endpoint))
