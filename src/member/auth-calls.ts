@@ -31,7 +31,7 @@ import type { LoginParts } from './member-parts.js'
 export interface AuthHost {
   readonly authStore: AuthStore
   /** Tokens and password hashing; undefined disables logins. */
-  readonly login: LoginParts | undefined
+  readonly login: LoginParts
   readonly clock: Clock
   readonly logger: Logger
   readonly requestTimeoutMs: number
@@ -62,7 +62,7 @@ export class AuthCalls implements MemberAuthApi {
     if (!authStore.enabled) return ANONYMOUS
     const token = tokenOf(call)
     if (token === undefined) return this.#callerByCertificate(call)
-    const checked = login?.tokens.check(token, NO_WAIT)
+    const checked = login.tokens.check(token, NO_WAIT)
     if (checked instanceof Promise) return undefined
     return checked === undefined ? this.#unknown(token) : { kind: 'user', ...checked }
   }
@@ -74,7 +74,7 @@ export class AuthCalls implements MemberAuthApi {
     const end = (): void => over.abort()
     if (gaveUp.aborted) end()
     else gaveUp.addEventListener('abort', end, { once: true, signal: over.signal })
-    const check = this.#host.login?.tokens.check(token, over.signal)
+    const check = this.#host.login.tokens.check(token, over.signal)
     // Every answered login is applied once the member has caught up. A token still unknown then belongs to another
     // history: its cluster was restored from a snapshot, and may never reach the index in the token.
     if (check instanceof Promise) void this.#caughtUp().then(end)
@@ -104,7 +104,7 @@ export class AuthCalls implements MemberAuthApi {
 
   #callerByCertificate({ commonName, metadata }: ServerCall): Caller {
     const { authStore, login } = this.#host
-    if (commonName === undefined || login?.certificatesNameUsers !== true) return ANONYMOUS
+    if (commonName === undefined || !login.certificatesNameUsers) return ANONYMOUS
     if (metadata.get(THROUGH_GATEWAY) !== undefined) return ANONYMOUS
     return { kind: 'user', name: commonName, authRevision: authStore.revision }
   }
@@ -136,7 +136,7 @@ export class AuthCalls implements MemberAuthApi {
       const user = authStore.user(name)
       if (user?.options?.noPassword === true) return this.#refuseLogin(name, errors.noPasswordUser)
       const { revision } = authStore
-      if (login === undefined || !(await login.hasher.matches(password, user?.password, gaveUp))) {
+      if (!(await login.hasher.matches(password, user?.password, gaveUp))) {
         if (gaveUp.aborted) return errors.authFailed
         if (user !== undefined) this.#host.logger.info('invalid password', { 'user-name': name })
         return this.#refuseLogin(name, errors.authFailed)
@@ -236,9 +236,7 @@ export class AuthCalls implements MemberAuthApi {
   }
 
   async #hash(password: string): Promise<string> {
-    const { login } = this.#host
-    if (login === undefined) throw new Error('this member has no password hasher')
-    return Buffer.from(await login.hasher.hash(password)).toString('base64')
+    return Buffer.from(await this.#host.login.hasher.hash(password)).toString('base64')
   }
 
   #logIn(name: string, { tokens }: LoginParts): Promise<ApplyOutcome> {

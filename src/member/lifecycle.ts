@@ -1,7 +1,7 @@
 // Opens and closes the parts of a member in order, and runs its periodic work.
 
 import { NO_MEMBER, type Term } from '../base/index.js'
-import { type Timer, noEventHistory } from '../env/index.js'
+import type { Timer } from '../env/index.js'
 import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
@@ -86,7 +86,7 @@ export class Lifecycle {
   }
 
   #startUpkeep(): void {
-    const { clock, logger, store, alarms, membership, started, eventHistory = noEventHistory } = this.#parts
+    const { clock, logger, store, alarms, membership, started, eventHistory } = this.#parts
     const { leadership, proposer, noSpace, space } = this.#loop
     const { autoCompaction, autoDisarm, quotaBytes } = this.#options
     const compactor = startCompactor(autoCompaction, { clock, logger, store, leadership, proposer })

@@ -17,14 +17,13 @@ import {
   type AppliedPoint,
   type ApplyOutcome,
   type ConfigDecision,
-  NO_TOKENS,
   StateMachine,
   type StateMachineListener,
   confStateJson,
   confStateOf,
 } from '../core/apply/index.js'
-import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogEntry, type LogSnapshot, noEventHistory, schedulerOf } from '../env/index.js'
+import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
+import { type LogEntry, type LogSnapshot, schedulerOf } from '../env/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
 import { Admission } from './admission.js'
@@ -123,7 +122,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
 
   constructor(parts: MemberParts, options: MemberOptions, host: LoopHost) {
     const { store, lessor, alarms, membership, authStore, rows, backend } = parts
-    const { started, network, clock, random, logger, observers = [], planDatabaseFile: planFile } = parts
+    const { started, network, clock, random, logger, observers, eventHistory, planDatabaseFile: planFile } = parts
     const { heartbeatMs, electionTicks, quotaBytes } = options
     const { memberId: self, clusterId } = started
     this.#parts = parts
@@ -151,8 +150,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
         logger,
         quotaBytes,
         waivesQuota,
-        tokens: parts.login?.tokens ?? NO_TOKENS,
-        hashNow: parts.login?.hashNow ?? (() => EMPTY_BYTES),
+        tokens: parts.login.tokens,
+        hashNow: parts.login.hashNow,
         now: () => leaseClock.nowMs(),
       },
       parts.applied,
@@ -185,7 +184,6 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const isStoreFull = (): boolean => this.applier.isWaiting
     const bytesMax = uncommittedBytesMax(options.memory)
     this.pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
-    const { eventHistory = noEventHistory } = parts
     const space = (): SpaceGuard | undefined => this.space
     const catchUp = (this.catchUp = new CatchUp({
       node,
@@ -292,7 +290,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       causes,
       timeoutMs: options.requestTimeoutMs,
       requestBytesMax: options.maxRequestBytes,
-      bytesMax: options.memory?.proposalBytes,
+      bytesMax: options.memory.proposalBytes,
       overflow: options.proposalOverflow,
       backlog: () => node.committed - machine.appliedIndex,
       durations: new RequestDurations(parts.metrics),
@@ -309,7 +307,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       committer,
       driver,
       clusterId,
-      state: { store, lessor, alarms, membership, authStore, rows, machine, tokens: parts.login?.tokens },
+      state: { store, lessor, alarms, membership, authStore, rows, machine, tokens: parts.login.tokens },
       snapshots: parts.snapshots,
       storedLog,
       planFile,
@@ -327,7 +325,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       onFatal,
       log: started.log,
       policy: options.snapshot,
-      unlentBytes: options.memory?.unlentLogBytes,
+      unlentBytes: options.memory.unlentLogBytes,
       lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
       bytesSinceLast: this.#retention.bytes,
     })
@@ -360,7 +358,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       placement,
       onFatal,
       onRemoved: () => host.onRemoved(),
-      onDiffers: parts.onDiffers ?? (async () => false),
+      onDiffers: parts.onDiffers,
     })
     const { permissions } = machine
     const header = (revision: number): etcdserverpb.ResponseHeader => host.header(revision)
@@ -444,7 +442,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
    */
   #longTailBytes(): number {
     const { memory } = this.#options
-    if (memory === undefined || this.space === undefined) return 0
+    if (this.space === undefined) return 0
     this.#hasLongTail =
       !this.space.canKeep(memory.logBytes) || (this.#hasLongTail && !this.storedLog.reaches(this.#retention.after))
     return this.#hasLongTail ? Math.min(memory.logBytes, memory.allowedLogBytes?.() ?? Infinity) : 0

@@ -40,9 +40,8 @@ export interface MemberOptions {
   readonly electionTicks: number
   readonly preVote: boolean
   /** Replace a lost leader at once, and let the best placed member lead, while all voters do so. */
-  readonly failsOverFast?: boolean
-  /** Default: 0. */
-  readonly leaderPriority?: number
+  readonly failsOverFast: boolean
+  readonly leaderPriority: number
   /** Advance the election timer after a restart: wait two ticks for an existing leader instead of a whole timeout. */
   readonly initialTickAdvance: boolean
   /** Timeout of proposals, read barriers and publications. */
@@ -55,8 +54,8 @@ export interface MemberOptions {
   readonly quotaConfiguredBytes: number
   readonly commit: CommitPacing
   readonly snapshot: SnapshotPolicy
-  /** Memory limits of the log; undefined for none. */
-  readonly memory?: LogMemory
+  /** Memory limits of the log. */
+  readonly memory: LogMemory
   readonly segmentsMax: number
   readonly snapshotsMax: number
   /** Disarms NOSPACE alarms once there is room again. */
@@ -70,12 +69,12 @@ export interface MemberOptions {
   readonly removeAfterMs: number
   /** Set for a learner that serves reads, up to a lag that may be Infinity. Other learners serve what etcd's do. */
   readonly readReplica?: { readonly lagMaxMs: number } | undefined
-  /** Memory of all large reads together. Default 256 MiB. */
-  readonly largeReadBytes?: number | undefined
+  /** Memory of all large reads together. */
+  readonly largeReadBytes: number
   /** Lowers `largeReadBytes` while memory is short. */
-  readonly largeReadAllowance?: ReadAllowance | undefined
-  /** Memory for writes that wait beyond `memory.proposalBytes`. Without it they are refused. */
-  readonly proposalOverflow?: Allowance | undefined
+  readonly largeReadAllowance: ReadAllowance
+  /** Memory for writes that wait beyond `memory.proposalBytes`. */
+  readonly proposalOverflow: Allowance
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number
@@ -118,8 +117,8 @@ export interface MemberParts extends LoadedState {
   /** Polls for the response to a lone reader; undefined disables busy polling. */
   readonly busyPoll?: BusyPoll | undefined
   readonly logger: Logger
-  /** Records automatic actions; by default nothing is recorded. */
-  readonly eventHistory?: EventHistory | undefined
+  /** Records automatic actions. */
+  readonly eventHistory: EventHistory
   readonly metrics: LabelledMetrics
   /** Called once, when the member cannot continue and the process has to exit. */
   readonly onFatal: (error: Error) => void
@@ -127,27 +126,27 @@ export interface MemberParts extends LoadedState {
   readonly onRemoved: () => void
   /**
    * Called when this member's data alone differs from that of all others. Resolves with true if the owner will stop it
-   * soon and rebuild it. Default: false.
+   * soon and rebuild it.
    */
-  readonly onDiffers?: () => Promise<boolean>
+  readonly onDiffers: () => Promise<boolean>
   /** Stores the held cluster version. Without it the hold ends with the process. */
   readonly versionMark?: VersionMark | undefined
   /** Reports the storage version for clients. Default: the cluster version. */
   readonly storage?: { readonly storageVersion: string | undefined } | undefined
-  /** Checks cluster tokens and records removals. Without it members join with any token. */
-  readonly clusterFacts?: ClusterFacts | undefined
+  /** Checks cluster tokens and records removals. */
+  readonly clusterFacts: ClusterFacts
   /** Wraps a defragmentation; must call `run` once. */
-  readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
+  readonly aroundDefragment: (run: () => Promise<void>) => Promise<void>
   /** Guards that may refuse a client's write, for a limit or lack of memory. */
-  readonly guards?: Guards | undefined
+  readonly guards: Guards
   /** Free space on the member's disks; undefined without a disk. */
   readonly disk?: DiskRoom | undefined
   /** Observers of writes, called in this order. */
-  readonly observers?: readonly MemberObserver[]
+  readonly observers: readonly MemberObserver[]
   /** Called after linearizable readers waited long. */
-  readonly onLongBarrier?: ((barrier: LongBarrier) => void) | undefined
-  /** Tokens and password hashing; undefined disables logins. */
-  readonly login?: LoginParts | undefined
-  /** Stores for snapshots between members. Without them this member neither sends nor receives any. */
-  readonly snapshots?: PeerSnapshotParts
+  readonly onLongBarrier: (barrier: LongBarrier) => void
+  /** Tokens and password hashing. */
+  readonly login: LoginParts
+  /** Stores for snapshots between members. */
+  readonly snapshots: PeerSnapshotParts
 }

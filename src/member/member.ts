@@ -97,7 +97,7 @@ export class Member implements MemberApi {
       ids,
       appliedWaits,
       barrier,
-      backlogBytes: options.memory?.proposalBytes ?? Infinity,
+      backlogBytes: options.memory.proposalBytes,
       delayed: this.#loop.metrics.delayedLeaseCalls,
       revocations: this.#loop.revocations,
       termCheck: this.#loop.termCheck,
@@ -381,9 +381,7 @@ export class Member implements MemberApi {
   }
 
   defragment(): Promise<void> {
-    const { aroundDefragment } = this.#parts
-    const run = (): Promise<void> => this.#lifecycle.reclaim()
-    return aroundDefragment === undefined ? run() : aroundDefragment(run)
+    return this.#parts.aroundDefragment(() => this.#lifecycle.reclaim())
   }
 
   snapshot(signal: AbortSignal): AsyncIterable<ClientSnapshotBlob> {

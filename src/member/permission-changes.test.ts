@@ -15,6 +15,7 @@ import {
   revokePermission,
   revokeRole,
 } from '../core/auth/index.js'
+import type { LoginParts } from './member-parts.js'
 import { EMPTY_BYTES, NO_LEASE } from '../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { MEMBER, silentLogger } from '../env/index.js'
@@ -63,7 +64,7 @@ function granting(others: { before?: (authStore: AuthStore) => void; after?: (au
   }
   const calls = new AuthCalls({
     authStore,
-    login: undefined,
+    login: {} as LoginParts,
     clock: new HandClock(),
     logger: silentLogger,
     requestTimeoutMs: 7000,

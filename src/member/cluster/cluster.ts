@@ -85,7 +85,7 @@ export interface ClusterParts {
   readonly causes: TimeoutCauses
   readonly committer: BackendCommitter
   readonly versionMark?: VersionMark | undefined
-  readonly clusterFacts?: ClusterFacts | undefined
+  readonly clusterFacts: ClusterFacts
   /** Called when the member cannot continue. */
   readonly onFatal: (error: Error) => void
   /** Called when the member was removed for good. */
@@ -321,7 +321,7 @@ export class Cluster implements MemberClusterApi {
     this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
-    clusterFacts?.noteRemoval(decision.member, causeOf(change))
+    clusterFacts.noteRemoval(decision.member, causeOf(change))
     if (decision.member !== self) return
     this.#removal.onApplied()
     this.#transfer.onRemoved()

@@ -34,7 +34,7 @@ export interface JoinsHost {
   readonly own: AutomaticChanges
   readonly absences: Pick<Absences, 'lengthMs'>
   readonly changes: Pick<MemberChanges, 'promoteHere'>
-  readonly clusterFacts?: Pick<ClusterFacts, 'whyNotToken'> | undefined
+  readonly clusterFacts: Pick<ClusterFacts, 'whyNotToken'>
 }
 
 export class Joins {
@@ -59,7 +59,7 @@ export class Joins {
   async #checkToken({ token, hasToken }: JoinRequest): Promise<Status | undefined> {
     const { self, membership, clusterFacts } = this.#host
     const others = membership.members().flatMap(({ id, peerUrls }) => (id === self ? [] : [peerUrls]))
-    const why = hasToken ? await clusterFacts?.whyNotToken(token, others) : undefined
+    const why = hasToken ? await clusterFacts.whyNotToken(token, others) : undefined
     return why === undefined ? undefined : failedPrecondition(why)
   }
 

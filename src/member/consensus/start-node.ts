@@ -26,20 +26,17 @@ export interface LogMemory {
   readonly unlentLogBytes?: (logBytes: number) => number
 }
 
-const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity }
-
 /**
  * Returns the size of all entries that a follower may hold: the applied ones, and what its leader may have uncommitted.
  */
-export const followerLogBytes = ({ logBytes, proposalBytes } = UNLIMITED): number =>
-  logBytes + PROPOSERS * proposalBytes
+export const followerLogBytes = ({ logBytes, proposalBytes }: LogMemory): number => logBytes + PROPOSERS * proposalBytes
 
 /** Returns the size of the proposals that a leader holds before it drops any. */
-export const uncommittedBytesMax = ({ proposalBytes } = UNLIMITED): number =>
+export const uncommittedBytesMax = ({ proposalBytes }: LogMemory): number =>
   Math.min(DEFAULT_LIMITS.maxUncommittedBytes, PROPOSERS * proposalBytes)
 
 /** Returns the widest window to one follower. It must fit into the queue of the link, and into the follower's log. */
-const inflightBytesMax = ({ proposalBytes } = UNLIMITED): number =>
+const inflightBytesMax = ({ proposalBytes }: LogMemory): number =>
   Math.min(DEFAULT_LIMITS.maxInflightBytes, Math.ceil(proposalBytes / 3))
 
 interface Recovered {
@@ -54,7 +51,7 @@ export function startNode(
     readonly electionTicks: number
     readonly preVote: boolean
     readonly readReplica?: object | undefined
-    readonly memory?: LogMemory
+    readonly memory: LogMemory
   },
   sources: Pick<
     RaftConfig,
@@ -91,7 +88,7 @@ export function startNode(
 export function startRetention(
   { started, applied }: Recovered,
   catchUpEntries = Infinity,
-  memory = UNLIMITED,
+  memory: LogMemory,
 ): LogRetention {
   const { recovered } = started
   const retention = new LogRetention({

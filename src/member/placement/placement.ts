@@ -30,8 +30,8 @@ const ABSTAIN_ELECTIONS = 3
 export interface PlacementOptions {
   readonly heartbeatMs: number
   readonly electionTicks: number
-  readonly failsOverFast?: boolean
-  readonly leaderPriority?: number
+  readonly failsOverFast: boolean
+  readonly leaderPriority: number
   readonly removeAfterMs: number
 }
 
@@ -83,7 +83,7 @@ export class Placement {
     this.#fitness = new Fitness(parts.driver.node, this.#limits, heartbeatMs)
     this.#cooldown = new Cooldown(this.#electionMs)
     this.#preference = new Preference(this.#electionMs)
-    this.#rank = { priority: options.leaderPriority ?? 0, electionMs: this.#electionMs }
+    this.#rank = { priority: options.leaderPriority, electionMs: this.#electionMs }
     this.#report = new PlacementReport(parts.driver.node.id, parts)
   }
 
@@ -154,7 +154,7 @@ export class Placement {
     const others = membership.members().filter(({ id }) => id !== node.id)
     this.#voters = others.flatMap(({ id, isLearner }) => (isLearner ? [] : [id]))
     const takesPart = (id: MemberId): boolean => network.failsOverFast?.(id) === true
-    this.#isOn = this.#options.failsOverFast === true && this.#voters.every(takesPart)
+    this.#isOn = this.#options.failsOverFast && this.#voters.every(takesPart)
     node.failOverFast(this.#isOn)
     this.#hasRanks = this.#isOn && this.#voters.every((id) => network.rankOf?.(id)?.electionMs !== 0)
     this.#fitness.tick(nowMs)

@@ -12,15 +12,14 @@ import type { BackendCommitter } from '../state/backend-committer.js'
 import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 
-/** Parts that snapshots need in addition to those of every member. */
+/** Parts of a member that only snapshots need. */
 export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' | 'switched' | 'load' | 'reopen'> &
   Pick<ReceiverOptions, 'indexes' | 'receiveDatabase' | 'onReceived' | 'space'>
 
 export interface PeerSnapshotsOptions {
   readonly clusterId: ClusterId
   readonly state: ExchangedState
-  /** Stores for snapshots. Without them this member neither sends nor receives any. */
-  readonly snapshots: PeerSnapshotParts | undefined
+  readonly snapshots: PeerSnapshotParts
   readonly network: PeerNetwork<raftpb.Message>
   readonly planFile: PlanDatabaseFile
   readonly clock: Clock
@@ -37,14 +36,13 @@ export interface PeerSnapshotsOptions {
 export class PeerSnapshots {
   readonly #options: PeerSnapshotsOptions
   readonly #installation = new Installation()
-  readonly #sender: PeerSnapshotSender | undefined
-  readonly #receiver: PeerSnapshotReceiver | undefined
-  readonly #installer: PeerSnapshotInstaller | undefined
+  readonly #sender: PeerSnapshotSender
+  readonly #receiver: PeerSnapshotReceiver
+  readonly #installer: PeerSnapshotInstaller
 
   constructor(options: PeerSnapshotsOptions) {
     this.#options = options
     const { clock, clusterId, committer, driver, logger, network, planFile, snapshots, state } = options
-    if (snapshots === undefined) return
     const { membership, machine } = state
     this.#sender = new PeerSnapshotSender({
       clock,
@@ -71,7 +69,7 @@ export class PeerSnapshots {
       state,
       committer,
       onInstalled: (point) => {
-        this.#sender?.forget()
+        this.#sender.forget()
         options.onInstalled(point)
       },
     })
@@ -94,37 +92,35 @@ export class PeerSnapshots {
 
   /** See `PeerSnapshotSender.heldIndex`. */
   get heldIndex(): number {
-    return this.#sender?.heldIndex ?? Infinity
+    return this.#sender.heldIndex
   }
 
   get outgoing(): readonly TransferProgress[] {
-    return this.#sender?.progress ?? []
+    return this.#sender.progress
   }
 
   get incoming(): TransferProgress | undefined {
-    return this.#receiver?.progress
+    return this.#receiver.progress
   }
 
   /** Whether a snapshot is being received: from its first chunk until the store that it replaces is removed. */
   get isReceiving(): boolean {
-    return this.#installation.stage !== 'idle' || this.#installer?.isCleaning === true
+    return this.#installation.stage !== 'idle' || this.#installer.isCleaning
   }
 
   source(floor: number): raftpb.Snapshot | undefined {
-    return this.#sender?.source(floor)
+    return this.#sender.source(floor)
   }
 
   send(message: raftpb.Message): void {
-    if (this.#sender === undefined) this.#options.driver.reportSnapshot(message.to, false)
-    else this.#sender.send(message)
+    this.#sender.send(message)
   }
 
   async begin(message: raftpb.Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined> {
-    return this.#receiver?.begin(message, sizeBytes)
+    return this.#receiver.begin(message, sizeBytes)
   }
 
   async install(snapshot: raftpb.Snapshot): Promise<void> {
-    if (this.#installer === undefined) throw new Error('this member does not receive snapshots')
     const { installing } = this.#options
     installing.set(1)
     try {
@@ -139,8 +135,8 @@ export class PeerSnapshots {
    * themselves.
    */
   async close(): Promise<void> {
-    await this.#sender?.close()
+    await this.#sender.close()
     // In parallel, because a transfer that begins waits for the installation to end.
-    await Promise.all([this.#receiver?.close(), this.#installer?.close()])
+    await Promise.all([this.#receiver.close(), this.#installer.close()])
   }
 }
