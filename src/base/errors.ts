@@ -4,3 +4,6 @@
 export const errorText = (thrown: unknown): string => (thrown instanceof Error ? thrown.message : String(thrown))
 
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
+
+/** Returns the code of an error of the system or of Node.js, such as `ENOENT`. */
+export const errorCode = (thrown: unknown): string | undefined => (thrown as NodeJS.ErrnoException | undefined)?.code

@@ -2,6 +2,7 @@
 // and delay writes.
 
 import { dirname } from 'node:path'
+import { errorCode } from '../base/index.js'
 import type { Sealer } from './sealer.js'
 
 export interface FileSystem {
@@ -104,7 +105,7 @@ export async function moveFile(fs: FileSystem, from: string, to: string): Promis
   try {
     await fs.rename(from, to)
   } catch (error) {
-    if ((error as { readonly code?: unknown }).code !== 'EXDEV') throw error
+    if (errorCode(error) !== 'EXDEV') throw error
     await fs.copy(from, `${to}.part`)
     await fs.rename(`${to}.part`, to)
     await fs.syncDirectory(dirname(to))

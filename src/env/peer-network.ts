@@ -1,7 +1,7 @@
 // The network between members, as used by consensus and the running member. Messages are those of proto/raftpb; the
 // type parameter keeps this directory independent of it.
 
-import type { MemberId } from '../base/index.js'
+import { type MemberId, errorCode } from '../base/index.js'
 import type { Codec } from './method-table.js'
 
 export interface PeerEndpoint {
@@ -23,7 +23,7 @@ export class PeerUnavailable extends Error {
 
   /** gRPC's code, or the system's text, for the cause; undefined without one. */
   get code(): unknown {
-    return (this.cause as { readonly code?: unknown } | undefined)?.code
+    return errorCode(this.cause)
   }
 }
 

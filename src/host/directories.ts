@@ -4,6 +4,7 @@ import { close, fstat, open } from 'node:fs'
 import { chmod, lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
+import { errorCode } from '../base/index.js'
 import { closedMode, isOverQuota } from '../env/index.js'
 import { FileSystemSpace } from './file-system-space.js'
 
@@ -63,7 +64,7 @@ export const nodeDirectories: Directories = {
     try {
       names = await readdir(path)
     } catch (error) {
-      if (codeOf(error) === 'ENOENT') return { kind: 'missing' }
+      if (errorCode(error) === 'ENOENT') return { kind: 'missing' }
       throw inWords(error, 'open', path)
     }
     return { kind: 'directory', names: names.sort(), permission: permissionText((await stat(path)).mode) }
@@ -84,7 +85,7 @@ export const nodeDirectories: Directories = {
       const fileBytes = found.isFile() ? found.size : 0
       return { device: found.dev, ...(await space.measure(path, found.dev)), fileBytes }
     } catch (error) {
-      if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error
+      if (errorCode(error) !== 'ENOENT' || dirname(path) === path) throw error
       return nodeDirectories.disk(dirname(path))
     }
   },
@@ -131,7 +132,7 @@ export const nodeDirectories: Directories = {
 
 /** A volume's `lost+found` is closed to all but root. */
 const unlessGone = (error: unknown): undefined => {
-  if (codeOf(error) !== 'ENOENT' && codeOf(error) !== 'EACCES') throw error
+  if (errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EACCES') throw error
   return undefined
 }
 
@@ -161,8 +162,6 @@ const WORDS: Readonly<Record<string, string>> = {
 }
 
 const inWords = (error: unknown, operation: string, path: string): Error => {
-  const words = isOverQuota(error) ? 'disk quota exceeded' : WORDS[codeOf(error) ?? '']
+  const words = isOverQuota(error) ? 'disk quota exceeded' : WORDS[errorCode(error) ?? '']
   return new Error(words === undefined ? String(error) : `${operation} ${path}: ${words}`, { cause: error })
 }
-
-const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code

@@ -5,6 +5,7 @@ import * as fs from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { errorCode } from '../base/index.js'
 import type { FileHandle, FileSystem } from '../env/index.js'
 import { readOperatorFile } from '../files/index.js'
 import { lockFile } from './file-lock.js'
@@ -267,4 +268,4 @@ const syncDirectory = async (path: string): Promise<void> => {
 
 const openDescriptor = (path: string, flags: number): Promise<number> => open(path, flags, 0o600)
 
-const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT'
+const isMissing = (error: unknown): boolean => errorCode(error) === 'ENOENT'

@@ -1,6 +1,7 @@
 // Outputs for log lines.
 
 import { closeSync, constants, existsSync, fstatSync, openSync, writeSync } from 'node:fs'
+import { errorCode, errorText } from '../base/index.js'
 import { JOURNAL_SOCKET, type LogLevel, isJournalStream, journalEntry, messageOf, withPriority } from './journal.js'
 import { type DatagramSocket, datagramSocket, isReady } from './libc.js'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
@@ -34,7 +35,7 @@ export const openOutput = (target: string, rotation: RotationOptions | undefined
     const fd = openFile(target)
     return new QueuedOutput({ encode: plain, write: (bytes) => writeSync(fd, bytes), close: () => closeSync(fd) })
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
+    const [code, message] = [errorCode(error), errorText(error)]
     const why = OPEN_ERRORS[code ?? ''] ?? message
     throw new LogOutputFailed(`open sink "${target}": open ${target}: ${why}`, { cause: error })
   }
@@ -100,7 +101,7 @@ export function openJournal(path: string): LogOutput {
     try {
       socket.send(bytes)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EAGAIN') throw error
+      if (errorCode(error) === 'EAGAIN') throw error
       // As in etcd, an entry that the journal refuses goes to standard error.
       writeSync(STANDARD.stderr, messageOf(bytes))
     }
@@ -167,7 +168,7 @@ class QueuedOutput implements LogOutput {
         else this.#unwritten.shift()
       }
     } catch (error) {
-      return (error as NodeJS.ErrnoException).code === 'EAGAIN'
+      return errorCode(error) === 'EAGAIN'
     }
     this.#stopRetries()
     return false

@@ -9,7 +9,7 @@ import { statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { sameIp } from '../base/index.js'
+import { errorCode, sameIp } from '../base/index.js'
 import type { ServiceRecord } from '../env/index.js'
 import { isLameReferral } from './lame-referral.js'
 import { NO_SUCH_HOST, lookupError, lookupWithLibc } from './libc-lookup.js'
@@ -156,7 +156,7 @@ export class NameResolver {
         resolver.setServers([server])
         return { records: await query.send(resolver, name), reason: NO_SUCH_HOST, server }
       } catch (error) {
-        const { code = '' } = error as NodeJS.ErrnoException
+        const code = errorCode(error) ?? ''
         const isEmpty = code === 'ENODATA'
         const isLame = isEmpty && isWary && (await isLameReferral(server, name, query.type, settings.timeoutMs))
         const reason = isLame ? 'lame referral' : (REASONS[code] ?? 'server misbehaving')

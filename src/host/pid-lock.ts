@@ -17,6 +17,7 @@ import { randomBytes } from 'node:crypto'
 import { readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { errorCode } from '../base/index.js'
 import { FileLocked } from '../env/index.js'
 import { processStart } from './process-start.js'
 
@@ -172,5 +173,3 @@ const runs = async (holder: Holder | undefined): Promise<boolean> => {
   const start = await processStart(holder.pid)
   return start === '' || start === holder.start
 }
-
-const errorCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code

@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { errorCode } from '../base/index.js'
 import type { Logger } from '../env/index.js'
 import { type DatagramSocket, datagramSocket } from './libc.js'
 
@@ -29,7 +30,7 @@ async function send(socket: DatagramSocket): Promise<void> {
     try {
       return socket.send(Buffer.from('READY=1'))
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN' || waitedMs >= LIMIT_MS) throw error
+      if (errorCode(error) !== 'EAGAIN' || waitedMs >= LIMIT_MS) throw error
     }
     await sleep(RETRY_MS)
   }

@@ -1,7 +1,7 @@
 // Predicts the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step
 // succeeds.
 
-import { NO_INDEX, NO_MEMBER, clusterId, errorText } from '../base/index.js'
+import { NO_INDEX, NO_MEMBER, clusterId, errorCode, errorText } from '../base/index.js'
 import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
 import { readRootPassword } from './auth/password-file.js'
 import { readLimits } from './wiring/limits.js'
@@ -102,7 +102,7 @@ async function steadySurvey(dataDir: DiskDataDir, intent: Intent): Promise<Direc
       const survey = await dataDir.survey()
       if (left === 1 || survey.inUse === undefined || !isTroubled(intent, survey)) return survey
     } catch (error) {
-      if (left === 1 || (error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+      if (left === 1 || errorCode(error) !== 'ENOENT') throw error
     }
   }
 }

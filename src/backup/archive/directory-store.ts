@@ -1,6 +1,6 @@
 // Archive in a directory.
 
-import { writeBatched } from '../../base/index.js'
+import { errorCode, writeBatched } from '../../base/index.js'
 import { FileLocked, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../env/index.js'
 import { type ByteSource, fileSource } from '../../storage/index.js'
 import { JoinedFiles } from './joined-files.js'
@@ -108,7 +108,7 @@ export class DirectoryStore implements ArchiveStore {
     if (!names.includes(LOST_AND_FOUND)) return names
     const found = await this.#fs.list(this.#pathOf(LOST_AND_FOUND)).catch((error: unknown) => {
       // Usually only root may read it.
-      if ((error as NodeJS.ErrnoException).code === 'EACCES') return []
+      if (errorCode(error) === 'EACCES') return []
       throw error
     })
     return found.length > 0 ? names : names.filter((name) => name !== LOST_AND_FOUND)
@@ -177,4 +177,4 @@ export class DirectoryStore implements ArchiveStore {
   }
 }
 
-const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT'
+const isMissing = (error: unknown): boolean => errorCode(error) === 'ENOENT'

@@ -1,7 +1,7 @@
 // Reads messages from body bytes. Each has a flag byte (1: compressed), four bytes of length, and the data.
 
 import { gunzipSync } from 'node:zlib'
-import { EMPTY_BYTES } from '../../base/index.js'
+import { EMPTY_BYTES, errorCode } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import { readUint32 } from '../http2/protocol.js'
@@ -143,7 +143,7 @@ export function unpack(
   try {
     return gunzipSync(bytes.subarray(start, end), { maxOutputLength: Math.max(bytesMax, 1) })
   } catch (error) {
-    const tooLarge = error instanceof RangeError && (error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE'
+    const tooLarge = error instanceof RangeError && errorCode(error) === 'ERR_BUFFER_TOO_LARGE'
     return tooLarge ? grpcText.tooLargeInflated(bytesMax) : grpcText.decompressFailed
   }
 }

@@ -2,7 +2,7 @@
 
 import { reverse } from 'node:dns/promises'
 import type { PeerCertificate } from 'node:tls'
-import { errorText, ipBytes, sameIp } from '../../base/index.js'
+import { errorCode, errorText, ipBytes, sameIp } from '../../base/index.js'
 import { systemResolver } from '../../host/index.js'
 import { memberAddresses } from '../name-lookup.js'
 
@@ -87,7 +87,7 @@ export const systemNames: NameLookup = {
 }
 
 const lookupError = (name: string, error: unknown): Error => {
-  const { code = '', message } = error as NodeJS.ErrnoException
+  const [code = '', message] = [errorCode(error), errorText(error)]
   return new Error(`lookup ${name}: ${code === 'ENOTFOUND' ? 'no such host' : message}`, { cause: error })
 }
 

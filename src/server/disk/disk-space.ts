@@ -1,5 +1,6 @@
 // The disks of a data directory and of its log, and writes that fall back on their reserves.
 
+import { errorCode, errorText } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
   type Backend,
@@ -257,7 +258,7 @@ export class DiskSpace implements DiskRoom {
     const disk = this.#diskOf(path)
     for (let hasReserve = true; this.#isOpen && isDiskFull(error);) {
       if (!hasReserve) {
-        const { message, code } = error as NodeJS.ErrnoException
+        const [code, message] = [errorCode(error), errorText(error)]
         const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice: ${isOverQuota(error) ? 'raise the disk quota' : REMEDY}`
         throw Object.assign(new Error(`${message}: ${path} needs ${bytes} bytes, ${state}`, { cause: error }), { code })
       }

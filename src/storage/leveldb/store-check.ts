@@ -9,7 +9,7 @@
 
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { concatBytes, poison } from '../../base/index.js'
+import { concatBytes, errorCode, poison } from '../../base/index.js'
 import { StoreFileCorrupt } from '../../env/index.js'
 import { MalformedFile } from './byte-reader.js'
 import { readManifest, type StoreFiles } from './manifest.js'
@@ -212,7 +212,7 @@ const readable = async <T>(path: string, reading: Promise<T>): Promise<T> => {
   try {
     return await reading
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EIO') throw new StoreFileCorrupt(path, 'input/output error')
+    if (errorCode(error) === 'EIO') throw new StoreFileCorrupt(path, 'input/output error')
     throw error
   }
 }

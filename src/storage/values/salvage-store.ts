@@ -1,7 +1,7 @@
 // Reads what is left of a store, plain or encrypted, for a salvage. Changes no file. Holds one value file in memory at
 // a time.
 
-import { EMPTY_BYTES, copyBytes } from '../../base/index.js'
+import { EMPTY_BYTES, copyBytes, errorCode } from '../../base/index.js'
 import { type Backend, type FileHandle, KeyRefused, StoreFileCorrupt, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
@@ -94,7 +94,7 @@ export class SalvagedStore {
     } catch (error) {
       const isCorrupt =
         error instanceof StoreFileCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
-      if (!isCorrupt && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
+      if (!isCorrupt && errorCode(error) !== 'EIO') throw error
       return new SalvagedStore(directory, options, error as Error)
     }
     try {
@@ -254,7 +254,7 @@ async function readAll(file: FileHandle | undefined, sizeBytes: number | undefin
       try {
         bytes.set(await file!.read(at, length), at)
       } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EIO') throw error
+        if (errorCode(error) !== 'EIO') throw error
         if (stepBytes > BLOCK_BYTES) await fill(at, at + length, BLOCK_BYTES)
       }
     }

@@ -4,7 +4,7 @@
 // Invariant: no byte that a hard-linked copy of the store needs is cut off (disk-store.test.ts).
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type Key, keyOf, keyOfRange } from '../../base/index.js'
+import { EMPTY_BYTES, type Key, errorCode, keyOf, keyOfRange } from '../../base/index.js'
 import { type FileHandle, type FileSystem, type Logger, StoreFileCorrupt, type TakeBytes } from '../../env/index.js'
 import {
   bufferOf,
@@ -99,7 +99,7 @@ export class ValueFile {
     const path = pathOf(parts.directory, number, 'val')
     const { extent, dead } = decodeFileRow(row)
     const handle = await parts.fs.open(path, 'read').catch((error: unknown) => {
-      throw codeOf(error) === 'ENOENT' ? new StoreFileCorrupt(path, 'missing') : error
+      throw errorCode(error) === 'ENOENT' ? new StoreFileCorrupt(path, 'missing') : error
     })
     return new ValueFile(parts, number, handle, extent, dead)
   }
@@ -390,7 +390,7 @@ export class ValueFile {
     const { fs } = this.#parts
     const path = this.#path(ending)
     const file = await fs.open(path, 'edit').catch((error: unknown) => {
-      if (codeOf(error) !== 'ENOENT') throw error
+      if (errorCode(error) !== 'ENOENT') throw error
     })
     if (file === undefined) return true
     try {
@@ -443,7 +443,7 @@ export class ValueFile {
   async #readIndex(): Promise<Buffer | undefined> {
     const { indexBytes, indexCrc } = this.#extent
     const bytes = await this.#parts.fs.readFile(this.#path('idx')).catch((error: unknown) => {
-      if (codeOf(error) === 'ENOENT' || codeOf(error) === 'EIO') return EMPTY_BYTES
+      if (errorCode(error) === 'ENOENT' || errorCode(error) === 'EIO') return EMPTY_BYTES
       throw error
     })
     if (bytes.length > indexBytes && this.#writer === undefined) this.hasRemains = true
@@ -499,7 +499,7 @@ export class ValueFile {
   }
 
   #readError(error: unknown): unknown {
-    return codeOf(error) === 'EIO' ? this.#corruption('input/output error') : error
+    return errorCode(error) === 'EIO' ? this.#corruption('input/output error') : error
   }
 
   #corruption(reason: string): StoreFileCorrupt {
@@ -512,5 +512,3 @@ export class ValueFile {
     return pathOf(this.#parts.directory, this.number, ending)
   }
 }
-
-const codeOf = (error: unknown): unknown => (error as NodeJS.ErrnoException).code

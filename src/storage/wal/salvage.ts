@@ -1,6 +1,6 @@
 // Reads what is left of a log, for a salvage. Changes no file.
 
-import type { Index } from '../../base/index.js'
+import { type Index, errorCode } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { WalCorrupt } from '../format/errors.js'
@@ -55,7 +55,7 @@ export async function visitEntries(
 /** @throws errors that are not corruption */
 function corruptionOf(error: unknown, directory: string): WalCorrupt {
   if (error instanceof WalCorrupt) return error
-  if ((error as NodeJS.ErrnoException).code === 'EIO') return new WalCorrupt(directory, 'input/output error')
+  if (errorCode(error) === 'EIO') return new WalCorrupt(directory, 'input/output error')
   throw error
 }
 

@@ -2,6 +2,7 @@
 
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
+import { errorCode } from '../../base/index.js'
 import { backupsOf } from '../../host/index.js'
 
 export interface LogFile {
@@ -67,6 +68,6 @@ export async function openLog(
 
 const openIfThere = (path: string): Promise<FileHandle | undefined> =>
   open(path).catch((error: unknown) => {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    if (errorCode(error) === 'ENOENT') return undefined
     throw error
   })

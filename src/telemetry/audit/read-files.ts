@@ -6,6 +6,7 @@
 import { resolve } from 'node:path'
 import { Readable, pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
+import { errorCode, errorText } from '../../base/index.js'
 import { type AuditLine, GAP, REFUSALS, asciiJson, parseLine } from './line.js'
 import { type LogFile, isRotatedFrom, openLog } from './log-files.js'
 
@@ -129,7 +130,7 @@ async function* readLines(file: LogFile, onCorruption: (cause: string) => void):
       isCompressed(file) ? pipeline(Readable.from(raw, { objectMode: false }), createGunzip(), () => undefined) : raw,
     )
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
+    const [code, message] = [errorCode(error), errorText(error)]
     if (code?.startsWith('Z_') !== true) throw error
     onCorruption(message)
   }

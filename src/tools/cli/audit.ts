@@ -2,7 +2,7 @@
 
 import { pipeline } from 'node:stream/promises'
 import { type Query, asciiJson, lineText, matches, readLogs } from '../../telemetry/audit/index.js'
-import { type Key, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.js'
+import { type Key, errorCode, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.js'
 import { parseDuration } from '../../server/config/index.js'
 import { fileError } from './common/file-error.js'
 import { type FlagValues, boolFlag, textFlag } from './common/flags.js'
@@ -42,7 +42,7 @@ const show: Subcommand = {
       await pipeline(texts, process.stdout, { end: false })
     } catch (error) {
       // A reader such as `head` may exit early.
-      if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw fileError(error, paths.join(', '))
+      if (errorCode(error) !== 'EPIPE') throw fileError(error, paths.join(', '))
     }
   },
 }

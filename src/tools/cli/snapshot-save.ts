@@ -1,3 +1,4 @@
+import { errorCode } from '../../base/index.js'
 import { type Endpoints, NO_LEADER, messageIn } from '../../client/index.js'
 import { STORE_DIRECTORIES } from '../../env/index.js'
 import { giveToOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
@@ -103,5 +104,5 @@ const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Pr
 }
 
 const ifMissing = (error: unknown): void => {
-  if ((error as { readonly code?: unknown }).code !== 'ENOENT') throw error
+  if (errorCode(error) !== 'ENOENT') throw error
 }

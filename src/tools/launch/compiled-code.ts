@@ -3,6 +3,7 @@
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, rmdirSync, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
+import { errorCode } from '../../base/index.js'
 
 /** Age from which other caches, about 5 MiB for each installation and Node.js version, go when a new one is written. */
 const KEPT_MS = 30 * 24 * 3600 * 1000
@@ -98,6 +99,6 @@ const makeDirectory = (path: string): void => {
   try {
     mkdirSync(path, { mode: 0o700 })
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+    if (errorCode(error) !== 'EEXIST') throw error
   }
 }

@@ -1,5 +1,7 @@
 // Parts of the program are native code, from packages that do not have a build for every platform.
 
+import { errorCode } from '../../base/index.js'
+
 /** Platforms that all native packages support, as `process.platform-process.arch`; glibc unless it says musl. */
 export const PLATFORMS = [
   'linux-x64',
@@ -20,7 +22,7 @@ const MISSING = /No native build was found|native binding/i
 /** Explains in one line that a package has no build for this platform. Returns undefined for any other error. */
 export const platformProblem = (error: unknown, platform = ownPlatform()): string | undefined => {
   if (!(error instanceof Error)) return undefined
-  const isMissing = MISSING.test(error.message) || (error as NodeJS.ErrnoException).code === 'ERR_DLOPEN_FAILED'
+  const isMissing = MISSING.test(error.message) || errorCode(error) === 'ERR_DLOPEN_FAILED'
   if (!isMissing) return undefined
   if (platform.startsWith('win32-') && lacksLibrary(error)) {
     const installer = `vc_redist.${platform.slice('win32-'.length).replace('ia32', 'x86')}.exe`

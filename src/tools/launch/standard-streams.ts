@@ -9,6 +9,7 @@ import { closeSync, constants as fileConstants, fstatSync, openSync, writeSync }
 import { createRequire } from 'node:module'
 import { constants, devNull } from 'node:os'
 import type { Writable } from 'node:stream'
+import { errorCode } from '../../base/index.js'
 
 const [STDIN, STDOUT, STDERR] = [0, 1, 2]
 /** Pause before a write is repeated on a descriptor that another program has made non-blocking. */
@@ -89,7 +90,7 @@ function writeAll(fd: number, bytes: Buffer): void {
     try {
       pos += writeSync(fd, bytes, pos)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
+      if (errorCode(error) !== 'EAGAIN') throw error
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS)
     }
   }

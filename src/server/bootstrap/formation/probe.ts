@@ -1,6 +1,6 @@
 // Probes a member slot: requests the stage of the member at its peer URLs.
 
-import { hexId, errorText } from '../../../base/index.js'
+import { errorCode, errorText, hexId } from '../../../base/index.js'
 import { type FetchPage, clusterFrom } from '../existing-cluster.js'
 import type { ProbeResponse, SlotUrls, ProbeResult } from './decide.js'
 import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './codec.js'
@@ -32,7 +32,7 @@ export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: strin
       // A name with several addresses fails with one error for each.
       const first: unknown = error instanceof AggregateError ? error.errors[0] : error
       const why = errorText(first)
-      const isAbsent = ABSENT.has((first as { readonly code?: unknown }).code)
+      const isAbsent = ABSENT.has(errorCode(first))
       if (!isAbsent) seen = { silent: why }
       else if ('absent' in seen) seen = { absent: why }
     }

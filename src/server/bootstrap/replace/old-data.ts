@@ -5,6 +5,7 @@
 // directory may be a mount point or a link, lie in a directory of root, or hold the operator's files.
 
 import { dirname } from 'node:path'
+import { errorCode } from '../../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
 import { type FileSystem, LOG_RESERVE_FILE, type Logger, STORE_DIRECTORIES } from '../../../env/index.js'
 import type { Directories } from '../../../host/index.js'
@@ -115,7 +116,7 @@ async function unless(code: string, change: Promise<void>): Promise<boolean> {
     await change
     return true
   } catch (error) {
-    if ((error as { readonly code?: unknown }).code === code) return false
+    if (errorCode(error) === code) return false
     throw error
   }
 }

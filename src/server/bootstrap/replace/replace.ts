@@ -1,6 +1,6 @@
 // Finds the cluster of a corrupt member and asks its leader to replace the member by a new one.
 
-import { type ClusterId, type MemberId, hexId } from '../../../base/index.js'
+import { type ClusterId, type MemberId, errorCode, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
 import {
   type Clock,
@@ -141,7 +141,7 @@ async function askIfRemoved(
   let isSlow = false
   const fetchOrNote: FetchPage = (...request) =>
     fetch(...request).catch((error: unknown) => {
-      isSlow ||= (error as { readonly code?: unknown }).code === undefined
+      isSlow ||= errorCode(error) === undefined
       throw error
     })
   const others = urlsBeside(urls, config)

@@ -5,6 +5,7 @@
 import { closeSync, existsSync, fchmodSync, fsyncSync, lstatSync, mkdirSync, openSync, readdirSync } from 'node:fs'
 import { renameSync, rmSync, rmdirSync, statSync, unlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { errorCode } from '../../../base/index.js'
 import { nodeFileSystem } from '../../../host/index.js'
 import { fileError } from '../common/file-error.js'
 import { CommandFailed } from '../common/run.js'
@@ -72,7 +73,7 @@ export class Changes {
       }
     } catch (error) {
       for (const step of undo.reverse()) step()
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw fileError(error, current)
+      if (errorCode(error) !== 'EEXIST') throw fileError(error, current)
       throw new CommandFailed(`${current} is in the way, perhaps from an interrupted run. Remove it, and try again`)
     }
     for (const { action, path } of this.#files) if (action === 'replace') renameSync(`${path}.new`, path)

@@ -4,7 +4,7 @@
 import { fstatSync, readSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { isatty } from 'node:tty'
-import { errorText } from '../../../base/index.js'
+import { errorCode, errorText } from '../../../base/index.js'
 import { hideEcho, isReady } from '../../../host/index.js'
 import { IS_ETCDCTL } from './program.js'
 import { CommandFailed, Exit } from './run.js'
@@ -140,7 +140,7 @@ async function readBlocking(sizeBytes: number): Promise<Buffer> {
     try {
       return bytes.subarray(0, readSync(STDIN, bytes))
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException
+      const code = errorCode(error)
       // Windows reports the end of a pipe so.
       if (code === 'EOF') return Buffer.alloc(0)
       if (code !== 'EAGAIN') throw error

@@ -1,6 +1,6 @@
 // `etcd gateway start`: TCP proxy in front of a cluster, for clients that know only one address.
 
-import { formatMs, errorText } from '../../../base/index.js'
+import { errorCode, errorText, formatMs } from '../../../base/index.js'
 import { joinHostPort } from '../../../server/config/index.js'
 import type { Logger } from '../../../env/index.js'
 import {
@@ -117,7 +117,7 @@ const addressesOf = async (hostname: string): Promise<string[]> => {
 }
 
 const listenError = (listenAddr: string, port: string, error: unknown): string => {
-  const { code, message } = error as NodeJS.ErrnoException
+  const [code, message] = [errorCode(error), errorText(error)]
   if (code === 'ERR_SOCKET_BAD_PORT') return `listen tcp: address ${port}: invalid port`
   const why = code === 'EADDRINUSE' ? 'address already in use' : code === 'EACCES' ? 'permission denied' : message
   return `listen tcp ${listenAddr}: bind: ${why}`

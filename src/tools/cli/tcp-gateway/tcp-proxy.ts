@@ -1,6 +1,7 @@
 // Connects each accepted connection to an endpoint and forwards bytes in both directions.
 
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
+import { errorCode, errorText } from '../../../base/index.js'
 import { type Clock, type Logger, type Timer, schedulerOf } from '../../../env/index.js'
 import { withTcpProbes } from '../../../host/index.js'
 import { LISTEN_BACKLOG, PacedReader, socketLookup } from '../../../net/index.js'
@@ -173,6 +174,6 @@ const WORDS: Readonly<Record<string, string>> = {
 
 /** etcd's message for a failed connection. */
 const dialError = ({ address }: PooledEndpoint, error: unknown): string => {
-  const { code = '', message } = error as NodeJS.ErrnoException
+  const [code = '', message] = [errorCode(error), errorText(error)]
   return `dial tcp ${address}: ${WORDS[code] ?? message}`
 }
