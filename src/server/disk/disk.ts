@@ -8,6 +8,7 @@
 // the reserve measures what is available: it grows as far as it can, until it has proved that there is room again.
 
 import { dirname } from 'node:path'
+import { SerialQueue } from '../../base/index.js'
 import {
   DISK_USES,
   type DiskSizes,
@@ -64,8 +65,8 @@ export class Disk implements DiskSizes {
   #hasReleased = false
   /** Buffer for the piece of the reserve that is being written. `#inOrder` writes one at a time. */
   #piece: ArrayBuffer | undefined
-  /** The last step that measures or changes the reserve; they run one at a time. Never rejects. */
-  #queue: Promise<unknown> = Promise.resolve()
+  /** Steps that measure or change the reserve. */
+  readonly #queue = new SerialQueue()
 
   constructor(reservePath: string, parts: DiskSpaceParts) {
     this.path = dirname(reservePath)
@@ -140,12 +141,12 @@ export class Disk implements DiskSizes {
 
   /** Reads the free space again. Never rejects. */
   measure(): Promise<void> {
-    return this.#inOrder(() => this.#measure())
+    return this.#queue.run(() => this.#measure())
   }
 
   /** Shortens the reserve until `bytes` are free, as far as it reaches. Never rejects. */
   ensureFree(bytes: number): Promise<void> {
-    return this.#inOrder(async () => {
+    return this.#queue.run(async () => {
       await this.#measure()
       if (this.#freeBytes < bytes) await this.#release(bytes - this.#freeBytes)
     })
@@ -153,7 +154,7 @@ export class Disk implements DiskSizes {
 
   /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */
   release(bytes: number, isForQuota = false): Promise<boolean> {
-    return this.#inOrder(async () => {
+    return this.#queue.run(async () => {
       if (isForQuota) await this.#noteQuota()
       await this.#measure()
       const restBytes = restBytesOf(this)
@@ -173,24 +174,18 @@ export class Disk implements DiskSizes {
       this.#isAtQuota ? this.#reserveBytes >= this.#proofBytes() : this.#reserveBytes > 2 * this.#fullReserveBytes()
     ) {
       this.#isAtQuota = false
-      await this.#inOrder(() => this.#cut(this.#fullReserveBytes()))
+      await this.#queue.run(() => this.#cut(this.#fullReserveBytes()))
     }
     const pieceBytes = this.#pieceBytes()
     // Eight pieces of the smallest disk, and 8 MiB of a large one.
     for (let left = Math.max(8 * pieceBytes, this.unitBytes / 8); left > 0; left -= pieceBytes) {
-      if (!(await this.#inOrder(() => this.#grow(pieceBytes)))) return
+      if (!(await this.#queue.run(() => this.#grow(pieceBytes)))) return
     }
   }
 
   /** Resolves when the disk is no longer used. */
   async idle(): Promise<void> {
-    await this.#queue
-  }
-
-  #inOrder<T>(step: () => Promise<T>): Promise<T> {
-    const done = this.#queue.then(step)
-    this.#queue = done.catch(() => undefined)
-    return done
+    await this.#queue.idle()
   }
 
   async #measure(): Promise<void> {

@@ -15,7 +15,7 @@
 // Rejected: a refresh for each snapshot. A large store would be written without a pause.
 
 import type { AppliedPoint, Membership } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, formatMs, index as toIndex } from '../../base/index.js'
+import { type Index, NO_INDEX, SerialQueue, formatMs, index as toIndex } from '../../base/index.js'
 import {
   type Backend,
   type Clock,
@@ -138,8 +138,8 @@ export class KeptDatabase {
   /** Aborts the refresh; exists from the decision to refresh until its end. */
   #refresh: AbortController | undefined
   readonly #stopping = new AbortController()
-  /** The last change of the files; they run one at a time. Never rejects. */
-  #queue: Promise<void> = Promise.resolve()
+  /** Changes of the files. */
+  readonly #queue = new SerialQueue()
   #ticking: Promise<boolean> | undefined
   #closing: Promise<void> | undefined
 
@@ -161,7 +161,7 @@ export class KeptDatabase {
         this.#recorded = snapshot.index
         this.#count(entries)
         const installed = log.install(snapshot, hardState, entries)
-        return installed.then(() => this.#inOrder(() => this.#adopt(snapshot.index)))
+        return installed.then(() => this.#queue.run(() => this.#adopt(snapshot.index)))
       },
       release: (index) => log.release(toIndex(Math.min(index, this.#released))),
       purge: (maxSegments, maxSnapshots) => log.purge(maxSegments, maxSnapshots),
@@ -223,7 +223,7 @@ export class KeptDatabase {
     await this.#ticking
     while (!this.#stopping.signal.aborted) {
       const isChecked = await this.#check()
-      await this.#queue
+      await this.#queue.idle()
       if (!isChecked || this.#file !== undefined || !this.#wish.keep || this.#failures > 0) return
       await sleep(this.#parts.clock, AGAIN_MS)
     }
@@ -233,23 +233,25 @@ export class KeptDatabase {
   readonly onReceived = async (received: Backend, { index }: AppliedPoint): Promise<void> => {
     const { clock, fs, logger, snapDir } = this.#parts
     this.#refresh?.abort()
-    await this.#inOrder(async () => {
-      // Consensus has not accepted the last one.
-      if (this.#received !== undefined) await fs.remove(`${snapDir}/${receivedDatabaseName(this.#received.index)}`)
-      this.#received = undefined
-      await this.#updateWish()
-      if (!this.#wish.keep) return this.#remove(this.#wish.reason)
-      const currentMs = clock.monotonicMs()
-      // The member cannot catch up meanwhile, so this write takes no rests.
-      const pause = this.#pacer(this.#stopping.signal)
-      try {
-        const version = await versionOfRows(received)
-        await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
-        this.#received = { index, currentMs, logBytes: this.#logBytes, version }
-      } catch (error) {
-        if (!this.#stopping.signal.aborted) await this.#giveUp(error)
-      }
-    }).catch((error: unknown) => logger.warn('failed to write the database of etcd', { path: this.#path, error }))
+    await this.#queue
+      .run(async () => {
+        // Consensus has not accepted the last one.
+        if (this.#received !== undefined) await fs.remove(`${snapDir}/${receivedDatabaseName(this.#received.index)}`)
+        this.#received = undefined
+        await this.#updateWish()
+        if (!this.#wish.keep) return this.#remove(this.#wish.reason)
+        const currentMs = clock.monotonicMs()
+        // The member cannot catch up meanwhile, so this write takes no rests.
+        const pause = this.#pacer(this.#stopping.signal)
+        try {
+          const version = await versionOfRows(received)
+          await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
+          this.#received = { index, currentMs, logBytes: this.#logBytes, version }
+        } catch (error) {
+          if (!this.#stopping.signal.aborted) await this.#giveUp(error)
+        }
+      })
+      .catch((error: unknown) => logger.warn('failed to write the database of etcd', { path: this.#path, error }))
   }
 
   /** Ends the refreshes, and takes a last snapshot: etcd 3.7 cannot read the entries of 3.5 before it. */
@@ -290,7 +292,7 @@ export class KeptDatabase {
   async #close(): Promise<void> {
     try {
       await this.#endRefreshes()
-      await this.#inOrder(() => this.#leave())
+      await this.#queue.run(() => this.#leave())
     } finally {
       await this.#log.close()
     }
@@ -301,7 +303,7 @@ export class KeptDatabase {
     this.#stopping.abort(new Error('the member is stopping'))
     this.#refresh?.abort()
     await this.#ticking
-    await this.#queue
+    await this.#queue.idle()
   }
 
   /** Writes the state of the closed member. After a failure the older file stays, since etcd can start with it. */
@@ -387,14 +389,14 @@ export class KeptDatabase {
     if (!this.#wish.keep) {
       if (this.#file === undefined && this.#checkpoint === undefined) return
       this.#refresh?.abort()
-      return this.#inOrder(() => this.#remove(this.#wish.reason))
+      return this.#queue.run(() => this.#remove(this.#wish.reason))
     }
     const file = this.#file
     const behindBytes = this.#logBytes - (file?.logBytes ?? this.#refreshLogBytes)
     const dueBytes = Math.max(LOG_BYTES, this.#sizeBytes / 2)
     if (behindBytes > LOG_LIMIT_FACTOR * dueBytes && (file ?? this.#refresh) !== undefined) {
       this.#refresh?.abort()
-      return this.#inOrder(() => this.#giveUp(new Error(`the log has grown by ${behindBytes} bytes since its state`)))
+      return this.#queue.run(() => this.#giveUp(new Error(`the log has grown by ${behindBytes} bytes since its state`)))
     }
     if (this.#refresh !== undefined) return
     const hasOtherVersion = file !== undefined && file.version !== membership.clusterVersion
@@ -412,7 +414,8 @@ export class KeptDatabase {
     if ((await this.#isReplaced()) || this.#stopping.signal.aborted) return
     const refresh = (this.#refresh = new AbortController())
     this.#refreshLogBytes = this.#logBytes
-    void this.#inOrder(() => this.#refreshFile(refresh.signal))
+    void this.#queue
+      .run(() => this.#refreshFile(refresh.signal))
       .catch((error: unknown) => this.#parts.logger.warn('failed to refresh the database of etcd', { error }))
       .finally(() => (this.#refresh = undefined))
   }
@@ -557,12 +560,6 @@ export class KeptDatabase {
   #intervalMs(): number {
     const { perMib, min, max } = INTERVAL_MS
     return this.#parts.intervalMs ?? Math.min(max, Math.max(min, Math.round(this.#sizeBytes / MIB) * perMib))
-  }
-
-  #inOrder(change: () => Promise<void>): Promise<void> {
-    const done = this.#queue.then(change)
-    this.#queue = done.catch(() => undefined)
-    return done
   }
 }
 

@@ -9,7 +9,7 @@
 // (old-data-keys.ts).
 
 import { randomBytes } from 'node:crypto'
-import { copyBytes, equalBytes, invariant } from '../../base/index.js'
+import { SerialQueue, copyBytes, equalBytes, invariant } from '../../base/index.js'
 import { type FileSystem, KeyRefused, type Sealer } from '../../env/index.js'
 import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeWhole } from '../index.js'
 import {
@@ -49,8 +49,8 @@ export class Keyring implements Sealer {
   #fingerprints: readonly Uint8Array[]
   /** Keys that have left the files. An open view of the store may still read rows that they sealed. */
   #dropped: readonly SecretKey[] = []
-  /** The last change of the files; they run one at a time. Never rejects. */
-  #lastChange: Promise<void> = Promise.resolve()
+  /** Changes of the files. */
+  readonly #changes = new SerialQueue()
 
   private constructor(fs: FileSystem, directory: string, keys: readonly SecretKey[], stored: Stored) {
     this.#fs = fs
@@ -143,12 +143,12 @@ export class Keyring implements Sealer {
   }
 
   async markConverted(): Promise<void> {
-    await this.#inOrder(() => this.#save(this.#keys, true))
+    await this.#changes.run(() => this.#save(this.#keys, true))
   }
 
   /** Drops the `count` oldest data keys. Durable when it resolves. */
   dropOldest(count: number): Promise<void> {
-    return this.#inOrder(async () => {
+    return this.#changes.run(async () => {
       invariant(count > 0 && count < this.#fingerprints.length, 'the newest data key stays')
       const before = this.#stored
       const dataKeys = before.dataKeys.subarray(0, -count * KEY_BYTES)
@@ -169,13 +169,7 @@ export class Keyring implements Sealer {
         `the key file has none of the keys in use (${this.keyIds.join(', ')}); keep one beside a new key`,
       )
     }
-    await this.#inOrder(() => this.#save(keys, this.isConverted))
-  }
-
-  #inOrder(change: () => Promise<void>): Promise<void> {
-    const done = this.#lastChange.then(change)
-    this.#lastChange = done.catch(() => undefined)
-    return done
+    await this.#changes.run(() => this.#save(keys, this.isConverted))
   }
 
   async #save(keys: readonly SecretKey[], isConverted: boolean): Promise<void> {

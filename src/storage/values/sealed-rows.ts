@@ -12,7 +12,7 @@
 // renewed last (space-crash.test.ts).
 
 import { createHmac } from 'node:crypto'
-import { EMPTY_BYTES, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
 import {
   type Backend,
   type BackendRow,
@@ -54,8 +54,8 @@ export class SealedRows implements Backend {
   readonly #parts: SealedRowsParts
   /** Later writes wait for it, and fail with it. */
   #lastWrite: Promise<void> = Promise.resolve()
-  /** The last reclaim. They run one at a time, so that the mark never returns to an older key. Never rejects. */
-  #lastReclaim: Promise<void> = Promise.resolve()
+  /** Reclaims run one at a time, so that the mark never returns to an older key. */
+  readonly #reclaims = new SerialQueue()
   #corruption: StoreFileCorrupt | undefined
 
   /** Owns `store`. */
@@ -102,9 +102,7 @@ export class SealedRows implements Backend {
   }
 
   reclaim(): Promise<void> {
-    const done = this.#lastReclaim.then(() => this.#reclaim())
-    this.#lastReclaim = done.catch(() => undefined)
-    return done
+    return this.#reclaims.run(() => this.#reclaim())
   }
 
   spareBytes(): Promise<number> {

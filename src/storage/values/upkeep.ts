@@ -7,7 +7,7 @@
 // A file is emptied from its end. When the rest of it does not fit on the disk, or a move fails, the dead end is cut
 // off. So each step frees what the one before has taken, and a few MiB of free space suffice for a store of any size.
 
-import { EMPTY_BYTES, poison } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue, poison } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import type { UpkeepRoom, Room } from './disk-room.js'
 import type { KeyRenewal } from './renewal.js'
@@ -51,10 +51,9 @@ export class Upkeep {
   readonly #parts: UpkeepParts
   /** Files that have left the store, and wait for their last reader. */
   readonly #dropped = new Set<ValueFile>()
-  /** The last job; jobs run one at a time. Never rejects. */
-  #jobs: Promise<void> = Promise.resolve()
-  /** The last run of `#free`; they run one at a time, beside the jobs. Never rejects. */
-  #frees: Promise<void> = Promise.resolve()
+  readonly #jobs = new SerialQueue()
+  /** Runs of `#free`, which do not wait for the jobs. */
+  readonly #frees = new SerialQueue()
   /** The run of `#free` that has not begun. */
   #nextFree: Promise<void> | undefined
   /** `writtenBytes` of the log at the last move. */
@@ -88,7 +87,7 @@ export class Upkeep {
     }
     const later = (delayMs: number): void => {
       if (!this.#isClosed)
-        this.#checkTimer = this.#parts.clock.after(delayMs, () => void this.#try('check', this.#run(step)))
+        this.#checkTimer = this.#parts.clock.after(delayMs, () => void this.#try('check', this.#jobs.run(step)))
     }
     if (files.size > 0) later(CHECK_DELAY_MS)
   }
@@ -105,7 +104,7 @@ export class Upkeep {
     this.#cleanTimer = clock.after(delayMs, () => {
       void this.#try(
         'clean',
-        this.#run(() => this.#clean(files)),
+        this.#jobs.run(() => this.#clean(files)),
       ).then((isDone) => {
         this.#cleanTimer = undefined
         this.cleanSoon(isDone ? CLEAN_DELAY_MS : RETRY_MS)
@@ -118,7 +117,7 @@ export class Upkeep {
    * @throws NoRoom
    */
   cleanAll(): Promise<void> {
-    return this.#run(async () => {
+    return this.#jobs.run(async () => {
       await this.#log.tidy()
       const wanted: ValueFile[] = []
       for (const file of this.#filesWith(() => true)) {
@@ -135,7 +134,7 @@ export class Upkeep {
   async makeRoom(): Promise<number> {
     const { room, deadBytesMin } = this.#parts
     const deadShare = ({ deadBytes, sizeBytes }: ValueFile): number => deadBytes / sizeBytes
-    await this.#run(async () => {
+    await this.#jobs.run(async () => {
       await this.#log.tidy()
       const files = this.#filesWith(({ deadBytes }) => deadBytes > 0).sort((a, b) => deadShare(a) - deadShare(b))
       for (let now = await this.#measure(); now.isTight; now = await this.#measure()) {
@@ -161,19 +160,13 @@ export class Upkeep {
     this.#cleanTimer?.cancel()
     this.#checkTimer?.cancel()
     this.#onReleased?.()
-    await this.#jobs
-    await this.#frees
+    await this.#jobs.idle()
+    await this.#frees.idle()
     for (const file of this.#dropped) await file.close()
   }
 
   #filesWith(isWanted: (file: ValueFile) => boolean): ValueFile[] {
     return [...this.#log.locators.files.values()].filter(isWanted)
-  }
-
-  #run(job: () => Promise<void>): Promise<void> {
-    const done = this.#jobs.then(job)
-    this.#jobs = done.catch(() => undefined)
-    return done
   }
 
   /** Waits for work whose failure is only logged; false then. */
@@ -348,13 +341,12 @@ export class Upkeep {
 
   /** Drops the files that are dead by now, and removes those that nobody reads. */
   #free(): Promise<void> {
-    this.#nextFree ??= this.#frees.then(async () => {
+    this.#nextFree ??= this.#frees.run(async () => {
       this.#nextFree = undefined
       if (this.#isClosed) return
       for (const file of await this.#log.dropDead()) this.#dropped.add(file)
       await this.#removeUnread()
     })
-    this.#frees = this.#nextFree.catch(() => undefined)
     return this.#nextFree
   }
 

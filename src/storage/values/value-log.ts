@@ -13,7 +13,7 @@
 //   26 times 0xff      the format's version, one byte. Releases of format 1 take it for a malformed row and refuse to
 //                      start; without it they would see a store without an applied index, and remove it.
 
-import { EMPTY_BYTES, type Key, concatBytes, keyOf } from '../../base/index.js'
+import { EMPTY_BYTES, type Key, SerialQueue, concatBytes, keyOf } from '../../base/index.js'
 import type { Backend, BackendRow, Bucket } from '../../env/index.js'
 import { bufferOf, type Row } from './file-format.js'
 import { Locators } from './locators.js'
@@ -59,7 +59,7 @@ export class ValueLog {
   #hasVersion = false
   /** Files whose stored rows are out of date. */
   readonly #changed = new Set<ValueFile>()
-  #queue: Promise<unknown> = Promise.resolve()
+  readonly #queue = new SerialQueue()
   #failure: { readonly error: unknown } | undefined
 
   /** `fileBytes`: size from which a file takes no further batch. */
@@ -185,19 +185,16 @@ export class ValueLog {
 
   /** Waits for the writes so far, and closes all files. */
   async close(): Promise<void> {
-    this.#queue = this.#queue.then(() => this.fail(new Error('the store is closed')))
-    await this.#queue
+    await this.#queue.run(() => this.fail(new Error('the store is closed')))
     // Only the sync of an index can fail, which the next start repairs.
     await Promise.allSettled([...this.locators.files.values()].map((file) => file.close()))
   }
 
   #inOrder(work: () => Promise<void>): Promise<void> {
-    const done = this.#queue.then(() => {
+    return this.#queue.run(() => {
       if (this.#failure !== undefined) throw this.#failure.error
       return work()
     })
-    this.#queue = done.catch(() => undefined)
-    return done
   }
 
   /** Fails all later writes if `work` fails: none may be stored without it. */

@@ -11,7 +11,7 @@
 // A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It is a
 // series of short passes, each within the room that the backend grants, so a compaction waits for one of them at most.
 
-import { type Key, formatMs, humanBytes } from '../../../base/index.js'
+import { type Key, SerialQueue, formatMs, humanBytes } from '../../../base/index.js'
 import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'
 import type { Chunk } from '../log/chunk-directory.js'
 import { type CompactionHashes, compactionHashSteps, STEP_REVISIONS } from './hash.js'
@@ -86,8 +86,7 @@ export class Compactor {
   readonly #runner: TaskQueue
   readonly #defragmentRunner: TaskQueue
   readonly #postponement: Postponement
-  /** The last defragmentation; they run one at a time. Never rejects. */
-  #defragmented: Promise<void> = Promise.resolve()
+  readonly #defragmentations = new SerialQueue()
   /** Resolves when all passes requested so far are over, written or not. */
   #passes: Promise<void> = Promise.resolve()
   #written: Promise<void> = Promise.resolve()
@@ -195,9 +194,7 @@ export class Compactor {
    * @throws Error when the disk has no room, or the compactor stops first
    */
   defragment(): Promise<void> {
-    const done = this.#defragmented.then(() => this.#defragment())
-    this.#defragmented = done.catch(() => undefined)
-    return done
+    return this.#defragmentations.run(() => this.#defragment())
   }
 
   /** Resolves when the pass of the compaction at `at` is over, or when the compactor stops. Shortens a postponement. */

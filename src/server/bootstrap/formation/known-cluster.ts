@@ -5,7 +5,7 @@
 //   without data   `recall`, then `remember` for a cluster that it finds
 //   with a log     `adopt`; `keep` once the cluster has had a leader; `track` while the member runs
 
-import { type MemberId, hexId } from '../../../base/index.js'
+import { type MemberId, SerialQueue, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
 import { type Timer, pause } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
@@ -48,7 +48,7 @@ export class KnownCluster implements ClusterFacts {
   #isKept = false
   /** Text of the file, if it is known. */
   #written: string | undefined
-  #writes: Promise<void> = Promise.resolve()
+  readonly #writes = new SerialQueue()
   /** Number of removed ids when all other members last responded. */
   #removedAsked = 0
   #timer: Timer | undefined
@@ -190,7 +190,7 @@ export class KnownCluster implements ClusterFacts {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    await this.#writes
+    await this.#writes.idle()
   }
 
   /**
@@ -253,15 +253,13 @@ export class KnownCluster implements ClusterFacts {
   /** Writes one record at a time. A record that a newer one has replaced meanwhile is skipped. */
   #write(record: ClusterRecord): Promise<void> {
     if (this.#isClosed || !this.#isOnDisk) return Promise.resolve()
-    const written = this.#writes.then(async () => {
+    return this.#writes.run(async () => {
       const newest = this.#isKept ? (this.#own ?? record) : record
       const text = encodeClusterRecord(newest)
       if (text === this.#written) return
       await writeClusterRecord(this.#env.fs, this.#config.memberDir, newest)
       this.#written = text
     })
-    this.#writes = written.catch(() => undefined)
-    return written
   }
 }
 

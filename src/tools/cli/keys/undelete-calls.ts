@@ -1,7 +1,7 @@
 // The calls of `quorate undelete`, which wait while the member throttles them.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { type LeaseId, NO_LEASE } from '../../../base/index.js'
+import { type LeaseId, NO_LEASE, SerialQueue } from '../../../base/index.js'
 import { hasCode, messageIn } from '../../../client/index.js'
 import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { plainText } from '../common/format.js'
@@ -51,7 +51,7 @@ export class PatientCalls {
   readonly #notify: (line: string) => void
   readonly #aliveLeases = new Map<LeaseId, Promise<boolean>>()
   /** Throttled calls queue up here, so that only one of them at a time tries again. */
-  #queue: Promise<unknown> = Promise.resolve()
+  readonly #queue = new SerialQueue()
   #hasWaited = false
   #stop: CommandFailed | undefined
 
@@ -139,9 +139,7 @@ export class PatientCalls {
       if (!this.#hasWaited) this.#notify(`Slowing down: ${plainText(messageIn(error))}`)
       this.#hasWaited = true
     }
-    const turn = this.#queue.then(() => this.#retry(call, isGroup))
-    this.#queue = turn.catch(() => undefined)
-    return turn
+    return this.#queue.run(() => this.#retry(call, isGroup))
   }
 
   async #retry<T>(call: () => Promise<T>, isGroup: boolean): Promise<T> {
