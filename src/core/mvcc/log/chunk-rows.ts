@@ -6,7 +6,7 @@ import { type Backend, type TakeBytes, fetchRow } from '../../../env/index.js'
 import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.js'
 import { type Chunk, ChunkCache } from './chunk-directory.js'
 import { CorruptStore } from '../corrupt-store.js'
-import { FetchQueue } from './fetch-queue.js'
+import { LongReadQueue } from './long-read-queue.js'
 import type { ReadBackOff } from './read-back-off.js'
 import { revisionKey } from '../revision-key.js'
 import type { RowMemory } from './row-memory.js'
@@ -24,7 +24,7 @@ const FRAME_BYTES = 1024
 export class ChunkRows {
   readonly memory: RowMemory
   /** Long reads fetch their rows one after another. */
-  readonly longFetches = new FetchQueue()
+  readonly longFetches = new LongReadQueue()
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
   blocking: ReadBackOff | undefined
   /** Lends memory for a value of a chunk until the next read. */

@@ -4,7 +4,7 @@ import type { Key } from '../../../base/index.js'
 import { type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { type KeyRecord, KeyState } from '../keys/key-record.js'
 import { CHUNK_BYTES } from '../log/chunk.js'
-import type { FetchQueue } from '../log/fetch-queue.js'
+import type { LongReadQueue } from '../log/long-read-queue.js'
 import { FoundValue } from '../log/found-value.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -23,10 +23,10 @@ export class RevisionView {
   readonly #index: KeyIndex
   readonly #log: RevisionLog
   readonly #counts: { ranges: number }
-  readonly #queue: FetchQueue | undefined
+  readonly #queue: LongReadQueue | undefined
 
   /** Each lookup or condition adds one to `counts.ranges`. Views that can be many at once share a `queue`. */
-  constructor(index: KeyIndex, log: RevisionLog, revision: number, counts: { ranges: number }, queue?: FetchQueue) {
+  constructor(index: KeyIndex, log: RevisionLog, revision: number, counts: { ranges: number }, queue?: LongReadQueue) {
     this.#queue = queue
     this.#counts = counts
     this.#index = index

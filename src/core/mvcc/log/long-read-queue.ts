@@ -1,6 +1,6 @@
 // Lets one long read fetch rows at a time, in order of arrival.
 
-export class FetchQueue {
+export class LongReadQueue {
   /** Resolves when the last read in line has left; undefined when there is none. */
   #last: Promise<void> | undefined
 
