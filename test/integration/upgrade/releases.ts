@@ -277,4 +277,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: 'c59803a',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 1312174975,
+      compactRevision: 100,
+      contents: {
+        180: 'b45f94869c148b56934660d60b0c87bb0a8b1208af5e055b87072cf81794dfe1',
+        217: '5928d8a65949c92ed06c4b392a9345931a8ab018dc8cf572c4c3e31c9d5a5e60',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2d787b639a8', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 4002736808,
+      compactRevision: 100,
+      contents: {
+        180: '657a010fdc18dd19da45851b7f79e61f9ace198faa98dd421cf92636b30dfb32',
+        217: '5b97a819fd9c9d2d172982ae50fef8fbdff563180a249c9a0a978644de723a0c',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2d7889beda8', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
