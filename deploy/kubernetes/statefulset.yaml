@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "6d4635756dd8e3ee61b5558b4cf3f51e1458947ef88e7d3af9d076c5a82115d2"
+    quorate/pod-template: "9cd804d4cbda8a9e36ae7372c07968e2d5a7f436929c91a674a4b520c7859e02"
 spec:
   serviceName: etcd
   replicas: 3
@@ -175,7 +175,7 @@ spec:
               quorate/cluster: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.8.0
+          image: registry.example/quorate:0.9.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd
