@@ -1,32 +1,44 @@
-// Tells the files of a member from those that an operator keeps beside them. Code that removes, renames or rewrites
-// files from a listing asks here, or asks the recogniser of one sort, which stands beside the maker of its names.
+// The files of a member: their paths, and one table of their names. Code that removes, renames, encrypts or measures
+// files from a listing asks the table, which tells them from those that an operator keeps beside them.
 //
 // A name counts if etcd, LevelDB or any release gives it, and only in its own kind of directory.
 
 import { resolve } from 'node:path'
-import { type FileSystem, LOG_RESERVE_FILE } from '../env/index.js'
+import { type FileSystem, LOG_RESERVE_FILE, RESERVE_FILE } from '../env/index.js'
+import { ENCRYPTION_GUARD, KEYRING_FILES } from './encrypted-directory.js'
 import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-name.js'
 import { isLevelFile } from './leveldb/index.js'
-import { isSnapDirectoryFile } from './snap/snap-directory.js'
+import { isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.js'
 import { fileNumberOf } from './values/value-file.js'
 import { parseMark } from './store-mark.js'
 
-/** `data` is a data directory: `member/etcd` is one too. `guard` is `ENCRYPTION_GUARD`. */
-type DirectoryKind = 'data' | 'member' | 'wal' | 'snap' | 'store' | 'guard'
+export const memberDirIn = (dataDir: string): string => `${dataDir}/member`
+/** Returns the directory of the log without `--wal-dir`. */
+export const walDirIn = (memberDir: string): string => `${memberDir}/wal`
+/** Returns the directory of a log that is on its way to `--wal-dir`. */
+export const movingLogIn = (memberDir: string): string => `${memberDir}/wal.moving`
+export const snapDirIn = (memberDir: string): string => `${memberDir}/snap`
+/** Returns the path of etcd's database. */
+export const databaseIn = (snapDir: string): string => `${snapDir}/db`
+export const receivedDatabaseIn = (snapDir: string, index: number): string =>
+  `${snapDir}/${receivedDatabaseName(index)}`
 
 /** Name of the directory with etcd's files from the import `number`, which counts from 1. */
 export const originalName = (number: number): string => (number === 1 ? 'etcd' : `etcd.${number}`)
-const isOriginal = (name: string): boolean => /^etcd(?:\.[1-9]\d{0,2})?$/.test(name)
-
+/** Name of that directory while an import fills it. */
+export const UNFINISHED_ORIGINAL = 'etcd.tmp'
 /** Name of `member/wal` once its log is in `--wal-dir`. `number` counts from 1. */
 export const movedLogName = (number: number): string => (number === 1 ? 'wal.moved' : `wal.moved.${number}`)
-const isMovedLog = (name: string): boolean => /^wal\.moved(?:\.[1-9]\d{0,2})?$/.test(name)
-
 /** Name of `member` while a restore writes it. */
 export const UNFINISHED_RESTORE = 'member.part'
 
 /** Empty file in `member/` while the old files of log and snapshots move to `damagedPlaces`. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
+export const BOOTSTRAP_FILE = 'place.json'
+export const CLUSTER_FILE = 'cluster.json'
+export const FIRST_STATE_FILE = 'first-state.db'
+export const HELD_VERSION_FILE = 'held-version'
+export const REPLACEMENT_FILE = 'rebuild.json'
 
 /** Returns the two directories that can hold the files of `directory` after a member has replaced itself. */
 export const damagedPlaces = (directory: string, kind: 'wal' | 'snap'): { beside: string; inside: string } => {
@@ -35,44 +47,151 @@ export const damagedPlaces = (directory: string, kind: 'wal' | 'snap'): { beside
 }
 
 export const hasUsualLog = ({ memberDir, walDir }: { readonly memberDir: string; readonly walDir: string }): boolean =>
-  resolve(walDir) === resolve(memberDir, 'wal')
+  resolve(walDir) === resolve(walDirIn(memberDir))
 
-const MEMBER_FILES = [
-  /^(?:keyring(?:\.copy)?|held-version|(?:cluster|place|rebuild)\.json)(?:\.tmp)?$/,
-  /^(?:db\.(?:unused|broken)|first-state\.db)(?:\.part)?$/,
-  /^(?:reserve|\.touch|order\.(?:force|restore|restoring)\..+)$/,
-]
+/** `data` is a data directory: `member/etcd` is one too. `guard` is `ENCRYPTION_GUARD`. */
+type DirectoryKind = 'data' | 'member' | 'wal' | 'snap' | 'store' | 'guard'
 
-const FILES: Record<DirectoryKind, (name: string) => boolean> = {
-  data: () => false,
-  member: (name) => name === SETTING_ASIDE_FILE || MEMBER_FILES.some((pattern) => pattern.test(name)),
-  wal: (name) => isSegment(name) || isBrokenSegment(name) || isLogTemporary(name) || name === LOG_RESERVE_FILE,
-  snap: isSnapDirectoryFile,
-  store: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || parseMark(name) !== undefined,
-  guard: (name) => /^README(?:\.tmp)?$/.test(name),
+/** Labels of the metric of disk space. */
+export const DISK_USES = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
+export type DiskUse = (typeof DISK_USES)[number]
+
+/**
+ * Whether a file of an encrypted member can hold plain data. With `unmarked`, it can unless its first bytes say that it
+ * is encrypted. All files below a directory with `maybe` are `maybe`.
+ */
+type Plain = 'never' | 'unmarked' | 'maybe'
+
+interface Row {
+  readonly name: string | RegExp | ((name: string) => boolean)
+  /** Kind of the directory with this name; undefined for a file. */
+  readonly holds?: DirectoryKind
+  /** Default: that of its directory. */
+  readonly use?: DiskUse
+  readonly plain?: Plain
+  /** Kept for the operator alone, with all that it contains. */
+  readonly isKept?: true
+  /** A database that can be made again. */
+  readonly isDisposable?: true
+}
+
+const KEPT = { use: 'kept', isKept: true } as const
+const RECORDS = [...KEYRING_FILES, BOOTSTRAP_FILE, CLUSTER_FILE, HELD_VERSION_FILE, REPLACEMENT_FILE]
+/** Narrows a recogniser to the names that also match `pattern`. */
+const some = (isName: (name: string) => boolean, pattern: RegExp) => (name: string) =>
+  pattern.test(name) && isName(name)
+
+/** The names in each kind of directory. The first row that matches counts. */
+const NAMES: Record<DirectoryKind, readonly Row[]> = {
+  data: [{ name: 'member', holds: 'member' }],
+  member: [
+    { name: /^etcd(?:\.[1-9]\d{0,2})?$/, holds: 'data', ...KEPT, plain: 'maybe' },
+    { name: UNFINISHED_ORIGINAL, holds: 'data', use: 'other', isKept: true, plain: 'maybe' },
+    { name: 'wal', holds: 'wal', use: 'log' },
+    { name: 'wal.moving', holds: 'wal', use: 'log', plain: 'maybe' },
+    { name: /^wal\.(?:tmp|moved(?:\.[1-9]\d{0,2})?)$/, holds: 'wal', use: 'log', isKept: true, plain: 'maybe' },
+    { name: 'wal.damaged', holds: 'wal', ...KEPT },
+    { name: 'snap', holds: 'snap', use: 'log' },
+    { name: 'snap.damaged', holds: 'snap', ...KEPT },
+    { name: /^store(?:\.next)?(?:\.sealing)?$/, holds: 'store', use: 'store' },
+    { name: /^store(?:\.next)?\.plain$/, holds: 'store', use: 'store', plain: 'maybe' },
+    { name: /^store(?:\.next)?\.(?:broken|damaged)$/, holds: 'store', ...KEPT },
+    { name: ENCRYPTION_GUARD, holds: 'guard' },
+    { name: ENCRYPTION_GUARD, plain: 'never' },
+    { name: (name) => RECORDS.includes(name.replace(/\.tmp$/, '')), plain: 'never' },
+    { name: RESERVE_FILE, use: 'reserve', plain: 'never' },
+    { name: /^db\.(?:unused|broken)$/, ...KEPT, plain: 'unmarked' },
+    { name: /^db\.(?:unused|broken)\.part$/, plain: 'maybe' },
+    { name: (name) => name.replace(/\.part$/, '') === FIRST_STATE_FILE, plain: 'unmarked', isDisposable: true },
+    { name: SETTING_ASIDE_FILE, plain: 'unmarked' },
+    { name: /^order\.(?:force|restore|restoring)\..+$/, plain: 'maybe' },
+  ],
+  wal: [
+    { name: 'wal.damaged', holds: 'wal', ...KEPT },
+    { name: isSegment, plain: 'never' },
+    { name: isBrokenSegment, ...KEPT, plain: 'never' },
+    { name: LOG_RESERVE_FILE, use: 'reserve', plain: 'never' },
+    { name: some(isLogTemporary, /^\d\.tmp$/), plain: 'never' },
+    { name: isLogTemporary, plain: 'maybe' },
+  ],
+  snap: [
+    { name: 'snap.damaged', holds: 'snap', ...KEPT },
+    { name: /^db(?:\.part)?$/, use: 'etcd_database', plain: 'unmarked', isDisposable: true },
+    {
+      name: (name) => isReceivedDatabase(name.replace(/^tmp-/, '')),
+      use: 'etcd_database',
+      isKept: true,
+      plain: 'unmarked',
+    },
+    { name: some(isSnapDirectoryFile, /^db\.tmp/), use: 'etcd_database', plain: 'maybe' },
+    { name: some(isSnapDirectoryFile, /^tmp\d/), plain: 'maybe' },
+    { name: some(isSnapDirectoryFile, /db(?:\.part)?$/), use: 'etcd_database', plain: 'unmarked' },
+    { name: some(isSnapDirectoryFile, /\.broken$/), ...KEPT, plain: 'unmarked' },
+    { name: isSnapDirectoryFile, plain: 'unmarked' },
+  ],
+  store: [
+    { name: some(isLevelFile, /\.broken$/), use: 'kept', plain: 'never' },
+    {
+      name: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || parseMark(name) !== undefined,
+      plain: 'never',
+    },
+  ],
+  guard: [{ name: /^README(?:\.tmp)?$/, plain: 'never' }],
 }
 
 /** Endings of a file's lock (host/pid-lock.ts), and of its unfinished encrypted copy (encryption/kept-files.ts). */
 const COMPANION = /\.(?:lock|lock-dir|sealing)$/
 
-function childKind(parent: DirectoryKind | undefined, name: string): DirectoryKind | undefined {
-  if (parent === 'data') return name === 'member' ? 'member' : undefined
-  if (parent === 'wal' || parent === 'snap') return name === `${parent}.damaged` ? parent : undefined
-  if (parent !== 'member') return undefined
-  if (isOriginal(name) || name === 'etcd.tmp') return 'data'
-  if (/^wal(?:\.(?:tmp|moving|damaged))?$/.test(name) || isMovedLog(name)) return 'wal'
-  if (/^snap(?:\.damaged)?$/.test(name)) return 'snap'
-  if (/^store(?:\.next)?(?:\.(?:sealing|plain|broken|damaged))?$/.test(name)) return 'store'
-  return name === '.touch' ? 'guard' : undefined
+export interface PathFacts {
+  /** False for somebody else's path. Its `use` is that of the member's directory in which it lies. */
+  readonly isOwn: boolean
+  readonly use: DiskUse
+  readonly plain: Plain
+  readonly isKept: boolean
+  readonly isDisposable: boolean
 }
 
-/** Tells whether a path belongs to a member. `path` has slashes, and starts in a directory of the kind `root`. */
-export function isOwnPath(root: DirectoryKind, path: string, isDirectory = false): boolean {
-  const names = path.split('/')
-  const file = isDirectory ? undefined : names.pop()
-  const kind = names.reduce<DirectoryKind | undefined>(childKind, root)
-  return kind !== undefined && (file === undefined || FILES[kind](file.replace(COMPANION, '')))
+const fits = (rule: Row['name'], name: string): boolean =>
+  typeof rule === 'string' ? rule === name : rule instanceof RegExp ? rule.test(name) : rule(name)
+
+/** Looks up each name of `path` in the table. `path` has slashes, and starts in a directory of the kind `root`. */
+export function factsOfPath(root: DirectoryKind, path: string, isDirectory = false): PathFacts {
+  const companion = isDirectory ? '' : (COMPANION.exec(path)?.[0] ?? '')
+  const names = path.slice(0, path.length - companion.length).split('/')
+  let facts: PathFacts = { isOwn: true, use: 'other', plain: 'never', isKept: false, isDisposable: false }
+  let kind = root
+  for (const [i, name] of names.entries()) {
+    const isFile = !isDirectory && i === names.length - 1
+    const row = NAMES[kind].find((row) => isFile === (row.holds === undefined) && fits(row.name, name))
+    if (row === undefined) return { ...facts, isOwn: false, plain: 'maybe', isKept: false }
+    const own = isFile && companion !== '' ? companionOf(row, companion) : row
+    facts = {
+      isOwn: true,
+      // The space of kept or passing directories is not divided further.
+      use: (facts.isKept || facts.plain === 'maybe') && own.use !== 'kept' ? facts.use : (own.use ?? facts.use),
+      plain: facts.plain === 'maybe' ? 'maybe' : (own.plain ?? 'never'),
+      isKept: facts.isKept || own.isKept === true,
+      isDisposable: !facts.isKept && own.isDisposable === true,
+    }
+    kind = row.holds ?? kind
+  }
+  return companion === '.sealing' ? { ...facts, isKept: false } : facts
 }
+
+const companionOf = ({ name, use }: Row, ending: string): Row => ({
+  name,
+  ...(use && { use }),
+  plain: ending === '.sealing' ? 'maybe' : 'never',
+})
+
+export const isOwnPath = (root: DirectoryKind, path: string, isDirectory = false): boolean =>
+  factsOfPath(root, path, isDirectory).isOwn
+
+/**
+ * Tells whether an entry of `member/` or `member/snap/` may be a database or kept data. It is wider than the table,
+ * since such files still need the keyring after an operator has renamed them.
+ */
+export const mayNeedKeyring = (name: string): boolean => /^(?:etcd|db$)|\.(?:damaged|broken)$/.test(name)
 
 /** Returns `isOwnPath` for one kind of directory. */
 export const ownIn =

@@ -15,12 +15,15 @@ import {
 } from '../../member/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
+  databaseIn,
   hasWal,
   isEncrypted,
   levelDirectories,
+  memberDirIn,
   openDiskStore,
   planPlainFile,
   readWal,
+  snapDirIn,
   storeMismatch,
   surveyLog,
 } from '../../storage/index.js'
@@ -36,7 +39,7 @@ export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
  */
 export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir: string): Promise<LeftDatabase> {
   const { fs, clock, freeBytes } = parts
-  const [memberDir, snapDir] = [`${dataDir}/member`, `${dataDir}/member/snap`]
+  const [memberDir, snapDir] = [memberDirIn(dataDir), snapDirIn(memberDirIn(dataDir))]
   if (await isEncrypted(fs, memberDir)) {
     throw new Error(
       `${memberDir} is encrypted, so etcd cannot take it over: replace the member, or restore a snapshot of it`,
@@ -56,7 +59,7 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
       if (mismatch !== undefined) throw mismatch
     }
     // A running etcd has locked its database, and would go on writing to the replaced file.
-    if (await fs.exists(`${snapDir}/db`)) await (await fs.lock(`${snapDir}/db`)).release()
+    if (await fs.exists(databaseIn(snapDir))) await (await fs.lock(databaseIn(snapDir))).release()
     const rows = await stateForLog(fs, stores, walDir, snapDir)
     if (rows === undefined) throw new Error(`${memberDir}: the store is empty`)
     return await leaveDatabase({ fs, freeBytes, planFile: planPlainFile }, snapDir, rows)

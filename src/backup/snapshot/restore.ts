@@ -19,12 +19,16 @@ import {
   EtcdDatabase,
   UNFINISHED_RESTORE,
   createWal,
+  databaseIn,
   encodeV2Store,
   hasWal,
   isSegment,
+  memberDirIn,
   openSnapshot,
   originOf,
   planDatabase,
+  snapDirIn,
+  walDirIn,
   withSource,
   writeDatabase,
 } from '../../storage/index.js'
@@ -86,7 +90,7 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
   await checkDirectories(options)
   const members = initialMembers(options.initial, options.token)
   const part = `${dataDir}/${UNFINISHED_RESTORE}`
-  const walPart = walDir === undefined ? `${part}/wal` : `${walDir}/${WAL_PART}`
+  const walPart = walDir === undefined ? walDirIn(part) : `${walDir}/${WAL_PART}`
   const database = walDir === undefined ? 'db' : 'db.part'
   const isNewWalDir = walDir !== undefined && !(await fs.exists(walDir))
   const made = [part, walPart]
@@ -98,22 +102,22 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
   }
   try {
     for (const path of [part, walPart]) await fs.removeTree(path)
-    await fs.makeDirectory(`${part}/snap`)
+    await fs.makeDirectory(snapDirIn(part))
     const target =
       keys.length === 0 ? options : { ...options, fs: sealedFileSystem(fs, await Keyring.create(fs, part, keys)) }
-    const path = `${part}/snap/${database}`
+    const path = `${snapDirIn(part)}/${database}`
     await writeRestored(target, await open(), members, path)
     const origin = await withSource(target.fs, path, async (source) => originOf(await EtcdDatabase.open(source)))
     await fs.makeDirectory(dirname(walPart))
-    await makeLog(target, walPart, `${part}/snap`, origin)
-    await fs.syncDirectory(`${part}/snap`)
-    const memberDir = `${dataDir}/member`
+    await makeLog(target, walPart, snapDirIn(part), origin)
+    await fs.syncDirectory(snapDirIn(part))
+    const memberDir = memberDirIn(dataDir)
     await putInPlace(part, memberDir)
     if (walDir === undefined) return
     const [segment = ''] = (await fs.list(walPart)).filter(isSegment)
     await putInPlace(`${walPart}/${segment}`, `${walDir}/${segment}`)
     await fs.removeTree(walPart)
-    await putInPlace(`${memberDir}/snap/${database}`, `${memberDir}/snap/db`)
+    await putInPlace(`${snapDirIn(memberDir)}/${database}`, databaseIn(snapDirIn(memberDir)))
   } catch (error) {
     for (const path of made.reverse()) await fs.removeTree(path).catch(() => undefined)
     if (isNewWalDir) await removeIfEmpty(fs, walDir).catch(() => undefined)

@@ -12,8 +12,10 @@ import {
   BackendLocked,
   type DiskStoreOptions,
   EtcdDatabase,
+  databaseIn,
   levelDirectories,
   openDiskStore,
+  snapDirIn,
   surveyStore,
   withSource,
 } from '../../storage/index.js'
@@ -131,7 +133,7 @@ function withStore<T>(
  * @throws FileLocked while etcd runs
  */
 async function databaseIndexIn(fs: FileSystem, memberDir: string): Promise<Index> {
-  const path = `${memberDir}/snap/db`
+  const path = databaseIn(snapDirIn(memberDir))
   if (!(await fs.exists(path))) return NO_INDEX
   try {
     await (await fs.lock(path)).release()

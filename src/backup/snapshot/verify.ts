@@ -9,13 +9,17 @@ import { type LoadOptions, loadState } from '../../member/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
   EtcdDatabase,
+  databaseIn,
   isSegment,
   levelDirectories,
   listSnapFiles,
+  memberDirIn,
   openDiskStore,
   readSnapFile,
   readWal,
+  snapDirIn,
   storeMismatch,
+  walDirIn,
   withSource,
 } from '../../storage/index.js'
 
@@ -70,7 +74,7 @@ interface LogRange {
  * @throws KeyRefused: without its key, a directory must not count as a corrupt one
  */
 export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
-  const keyring = await Keyring.read(options.fs, `${options.dataDir}/member`, options.keys ?? [])
+  const keyring = await Keyring.read(options.fs, memberDirIn(options.dataDir), options.keys ?? [])
   if (keyring === undefined) return verifyParts(options)
   const facts = { keys: keyring.keyIds.join(' '), converted: keyring.isConverted ? 'yes' : 'not yet' }
   const findings = await verifyParts({ ...options, fs: sealedFileSystem(options.fs, keyring) })
@@ -79,19 +83,19 @@ export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Fi
 
 const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> => {
   const { fs, dataDir } = options
-  const memberDir = `${dataDir}/member`
-  const walDir = options.walDir ?? `${memberDir}/wal`
+  const memberDir = memberDirIn(dataDir)
+  const walDir = options.walDir ?? walDirIn(memberDir)
   const findings: Finding[] = []
   let log: LogRange | undefined
   findings.push(
     await examine('log', async () => {
-      const read = await readLog(options, walDir, `${memberDir}/snap`)
+      const read = await readLog(options, walDir, snapDirIn(memberDir))
       log = read.range
       return read.facts
     }),
   )
-  for (const { name } of await listSnapFiles(fs, `${memberDir}/snap`)) {
-    const path = `${memberDir}/snap/${name}`
+  for (const { name } of await listSnapFiles(fs, snapDirIn(memberDir))) {
+    const path = `${snapDirIn(memberDir)}/${name}`
     findings.push(
       await examine(`snap/${name}`, async () => {
         const { index, term } = await readSnapFile(fs, path)
@@ -103,7 +107,7 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> 
   const stores = await directories.list()
   const states: Finding[] = []
   for (const directory of stores) states.push(await examine(directory, () => readStore(options, directory, log)))
-  const path = `${memberDir}/snap/db`
+  const path = databaseIn(snapDirIn(memberDir))
   if (await fs.exists(path)) states.push(await examine('snap/db', () => readDatabase(fs, path, log)))
   if (states.length === 0) {
     findings.push({ part: 'store', facts: {}, problem: `${memberDir}: neither a store nor a database` })
@@ -195,7 +199,7 @@ const readStore = async (
   log: LogRange | undefined,
 ): Promise<Finding['facts']> => {
   const { clock, dataDir } = options
-  const path = `${dataDir}/member/${directory}`
+  const path = `${memberDirIn(dataDir)}/${directory}`
   const mismatch = await log?.mismatchWith(path)
   if (mismatch !== undefined) throw mismatch
   const backend = await openStore(options, path)

@@ -16,18 +16,21 @@ import {
 } from '../import/index.js'
 import {
   BboltCorrupt,
+  FIRST_STATE_FILE,
   cutTail,
+  databaseIn,
   finishSealing,
   hasWal,
   isSnapTemporary,
   listFiles,
+  movingLogIn,
   removeKeyring,
   storeBytesOf,
+  walDirIn,
   withSource,
   writeWhole,
 } from '../../storage/index.js'
 import type { DiskStep, StartStep } from './plan.js'
-import { FIRST_STATE_FILE } from './formation/first-state.js'
 import { removeRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
@@ -47,7 +50,7 @@ export async function runDiskStep(
 ): Promise<void> {
   const { fs, clock, directories, encryption, indexes, keepsDatabase, learnersMax, logger, onProgress } = parts
   const { memberDir, snapDir } = directory
-  const path = `${snapDir}/db`
+  const path = databaseIn(snapDir)
   const serverVersion = SERVER_VERSION
   const importParts = {
     fs,
@@ -149,7 +152,7 @@ export async function needsOf(
   const logBytes = async (): Promise<number> =>
     bytesIn(
       fs,
-      log === 'moving' ? `${memberDir}/wal.moving` : (await hasWal(fs, walDir)) ? walDir : `${memberDir}/wal`,
+      log === 'moving' ? movingLogIn(memberDir) : (await hasWal(fs, walDir)) ? walDir : walDirIn(memberDir),
       /\.wal$/,
     )
   const newStoreBytes = (source: string): Promise<number> =>

@@ -7,6 +7,7 @@ import {
   EtcdDatabase,
   OriginMismatch,
   WRITTEN_TXID,
+  databaseIn,
   emptyBeginningOf,
   isMarkOf,
   partText,
@@ -50,7 +51,7 @@ export async function surveyOrigin(
   const slots = store === undefined ? STORE_DIRECTORIES : [store]
   const marks = (await Promise.all(slots.map((slot) => readMarks(fs, `${memberDir}/${slot}`)))).flat()
   if (log.kind === 'corrupt') return marks[0]?.origin ?? 'unknown'
-  const [storePath, databasePath] = [`${memberDir}/${slots[0]}`, `${snapDir}/db`]
+  const [storePath, databasePath] = [`${memberDir}/${slots[0]}`, databaseIn(snapDir)]
   const advice = (await fs.exists(databasePath))
     ? `If etcd last ran on this log and ${databasePath}, move only ${storePath} away, and keep it. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
     : undefined

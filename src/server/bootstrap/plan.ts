@@ -5,7 +5,7 @@ import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
 import { NO_INDEX, hexId } from '../../base/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
-import { WalCorrupt } from '../../storage/index.js'
+import { WalCorrupt, walDirIn } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
 import type { FoundLog } from './log-survey.js'
 import type { ReplacementRecord } from './replacement-record.js'
@@ -181,7 +181,7 @@ function twoLogs(
       ? wal.kind === 'read' && !reaches(wal, store.index) && reaches(otherWal, store.index)
       : database.kind === 'unknown' || ('index' in database && reaches(otherWal, database.index))
   if (!belongsToOther) return undefined
-  const usual = `${memberDir}/wal`
+  const usual = walDirIn(memberDir)
   return refuse(
     new Error(
       `two logs: the data belongs to ${usual} (${logText(otherWal)}), but --wal-dir ${walDir} holds another ` +
@@ -376,7 +376,7 @@ function joinOf({ canBeReplaced, forceNewCluster }: Intent, { record }: Director
 }
 
 const databaseWithoutLog = ({ memberDir, snapDir, walDir }: Intent): string =>
-  `${snapDir}/db holds data, but there is no log in ${walDir}${walDir === `${memberDir}/wal` ? '' : ` or ${memberDir}/wal`}. ` +
+  `${snapDir}/db holds data, but there is no log in ${walDir}${walDir === walDirIn(memberDir) ? '' : ` or ${memberDir}/wal`}. ` +
   `If the member had its log in another directory, start it with that --wal-dir. If the log is lost, restore the database into a new ` +
   `data directory: quorate snapshot restore --skip-hash-check ${snapDir}/db --data-dir NEW_DIRECTORY`
 

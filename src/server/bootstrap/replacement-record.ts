@@ -7,7 +7,7 @@
 
 import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../base/index.js'
 import type { FileSystem, PeerEndpoint } from '../../env/index.js'
-import { writeWhole } from '../../storage/index.js'
+import { REPLACEMENT_FILE, writeWhole } from '../../storage/index.js'
 
 type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]
@@ -35,8 +35,7 @@ export interface ReplacementRecord {
   readonly others: readonly PeerEndpoint[]
 }
 
-const NAME = 'rebuild.json'
-const pathIn = (directory: string): string => `${directory}/${NAME}`
+const pathIn = (directory: string): string => `${directory}/${REPLACEMENT_FILE}`
 
 /** Returns undefined if there is no valid record. */
 export async function readRecord(fs: FileSystem, directory: string): Promise<ReplacementRecord | undefined> {
@@ -46,7 +45,7 @@ export async function readRecord(fs: FileSystem, directory: string): Promise<Rep
 
 /** Writes the record atomically and durably. */
 export const writeRecord = (fs: FileSystem, directory: string, record: ReplacementRecord): Promise<void> =>
-  writeWhole(fs, directory, NAME, encodeRecord(record))
+  writeWhole(fs, directory, REPLACEMENT_FILE, encodeRecord(record))
 
 export async function removeRecord(fs: FileSystem, directory: string): Promise<void> {
   await fs.remove(pathIn(directory))

@@ -25,9 +25,12 @@ import {
   isSegment,
   isSnapTemporary,
   listFiles,
+  mayNeedKeyring,
+  movingLogIn,
   originOf,
   originalName,
   surveyLog,
+  walDirIn,
 } from '../../storage/index.js'
 import { type FoundLog, findLog } from './log-survey.js'
 import { type ReplacementRecord, readRecord } from './replacement-record.js'
@@ -169,7 +172,7 @@ async function surveyLogs(
   const applied = isWaiting ? (Infinity as Index) : ((stores.applied ?? there)?.index ?? NO_INDEX)
   const log = await logStateOf(fs, directory)
   const { found, recovered } = (await findLog(fs, walDir, snapDir, applied)) ?? {}
-  const usual = `${memberDir}/wal`
+  const usual = walDirIn(memberDir)
   const other = usual === walDir ? undefined : await findLog(fs, usual, snapDir, applied)
   const logs = { log, wal: log === 'present' ? found : undefined, otherWal: other?.found }
   if (file === undefined) return { ...logs, database: { kind: 'missing' } }
@@ -220,9 +223,9 @@ async function hasPlainStore(fs: FileSystem, memberDir: string): Promise<boolean
 }
 
 async function logStateOf(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<DirectorySurvey['log']> {
-  if (await hasWal(fs, `${memberDir}/wal.moving`)) return 'moving'
+  if (await hasWal(fs, movingLogIn(memberDir))) return 'moving'
   if (await hasWal(fs, walDir)) return 'present'
-  return (await hasWal(fs, `${memberDir}/wal`)) ? 'misplaced' : 'missing'
+  return (await hasWal(fs, walDirIn(memberDir))) ? 'misplaced' : 'missing'
 }
 
 /** Every program that writes the log holds the lock of its last segment. */
@@ -244,9 +247,7 @@ async function hasSealedFiles(fs: FileSystem, directory: EtcdDirectory, survey: 
   if (database.kind === 'corrupt') return true
   if (log === 'present') return isLogSealed(fs, directory)
   const names = [...(await fs.list(memberDir)), ...(await fs.list(snapDir))]
-  return (
-    log !== 'missing' || record !== undefined || names.some((name) => /^(?:etcd|db$)|\.(?:damaged|broken)$/.test(name))
-  )
+  return log !== 'missing' || record !== undefined || names.some(mayNeedKeyring)
 }
 
 const isLogSealed = (fs: FileSystem, { walDir, snapDir }: EtcdDirectory): Promise<boolean> =>

@@ -1,8 +1,8 @@
 // Metrics of the disk space that a member's files take, by kind, and of the space that is left. A timer gathers them in
 // the thread pool, so a collection never waits for the disk.
 
+import { DISK_USES, type DiskUse, factsOfPath } from '../../storage/index.js'
 import type { ServerConfig } from '../config/index.js'
-import { LOG_RESERVE_FILE, RESERVE_FILE } from '../../env/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { DiskSpace } from './disk-space.js'
 
@@ -10,28 +10,16 @@ const GATHER_MS = 5000
 /** Periods between two scans of a member that writes nothing. Old segments and the operator's files still change. */
 const IDLE_PERIODS = 12
 
-const KINDS = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
-type Kind = (typeof KINDS)[number]
-
-/** Kinds of the paths below `member/`. The first match counts. */
-const RULES: readonly (readonly [RegExp, Kind])[] = [
-  [/^etcd(\.\d+)?\/|\.(broken|damaged|unused)(\/|$)/, 'kept'],
-  [new RegExp(`^(${RESERVE_FILE}|wal/${LOG_RESERVE_FILE})$`), 'reserve'],
-  [/^store/, 'store'],
-  [/^snap\/(tmp-)?(db|.*\.db)/, 'etcd_database'],
-  [/^(wal|snap)/, 'log'],
-]
-
 /** Adds up the allocated blocks. Files that vanish meanwhile count as empty. */
 export async function diskUse(
   { memberDir, walDir }: Pick<ServerConfig, 'memberDir' | 'walDir'>,
   { directories }: Pick<ServerEnvironment, 'directories'>,
-): Promise<Map<Kind, number>> {
-  const use = new Map(KINDS.map((kind) => [kind, 0]))
+): Promise<Map<DiskUse, number>> {
+  const use = new Map(DISK_USES.map((kind) => [kind, 0]))
   const add = async (directory: string, prefix: string, skipped?: string): Promise<void> => {
     for await (const { path, bytes } of directories.files(directory)) {
       if (skipped !== undefined && `${directory}/${path}`.startsWith(`${skipped}/`)) continue
-      const kind = RULES.find(([pattern]) => pattern.test(prefix + path))?.[1] ?? 'other'
+      const kind = factsOfPath('member', prefix + path).use
       use.set(kind, use.get(kind)! + bytes)
     }
   }

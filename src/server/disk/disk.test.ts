@@ -78,9 +78,15 @@ t.test('a file system that reports no size is never low, and gets no reserve', a
 t.test('counts each file once, under its kind', async (t) => {
   const files = {
     store: ['store/1.val', 'store.next/CURRENT'],
-    log: ['wal/0-0.wal', 'wal/1.tmp', 'snap/1-1.snap'],
-    etcd_database: ['snap/db', 'snap/tmp-db', 'snap/1.snap.db'],
-    kept: ['etcd/snap/db', 'etcd.2/wal/0-0.wal', 'store.damaged/1.val', 'wal/0-0.wal.broken', 'db.unused'],
+    log: ['wal/0000000000000000-0000000000000000.wal', 'wal/1.tmp', 'snap/1-1.snap'],
+    etcd_database: ['snap/db', 'snap/tmp-db', 'snap/0000000000000001.snap.db'],
+    kept: [
+      'etcd/snap/db',
+      'etcd.2/wal/0000000000000000-0000000000000000.wal',
+      'store.damaged/1.val',
+      'wal/0000000000000000-0000000000000000.wal.broken',
+      'db.unused',
+    ],
     reserve: ['reserve', 'wal/reserve.tmp'],
     other: ['keyring'],
   }

@@ -10,8 +10,9 @@ import {
   BboltReader,
   EtcdDatabase,
   type StoreVolume,
+  databaseIn,
   listSnapFiles,
-  receivedDatabaseName,
+  receivedDatabaseIn,
   withSource,
 } from '../../storage/index.js'
 import type { EtcdDirectory } from './original.js'
@@ -46,7 +47,7 @@ type FoundDatabase = Awaited<ReturnType<typeof readPoint>> | BboltCorrupt
 
 /** Returns undefined if there is no database. */
 export async function findDatabase(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<FoundDatabase | undefined> {
-  const path = `${snapDir}/db`
+  const path = databaseIn(snapDir)
   if (!(await fs.exists(path))) return undefined
   return readPoint(fs, path).catch((error: unknown) => {
     if (error instanceof BboltCorrupt) return error
@@ -69,7 +70,7 @@ export async function surveyDatabase(
     return there === undefined ? { kind: 'unused' } : { kind: 'unrelated', index }
   }
   const { snapshot } = log
-  const hasReceived = snapshot !== undefined && (await fs.exists(`${snapDir}/${receivedDatabaseName(snapshot.index)}`))
+  const hasReceived = snapshot !== undefined && (await fs.exists(receivedDatabaseIn(snapDir, snapshot.index)))
   // Opening completes a store that another member has sent. One that an interrupted import has left is built again.
   const isSent = applied !== undefined || (!hasReceived && index < (snapshot?.index ?? NO_INDEX))
   const isReceived = isSent && snapshot !== undefined && isSamePoint(snapshot, received)

@@ -33,10 +33,11 @@ import {
 } from '../../member/index.js'
 import {
   EtcdDatabase,
+  databaseIn,
   isReceivedDatabase,
   isSegment,
   readWal,
-  receivedDatabaseName,
+  receivedDatabaseIn,
   withSource,
 } from '../../storage/index.js'
 import { readPoint } from './database-survey.js'
@@ -108,7 +109,7 @@ export async function importEtcd(
 
 /** Returns the path of the file that an import reads: the database, or a newer one that etcd has received. */
 export async function sourceOf(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<string> {
-  const path = `${snapDir}/db`
+  const path = databaseIn(snapDir)
   const received = (await fs.list(snapDir)).findLast(isReceivedDatabase)
   const isNewer = received !== undefined && Number.parseInt(received, 16) > (await appliedIn(fs, path))
   return isNewer ? `${snapDir}/${received}` : path
@@ -131,7 +132,7 @@ async function build(
   const appliedThere = await appliedIn(fs, path)
   const first = log.snapshot?.index ?? NO_INDEX
   const isBehind = first > appliedThere
-  const source = isBehind ? `${directory.snapDir}/${receivedDatabaseName(first)}` : path
+  const source = isBehind ? receivedDatabaseIn(directory.snapDir, first) : path
   if (isBehind && !(await fs.exists(source))) {
     throw new ImportRefused(
       `the log begins after entry ${first}, but ${path} ends at entry ${appliedThere}, and ${source} is missing`,

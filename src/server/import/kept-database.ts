@@ -34,8 +34,10 @@ import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase }
 import {
   BboltCorrupt,
   EtcdDatabase,
+  databaseIn,
   isReceivedDatabase,
   planPlainFile,
+  receivedDatabaseIn,
   receivedDatabaseName,
   withSource,
 } from '../../storage/index.js'
@@ -146,7 +148,7 @@ export class KeptDatabase {
   private constructor(parts: KeptDatabaseParts, log: LogStorage, { snapshot, isCheckpoint }: RecoveredLog) {
     this.#parts = parts
     this.#log = log
-    this.#path = `${parts.snapDir}/db`
+    this.#path = databaseIn(parts.snapDir)
     this.#checkpoint = isCheckpoint && snapshot
     this.#recorded = isCheckpoint || snapshot === undefined ? NO_INDEX : snapshot.index
     this.log = {
@@ -236,7 +238,7 @@ export class KeptDatabase {
     await this.#queue
       .run(async () => {
         // Consensus has not accepted the last one.
-        if (this.#received !== undefined) await fs.remove(`${snapDir}/${receivedDatabaseName(this.#received.index)}`)
+        if (this.#received !== undefined) await fs.remove(receivedDatabaseIn(snapDir, this.#received.index))
         this.#received = undefined
         await this.#updateWish()
         if (!this.#wish.keep) return this.#remove(this.#wish.reason)
@@ -272,7 +274,7 @@ export class KeptDatabase {
     this.#isNew = appliedIndexOf(backend) === NO_INDEX
     let found = await indexOfFile(fs, this.#path)
     // A crash may have come between the record of a received snapshot and the rename.
-    const received = `${snapDir}/${receivedDatabaseName(this.#recorded)}`
+    const received = receivedDatabaseIn(snapDir, this.#recorded)
     if ((found?.index ?? NO_INDEX) < this.#recorded && (await fs.exists(received))) {
       await fs.rename(received, this.#path)
       await fs.syncDirectory(snapDir)
@@ -465,7 +467,7 @@ export class KeptDatabase {
     this.#released = index
     try {
       if (received?.index !== index) return await this.#remove('the log does not continue it')
-      await fs.rename(`${snapDir}/${receivedDatabaseName(index)}`, this.#path)
+      await fs.rename(receivedDatabaseIn(snapDir, index), this.#path)
       this.#received = undefined
       this.#file = received
       this.#failures = 0

@@ -11,7 +11,7 @@
 // A start without `--wal-dir` works after a crash at any step.
 
 import type { FileSystem, Logger } from '../../env/index.js'
-import { hasWal, isBrokenSegment, isSegment, movedLogName, removeOwnFiles } from '../../storage/index.js'
+import { hasWal, isBrokenSegment, isSegment, movedLogName, removeOwnFiles, walDirIn } from '../../storage/index.js'
 import type { EtcdDirectory } from './original.js'
 import { ImportRefused } from './refused.js'
 
@@ -28,7 +28,7 @@ export async function moveLog(
   { memberDir, walDir }: EtcdDirectory,
   { fs, logger }: { readonly fs: FileSystem; readonly logger: Logger },
 ): Promise<void> {
-  const from = `${memberDir}/wal`
+  const from = walDirIn(memberDir)
   const moving = `${from}.moving`
   const copies = `${walDir}/moving`
   const isDecided = await hasWal(fs, moving)

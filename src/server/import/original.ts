@@ -10,7 +10,17 @@
 // is finished.
 
 import { type FileSystem, moveFile } from '../../env/index.js'
-import { isReceivedDatabase, isSegment, isSnapFile, originalName } from '../../storage/index.js'
+import {
+  UNFINISHED_ORIGINAL,
+  databaseIn,
+  isReceivedDatabase,
+  isSegment,
+  isSnapFile,
+  memberDirIn,
+  originalName,
+  snapDirIn,
+  walDirIn,
+} from '../../storage/index.js'
 
 /** Directories of a member's data. */
 export interface EtcdDirectory {
@@ -18,8 +28,6 @@ export interface EtcdDirectory {
   readonly snapDir: string
   readonly walDir: string
 }
-
-const TEMPORARY = 'etcd.tmp'
 
 export class Original {
   readonly #fs: FileSystem
@@ -29,24 +37,24 @@ export class Original {
   constructor(fs: FileSystem, from: EtcdDirectory) {
     this.#fs = fs
     this.#from = from
-    this.#temporary = `${from.memberDir}/${TEMPORARY}`
+    this.#temporary = `${from.memberDir}/${UNFINISHED_ORIGINAL}`
   }
 
   /** Path of etcd's database. */
   get database(): string {
-    return `${this.#from.snapDir}/db`
+    return databaseIn(this.#from.snapDir)
   }
 
   /** Tells whether the database was taken, while the later steps are not done yet. */
   isTaken(): Promise<boolean> {
-    return this.#fs.exists(`${this.#temporary}/member/snap/db`)
+    return this.#fs.exists(databaseIn(snapDirIn(memberDirIn(this.#temporary))))
   }
 
   /** Copies the files of the log, then takes the database. Durable when it resolves. */
   async take(keepsDatabase: boolean): Promise<void> {
     const fs = this.#fs
     const { memberDir, snapDir, walDir } = this.#from
-    const [wal, snap] = [`${this.#temporary}/member/wal`, `${this.#temporary}/member/snap`]
+    const [wal, snap] = [walDirIn(memberDirIn(this.#temporary)), snapDirIn(memberDirIn(this.#temporary))]
     await fs.removeTree(this.#temporary)
     for (const [from, to, isTaken] of [
       [walDir, wal, isSegment],
@@ -81,7 +89,7 @@ export class Original {
     for (const name of await fs.list(snapDir)) {
       if (isReceivedDatabase(name)) await this.#take(name, keepsDatabase)
     }
-    await fs.syncDirectory(`${this.#temporary}/member/snap`)
+    await fs.syncDirectory(snapDirIn(memberDirIn(this.#temporary)))
     let kept = `${memberDir}/${originalName(1)}`
     for (let number = 2; await fs.exists(kept); number++) kept = `${memberDir}/${originalName(number)}`
     await fs.rename(this.#temporary, kept)
@@ -91,7 +99,7 @@ export class Original {
 
   /** A hard link would not do for a copy: an etcd that starts on the directory writes into its database. */
   async #take(name: string, isCopied: boolean): Promise<void> {
-    const [from, to] = [`${this.#from.snapDir}/${name}`, `${this.#temporary}/member/snap/${name}`]
+    const [from, to] = [`${this.#from.snapDir}/${name}`, `${snapDirIn(memberDirIn(this.#temporary))}/${name}`]
     if (isCopied) await this.#fs.copy(from, `${to}.part`)
     await moveFile(this.#fs, isCopied ? `${to}.part` : from, to)
   }

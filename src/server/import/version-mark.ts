@@ -6,16 +6,15 @@ import type { Index } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
 import { type VersionMark, isLowerVersion } from '../../member/index.js'
 import { raftpb } from '../../proto/index.js'
-import { writeWhole } from '../../storage/index.js'
+import { HELD_VERSION_FILE, writeWhole } from '../../storage/index.js'
 
-const HELD_VERSION = 'held-version'
 /** A new cluster has a lower version until all members have reported theirs. */
 export const OLDEST_ETCD = '3.4.0'
 /** Term of all that `snapshot restore` writes. The first leader has a higher one. */
 const RESTORED_TERM = 1
 
 export async function openVersionMark(fs: FileSystem, memberDir: string): Promise<VersionMark> {
-  const path = `${memberDir}/${HELD_VERSION}`
+  const path = `${memberDir}/${HELD_VERSION_FILE}`
   const text = (await fs.exists(path)) ? new TextDecoder().decode(await fs.readFile(path)).trim() : ''
   return {
     // Corruption ends the hold here; the other members still hold it.
@@ -26,7 +25,7 @@ export async function openVersionMark(fs: FileSystem, memberDir: string): Promis
 
 /** Durable when it resolves. */
 export const saveVersionMark = (fs: FileSystem, memberDir: string, version: string): Promise<void> =>
-  writeWhole(fs, memberDir, HELD_VERSION, `${version}\n`)
+  writeWhole(fs, memberDir, HELD_VERSION_FILE, `${version}\n`)
 
 /**
  * Returns the cluster version at the end of etcd's log; undefined if etcd has never run on it, or has decided none.

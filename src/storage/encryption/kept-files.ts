@@ -17,40 +17,19 @@ import {
 import {
   type ByteSource,
   damagedPlaces,
+  factsOfPath,
   hasUsualLog,
   isAbandonedDatabase,
   isOwnPath,
-  withSource,
   replaceOutput,
+  withSource,
 } from '../index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
-// The patterns of this file sort the paths that `isOwnPath` accepts. Those start in `member/`, with the log in `wal`.
-
-const KEPT_DIRECTORY = /^(?:etcd[^/]*|wal\.(?:tmp|moved[^/]*)|.*\.(?:broken|damaged))\//
-const KEPT_FILE = /^(?:db\.(?:unused|broken)|(?:wal|snap)\/.*\.(?:broken|snap\.db))$/
-/** Databases that can be made again: for an etcd that takes over, and from an archive. */
-const DISPOSABLE = /^(?:snap\/db|first-state\.db)(?:\.part)?$/
 const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024
 /** Files that the warning about unencrypted data names; the others are counted. */
 const NAMED_MAX = 20
-
-/** A member writes these only encrypted, or without data. */
-const SAFE = [
-  /^(?:keyring(?:\.copy)?|held-version|(?:cluster|place|rebuild)\.json|\.touch\/README)(?:\.tmp)?$/,
-  /^(?:reserve|wal(?:\.damaged)?\/reserve\.tmp|\.touch)$/,
-  /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/(?:CURRENT|LOCK|LOG(?:\.old)?|MANIFEST-\d+)$/,
-  /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/\d+\.(?:val|idx|suspect|ldb|sst|dbtmp|log(?:\.broken)?)$/,
-  /^wal(?:\.damaged)?\/(?:[\da-f]{16}-[\da-f]{16}\.wal(?:\.broken|\.lock(?:-dir)?)?|\d+\.tmp)$/,
-  /^store(?:\.next)?(?:\.broken|\.damaged)?\/origin(?:\.[\w-]+){4}$/,
-  /^snap\/db\.lock(?:-dir)?$/,
-]
-/** Files of etcd or quorate whose first bytes tell whether they are encrypted. */
-const MARKED =
-  /^(?:snap(?:\.damaged)?\/(?:tmp-.*|db|.*\.(?:snap|checkpoint|broken|snap\.db))|first-state\.db|setting-aside)(?:\.part)?$/
-/** Directories whose files are looked at one by one. */
-const OWN_DIRECTORY = /^(?:\.touch|(?:store(?:\.next)?|wal|snap)(?:\.sealing|\.broken|\.damaged)?)$/
 
 export interface MemberDirectories {
   readonly memberDir: string
@@ -69,7 +48,8 @@ export async function sealKeptFiles(
 ): Promise<void> {
   for (const directory of [directories.memberDir, directories.snapDir]) {
     for (const name of await fs.list(directory)) {
-      if (DISPOSABLE.test(ownPathOf(directories, `${directory}/${name}`))) await fs.remove(`${directory}/${name}`)
+      if (factsOfPath('member', ownPathOf(directories, `${directory}/${name}`)).isDisposable)
+        await fs.remove(`${directory}/${name}`)
     }
     await fs.syncDirectory(directory)
   }
@@ -131,8 +111,7 @@ function ownPathOf(directories: MemberDirectories, path: string, isDirectory = f
 /** Returns the directory of the log, and then those for a log that was set aside. */
 const logPlaces = ({ walDir }: MemberDirectories): string[] => [walDir, ...Object.values(damagedPlaces(walDir, 'wal'))]
 
-const isKeptFile = (ownPath: string): boolean =>
-  (KEPT_DIRECTORY.test(ownPath) || KEPT_FILE.test(ownPath)) && !ownPath.endsWith(UNFINISHED)
+const isKeptFile = (ownPath: string): boolean => factsOfPath('member', ownPath).isKept
 
 /** Yields the files that are not known to be encrypted or without data. A foreign directory counts as one file. */
 async function* unencrypted(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<Unencrypted> {
@@ -146,13 +125,14 @@ async function* unencrypted(fs: FileSystem, directories: MemberDirectories): Asy
       const path = resolve(directory, name)
       const names = await namesIn(fs, path)
       const ownPath = ownPathOf(directories, path, names !== undefined)
+      const { plain, isKept } = factsOfPath('member', ownPath, names !== undefined)
       if (names !== undefined) {
-        const isOwn = OWN_DIRECTORY.test(ownPath) || roots.some((root) => (root + sep).startsWith(path + sep))
-        if (isOwn || KEPT_DIRECTORY.test(`${ownPath}/`)) yield* visit(path)
+        const holdsRoot = roots.some((root) => (root + sep).startsWith(path + sep))
+        if (holdsRoot || isKept || plain !== 'maybe') yield* visit(path)
         // `fixtures` holds the certificates of --auto-tls.
         else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, ownPath: '' }
-      } else if (!SAFE.some((pattern) => pattern.test(ownPath))) {
-        const isMarked = isKeptFile(ownPath) || MARKED.test(ownPath)
+      } else if (plain !== 'never') {
+        const isMarked = isKept || plain === 'unmarked'
         if (!isMarked || !(await isEncryptedFile(fs, path))) yield { path, ownPath }
       }
     }

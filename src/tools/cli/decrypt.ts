@@ -1,6 +1,7 @@
 // `quorate decrypt`: plain copies of files that were encrypted as a whole.
 
 import { resolve } from 'node:path'
+import { memberDirIn } from '../../storage/index.js'
 import { Cipher, Keyring, unsealFiles } from '../../storage/encryption/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
@@ -22,7 +23,7 @@ const command: Subcommand = {
     if (await fs.exists(to)) throw new CommandFailed(`${to} exists`)
     const keys = await keysOf(flags)
     const dataDir = flags.text('data-dir')
-    const sealer = dataDir === '' ? new Cipher(keys) : await Keyring.read(fs, `${dataDir}/member`, keys)
+    const sealer = dataDir === '' ? new Cipher(keys) : await Keyring.read(fs, memberDirIn(dataDir), keys)
     if (sealer === undefined) throw new CommandFailed(`${dataDir}: not a data directory of an encrypted member`)
     const count = await unsealFiles(fs, from, to, sealer).catch(async (error: unknown) => {
       await fs.removeTree(to)

@@ -19,7 +19,7 @@ import { FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/for
 import { interruptible } from './common/interruption.js'
 import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
 import { readSnapshotFile } from './common/snapshot-file.js'
-import { ownIn } from '../../storage/index.js'
+import { databaseIn, ownIn, snapDirIn } from '../../storage/index.js'
 
 const FLAGS = [
   FORMAT_FLAG,
@@ -62,7 +62,7 @@ async function defragment(flags: FlagValues, memberDir: string): Promise<void> {
     return disk.totalBytes > 0 ? disk.freeBytes - fileBytes / 8 : Infinity
   }
   if (await withMember(flags, memberDir, (member) => defragmentStopped({ ...member, fileBytes, freeBytes }))) return
-  if (!(await nodeFileSystem().exists(`${memberDir}/snap/db`))) throw new Error(`${memberDir} has no store`)
+  if (!(await nodeFileSystem().exists(databaseIn(snapDirIn(memberDir))))) throw new Error(`${memberDir} has no store`)
   throw new Error(`the data is in etcd's database, which a start of quorate imports; to stay with etcd, ${OWN_ETCDUTL}`)
 }
 

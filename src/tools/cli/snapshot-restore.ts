@@ -1,3 +1,4 @@
+import { memberDirIn, snapDirIn, walDirIn } from '../../storage/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../host/index.js'
 import { restoreSnapshot } from '../../backup/snapshot/index.js'
 import { mustBeFile } from './common/file-error.js'
@@ -33,8 +34,8 @@ export const restore: Subcommand = {
     const paths = {
       path,
       'data-dir': dataDir,
-      'wal-dir': walDir ?? `${dataDir}/member/wal`,
-      'snap-dir': `${dataDir}/member/snap`,
+      'wal-dir': walDir ?? walDirIn(memberDirIn(dataDir)),
+      'snap-dir': snapDirIn(memberDirIn(dataDir)),
     }
     logger.info('restoring snapshot', paths)
     const progress = new ProgressLine()

@@ -2,6 +2,7 @@
 
 import { realpath } from 'node:fs/promises'
 import { dirname, sep } from 'node:path'
+import { memberDirIn, walDirIn } from '../../storage/index.js'
 import { type Key, escapeKey } from '../../base/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
 import { type SalvageFinding, salvageDataDir } from '../../backup/snapshot/index.js'
@@ -20,8 +21,9 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
   if (path === undefined || args.length > 1 || dataDir === '') {
     throw badArguments('snapshot save --salvage expects one argument <filename>, and --data-dir')
   }
-  const walDir = flags.text('wal-dir') || `${dataDir}/member/wal`
-  if (!(await isDirectory(`${dataDir}/member`))) throw new CommandFailed(`${dataDir}: not a data directory of a member`)
+  const walDir = flags.text('wal-dir') || walDirIn(memberDirIn(dataDir))
+  if (!(await isDirectory(memberDirIn(dataDir))))
+    throw new CommandFailed(`${dataDir}: not a data directory of a member`)
   await checkOutput(path, [dataDir, walDir])
   const print = (line: string): void => void process.stdout.write(`${line}\n`)
   const { revision, sizeBytes, lost, history, doubts } = await salvageDataDir({

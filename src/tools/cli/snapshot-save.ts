@@ -13,7 +13,7 @@ import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
 import { GLOBAL_FLAGS, givenEndpoints, serversOf } from './etcdctl/global-flags.js'
 import { salvage } from './snapshot-salvage.js'
-import { ownIn } from '../../storage/index.js'
+import { memberDirIn, ownIn, walDirIn } from '../../storage/index.js'
 
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
@@ -90,8 +90,8 @@ async function download(endpoints: Endpoints, path: string, timeoutMs: number): 
 
 const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
   if (args.length > 0) throw badArguments('snapshot save --data-dir takes no file name, except with --salvage')
-  const memberDir = `${flags.text('data-dir')}/member`
-  const walDir = flags.text('wal-dir') || `${memberDir}/wal`
+  const memberDir = memberDirIn(flags.text('data-dir'))
+  const walDir = flags.text('wal-dir') || walDirIn(memberDir)
   const parts = {
     fs: nodeFileSystem(),
     clock: systemClock,

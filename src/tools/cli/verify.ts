@@ -13,7 +13,7 @@ import { JSON_FLAG, wantsJson } from './common/format.js'
 import { ProgressLine } from './common/progress.js'
 import { ReadProgress, type SizedFile } from './common/read-progress.js'
 import { CommandFailed, type Subcommand, badArguments, refuseArguments, runSubcommand } from './common/run.js'
-import { ownIn } from '../../storage/index.js'
+import { memberDirIn, ownIn, walDirIn } from '../../storage/index.js'
 
 const command: Subcommand = {
   usage: '--data-dir {dir} [--data-dir {dir} ...] [flags]',
@@ -38,13 +38,13 @@ const command: Subcommand = {
     }
     const fs = nodeFileSystem()
     for (const dataDir of dataDirs) {
-      if (!(await fs.exists(`${dataDir}/member`)))
+      if (!(await fs.exists(memberDirIn(dataDir))))
         throw new CommandFailed(`${dataDir}: not a data directory of a member`)
     }
     const keys = await keysOf(flags)
     const dirs: VerifiedDir[] = []
     for (const [i, dataDir] of dataDirs.entries()) {
-      const walDir = walDirs[i] || `${dataDir}/member/wal`
+      const walDir = walDirs[i] || walDirIn(memberDirIn(dataDir))
       const progress = new ProgressLine()
       const files = await filesToVerify(dataDir, walDir)
       const reads = new ReadProgress(files, (share) => progress.show(`verifying ${dataDir}`, share))
@@ -52,7 +52,7 @@ const command: Subcommand = {
       dirs.push({ dataDir, findings: await verifyDataDir(options).finally(() => progress.end()) })
       // LevelDB rewrites some of its files when it opens a store.
       for (const directory of STORE_DIRECTORIES) {
-        const path = `${dataDir}/member/${directory}`
+        const path = `${memberDirIn(dataDir)}/${directory}`
         if (await fs.exists(path)) await giveToOwner(path, ownIn('store'))
       }
     }
@@ -70,7 +70,10 @@ const command: Subcommand = {
 /** Lists the files whose reading takes the time. Never rejects: the verification reports what cannot be read. */
 async function filesToVerify(dataDir: string, walDir: string): Promise<SizedFile[]> {
   const files: SizedFile[] = []
-  for (const directory of [walDir, ...['snap', ...STORE_DIRECTORIES].map((name) => `${dataDir}/member/${name}`)]) {
+  for (const directory of [
+    walDir,
+    ...['snap', ...STORE_DIRECTORIES].map((name) => `${memberDirIn(dataDir)}/${name}`),
+  ]) {
     for (const entry of await readdir(directory, { recursive: true }).catch(() => [])) {
       const name = `${directory}/${entry}`
       const found = await stat(name).catch(() => undefined)

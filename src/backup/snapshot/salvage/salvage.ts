@@ -26,8 +26,10 @@ import {
   SalvagedStore,
   encodeRevisionKey,
   isSegment,
+  memberDirIn,
   planSnapshotFile,
   salvageLog,
+  snapDirIn,
   storeMismatch,
   visitEntries,
 } from '../../../storage/index.js'
@@ -81,14 +83,14 @@ const ANY_KEY = 'any key may be missing or have an older value, and deleted keys
 /** @throws KeyRefused, OriginMismatch, FileLocked while the member runs, Error if nothing is readable */
 export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged> {
   const { dataDir, walDir, keys, clock, openCatalogue } = options
-  const memberDir = `${dataDir}/member`
+  const memberDir = memberDirIn(dataDir)
   const keyring = await Keyring.read(options.fs, memberDir, keys)
   const fs = keyring === undefined ? options.fs : sealedFileSystem(options.fs, keyring)
   const segment = (await fs.list(walDir)).findLast(isSegment)
   const lock = segment === undefined ? undefined : await fs.lock(`${walDir}/${segment}`)
   const stores: SalvagedStore[] = []
   try {
-    const { log } = await salvageLog(fs, walDir, `${memberDir}/snap`, Infinity as Index)
+    const { log } = await salvageLog(fs, walDir, snapDirIn(memberDir), Infinity as Index)
     for (const directory of STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)) {
       const mismatch = log && (await storeMismatch(fs, directory, walDir, log))
       if (mismatch !== undefined) throw mismatch
@@ -114,7 +116,7 @@ async function bestState(
 ): Promise<{ state: State; replayed: Replayed }> {
   const { fs, clock, dataDir, walDir } = options
   const withReplay = async (state: State) => ({ state, replayed: await replay(state.rows, state.log, clock) })
-  const snapDir = `${dataDir}/member/snap`
+  const snapDir = snapDirIn(memberDirIn(dataDir))
   // A received store holds a committed state too. One without its catalogue is the last choice, but for an empty one.
   const rankOf = ({ others }: SalvagedStore): number => (others instanceof Error ? 0.5 : pointOf(others).index)
   const store = [...stores].sort((a, b) => rankOf(b) - rankOf(a))[0]
@@ -164,7 +166,7 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
     : []
   await rows.takeOthers(receivedPointOf(others) === undefined ? others : asCompleted(others))
   const point = pointOf(others)
-  const { log, corruption } = await salvageLog(fs, walDir, `${dataDir}/member/snap`, point.index)
+  const { log, corruption } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
   const isContinued = log !== undefined && continues(log, point)
   if (corruption !== undefined || !isContinued) {
     const cause = corruption?.message ?? `${walDir} does not continue the store, which ends with entry ${point.index}`

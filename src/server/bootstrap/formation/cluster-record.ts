@@ -3,13 +3,10 @@
 
 import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'
-import { writeWhole } from '../../../storage/index.js'
+import { BOOTSTRAP_FILE, CLUSTER_FILE, writeWhole } from '../../../storage/index.js'
 import { readRecord } from '../replacement-record.js'
 import { type Bootstrap, clusterIdOf } from './decide.js'
 import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.js'
-
-export const BOOTSTRAP_FILE = 'place.json'
-const CLUSTER_FILE = 'cluster.json'
 
 /** Stands for the id in a corrupt file, which still shows that there was a cluster. */
 const UNKNOWN_CLUSTER = 'unknown'

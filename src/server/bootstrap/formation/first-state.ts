@@ -16,12 +16,11 @@ import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
 import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
-import { withSource, writeWhole } from '../../../storage/index.js'
+import { FIRST_STATE_FILE, withSource, writeWhole } from '../../../storage/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { UNREAD } from './decide.js'
 
-export const FIRST_STATE_FILE = 'first-state.db'
 /** Pause between two checks of an archive that may still grow, and after a failed one. */
 const CHECK_EVERY_MS = 10_000
 const PROGRESS_MS = 5_000

@@ -9,7 +9,7 @@ import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { type ExistingCluster, type FetchPage, clusterWithId } from '../existing-cluster.js'
 import { type MembersFromDns, membersFromDns } from '../found-members.js'
-import { writeWhole } from '../../../storage/index.js'
+import { BOOTSTRAP_FILE, writeWhole } from '../../../storage/index.js'
 import { probe } from './probe.js'
 import type { FirstState } from './first-state.js'
 import {
@@ -24,7 +24,7 @@ import {
   decide,
   startOf,
 } from './decide.js'
-import { BOOTSTRAP_FILE, readBootstrap } from './cluster-record.js'
+import { readBootstrap } from './cluster-record.js'
 import type { KnownCluster } from './known-cluster.js'
 import { type SlotListing, SlotLister, slotOf } from './listing.js'
 import { encodeProbeResponse, encodeBootstrap } from './codec.js'
