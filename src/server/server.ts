@@ -6,6 +6,7 @@ import { type MemberId, hexId } from '../base/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
+import { problemsFrom } from '../api/status/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
 import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
@@ -177,6 +178,19 @@ export class Server {
     this.#report.progress()
   }
 
+  /** Returns the content of /quorate/journal. */
+  #journal(): object {
+    const wiring = this.#wiring
+    const { name, quotaBytes } = this.#config
+    const page = {
+      ...this.#eventHistory.page(name, wiring === undefined ? '' : hexId(wiring.member.id)),
+      ...wiring?.links,
+      ...this.#expiry.page(),
+    }
+    const facts = { ...page, sizeBytes: wiring?.member.state.store.allocatedBytes, quotaBytes }
+    return { ...page, problems: [...problemsFrom(facts, this.#env.clock.wallMs()), ...(wiring?.problems ?? [])] }
+  }
+
   /** Monitoring is served from the beginning: an import may take longer than a supervisor waits for a response. */
   #monitoring(): MonitoringDeps {
     const { clock, logger, metrics } = this.#env
@@ -185,11 +199,7 @@ export class Server {
     return {
       metrics,
       logger,
-      eventHistory: () => ({
-        ...this.#eventHistory.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
-        ...this.#wiring?.links,
-        ...this.#expiry.page(),
-      }),
+      eventHistory: () => this.#journal(),
       requestTimeoutMs: this.#config.requestTimeoutMs,
       health: {
         alarms: () => health().alarms(),

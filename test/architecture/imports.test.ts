@@ -12,7 +12,7 @@ const root = join(import.meta.dirname, '../../../src')
 const basics = ['base', 'env', 'proto']
 const state = ['core/mvcc', 'core/lease', 'core/auth', 'core/apply']
 const core = [...basics, 'core/raft', ...state]
-const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http']
+const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http', 'api/status']
 const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map((name) => `telemetry/${name}`)
 const storage = ['storage', 'storage/encryption']
 const shell = [
@@ -51,7 +51,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
   'api/progress': [],
-  'api/ui': ['kubernetes', 'api/progress'],
+  'api/status': [],
+  'api/ui': ['kubernetes', 'api/progress', 'api/status'],
   net: [...basics, 'api/invoker', 'files', 'host', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],

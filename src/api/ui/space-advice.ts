@@ -1,12 +1,11 @@
 // Advice for a store that is full or nearly so: which prefix fills it, and whether a compaction helps.
 
+import { QUOTA_SHARE } from '../status/index.js'
 import { shortKeyText } from './key-text.js'
 import type { MetricsText } from './metrics-text.js'
 import type { Space } from './usage.js'
 import { bytesText, countText } from './words.js'
 
-/** Share of the quota from which a store counts as nearly full. */
-const QUOTA_SHARE = 0.8
 /** A deeper prefix is named if it has this share of all bytes. */
 const NAMED_SHARE = 0.25
 

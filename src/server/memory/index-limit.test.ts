@@ -100,3 +100,9 @@ void t.test('an empty index without any memory is full', async (t) => {
   t.match(limit.refusal?.message, /no memory for new keys:/)
   matches(t, lines, [{ level: 'error', message: /new keys are refused/ }])
 })
+
+void t.test('lists a problem from 80 % on, until refusals take its place', async (t) => {
+  const { limit, refusedAt } = open()
+  const problems = [79, 85, 100, 90, 10].map((mib) => (refusedAt(mib), limit.problems))
+  matches(t, problems, [[], [{ name: 'key-index-low', text: /85 %.*; compact/ }], [], [{ text: /90 %/ }], []])
+})

@@ -3,6 +3,7 @@
 //
 // Deletions and compactions always pass: a deleted key is no larger than a live one.
 
+import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import { type Key, keyOf } from '../../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../../env/index.js'
 import type { IndexSize, Steps } from '../../core/mvcc/index.js'
@@ -56,6 +57,7 @@ export class IndexLimit {
   #stage = ROOMY
   #fullness = 0
   #refusal: Status | undefined
+  #remedy = ''
   #compactorPuts = 0
   #refused = 0
 
@@ -73,6 +75,13 @@ export class IndexLimit {
 
   get isShort(): boolean {
     return this.#stage >= WARNING
+  }
+
+  /** The early warning. Later stages are reported as refused writes. */
+  get problems(): MemberProblem[] {
+    if (this.#stage !== WARNING) return []
+    const share = `${Math.floor(100 * this.#fullness)} % of its memory limit`
+    return [memberProblem('key-index-low', `the key index takes ${share}; ${this.#remedy}`)]
   }
 
   /** Counts refused requests. */
@@ -95,7 +104,7 @@ export class IndexLimit {
     this.#refusal = undefined
     if (this.#stage === before && before < NO_KEYS) return
     const raise = RAISES[isHeap ? 'heap' : this.#options.source()]
-    const remedy = `compact the history, delete keys and compact, or ${raise}`
+    const remedy = (this.#remedy = `compact the history, delete keys and compact, or ${raise}`)
     if (this.#stage >= NO_KEYS) {
       const what = this.#stage === NO_KEYS ? 'new keys' : 'new keys, revisions or leases'
       const message = `etcdserver: no memory for ${what}: the key index takes ${mib(used)} of ${mib(limit)}; ${remedy}`

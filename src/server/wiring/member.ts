@@ -4,6 +4,7 @@
 import { type MemberId, ORIGIN_REMEDY, type Origin, hexId, originText, untilAborted } from '../../base/index.js'
 import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
+import type { MemberProblem } from '../../api/status/index.js'
 import {
   DataInconsistent,
   type LoginParts,
@@ -27,8 +28,9 @@ import { REPLACE_BY_HAND, findsCluster } from '../bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
+import { lowDisks } from '../disk/low-disks.js'
 import { memberOptions } from '../member-options.js'
-import { limitIndex, meterMember, releaseUnused } from './memory.js'
+import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.js'
 import { keepOwnAddress } from '../bootstrap/own-address.js'
 import { peerEndpoints } from '../ports/endpoints.js'
 import {
@@ -74,6 +76,7 @@ export class MemberWiring {
   readonly #data: Bootstrapped
   readonly #owner: MemberOwner
   readonly #opened: Opened
+  readonly #indexGuard: IndexGuard
   /** Number of defragmentations in progress. */
   #defragmenting = 0
   #lostDisk: LostDiskCheck | undefined
@@ -100,6 +103,7 @@ export class MemberWiring {
       applyBeganMs: (response) => applies.beganMsOf(response) ?? 0,
       readBeganMs: () => this.member.readBeganMs,
     })
+    this.#indexGuard = limitIndex(env, context.indexes, context.resources)
     this.member = this.#createMember(applies)
   }
 
@@ -130,6 +134,12 @@ export class MemberWiring {
   get links(): LinksBody {
     const { config, dataDir } = this.#context
     return linksPage(this.member, this.#opened.network, config.flags['quorate-leader-priority'], dataDir.origin)
+  }
+
+  /** Problems that the member's parts have found. Anybody may ask, so this reads only what they already know. */
+  get problems(): MemberProblem[] {
+    const { dataDir } = this.#context
+    return [...lowDisks(dataDir.space), ...this.#indexGuard.problems()]
   }
 
   get isDefragmenting(): boolean {
@@ -269,7 +279,7 @@ export class MemberWiring {
         prefix_limit: limits && {
           check: (request, caller) => limits.admit(request, () => member.denialSteps(request, caller)),
         },
-        key_index: limitIndex(env, indexes, resources),
+        key_index: this.#indexGuard,
         tombstones: new DeletionLimit({
           store,
           memory: env.memory,

@@ -1,5 +1,6 @@
 // Connects the memory budget with the parts of a running member.
 
+import type { MemberProblem } from '../../api/status/index.js'
 import { MEMORY_BYTES_MIN } from '../config/index.js'
 import { UNUSED_MS } from '../../env/index.js'
 import type { Guard, Member } from '../../member/index.js'
@@ -27,8 +28,12 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   }
 }
 
+export interface IndexGuard extends Guard {
+  problems(): MemberProblem[]
+}
+
 /** Returns the guard of clients' writes against the size of the key index. Its checks also update the budget. */
-export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resources: Resources): Guard {
+export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resources: Resources): IndexGuard {
   const { memory, clock, logger, metrics } = env
   const limit = new IndexLimit({
     source: () => memory.source,
@@ -49,7 +54,12 @@ export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resourc
   check()
   const timer = clock.every(INDEX_CHECK_MS, check)
   resources.defer(() => timer.cancel())
-  return { check: limit.admit, refusal: () => limit.refusal?.message, isShort: () => limit.isShort }
+  return {
+    check: limit.admit,
+    refusal: () => limit.refusal?.message,
+    isShort: () => limit.isShort,
+    problems: () => limit.problems,
+  }
 }
 
 /** Makes the memory follow the work: a limit is a ceiling, not a size. */

@@ -2,6 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { stallIn } from '../../api/progress/index.js'
+import { problemsFrom, refusesWrites } from '../../api/status/index.js'
 import { ORIGIN_REMEDY, hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
@@ -304,15 +305,19 @@ const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/
 
 const eventHistoryOf = ({
   eventHistory,
+  status,
 }: Probe): Pick<
   MemberState,
-  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority'
+  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority' | 'problems'
 > => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
   ...(eventHistory?.certificates !== undefined && { certificates: eventHistory.certificates }),
   ...(eventHistory?.unreadableCrls !== undefined && { unreadableCrls: eventHistory.unreadableCrls }),
   ...(eventHistory?.leaderPriority !== undefined && { leaderPriority: eventHistory.leaderPriority }),
+  problems:
+    eventHistory?.problems ??
+    problemsFrom({ ...eventHistory, sizeBytes: status?.dbSize, quotaBytes: status?.dbSizeQuota }, Date.now()),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })
@@ -385,8 +390,8 @@ const unlistedState = (endpoint: string, probe: Probe): MemberState => {
 
 /** The last line of the output is often all that a script keeps. */
 function expiryNote(members: readonly MemberState[]): string {
-  const hasExpired = ({ problem, certificates = [] }: MemberState): boolean =>
-    problem.includes(' expired at ') || certificates.some(({ notAfter }) => Date.parse(notAfter) < Date.now())
+  const hasExpired = ({ problem, problems = [] }: MemberState): boolean =>
+    problem.includes(' expired at ') || problems.some(({ name }) => name === 'certificate-expired')
   return members.some(hasExpired) ? '; a certificate has expired' : ''
 }
 
@@ -419,7 +424,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
     status === undefined ? eventHistory?.hasLeader === true : status.leader !== 0n,
   )
   const lostQuorum = hasLeader ? undefined : map.lostQuorum
-  const refusing = members.filter(({ waits }) => waits.some(({ task }) => task === 'accept writes'))
+  const refusing = members.filter(({ problems }) => problems?.some(refusesWrites))
   const [limited] = members.flatMap(({ name, id, waits }) =>
     waits.filter(({ task }) => task === 'accept more data').map(({ why }) => `at ${name || id}, ${why}`),
   )

@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { getFromMember } from '#src/net/index.js'
+import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { HANG_MS } from '../../support/wait.js'
@@ -44,6 +45,8 @@ t.test('reports each certificate and CA once, and follows replaced files', { ski
   const lasting = [series('peer'), series('server'), series('ca', 'trusted')]
   t.same(await reported(), [...lasting, series('old', 'trusted')].sort())
   t.same(await warnings(), ['CN=old'])
+  const journal = await getFromMember(url, '/quorate/journal', HANG_MS, { ca: lab.read('ca.crt') })
+  matches(t, JSON.parse(journal.body), { problems: [{ name: 'certificate-expiring', text: /^CN=old in / }] })
 
   writeFileSync(lab.path('next'), lab.text('ca.crt'))
   renameSync(lab.path('next'), lab.path('trusted'))

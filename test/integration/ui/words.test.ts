@@ -1,15 +1,11 @@
-// The status page and `quorate status` cannot share code, so this compares their units and words.
+// The units and words of the status page and the commands.
 import t from 'tap'
 import * as pageKeys from '#src/api/ui/key-text.js'
 import * as page from '#src/api/ui/words.js'
 import { seededRandom } from '#support/base.js'
-import * as command from '#src/tools/cli/common/status-text.js'
 import * as commandKeys from '#src/tools/cli/keys/text.js'
 
-t.test('sizes and durations look the same', async (t) => {
-  const values = Array.from({ length: 200 }, (_, i) => Math.floor(1.17 ** i) - 1)
-  t.same(values.map(page.bytesText), values.map(command.bytesText))
-  t.same([NaN, -1, ...values].map(page.durationText), [NaN, -1, ...values].map(command.durationText))
+t.test('sizes and durations get a fitting unit', async (t) => {
   t.same([0, 1023, 1536, 20_480, 2 ** 31].map(page.bytesText), ['0 bytes', '1,023 bytes', '1.5 KiB', '20 KiB', '2 GiB'])
   t.same([9e3, 6e5, 9e6, 2.6e8].map(page.durationText), ['9 s', '10 min', '2 h', '3 days'])
 })
@@ -23,7 +19,7 @@ t.test('versions say what is known of a member', async (t) => {
     [{ version: '3.5.30' }, '3.5.30'],
     [{ program: 'etcd' }, ''],
   ] as const) {
-    t.same([page.versionText(member), command.versionText(member)], [text, text])
+    t.equal(page.versionText(member), text)
   }
 })
 

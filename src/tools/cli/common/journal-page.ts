@@ -1,6 +1,7 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
+import type { MemberProblem } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
@@ -11,8 +12,10 @@ export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
 export type ReportedMember = NonNullable<LinksBody['members']>[number]
-/** Older releases report no `build`, `members` and `hasLeader`. */
-export type MemberPage = EventHistoryBody & LinksBody & CertificatesBody & { readonly build?: Build }
+/** Older releases report no `build`, `members`, `hasLeader` and `problems`. */
+export type MemberPage = EventHistoryBody &
+  LinksBody &
+  CertificatesBody & { readonly build?: Build; readonly problems?: readonly MemberProblem[] }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
@@ -78,7 +81,7 @@ const jsonOf = (text: string): unknown => {
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
-  const { certificates, unreadableCrls, leaderPriority, originMismatches } = recordOf(value)
+  const { certificates, unreadableCrls, leaderPriority, originMismatches, problems } = recordOf(value)
   return {
     name: stringIn(name),
     id: stringIn(id),
@@ -111,6 +114,14 @@ export const pageOf = (value: unknown): MemberPage => {
       unreadableCrls: listOf(unreadableCrls).map(({ file, error }) => ({
         file: stringIn(file),
         error: stringIn(error),
+      })),
+    }),
+    ...(Array.isArray(problems) && {
+      problems: listOf(problems).map(({ name, title, text, manual }) => ({
+        name: stringIn(name),
+        title: stringIn(title),
+        text: stringIn(text),
+        manual: stringIn(manual),
       })),
     }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { containing } from '#support/match.js'
+import { problemsFrom } from '../../../api/status/index.js'
 import { type ClusterState, type MemberState, statusText } from './status-text.js'
 
 const AT_MS = Date.parse('2026-03-01T12:00:00Z')
@@ -118,7 +119,7 @@ t.test('warns of certificates that have less than 14 days left', async (t) => {
     notAfter: at(-days * 86_400),
   }))
   const text = statusText(
-    { ...STATE, members: [member('m1', { certificates })] },
+    { ...STATE, members: [member('m1', { problems: problemsFrom({ certificates }, AT_MS) })] },
     { columns: 200, colours: false, nowMs: AT_MS },
   )
   t.same(text.match(/m1: CN=a in \S+ expire./g), ['m1: CN=a in -1.crt expired', 'm1: CN=a in 13.crt expires'])

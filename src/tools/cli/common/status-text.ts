@@ -1,5 +1,6 @@
 // Text of `quorate status` for a terminal of any width.
 
+import { type MemberProblem, bytesText, clusterProblems, durationText, versionText } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { CertificateEnd, CertificatesBody } from '../../../server/index.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
@@ -35,6 +36,8 @@ export interface MemberState extends Partial<StopVerdict> {
   /** Certificates and CAs in use. */
   readonly certificates?: readonly CertificateEnd[]
   readonly unreadableCrls?: CertificatesBody['unreadableCrls']
+  /** Problems that need an operator, although the member may be healthy now. */
+  readonly problems?: readonly MemberProblem[]
   readonly waits: readonly HistoryWait[]
   readonly steps: readonly HistoryStep[]
 }
@@ -62,7 +65,6 @@ export interface Terminal {
 
 const STEPS_SHOWN = 10
 const DAY_MS = 86_400_000
-const EXPIRY_WARNING_MS = 14 * DAY_MS
 const GAP = '  '
 const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
 const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED, unknown: YELLOW }
@@ -74,7 +76,9 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const paint = (code: string, text: string): string => (terminal.colours ? `\x1b[${code}m${text}\x1b[0m` : text)
   const { members, alarms } = state
   const verdict = state.problem.startsWith(UNCHECKED) ? paint(YELLOW, 'health unknown') : paint(RED, 'not healthy')
-  const title = state.healthy ? paint(GREEN, 'healthy') : verdict
+  const problems = clusterProblems(members.map((member) => ({ ...member, name: titleOf(member) })))
+  const healthy = problems.length === 0 ? paint(GREEN, 'healthy') : paint(YELLOW, 'healthy, but needs attention')
+  const title = state.healthy ? healthy : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
   if (members.length > 0) parts.push(membersText(members, terminal, paint))
   const section = (heading: string, lines: readonly string[]): void => {
@@ -83,15 +87,16 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
   const troubled = members.filter(({ problem }) => problem !== '')
   section('Quorum', lines(quorumText(state)))
-  section('Problems', lines(troubled.map((member) => `${titleOf(member)}: ${member.problem}`)))
+  section('Problems', [
+    ...lines(troubled.map((member) => `${titleOf(member)}: ${member.problem}`)),
+    ...problems.flatMap(({ texts, manual }) => [...lines(texts), `${GAP}${GAP}see ${manual}\n`]),
+  ])
   section(
     'Alarms',
     alarms.map(({ alarm, member }) => `${GAP}${paint(RED, alarm)} at ${member}\n`),
   )
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
-  section('Certificates', lines(members.flatMap((member) => expiryTexts(member, terminal.nowMs))))
-  section('Revocation lists', lines(members.flatMap(crlTexts)))
   section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) =>
     member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })),
@@ -153,21 +158,6 @@ const quorumText = ({ lostQuorum }: ClusterState): string[] => {
   ]
 }
 
-const expiryTexts = (member: MemberState, nowMs: number): string[] =>
-  (member.certificates ?? []).flatMap(({ file, subject, notAfter }) => {
-    const leftMs = Date.parse(notAfter) - nowMs
-    if (!(leftMs < EXPIRY_WARNING_MS)) return []
-    return [
-      `${titleOf(member)}: ${subject} in ${file} ${leftMs < 0 ? 'expired' : 'expires'} at ${notAfter}; replace it`,
-    ]
-  })
-
-const crlTexts = (member: MemberState): string[] =>
-  (member.unreadableCrls ?? []).map(
-    ({ file, error }) =>
-      `${titleOf(member)}: cannot read ${file} (${error}), so its port refuses new connections; replace it`,
-  )
-
 const heldText = ({ heldVersion }: ClusterState): string[] =>
   heldVersion === undefined
     ? []
@@ -213,36 +203,6 @@ const roleText = ({ role, leaderPriority }: MemberState): string =>
   role === '' || leaderPriority === undefined ? role : `${role}, priority ${leaderPriority}`
 
 const healthText = ({ health }: MemberState): string => (health === 'ill' ? 'unhealthy' : health)
-
-// The next three functions have twins in src/api/ui/words.ts, which runs in browsers. A test compares them.
-
-/** Returns an empty text if nothing is known. */
-export function versionText({
-  program,
-  build,
-  version = '',
-}: Pick<MemberState, 'program' | 'build' | 'version'>): string {
-  if (build !== undefined) return `quorate ${build.version} (${build.commit})`
-  if (program === 'quorate') return 'quorate (older release)'
-  return program === 'etcd' && version !== '' ? `etcd ${version}` : version
-}
-
-const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
-
-export function bytesText(bytes: number): string {
-  if (bytes === 1) return '1 byte'
-  let [value, unit] = [bytes, 0]
-  for (; value >= 1024 && unit < UNITS.length - 1; unit++) value /= 1024
-  return `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })} ${UNITS[unit]}`
-}
-
-export function durationText(ms: number): string {
-  const seconds = Math.max(0, Math.floor(ms / 1000))
-  if (!Number.isFinite(seconds)) return 'some time'
-  if (seconds < 120) return `${seconds} s`
-  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`
-  return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`
-}
 
 const sizeText = ({ sizeBytes, quotaBytes }: MemberState): string => {
   if (sizeBytes === undefined) return ''

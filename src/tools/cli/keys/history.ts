@@ -8,7 +8,7 @@ import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.j
 import { SECRETS_FLAG, plainText, wantsJson } from '../common/format.js'
 import { print } from '../common/output.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { bytesText } from '../common/status-text.js'
+import { bytesText } from '../../../api/status/index.js'
 import { type Change, type History, type HistoryQuery, fileHistory, memberHistory } from './history-sources.js'
 import { ESCAPED_FLAG, Session, countWithin, keyArgument, keyCommand } from './session.js'
 import { keyText } from './text.js'

@@ -2,7 +2,7 @@
 
 import type { quoratepb } from '../../../proto/index.js'
 import { plainText } from '../common/format.js'
-import { bytesText, durationText } from '../common/status-text.js'
+import { bytesText, durationText } from '../../../api/status/index.js'
 import { countText, pluralText, tableText } from './text.js'
 import type { ClusterActivity, Rates, ShownClient } from './top-merge.js'
 

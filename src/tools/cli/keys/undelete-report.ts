@@ -3,7 +3,7 @@
 import { print } from '../common/output.js'
 import { ProgressLine } from '../common/progress.js'
 import { CommandFailed } from '../common/run.js'
-import { bytesText } from '../common/status-text.js'
+import { bytesText } from '../../../api/status/index.js'
 import { countText, keyText, pluralText } from './text.js'
 
 const DELETIONS_SHOWN = 5

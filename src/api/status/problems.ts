@@ -1,0 +1,72 @@
+// The problems that a member lists at /quorate/journal. No health check depends on them: a supervisor would restart
+// the member, which mends none.
+//
+// The rules here need only facts that etcd or older releases report too. A member applies them to itself, and a viewer
+// to the members that list no problems. Each other rule stands beside the state that it judges.
+
+import { bytesText } from './words.js'
+
+export interface MemberProblem {
+  /** Stable name, for programs. */
+  readonly name: string
+  /** Headline, the same for all problems of this name. */
+  readonly title: string
+  /** One sentence with the cause and the remedy, without a full stop. Anybody may read it without a login. */
+  readonly text: string
+  /** Page of the manual, with a heading. */
+  readonly manual: string
+}
+
+/** Title and page below docs/operating/, by name. */
+export const PROBLEMS = {
+  'certificate-expiring': ['A certificate expires soon', 'security.md#replace-certificates'],
+  'certificate-expired': ['A certificate has expired', 'security.md#replace-certificates'],
+  'crl-unreadable': ['A revocation list cannot be read', 'security.md#revoke-certificates'],
+  'quota-low': ['The DB size is near its quota', 'space.md#out-of-space'],
+  'disk-low': ['A disk is nearly full', 'space.md#out-of-space'],
+  'no-space': ['Writes are refused for lack of space', 'space.md#out-of-space'],
+  'key-index-low': ['The key index is near its memory limit', 'memory.md#when-the-index-is-full'],
+  'no-memory': ['Writes are refused for lack of memory', 'memory.md#when-the-index-is-full'],
+} as const
+
+export function memberProblem(name: keyof typeof PROBLEMS, text: string): MemberProblem {
+  const [title, page] = PROBLEMS[name]
+  return { name, title, text, manual: `docs/operating/${page}` }
+}
+
+export const refusesWrites = ({ name }: Pick<MemberProblem, 'name'>): boolean =>
+  name === 'no-space' || name === 'no-memory'
+
+/** Share of the quota from which a store counts as nearly full. */
+export const QUOTA_SHARE = 0.8
+const EXPIRY_WARNING_MS = 14 * 86_400_000
+
+interface MemberFacts {
+  readonly certificates?: readonly Readonly<Record<'file' | 'subject' | 'notAfter', string>>[] | undefined
+  readonly unreadableCrls?: readonly Readonly<Record<'file' | 'error', string>>[] | undefined
+  readonly waits?: readonly Readonly<Record<'task' | 'why', string>>[] | undefined
+  readonly sizeBytes?: number | undefined
+  readonly quotaBytes?: number | undefined
+}
+
+export function problemsFrom(facts: MemberFacts, nowMs: number): MemberProblem[] {
+  const { certificates = [], unreadableCrls = [], waits = [], sizeBytes = 0, quotaBytes = 0 } = facts
+  const found = waits
+    .filter(({ task }) => task === 'accept writes')
+    .map(({ why }) => memberProblem(why.includes('NOSPACE') ? 'no-space' : 'no-memory', why))
+  if (quotaBytes > 0 && sizeBytes >= quotaBytes * QUOTA_SHARE) {
+    const left = `${bytesText(Math.max(0, quotaBytes - sizeBytes))} of the quota of ${bytesText(quotaBytes)} left`
+    found.push(memberProblem('quota-low', `${left}; delete keys, compact and defragment, or raise the quota`))
+  }
+  for (const { file, error } of unreadableCrls) {
+    const text = `cannot read ${file} (${error}), so its port refuses new connections; replace it`
+    found.push(memberProblem('crl-unreadable', text))
+  }
+  for (const { file, subject, notAfter } of certificates) {
+    const leftMs = Date.parse(notAfter) - nowMs
+    if (!(leftMs < EXPIRY_WARNING_MS)) continue
+    const text = `${subject} in ${file} ${leftMs < 0 ? 'expired' : 'expires'} at ${notAfter}; replace it`
+    found.push(memberProblem(leftMs < 0 ? 'certificate-expired' : 'certificate-expiring', text))
+  }
+  return found
+}

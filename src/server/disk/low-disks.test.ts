@@ -1,0 +1,28 @@
+import t from 'tap'
+import { temporaryDirectory } from '#support/host.js'
+import { matches } from '#support/match.js'
+import { silentLogger } from '../../env/index.js'
+import { nodeFileSystem } from '../../host/index.js'
+import { DiskSpace } from './disk-space.js'
+import { lowDisks } from './low-disks.js'
+
+t.test('names a disk that fills while it still takes data, until it has space again', async (t) => {
+  const memberDir = temporaryDirectory(t)
+  const walDir = `${memberDir}/wal`
+  let freeMib = [1000, 1000]
+  const disk = async (path: string) => {
+    const device = Number(path.startsWith(walDir))
+    return { totalBytes: 2 ** 33, freeBytes: freeMib[device]! * 2 ** 20, device, fileBytes: 0 }
+  }
+  const parts = { fs: nodeFileSystem(), directories: { disk, hold: async () => undefined }, logger: silentLogger }
+  const space = new DiskSpace({ memberDir, walDir, encryptionKeys: '' }, parts)
+  await space.open()
+  const problemsAt = async (...mib: number[]) => {
+    freeMib = mib
+    await space.measure()
+    return lowDisks(space)
+  }
+  matches(t, await problemsAt(200, 1000), [{ name: 'disk-low', text: /--data-dir has 167 MiB left/ }])
+  matches(t, await problemsAt(1000, 10), [{ name: 'disk-low', text: /--wal-dir has 0 bytes left/ }])
+  t.same(await problemsAt(1000, 1000), [])
+})

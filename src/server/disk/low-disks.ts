@@ -1,0 +1,13 @@
+// The early warning of a disk that fills.
+
+import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
+import type { DiskSpace } from './disk-space.js'
+
+export const lowDisks = (space: DiskSpace | undefined): MemberProblem[] =>
+  (space?.disks ?? [])
+    .filter(({ isTight }) => isTight)
+    .map((disk) => {
+      const flag = disk === space?.data ? '--data-dir' : '--wal-dir'
+      const room = bytesText(Math.max(0, disk.headroomBytes))
+      return memberProblem('disk-low', `the disk of ${flag} has ${room} left for new data; free space or enlarge it`)
+    })
