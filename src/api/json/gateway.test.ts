@@ -69,6 +69,32 @@ t.test('serves pipelined requests in order', async (t) => {
   t.equal(await greedy.closed(), '', 'too many pipelined requests close the connection')
 })
 
+t.test('a request waits for a pipeline whose first response has closed', async (t) => {
+  let onArrived = (): void => undefined
+  const harness = await GatewayHarness.open(t, {
+    ...shell,
+    serve: (listener) =>
+      shell.serve((request, response) => {
+        listener(request, response)
+        onArrived()
+      }),
+  })
+  const client = harness.connect()
+  const post = async (path: string, body: string): Promise<void> => {
+    client.post(path, body)
+    await new Promise<void>((resolve) => (onArrived = resolve))
+  }
+  for (const key of ['a', 'b']) await post(PUT, put(key))
+  await harness.until(() => harness.puts.length === 1)
+  harness.puts[0]!.call.respond(new etcdserverpb.PutResponse())
+  await harness.until(() => harness.puts.length === 2)
+  // A watch reaches its service as soon as it is served.
+  await post(WATCH, create('c'))
+  t.equal(harness.watches.length, 0)
+  harness.puts[1]!.call.respond(new etcdserverpb.PutResponse())
+  await harness.until(() => harness.watches.length === 1)
+})
+
 t.test('a client that disconnects cancels its call', async (t) => {
   const harness = await GatewayHarness.open(t, shell)
   const client = harness.connect()

@@ -17,6 +17,10 @@ export class InOrder {
    * with too many waiting requests is closed.
    */
   run({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
+    // A response holds its request, which an idle connection must not keep.
+    response.on('close', () => {
+      if (this.#pipelines.get(socket)?.last === response) this.#pipelines.delete(socket)
+    })
     const pipeline = this.#pipelines.get(socket)
     if (pipeline === undefined || isComplete(pipeline.last)) {
       this.#pipelines.set(socket, { last: response, waiting: 0 })

@@ -69,7 +69,7 @@ export class JsonCall {
   push(chunk: Uint8Array): void {
     if (this.#isFull) return
     this.#reader.push(chunk)
-    this.#read(chunk.length)
+    this.#read()
   }
 
   /** Called at the end of the client's input. */
@@ -77,7 +77,7 @@ export class JsonCall {
     if (this.#isFull) return
     this.#isEnded = true
     this.#reader.end()
-    this.#read(0)
+    this.#read()
   }
 
   /** Called when the client reads responses again. */
@@ -85,7 +85,7 @@ export class JsonCall {
     if (!this.#isBlocked) return
     this.#isBlocked = false
     this.#invocation?.resume()
-    this.#read(0)
+    this.#read()
     if (!this.#isBlocked) this.#setup.source.resume()
   }
 
@@ -112,13 +112,13 @@ export class JsonCall {
     return startInvocation({ ...this.#setup, onBlocked })
   }
 
-  #read(arrivedBytes: number): void {
+  #read(): void {
     try {
-      // The reader holds at most one request, however much white space arrived with it.
-      this.#countPartial(Math.min(this.#partialBytes + arrivedBytes, this.#valueBytesMax))
+      this.#countUnread()
       // Stop reading from a client that sends requests without reading the responses.
       while (!this.#isFull && !this.#isBlocked) {
         const value = this.#reader.next()
+        this.#countUnread()
         if (value !== undefined) this.#take(value)
         else {
           if (this.#isEnded) this.#takeEnd()
@@ -139,7 +139,6 @@ export class JsonCall {
     if (bytes.length > receiveBytesMax) throw tooLarge(bytes.length, receiveBytesMax)
     const message = request.decode(bytes, 0, bytes.length)
     if (this.#isSingle) this.#dropRequests()
-    else this.#countPartial(Math.max(0, this.#partialBytes - value.bytes.length))
     this.#invocation ??= this.#invoke()
     this.#invocation.request(message, bytes.length)
     if (this.#isSingle) this.#invocation.halfClose()
@@ -156,12 +155,14 @@ export class JsonCall {
 
   #dropRequests(): void {
     this.#isFull = true
-    this.#countPartial(0)
+    this.#countUnread()
   }
 
   /** @throws CallFailed when all calls together hold too many bytes. */
-  #countPartial(sizeBytes: number): void {
+  #countUnread(): void {
     const { budget } = this.#setup
+    // The reader keeps at most one request, however much white space arrived with it.
+    const sizeBytes = this.#isFull ? 0 : Math.min(this.#reader.unreadBytes, this.#valueBytesMax)
     const addedBytes = sizeBytes - this.#partialBytes
     this.#partialBytes = sizeBytes
     budget.partialBytes += addedBytes

@@ -12,6 +12,8 @@ export interface JsonLimits {
 }
 
 const FIRST_BYTES = 1024
+/** A larger buffer is freed once it is read: a stream may stay idle for months. */
+const KEPT_BYTES_MAX = 4096
 
 /** Holds received bytes until their values are read: callers must read all values before they push the next chunk. */
 export class JsonReader {
@@ -28,6 +30,10 @@ export class JsonReader {
   constructor(limits: JsonLimits) {
     this.#limits = limits
     this.#scanner = new JsonScanner(limits.maxDepth)
+  }
+
+  get unreadBytes(): number {
+    return this.#end - this.#start
   }
 
   /** Adds a chunk, which is borrowed. */
@@ -74,12 +80,17 @@ export class JsonReader {
     if (found < 0) return undefined
     const value = new JsonValue(Buffer.from(this.#buffer.subarray(this.#start, found)))
     poison?.(this.#buffer, this.#start, found)
-    this.#start = this.#pos = found
+    this.#start = found
+    this.#skipBlanks()
     return value
   }
 
   #skipBlanks(): void {
     while (this.#start < this.#end && isBlank(this.#buffer[this.#start]!)) this.#start++
+    if (this.#start === this.#end && this.#buffer.length > KEPT_BYTES_MAX) {
+      this.#buffer = Buffer.alloc(0)
+      this.#start = this.#end = 0
+    }
     this.#pos = this.#start
   }
 
