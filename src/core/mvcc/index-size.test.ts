@@ -1,7 +1,7 @@
 // Runs: own process
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { type Key, keyOf } from '../../base/index.js'
 import { type IndexSize, indexSize } from './index-size.js'
 import { KeyIndex } from './keys/key-index.js'
@@ -19,11 +19,10 @@ const realSize = (): IndexSize => {
   return { bytes: heapUsed + arrayBuffers, heapBytes: heapUsed }
 }
 
-void t.test('the estimate is within a fifth of the real memory, and returns to zero', async (t) => {
+function checkEstimate(t: Test, revision: number): void {
   const empty = realSize()
   const index = new KeyIndex()
   const estimate = (): IndexSize => indexSize(index, { chunkCount: 0 }, { size: 0, attachedKeys: 0 })
-  let revision = 1
   const after = (what: string, change: (key: Key) => void): void => {
     for (let i = 0; i < KEYS; i++) change(keyAt(i))
     const real = realSize()
@@ -47,4 +46,12 @@ void t.test('the estimate is within a fifth of the real memory, and returns to z
   t.same(estimate(), { bytes: 0, heapBytes: 0 }, 'after a compaction at the revision of the deletion')
   const left = realSize().bytes - empty.bytes
   t.ok(left < full / 5 && index.size === 0, `${left} of ${full} bytes stay allocated`)
-})
+}
+
+// Small revisions come first: V8 keeps the layout that it has chosen for large ones.
+for (const revision of [1, 5e9]) {
+  void t.test(
+    `from revision ${revision}, the estimate is within a fifth of the real memory, and returns to zero`,
+    async (t) => checkEstimate(t, revision),
+  )
+}

@@ -26,6 +26,8 @@ const KEY_PAGE_BYTES = 70
 /** The object of a generation before a key's newest one, and the list of them. */
 const GENERATION_BYTES = 76
 const GENERATIONS_BYTES = 52
+/** The two revisions of such a generation, where each is an object of its own. */
+const BOXED_REVISIONS_BYTES = 2 * 16
 /** A tombstone in its chunk, besides its key: offset, revision, and the head of the key's field. */
 export const TOMBSTONE_BYTES = 4 + 18 + 3
 /** A chunk in the directory, and its row's locator in the backend. */
@@ -41,7 +43,7 @@ export function indexSize({ records }: KeyIndex, log: Pick<RevisionLog, 'chunkCo
   const heapBytes =
     records.keyBytes +
     records.size * KEY_HEAP_BYTES +
-    records.endedGenerations * GENERATION_BYTES +
+    records.endedGenerations * (GENERATION_BYTES + (records.hasBoxedRevisions ? BOXED_REVISIONS_BYTES : 0)) +
     records.recreatedKeys * GENERATIONS_BYTES +
     Math.ceil((log.chunkCount + deletionBytes(records) / CHUNK_BYTES) * CHUNK_HEAP_BYTES) +
     leases.size * LEASE_BYTES +

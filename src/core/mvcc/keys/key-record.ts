@@ -84,6 +84,7 @@ const PAGE_BITS = 14
 const PAGE_RECORDS = 1 << PAGE_BITS
 /** Ids have 31 bits. */
 const PAGES_MAX = 2 ** (31 - PAGE_BITS)
+const SMALL_INTEGER_MAX = 2 ** 31 - 1
 const NO_RECORD = -1
 const NONE: readonly EndedGeneration[] = []
 
@@ -124,6 +125,8 @@ export class KeyRecords implements KeyNames {
   /** Number of `EndedGeneration` objects, and of the keys that have any. Only `KeyRecord` changes them. */
   endedGenerations = 0
   recreatedKeys = 0
+  /** Set once such an object has a revision beyond V8's small integers. V8 then boxes the revisions of all of them. */
+  hasBoxedRevisions = false
   readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
   readonly #pages = this.#table.pages
   readonly #supply = new SlotSupply(this.#table, {
@@ -310,6 +313,7 @@ export class KeyRecord {
     const ended = (this.#page.ended ??= new Array<EndedGeneration[] | undefined>(PAGE_RECORDS).fill(undefined))
     const before = ended[this.#slot]
     this.#records.endedGenerations++
+    if (generation.main > SMALL_INTEGER_MAX) this.#records.hasBoxedRevisions = true
     if (before === undefined) this.#records.recreatedKeys++
     // `push` leaves room for 16 more, which is too much for a short list.
     if (before !== undefined && before.length >= 16) before.push(generation)
