@@ -115,6 +115,22 @@ t.test('a token expires on time, cached or not', async (t) => {
   t.equal(await dead.check(await issued(dead)), undefined)
 })
 
+t.test('a cached token ends at its own time, whenever it was first used and whatever the TTL here', async (t) => {
+  const { clock, open } = setUp(t)
+  const withTtl = (ttlMs: number) => open({ signMethod: 'HS256', privateKeyFile: 'secret', ttlMs })
+  const issuer = await withTtl(60_000)
+  for (const ttlMs of [1_000, 60_000, 600_000]) {
+    const tokens = await withTtl(ttlMs)
+    const token = await issued(issuer)
+    clock.skip(50_000)
+    t.ok(await tokens.check(token))
+    clock.skip(9_999)
+    t.same(tokens.check(token), { name: 'ann', authRevision: 7 }, `cached until its end, with a TTL of ${ttlMs} ms`)
+    clock.skip(1)
+    t.equal(await tokens.check(token), undefined, `refused at its end, with a TTL of ${ttlMs} ms`)
+  }
+})
+
 t.test('concurrent first uses share one verification', async (t) => {
   const { open } = setUp(t)
   const tokens = await open({ privateKeyFile: 'rsa.pem' })
