@@ -9,6 +9,7 @@ import {
   optionName,
 } from '../config/index.js'
 import { goArch, goOs } from '../../host/index.js'
+import { withAbsolutePaths } from './absolute-paths.js'
 import { type EtcdOptions, OptionRefused } from './api.js'
 
 export const MEMORY = ':memory:'
@@ -26,7 +27,7 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
   const outcome = loadConfig(argumentsOf(given, ['logger', 'signal', 'port']), {}, noFile, platform)
   if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), flags))
   for (const { level, message, fields } of outcome.lines) logger?.({ level, message, fields })
-  const { config } = outcome
+  const config = withAbsolutePaths(outcome.config, (flags.dataDir ?? MEMORY) === MEMORY)
   return flags.listenPeerUrls === undefined ? { ...config, listenPeerUrls: [] } : config
 }
 
