@@ -4,7 +4,7 @@ import { repositoryRoot } from '../support/repository.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
-import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+import { HOME, Machine, missingMachines } from './machine.js'
 import { isShown, matchesShown } from './shown-output.js'
 
 const STATE = '/run/terminal'
@@ -25,7 +25,7 @@ const LET_M1_LEAD = `etcdctl move-leader $(etcdctl member list | awk -F ', ' '$3
 t.test('the tour', { skip: missingMachines('etcdctl', 'curl', 'npm') }, async (t) => {
   const machine = await Machine.start(new Workbench(t))
   const type = terminalOn(machine)
-  /** Where the page says to wait, repeats `quorate status` until it prints what is shown. */
+  /** Repeats `quorate status` until it prints what is shown. */
   const statusBecomes = async (shown: string, ...varying: RegExp[]): Promise<string> => {
     let printed = ''
     const probe = async () => isShown((printed = await type('quorate status || true')), shown, ...varying)
@@ -39,7 +39,7 @@ t.test('the tour', { skip: missingMachines('etcdctl', 'curl', 'npm') }, async (t
   // The longer timeout keeps a busy machine from causing elections.
   await type(`cd ${repositoryRoot}\nTMPDIR=${HOME} ETCD_ELECTION_TIMEOUT=5000`)
   await type(example('docs/getting-started.md', 'npm ci') + example('docs/getting-started.md', 'clone='))
-  await type(`${example('docs/getting-started.md', 'start()')}${HEALTHY}\n${LET_M1_LEAD}`)
+  await type(`${example('docs/getting-started.md', 'start()')}${LET_M1_LEAD}`)
   const healthy = await statusBecomes(example('docs/getting-started.md', 'Cluster '))
   matchesShown(t, healthy, example('README.md', 'Cluster '))
 
@@ -50,21 +50,18 @@ t.test('the tour', { skip: missingMachines('etcdctl', 'curl', 'npm') }, async (t
   matchesShown(t, killed, example('docs/getting-started.md', 'write 1'))
   await statusBecomes(example('docs/operating/cluster.md', 'Cluster '), SUCCESSOR)
 
-  await type(`${example('docs/getting-started.md', 'rm -r')}${HEALTHY}`)
-  await type(`until etcdctl member list | grep ', m1, .*false$'; do sleep 0.5; done`)
+  await type(example('docs/getting-started.md', 'rm -r'))
   await statusBecomes(example('docs/getting-started.md', '...'))
 
   const undeleted = await type(example('docs/getting-started.md', 'quorate del'))
   matchesShown(t, undeleted, example('docs/getting-started.md', '2'))
 
   await type(example('docs/getting-started.md', 'quorate backup run'))
-  // `date` rounds down to a whole second, which must not precede the first snapshot.
-  await type('until ls backups/full-*.db; do sleep 0.1; done\nsleep 1')
   await type(example('docs/getting-started.md', 'before='))
-  await type('until grep -q oops backups/log-*; do sleep 0.1; done')
-  const restored = await type(example('docs/getting-started.md', 'quorate backup restore'))
+  const restore = example('docs/getting-started.md', 'quorate backup restore')
+  t.notMatch(await type(`(before=never\n${restore}ls) 2>/dev/null`), /restored/, 'a failed restore starts no member')
+  const restored = await type(restore)
   matchesShown(t, restored, example('docs/getting-started.md', 'Restored '))
-  await machine.run(HEALTHY)
   const values = await type(example('docs/getting-started.md', 'quorate get'))
   matchesShown(t, values, example('docs/getting-started.md', 'oops'))
 
