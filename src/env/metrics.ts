@@ -1,4 +1,4 @@
-// Metrics as the core uses them; http/ implements them with a Prometheus registry.
+// Interfaces through which all parts record metrics. telemetry/metrics/ implements them.
 
 export interface Counter {
   inc(by?: number): void

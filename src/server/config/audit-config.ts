@@ -25,7 +25,7 @@ export const auditConfig = (settings: Settings): AuditConfig | undefined => {
   return config.ok ? config.value : undefined
 }
 
-/** Errors begin with the end of their flag's name. */
+/** Reads the audit flags. An error omits the leading `--quorate-audit-` of its flag, which the caller adds. */
 const read = (settings: Settings): Parsed<AuditConfig | undefined> => {
   const target = settings.get('quorate-audit-output')
   if (target === '') {

@@ -152,7 +152,10 @@ class Loading {
     this.#lines.push(line('info', 'Running: ', { args: ['etcd', ...this.#argv] }))
   }
 
-  /** `hasSrvName` counts as discovery, but is never set for a file. `loaded` follows the warnings of the rules. */
+  /**
+   * Validates the settings. `hasSrvName` is true if a flag or variable sets `discovery-srv-name`, which also drops the
+   * default of `--initial-cluster`. The lines in `loaded` are logged after the warnings of the validation.
+   */
   #check(hasSrvName: boolean, advertiseMissing: boolean, loaded: readonly DeferredLine[]): ExitOutcome | undefined {
     const settings = this.#settings
     const discovers =

@@ -16,7 +16,7 @@ const MIB = 1024 * 1024
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 /** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
-/** Part of `NODE_BYTES` for the young generation. A small limit bounds that to half of the garbage. */
+/** Size of V8's young generation, included in `NODE_BYTES`. It is cut to half of `GARBAGE_PART` if that is less. */
 const YOUNG_BYTES = 16 * MIB
 /** The young generation and LevelDB keep their sizes under a lowered limit: this part of the cut, up to 16 MiB each. */
 const UNSHRUNK = { part: 1 / 16, bytesMax: 32 * MIB }

@@ -182,7 +182,7 @@ export class KvProxy {
         this.#invalidate(request)
       }
     }
-    // A put never waits for earlier responses, so it has no source. Its response is as bounded as a request.
+    // The response to a put is no larger than a request, so it does not wait for the memory of large responses.
     const isPut = field === 'requestPut'
     const handle = (request: Req, call: UnaryCall<Encoded>): void => {
       if (this.#isVerbatim) {

@@ -9,7 +9,7 @@ import { platformProblem } from './platforms.js'
 
 type Start = (...options: readonly unknown[]) => Promise<unknown>
 
-/** Time after a start when the first calls are compiled too. */
+/** Delay between a server's start and saving the code cache, so that the cache includes the code of the first calls. */
 const KEEP_AFTER_MS = 50
 
 /**

@@ -18,7 +18,7 @@ const OUT_OF_DATE = /certificate has expired or is not yet valid: (it|its CA) (.
 const ANSWERED =
   /^(?:the (?:server's|client) certificate |the CA of the server |the server (?:refuses|requires) )|\bx509: /
 
-/** Reports whether a text of `explainDial` blames a certificate, so that the server runs. */
+/** Reports whether a text of `explainDial` blames a certificate. Such a failure proves that the server is up. */
 export const blamesCertificate = (text: string): boolean => ANSWERED.test(text)
 
 /** Reports whether a text of `explainDial` suspects that the server expects TLS. */
