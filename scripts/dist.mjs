@@ -1,4 +1,4 @@
-// Builds one executable for each architecture, with Node.js inside (docs/internals/runtime.md).
+// Builds one executable for each architecture, with Node.js inside (docs/internals/packaging.md).
 //
 //   node scripts/dist.mjs [DIRECTORY]     writes quorate-VERSION-linux-ARCH.tar.gz and SHA256SUMS; default: release/
 //

@@ -1,5 +1,5 @@
 // Machine code that runs before Node.js, and does the four things for which JavaScript comes too late
-// (docs/internals/runtime.md). Each is one paragraph of entry-x64.s and of entry-arm64.s.
+// (docs/internals/packaging.md). Each is one paragraph of entry-x64.s and of entry-arm64.s.
 // entry-code.json has their bytes, so that a build needs no assembler.
 //
 //   // 1. Files in memory, from which start.cjs loads the addons. A closed standard stream must not become one.

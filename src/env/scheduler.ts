@@ -11,6 +11,10 @@
 // again first, for CONNECT_MS at most. These polls are short, because the time for requests is not renewed between them.
 //
 // Invariant: every priority with waiting work runs at least one step in every turn (scheduler.test.ts).
+//
+// If the two lower priorities want more than is left, both get less in proportion. Callbacks that run after the
+// scheduler's count for the next turn. The time of asynchronous work is an estimate, also in
+// `quorate_thread_busy_seconds_total`. The members of an embedded cluster share one scheduler.
 
 import { RingQueue } from '../base/index.js'
 import type { Clock } from './clock.js'

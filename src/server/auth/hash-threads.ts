@@ -1,6 +1,8 @@
 // Runs bcrypt on as many threads as the process has processors. Node.js' pool cannot grow, and the log and the store
 // need it too, so it takes only the first hashes. While more wait, worker threads start, and end when they are idle.
 // They take only memory that nobody needs: when others need it, a worker ends after its hash.
+//
+// Their memory is reported under the holder `connections`.
 
 import { createRequire } from 'node:module'
 import type { Worker } from 'node:worker_threads'

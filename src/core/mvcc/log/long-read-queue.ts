@@ -1,4 +1,4 @@
-// Lets one long read fetch rows at a time, in order of arrival.
+// Lets one long read fetch rows at a time, in order of arrival, so that a get does not wait behind all their rows.
 
 export class LongReadQueue {
   /** Resolves when the last read in line has left; undefined when there is none. */

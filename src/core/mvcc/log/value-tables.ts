@@ -14,6 +14,9 @@
 //
 // Tables lie side by side in pages, which the collector does not look into. The oldest page goes first, and so does one
 // whose chunks have mostly been replaced.
+//
+// A row is also read whole if a value does not match its checksum, if many of its values are needed, or if the read
+// goes through the thread pool.
 
 import { crc32 } from '@node-rs/crc32'
 import type { Backend } from '../../../env/index.js'
