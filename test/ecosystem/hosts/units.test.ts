@@ -133,6 +133,12 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
       t.same(state, { ActiveState: 'inactive', Result: 'success' }, unit)
     }
   })
+
+  await t.test('with the drop-in, the archiver starts only once a disk with nofail is mounted', async (t) => {
+    await machine.run("echo 'tmpfs /mnt/backups tmpfs nofail 0 0' >>/etc/fstab")
+    await follow(example('docs/operating/backup.md', 'mkdir -p /etc/systemd'))
+    t.equal(await machine.run('systemctl start etcd-backup; findmnt --noheadings -o FSTYPE /mnt/backups'), 'tmpfs')
+  })
 }
 
 for (const [name, installation] of Object.entries(INSTALLATIONS)) t.test(name, (t) => testUnits(t, installation))
