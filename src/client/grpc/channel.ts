@@ -7,11 +7,12 @@ import {
   type ClientDuplexStream,
   type ClientReadableStream,
   Metadata,
+  type StatusObject,
   connectivityState,
   status,
 } from '@grpc/grpc-js'
 import type { ClientEndpoint } from '../../base/index.js'
-import type { Clock, Codec } from '../../env/index.js'
+import { type Clock, Code, type Codec } from '../../env/index.js'
 import type { MethodOf } from '../link/link.js'
 import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
@@ -70,10 +71,15 @@ const WINDOW_BYTES = 4 * 1024 * 1024
  */
 const DIAL_MS_MIN = 4_000
 const DIAL_MS_MAX = 20_000
+const NO_STREAM_ID = /^Received RST_STREAM with code 2 triggered by internal client error: No stream ID is available/
 
 /** Returns undefined for errors of another kind. */
 export const callFailure = (error: unknown): CallFailure | undefined =>
   error instanceof Error && 'code' in error && 'details' in error ? (error as CallFailure) : undefined
+
+/** Tells whether a call was not sent because its connection has carried 2^30 calls. grpc-js keeps such a connection. */
+export const lacksStreamId = ({ code, details }: Pick<CallFailure, 'code' | 'details'>): boolean =>
+  code === Code.internal && NO_STREAM_ID.test(details)
 
 /** Calls fail with `CallFailure`, or with the reason of a signal that aborted before they were sent. */
 export class GrpcChannel {
@@ -180,6 +186,11 @@ export class GrpcChannel {
     if (calls.size === 0 && client !== this.#client) client.close()
   }
 
+  /** Replaces a connection without stream IDs, once for all the calls that fail on it. */
+  #maybeRedial(client: Client, ended: Pick<CallFailure, 'code' | 'details'>): void {
+    if (client === this.#client && lacksStreamId(ended)) this.redial()
+  }
+
   #closeRetired(): void {
     if (this.#foreground === 0) for (const socket of this.#retired) socket.destroy()
   }
@@ -263,9 +274,11 @@ export class GrpcChannel {
       sent.start(metadata, {
         onReceiveMetadata: () => undefined,
         onReceiveMessage: (message: Buffer) => void (received = message),
-        onReceiveStatus: ({ code, details, metadata: trailers }) => {
+        onReceiveStatus: (ended) => {
+          const { code, details, metadata: trailers } = ended
           this.#unpin(client, calls, sent)
           this.#hold(-1)
+          this.#maybeRedial(client, ended)
           signal?.removeEventListener('abort', cancel)
           if (code !== status.OK) return reject(failureOf(code, details, trailers))
           if (received === undefined) return reject(failureOf(status.UNIMPLEMENTED, 'No message received'))
@@ -304,11 +317,13 @@ export class GrpcChannel {
     // Keep the request side open, since etcd's proxy ends a watch when it closes.
     duplex?.write(request)
     const responses = duplex ?? this.#client.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
+    const client = this.#client
     if (duplex === undefined) {
-      const [client, calls] = [this.#client, this.#pinned.set(responses, 0)]
+      const calls = this.#pinned.set(responses, 0)
       responses.once('status', () => this.#unpin(client, calls, responses))
     }
     this.#count(responses, call)
+    responses.once('status', (ended: StatusObject) => this.#maybeRedial(client, ended))
     const { onBytes } = call
     if (onBytes !== undefined) responses.once('metadata', () => onChunk(responses, onBytes))
     const close = (): void => {

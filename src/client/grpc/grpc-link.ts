@@ -4,7 +4,7 @@ import { losesTls, parseEndpoint } from '../../base/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClientEvent } from '../api.js'
-import { GrpcChannel, callFailure } from './channel.js'
+import { GrpcChannel, callFailure, lacksStreamId } from './channel.js'
 import {
   type ClientTls,
   type DefaultCas,
@@ -212,6 +212,7 @@ export class GrpcLink implements Link {
   #failureOf(error: unknown): unknown {
     const failure = callFailure(error)
     if (failure === undefined) return error
+    if (lacksStreamId(failure)) return new NotSent(`the connection to ${this.endpoint} has used up its stream IDs`)
     const { code, details } = failure
     if (code === Code.unavailable && NOT_CONNECTED.test(details)) return this.#notConnected(details)
     return errorOf(BROKEN_OFF.test(details) ? Code.unavailable : code, details)
