@@ -1,4 +1,5 @@
 // Commands of etcdctl whose cluster changes under them, or that get an empty variable.
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
@@ -52,4 +53,27 @@ t.test('make-mirror stops when its source has another history', async (t) => {
     matches(t, mirror.stderr, evidence)
     matches(t, mirror.stderr, /Delete the copied keys.*lost no change, resume with --rev=\d/)
   }
+})
+
+t.test('make-mirror waits for a late check of its source, and writes nothing before it', async (t) => {
+  const { revision } = await client.put('slow/k', 'v')
+  const relay = workbench.own(await relayTo(server.url))
+  const watch = relay.holdAt('slow/')
+  const flags = [
+    '--prefix=slow/',
+    '--dest-prefix=late/',
+    `--rev=${revision}`,
+    '--command-timeout=100ms',
+    '--keepalive-time=0',
+  ]
+  const mirror = new Operator(workbench, relay.endpoint).spawn(['make-mirror', ...flags, server.endpoint])
+  const releaseWatch = await watch
+  const check = relay.holdAt('slow/')
+  releaseWatch()
+  const releaseCheck = await check
+  await sleep(500)
+  t.equal(await client.count('late/'), 0)
+  releaseCheck()
+  await waitFor('the copy', async () => (await client.count('late/')) === 1)
+  t.notMatch(mirror.stderr, /reconnecting/)
 })

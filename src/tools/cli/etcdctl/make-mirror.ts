@@ -295,7 +295,9 @@ class Mirror {
   async #checkSource(endpoint: Endpoint, signal: AbortSignal): Promise<void> {
     const { range } = KVService.methods
     const request = requestOf(range, { key: this.#range.key, countOnly: true })
-    const current = positionOf(await endpoint.unary(KVService, range, request, { needsLeader: true, signal }))
+    // The response may wait behind megabytes of changes. The keepalive ends a connection on which no bytes arrive.
+    const call = { needsLeader: true, signal, timeoutMs: Infinity }
+    const current = positionOf(await endpoint.unary(KVService, range, request, call))
     checkHistory(this.#position, current)
     this.#position = current
   }
