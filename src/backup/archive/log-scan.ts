@@ -97,7 +97,7 @@ export async function* readRun(
   { position }: RevisionRun,
   after: number,
   to: number,
-  earlier: AsyncIterable<{ readonly reader: LogSource }>,
+  earlier: AsyncIterable<{ readonly reader: LogSource }> | readonly never[],
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
   const scanner = new LogScanner()
   for await (const { reader } of earlier) {

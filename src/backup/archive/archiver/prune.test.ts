@@ -2,7 +2,7 @@ import t from 'tap'
 import { silentLogger } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { cover, NotInArchive } from '../point-in-time.js'
-import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
+import { HOUR_MS, TestingArchive, putRecord, timeOf } from '#support/backup/archive/archive.js'
 import { matches } from '#support/match.js'
 import { type PruneOptions, prune } from './prune.js'
 
@@ -67,9 +67,30 @@ t.test('the last state of a timeline stays until a later snapshot is old enough'
 
 t.test('leaves a timeline alone while another archiver writes it, also with the same cluster ID', async (t) => {
   const store = await archiveWithA()
-  store.log('0000000b', '00000002', 20, 50)
+  store.log('0000000b', '00000002', 520, 550, -500 * HOUR_MS)
   matches(t, await pruneAt(store, 50.1), { fulls: [1, 5], logs: 2, warnings: [/another archiver.*its own --to/] })
   t.same(await pruneAt(store, 51), { fulls: [5], logs: 1, warnings: [] })
+})
+
+t.test('warns of another archiver only if its history differs', async (t) => {
+  const busy = 'start@0 put@5 put@10'
+  for (const [what, own, other, value, warnings] of [
+    ['both idle', 'start@0 seen@10', 'start@0 seen@10', undefined, 0],
+    ['level', `${busy} put@15`, busy, 'v', 0],
+    ['behind', `${busy} put@15 put@16`, busy, 'v', 0],
+    ['ahead', busy, busy, 'v', 0],
+    ['another value at the same revision', `${busy} put@15`, busy, 'w', 1],
+    ['another value, and behind', `${busy} put@15 put@16`, busy, 'w', 1],
+    ['only one idle', busy, 'start@0 seen@10', undefined, 1],
+  ] as const) {
+    const store = new TestingArchive()
+    store.scriptedLog('0000000b', '00000002', 1, own)
+    store.scriptedLog('0000000a', '00000001', 1, other)
+    if (value !== undefined)
+      store.change('00000001', (bytes) => Buffer.concat([bytes, putRecord(4, timeOf(0) + 15_000, value)]))
+    const left = await pruneAt(store, 0.1)
+    t.same([left.logs, left.warnings.length], [1, warnings], what)
+  }
 })
 
 t.test('waits for the next mark of a timeline that was written just before its own began', async (t) => {

@@ -6,6 +6,7 @@ import { Archive, logsByWriter } from '../archive.js'
 import { MARKS_APART_MAX_MS } from '../log-scan.js'
 import { type ArchiveLog, NAME_STEP_MS, startMsOf, type Timeline } from '../names.js'
 import { checkFull } from '../restore.js'
+import { haveSameHistory } from './same-history.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveStore } from '../store.js'
 
@@ -30,14 +31,13 @@ export const prune = async (options: PruneOptions): Promise<string[]> => {
   const archive = await Archive.open(signal === undefined ? store : stoppableSource(store, signal))
   const current = archive.timelines.find(({ id }) => id === currentTimeline)
   const old = current === undefined ? [] : await outdated(archive, current, nowMs - keepMs)
-  const beganMs = current === undefined ? nowMs : startMsOf(current)
   const kept = new Set<string>()
   for (const timeline of archive.timelines) {
     if (timeline === current) continue
     let overlaps: readonly ArchiveLog[] | undefined
     try {
       overlaps = await overlapsOf(archive, timeline)
-      old.push(...(await outdatedOfOther(archive, timeline, overlaps, beganMs, options)))
+      old.push(...(await outdatedOfOther(archive, timeline, overlaps, current, options)))
     } catch (error) {
       if (signal?.aborted === true) return []
       logger.warn('backup: cannot remove old files', { place: store.location, span: timeline.id, error })
@@ -73,20 +73,23 @@ const overlapsOf = async (archive: Archive, timeline: Timeline): Promise<Archive
 }
 
 /**
- * Outdated files of a timeline that this archiver does not write; its own began at `beganMs`. Only the times of records
+ * Outdated files of a timeline that this archiver does not write; its own is `current`. Only the times of records
  * show that another archiver writes it: clusters with equal flags have equal IDs, and a quiet log has an old name.
  */
 const outdatedOfOther = async (
   archive: Archive,
   timeline: Timeline,
   overlaps: readonly ArchiveLog[],
-  beganMs: number,
+  current: Timeline | undefined,
   { store, logger, nowMs, keepMs }: PruneOptions,
 ): Promise<string[]> => {
   const oldestMs = nowMs - keepMs
+  const beganMs = current === undefined ? nowMs : startMsOf(current)
   const { timeMs: endMs } = await archive.reachOf(timeline)
   const silentMs = Math.abs(nowMs - endMs)
   if (silentMs < STOPPED_AFTER_MS && endMs > beganMs + NAME_STEP_MS) {
+    // A timeline that cannot be read, for example without its key, may be of any cluster.
+    if (current !== undefined && (await haveSameHistory(archive, current, timeline).catch(() => false))) return []
     logger.warn(
       'backup: another archiver writes a different span here, whose files stay; if it follows another cluster, give each its own --to',
       { place: store.location, span: timeline.id },

@@ -15,9 +15,9 @@ const START_MS = 1_000 * HOUR_MS
 export const timeOf = (revision: number): number => START_MS + revision * HOUR_MS
 
 /** Record of a revision that changes one key. */
-export const putRecord = (revision: number, timeMs: number): Uint8Array => {
+export const putRecord = (revision: number, timeMs: number, value = 'v'): Uint8Array => {
   const event = new mvccpb.Event()
-  event.kv = encodeKeyValue(keyOf(Buffer.from('k')), 2, revision, 1, Buffer.from('v'), NO_LEASE)
+  event.kv = encodeKeyValue(keyOf(Buffer.from('k')), 2, revision, 1, Buffer.from(value), NO_LEASE)
   const response = new etcdserverpb.WatchResponse()
   response.events = [mvccpb.EventCodec.encode(event)]
   return encodeRecord(RecordKind.events, timeMs, etcdserverpb.WatchResponseCodec.encode(response))
