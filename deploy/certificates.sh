@@ -21,9 +21,16 @@ for member; do
   case $member in *=?*) set -- "$@" "$member,$name" ;; *) set -- "$@" "$name" ;; esac
 done
 mkdir -p -- "$directory"
-if [ -z "$(ls -A -- "$directory")" ] && ! chmod -- 700 "$directory"; then
-  echo "Error: cannot close $directory to other users. If it is not yours, name a new directory" >&2
-  exit 1
+if [ -z "$(ls -A -- "$directory")" ]; then
+  before=$(ls -ldL -- "$directory")
+  if ! chmod -- 700 "$directory"; then
+    echo "Error: cannot close $directory to other users. If it is not yours, name a new directory" >&2
+    exit 1
+  fi
+  case $before in
+    d???--[-S]--[-T]*) ;;
+    *) echo "Closed $directory to other users (mode 700). Mount only a member's own directory into its container" ;;
+  esac
 fi
 quorate=$(dirname "$0")/../bin/quorate.js
 [ -d "$(dirname "$0")/../bundle" ] || quorate=quorate

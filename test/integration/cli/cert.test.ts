@@ -287,6 +287,28 @@ t.test('members that trust the root keep it, with a warning, until a rotation en
   await pki.must('rotate 2')
   t.match(await pki.must('rotate 3'), /Warning: members no longer trust "CN=top"/)
   t.equal(pki.read('m1/ca.crt'), bundle('b'))
+  appendFileSync(pki.at('m1/ca.crt'), bundle('top'))
+  await pki.must('renew')
+  t.equal(pki.read('m1/ca.crt'), bundle('b', 'top'), 'the remedy for clients that the root has signed')
+})
+
+t.test('certificate files carry the CAs below the root', async (t) => {
+  company.certificate('a', 'issuing', { isCa: true, usage: '', names: '' })
+  const pki = new Pki(workbench)
+  const carries = async (line: string, ...names: string[]): Promise<void> => {
+    await pki.must(line)
+    for (const stem of ['m1/server', 'm1/peer', 'root'])
+      t.equal(pki.read(`${stem}.crt`), pki.certificate(stem).toString() + bundle(...names), `${line}: ${stem}`)
+  }
+  putCa(pki.path, 'issuing', 'top', 'a')
+  await carries('create m1', 'issuing', 'a')
+  // As release 0.8.0 left it.
+  writeFileSync(pki.at('m1/server.crt'), pki.certificate('m1/server').toString())
+  await carries('renew', 'issuing', 'a')
+  t.equal(pki.read('m1/ca.crt'), bundle('issuing'))
+  putCa(pki.at('ca.new'), 'b', 'top')
+  await carries('rotate 1', 'issuing', 'a')
+  await carries('rotate 2', 'b')
 })
 
 t.test('deploy/certificates.sh opens no key in a directory that others can enter', async (t) => {
@@ -318,7 +340,7 @@ t.test('deploy/certificates.sh names a remedy if it cannot close an empty direct
   const script = join(repositoryRoot, 'deploy/certificates.sh')
   matches(t, spawnSync(script, [pki.path, 'm1'], { encoding: 'utf8', env }), { status: 1, stderr: /a new directory/ })
   t.same(readdirSync(pki.path), [])
-  t.equal(spawnSync(script, [pki.at('new'), 'm1']).status, 0)
+  matches(t, spawnSync(script, [pki.at('new'), 'm1'], { encoding: 'utf8' }), { status: 0, stdout: /^Created/ })
 })
 
 t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {
@@ -327,7 +349,7 @@ t.test('deploy/certificates.sh has the command line and the files of release 0.3
     spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, ...args], { encoding: 'utf8' })
   mkdirSync(pki.path)
   chmodSync(pki.path, 0o755)
-  matches(t, script(), { status: 0, stderr: /^$/ })
+  matches(t, script(), { status: 0, stdout: /^Closed .* to other users/, stderr: /^$/ })
   const before = pki.contents()
   const files = MEMBER_FILES.filter((name) => name !== 'etcd.env')
   const members = ['tls1', 'tls2', 'tls3'].flatMap((name) => [name, ...filesOf(name, ...files)])

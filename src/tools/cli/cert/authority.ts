@@ -108,7 +108,7 @@ export class Authority {
   async issue(stem: string, holder: Pick<Profile, 'subject' | 'sides' | 'hosts'>): Promise<Pair> {
     const key = newKey()
     const certificate = await this.#sign(stem, { ...holder, keyUsages: ['digitalSignature'], isCa: false }, key)
-    return { stem, key, certificate, all: [certificate] }
+    return { stem, key, certificate, all: [certificate, ...this.#intermediates([])] }
   }
 
   /**
@@ -120,7 +120,20 @@ export class Authority {
     const earlier = hostsOf(pair.certificate)
     const allowed = [...earlier.slice(0, 1), ...this.#withoutForbiddenLocals(earlier.slice(1))]
     const changed = hosts ?? (allowed.length < earlier.length ? allowed : undefined)
-    return { ...withCertificate(pair, await this.#sign(pair.stem, pair.certificate, key, changed)), key }
+    const certificate = await this.#sign(pair.stem, pair.certificate, key, changed)
+    const further = pair.all.filter((each) => each !== pair.certificate)
+    return { stem: pair.stem, key, certificate, all: [certificate, ...this.#intermediates(further)] }
+  }
+
+  /**
+   * Returns the CAs that a holder sends with its certificate, so that the other side needs only the root. The `further`
+   * certificates of its file stay, unless the chain has their successors.
+   */
+  #intermediates(further: readonly X509Certificate[]): X509Certificate[] {
+    const chain = chainOf(this.ca).filter((certificate) => !isRoot({ certificate }))
+    const isReplaced = (old: X509Certificate): boolean =>
+      chain.some(({ subject, issuer }) => subject === old.subject && issuer === old.issuer)
+    return [...chain, ...further.filter((old) => !isReplaced(old))]
   }
 
   #endMs(): number {
@@ -179,7 +192,7 @@ const withCertificate = (pair: Pair, certificate: X509Certificate): Pair => ({
   all: pair.all.map((each) => (each === pair.certificate ? certificate : each)),
 })
 
-const isRoot = ({ certificate }: Pair): boolean => certificate.verify(certificate.publicKey)
+const isRoot = ({ certificate }: Pick<Pair, 'certificate'>): boolean => certificate.verify(certificate.publicKey)
 
 const remedyFor = (ca: Pair): string =>
   isRoot(ca) ? 'Extend it with "quorate cert renew --ca"' : 'Get a new certificate for its key from its issuer'

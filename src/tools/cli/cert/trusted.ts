@@ -25,7 +25,8 @@ export function trustedText(run: Run, ca: Pair, next: Pair | undefined): string 
   if (kept.length > 0) {
     run.report.warn(
       `members trust every certificate below ${namesOf(kept)}, also those of other CAs. ` +
-        `Unless clients need that, remove it from ${CA}.crt in each member's directory, and copy these files again`,
+        `Unless clients need that, remove it from ${CA}.crt in each member's directory, run "quorate cert renew", ` +
+        'and copy the files again',
     )
   }
   return ca.all.filter((certificate) => kept.includes(certificate) || !above.includes(certificate)).join('')
@@ -37,8 +38,9 @@ export function finalTrustedText(run: Run, next: Pair): string {
   const dropped = above.filter((certificate) => isTrusted(run, certificate))
   if (dropped.length > 0) {
     run.report.warn(
-      `members no longer trust ${namesOf(dropped)}. If clients have certificates of another CA below it, ` +
-        `append that CA to ${join(run.path, CA)}.crt, and run "quorate cert renew" before you copy the files`,
+      `members no longer trust ${namesOf(dropped)}. If it has signed clients itself, append it to ${CA}.crt in each ` +
+        `member's directory. If another CA below it has, append that CA to ${join(run.path, CA)}.crt. ` +
+        'Then run "quorate cert renew" before you copy the files',
     )
   }
   return next.all.filter((certificate) => !above.includes(certificate)).join('')
