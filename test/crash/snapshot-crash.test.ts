@@ -113,7 +113,7 @@ class Machine {
       const snapshot = { ...POINT, confState: CONF, data: Buffer.from('members') }
       await wal.install(snapshot, { term: term(2), vote: 0n as MemberId, commit: index(NEW) }, [entry(NEW + 1, 2)])
     }
-    const node = { committed: index(OLD), termAt: () => undefined }
+    const node = { committed: index(OLD), termAt: () => undefined, isRestoring: () => true }
     const receiver = new PeerSnapshotReceiver({
       directories: this.directories,
       logger: silentLogger,

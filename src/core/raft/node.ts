@@ -431,6 +431,11 @@ export class RawNode {
     return this.raft.log.term(index)
   }
 
+  /** Whether the snapshot at `index` has replaced the log, and waits to become durable. */
+  isRestoring(index: Index): boolean {
+    return this.raft.log.pendingSnapshot?.metadata?.index === index
+  }
+
   confState(): ConfState {
     return confStateOf(this.raft.members)
   }

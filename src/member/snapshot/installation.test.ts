@@ -10,7 +10,6 @@ const walk = (...stages: InstallationStage[]): InstallationStage => {
 
 t.test('an installation allows only the defined transitions', async (t) => {
   t.equal(walk('receiving', 'waiting-for-log', 'switching', 'idle', 'receiving', 'idle'), 'idle')
-  t.equal(walk('receiving', 'waiting-for-log', 'receiving'), 'receiving', 'a newer one replaces it')
   t.equal(walk('receiving', 'waiting-for-log', 'idle'), 'idle', 'consensus does not want it')
   for (const wrong of [
     ['waiting-for-log'],
@@ -18,6 +17,7 @@ t.test('an installation allows only the defined transitions', async (t) => {
     ['idle'],
     ['receiving', 'switching'],
     ['receiving', 'receiving'],
+    ['receiving', 'waiting-for-log', 'receiving'],
   ])
     throws(t, () => walk(...(wrong as InstallationStage[])), { message: /an installation goes from/ })
   t.throws(

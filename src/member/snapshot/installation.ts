@@ -4,9 +4,8 @@
 //   idle --> receiving --> waiting-for-log --> switching --> idle
 //
 // - `receiving`: rows are written to a store in the unused slot. An aborted transfer removes them: back to `idle`.
-// - `waiting-for-log`: the store is complete, and takes effect only when the log begins with the snapshot. Consensus
-//   may reject it (`idle`), or reach that index by its log after all: then a newer snapshot may replace it
-//   (`receiving`).
+// - `waiting-for-log`: the store is complete, and takes effect only when the log begins with the snapshot. Unless
+//   consensus restores that snapshot, the store is removed: back to `idle`.
 // - `switching`: the log begins with it, durably. The state is read and exchanged in one turn, or the member cannot
 //   continue.
 
@@ -17,7 +16,7 @@ export type InstallationStage = 'idle' | 'receiving' | 'waiting-for-log' | 'swit
 const NEXT: Readonly<Record<InstallationStage, readonly InstallationStage[]>> = {
   idle: ['receiving'],
   receiving: ['waiting-for-log', 'idle'],
-  'waiting-for-log': ['switching', 'receiving', 'idle'],
+  'waiting-for-log': ['switching', 'idle'],
   switching: ['idle'],
 }
 

@@ -14,7 +14,7 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 
 /** Parts of a member that only snapshots need. */
 export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' | 'switched' | 'load' | 'reopen'> &
-  Pick<ReceiverOptions, 'indexes' | 'receiveDatabase' | 'onReceived' | 'space'>
+  Pick<ReceiverOptions, 'indexes' | 'receiveDatabase' | 'onReceived' | 'onDropped' | 'space'>
 
 export interface PeerSnapshotsOptions {
   readonly clusterId: ClusterId
@@ -82,6 +82,7 @@ export class PeerSnapshots {
       freeSlot: () => installer.freeSlot(),
       receiveDatabase: snapshots.receiveDatabase,
       onReceived: snapshots.onReceived,
+      onDropped: snapshots.onDropped,
       space: snapshots.space,
       driver,
       machine,

@@ -53,7 +53,7 @@ const setup = (indexes?: IndexBuilder) => {
   const directories = new MemoryDirectories(() => new MemoryBackend())
   const stepped: raftpb.Message[] = []
   const installation = new Installation()
-  const state = { committed: 10, applied: 10, accepts: true, freeSlot: Promise.resolve<StoreDirectory>('store.next') }
+  const state = { committed: 10, restoring: 0, accepts: true, freeSlot: Promise.resolve<StoreDirectory>('store.next') }
   const receiver = new PeerSnapshotReceiver({
     directories,
     logger: silentLogger,
@@ -67,18 +67,15 @@ const setup = (indexes?: IndexBuilder) => {
           return index(state.committed)
         },
         termAt: () => undefined,
+        isRestoring: (at) => at === state.restoring,
       },
       step: (messages) => {
         stepped.push(...messages)
         const at = messages[0]!.snapshot!.metadata!.index
-        if (state.accepts) state.committed = Math.max(state.committed, at)
+        if (state.accepts && at > state.committed) state.committed = state.restoring = at
       },
     },
-    machine: {
-      get applied() {
-        return pointAt(state.applied)
-      },
-    },
+    machine: { applied: pointAt(10) },
   })
   const receive = async (at: number): Promise<void> => {
     const receipt = await receiver.begin(messageAt(at))
@@ -208,14 +205,20 @@ t.test('removes a store at once when consensus rejects its snapshot', async (t) 
 })
 
 t.test('a store that the log may begin with is not replaced', async (t) => {
-  const { directories, receive, receiver, state } = setup()
+  const { directories, receive, receiver } = setup()
   await receive(20)
   t.equal(await receiver.begin(messageAt(30)), undefined, 'consensus goes on from it')
   t.same(receivedPointOf(directories.slots.get('store.next')!), pointAt(20))
-  // The log has caught up with the snapshot.
-  state.applied = 20
-  await receive(30)
-  t.same(receivedPointOf(directories.slots.get('store.next')!), pointAt(30))
+})
+
+t.test('removes a store whose snapshot the log has overtaken', async (t) => {
+  const { directories, installation, receiver, state } = setup()
+  const receipt = await receiver.begin(messageAt(20))
+  for (const chunk of await chunksAt(20)) await receipt!.write(chunk)
+  state.committed = 25
+  await receipt!.finish()
+  t.equal(directories.slots.size, 0)
+  t.equal(installation.stage, 'idle')
 })
 
 t.test('waits until the unused slot is free', async (t) => {

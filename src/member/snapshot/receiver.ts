@@ -1,5 +1,5 @@
 // Receives a snapshot of another member into a store in the unused slot. The store waits there until the log begins
-// with the snapshot.
+// with the snapshot. It is removed at once unless consensus restores that snapshot.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type ClusterId, NO_MEMBER } from '../../base/index.js'
@@ -26,10 +26,14 @@ export interface ReceiverOptions {
   readonly receiveDatabase?: ReceiveDatabase | undefined
   /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
   readonly onReceived?: ((backend: Backend, point: AppliedPoint) => Promise<void>) | undefined
+  /** Undoes `onReceived` for a snapshot that consensus has not restored. Never rejects. */
+  readonly onDropped?: (() => Promise<void>) | undefined
   /** Checks the disk space; by default a snapshot always fits. */
   readonly space?: SnapshotSpace | undefined
-  /** `step` handles a message before it returns; a snapshot that consensus accepts is committed from then on. */
-  readonly driver: Pick<RaftDriver, 'step'> & { readonly node: Pick<RaftDriver['node'], 'committed' | 'termAt'> }
+  /** `step` handles a message before it returns. */
+  readonly driver: Pick<RaftDriver, 'step'> & {
+    readonly node: Pick<RaftDriver['node'], 'committed' | 'termAt' | 'isRestoring'>
+  }
   readonly machine: { readonly applied: AppliedPoint }
 }
 
@@ -68,7 +72,7 @@ export class PeerSnapshotReceiver {
       driver.step([message])
       return undefined
     }
-    if (installation.stage === 'switching' || this.#isWaiting()) return undefined
+    if (installation.stage !== 'idle') return undefined
     installation.enter('receiving')
     this.#progress = { peer: message.from, doneBytes: 0, sizeBytes }
     try {
@@ -107,19 +111,8 @@ export class PeerSnapshotReceiver {
     await this.#received?.store.backend.close()
   }
 
-  /**
-   * Whether a received store waits for the log, or is being removed. It waits no longer once this member has applied
-   * everything up to its index.
-   */
-  #isWaiting(): boolean {
-    if (this.#options.installation.stage !== 'waiting-for-log') return false
-    // Without a store, the removal is under way.
-    return this.#received === undefined || this.#options.machine.applied.index < this.#received.point.index
-  }
-
   async #begin(): Promise<ArrivingRows> {
     const { directories, logger, freeSlot, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
-    await this.#dropReceived()
     const directory = await freeSlot()
     const claim = await space?.begin()
     const build = await StoreBuild.begin(directories, directory, indexes)
@@ -127,10 +120,10 @@ export class PeerSnapshotReceiver {
     return this.#arriving
   }
 
-  async #dropReceived(): Promise<void> {
-    const received = this.#received
+  async #drop(store: ReceivedStore): Promise<void> {
     this.#received = undefined
-    if (received !== undefined) await discard(this.#options.directories, received.store)
+    await this.#options.onDropped?.()
+    await discard(this.#options.directories, store)
   }
 
   #receipt(arriving: ArrivingRows, message: raftpb.Message, point: AppliedPoint): SnapshotReceipt {
@@ -167,10 +160,10 @@ export class PeerSnapshotReceiver {
         this.#received = { point, store }
         installation.enter('waiting-for-log')
         driver.step([message])
-        if (driver.node.committed >= point.index) return
-        // Consensus rejected the snapshot, so the store is not needed.
+        if (driver.node.isRestoring(point.index)) return
+        // The sender no longer leads, or entries have overtaken the snapshot.
         try {
-          await this.#step(this.#dropReceived())
+          await this.#step(this.#drop(store))
         } finally {
           installation.enter('idle')
         }

@@ -115,8 +115,8 @@ export class KeptDatabase {
   /** The member had no state at its start. */
   #isNew = false
   #file: DatabaseFile | undefined
-  /** The file of a snapshot with which the log does not begin yet. */
-  #received: DatabaseFile | undefined
+  /** The file of a snapshot with which the log does not begin yet. `existed`: an earlier run had written it too. */
+  #received: (DatabaseFile & { readonly existed: boolean }) | undefined
   /** The newest snapshot of the member that has no record. */
   #checkpoint: LogSnapshot | undefined
   /** Index of the last snapshot record; a lower bound after a start from a checkpoint. */
@@ -237,9 +237,6 @@ export class KeptDatabase {
     this.#refresh?.abort()
     await this.#queue
       .run(async () => {
-        // Consensus has not accepted the last one.
-        if (this.#received !== undefined) await fs.remove(receivedDatabaseIn(snapDir, this.#received.index))
-        this.#received = undefined
         await this.#updateWish()
         if (!this.#wish.keep) return this.#remove(this.#wish.reason)
         const currentMs = clock.monotonicMs()
@@ -247,14 +244,28 @@ export class KeptDatabase {
         const pause = this.#pacer(this.#stopping.signal)
         try {
           const version = await versionOfRows(received)
+          const existed = await fs.exists(receivedDatabaseIn(snapDir, index))
           await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
-          this.#received = { index, currentMs, logBytes: this.#logBytes, version }
+          this.#received = { index, currentMs, logBytes: this.#logBytes, version, existed }
         } catch (error) {
           if (!this.#stopping.signal.aborted) await this.#giveUp(error)
         }
       })
       .catch((error: unknown) => logger.warn('failed to write the database of etcd', { path: this.#path, error }))
   }
+
+  /** Removes the file of `onReceived`, unless an earlier run may have recorded its snapshot. Never rejects. */
+  readonly onDropped = (): Promise<void> =>
+    this.#queue.run(async () => {
+      const { fs, logger, snapDir } = this.#parts
+      const received = this.#received
+      this.#received = undefined
+      if (received === undefined || received.existed) return
+      const path = receivedDatabaseIn(snapDir, received.index)
+      await fs
+        .remove(path)
+        .catch((error: unknown) => logger.warn('failed to remove the database of etcd', { path, error }))
+    })
 
   /** Ends the refreshes, and takes a last snapshot: etcd 3.7 cannot read the entries of 3.5 before it. */
   async stop(): Promise<void> {

@@ -270,6 +270,7 @@ export class MemberWiring {
         receiveDatabase,
         space,
         onReceived: database?.onReceived,
+        onDropped: database?.onDropped,
       },
       started: { ...started, log: database?.log ?? started.log },
       eventHistory,

@@ -60,6 +60,7 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
           return state.committed
         },
         termAt: () => undefined,
+        isRestoring: (at) => at === state.committed,
       },
       step: ([message]) => void (state.committed = message!.snapshot!.metadata!.index),
     },
