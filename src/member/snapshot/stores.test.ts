@@ -82,3 +82,27 @@ t.test("the log must start at the store's index, unless a received store waits",
   const waiting = await world({ store: appliedRows(index(7), 1), 'store.next': receivedRows(20) })
   t.equal(await logStartMax(waiting.directories, await openNewest(waiting.parts)), undefined)
 })
+
+t.test('a log is never replayed over a received store', async (t) => {
+  const received = [row, ...receivedRows(20)]
+  for (const stores of [
+    { store: undefined, 'store.next': received },
+    { store: received, 'store.next': undefined },
+    { store: received, 'store.next': [] },
+    { 'store.next': received },
+  ]) {
+    const { directories, parts } = await world(stores)
+    const { backend, directory } = await catchUpStore(parts, await openNewest(parts, async () => true), undefined)
+    t.equal(backend.get('lease', row.key), undefined)
+    t.same(await directories.list(), [directory])
+  }
+})
+
+t.test('a received store to which an earlier release has applied entries is corrupt', async (t) => {
+  const { directories, parts } = await world({ 'store.next': [row, ...receivedRows(20), ...appliedRows(index(30), 1)] })
+  await rejects(t, openNewest(parts), { name: 'StoreFileCorrupt', message: /that held them/ })
+  t.same(await directories.list(), ['store.next'])
+  const { backend } = await openNewest(parts, async () => true)
+  t.equal(appliedIndexOf(backend), 0)
+  t.ok(directories.steps.some((step) => step.endsWith('aside')))
+})

@@ -10,7 +10,8 @@
 // still holds what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
 //
 // Invariants: of the stores with an applied index, the one with the highest is the member's. When the log begins with a
-// snapshot beyond that index, the other store was received for it (stores.test.ts).
+// snapshot beyond that index, the other store was received for it. Entries are applied only to the state that precedes
+// them, so never to a store with RECEIVED_INDEX (stores.test.ts).
 
 import { type AppliedPoint, CONSISTENT_INDEX, readAppliedPoint } from '../../core/apply/index.js'
 import { EMPTY_BYTES, type Index, NO_INDEX } from '../../base/index.js'
@@ -90,7 +91,7 @@ async function openAll(directories: BackendDirectories, logger: Logger, logReach
   const corrupt: { readonly directory: StoreDirectory; readonly error: StoreFileCorrupt }[] = []
   for (const directory of found) {
     try {
-      stores.push({ directory, backend: await directories.open(directory) })
+      stores.push({ directory, backend: await openChecked(directories, directory) })
     } catch (error) {
       if (!(error instanceof StoreFileCorrupt)) {
         for (const { backend } of stores) await backend.close()
@@ -110,6 +111,17 @@ async function openAll(directories: BackendDirectories, logger: Logger, logReach
   }
   if (stores.length === 0) stores.push({ directory: 'store', backend: await directories.open('store') })
   return stores
+}
+
+/**
+ * Releases up to 0.8.0 could apply entries to a received store that already held them.
+ * @throws StoreFileCorrupt also for such a store
+ */
+async function openChecked(directories: BackendDirectories, directory: StoreDirectory): Promise<Backend> {
+  const backend = await directories.open(directory)
+  if (receivedPointOf(backend) === undefined || appliedIndexOf(backend) === NO_INDEX) return backend
+  await backend.close()
+  throw new StoreFileCorrupt(directory, 'the store is corrupt: entries were applied to a snapshot that held them')
 }
 
 /** Rows without an applied index belong to no state: the end of a received store is missing. */
@@ -147,7 +159,10 @@ export async function catchUpStore(
   if (snapshot === undefined || snapshot.index <= applied) {
     // The log never began with its snapshot.
     if (received !== undefined) await discard(directories, received)
-    return opened
+    if (receivedPointOf(opened.backend) === undefined) return opened
+    // The member's own store is lost. The log starts with its first entry, and needs an empty one.
+    await discard(directories, opened)
+    return { directory: opened.directory, backend: await directories.open(opened.directory) }
   }
   if (isSamePoint(snapshot, receivedPointOf(opened.backend))) {
     // The opened store lost its last batch, which had completed it.

@@ -23,6 +23,7 @@ import {
   loadState,
   logStartMax,
   openNewest,
+  receivedPointOf,
   startLog,
   withoutUnfinished,
 } from '../../member/index.js'
@@ -33,7 +34,7 @@ import type { StartReport } from '../start-report.js'
 import type { StoreMemory } from '../memory/store-memory.js'
 import type { DataDir } from './data-dir.js'
 import { REPLACE_BY_HAND } from './plan.js'
-import type { Origin } from '../../base/index.js'
+import { type Origin, invariant } from '../../base/index.js'
 
 export interface OpenData {
   readonly store: OpenStore
@@ -72,6 +73,11 @@ export async function openData(
   report.step('bootstrapping raft')
   const store = await catchUpStore(stores, opened, started.recovered.snapshot)
   backend.switchTo(store.backend)
+  invariant(
+    receivedPointOf(store.backend) === undefined,
+    'the log does not begin with the snapshot in %',
+    store.directory,
+  )
   const restored = await indexes.load(store.backend)
   const state = await loadState(store.backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, restored)
   indexes.use(restored, state.lessor)
