@@ -55,10 +55,11 @@ export interface LogStorage {
    * Appends a batch; calls may overlap, and are written and settled in call order. All batches that wait during a sync
    * share the next write and sync. Resolves once the batch is on stable storage; nothing in it may be acknowledged
    * earlier (Raft paper, figure 2). A commit-only hard state waits in memory for the next durable write, since it may
-   * be lost (`MustSync` of etcd-io/raft), and its promise does not wait. `entries` and their data are frozen.
+   * be lost (`MustSync` of etcd-io/raft), and its promise does not wait, unless `savesCommit` is set. `entries` and
+   * their data are frozen.
    * @throws WalFailed after any failed write or sync. The log is then unusable: a failed sync is never retried.
    */
-  append(hardState: LogHardState | undefined, entries: readonly LogEntry[]): Promise<void>
+  append(hardState: LogHardState | undefined, entries: readonly LogEntry[], savesCommit?: boolean): Promise<void>
   /**
    * Saves the snapshot file, then its record in the log, both durable when it resolves. The backend must already hold
    * everything up to `snapshot.index`.

@@ -382,6 +382,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.applier.enqueue(entries)
   }
 
+  onConfChangeSaved(): void {
+    this.cluster.onConfChangeSaved()
+  }
+
   onReadIndex(context: Uint8Array, index: Index): void {
     this.lag?.onReadIndex(context, index)
     this.barrier.onReadIndex(context, index)

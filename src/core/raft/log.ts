@@ -311,7 +311,12 @@ export class RaftLog {
    * allowed then.
    */
   get hasUnappliedConfChange(): boolean {
-    for (let i = this.#applied + 1; i <= this.#committed; i++) {
+    return this.hasCommittedConfChange(this.#applied)
+  }
+
+  /** Whether a committed entry in memory with an index above `after` changes the configuration. */
+  hasCommittedConfChange(after: Index): boolean {
+    for (let i = Math.max(after, this.#compacted.index) + 1; i <= this.#committed; i++) {
       const entry = this.#entryAt(i)
       if (entry !== undefined && entry.type !== EntryType.EntryNormal) return true
     }

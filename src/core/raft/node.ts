@@ -65,6 +65,11 @@ export interface AppendJob {
   readonly entries: readonly Entry[]
   /** Whether the write needs a sync. A crash may lose a write that only moves the commit index. */
   readonly mustSync: boolean
+  /**
+   * Whether the commit index passes a configuration change. Losing that is safe too, but the node would then need the
+   * quorum of the old configuration.
+   */
+  readonly commitsConfChange: boolean
   /** Messages that depend on this and all earlier jobs being durable; returned by `onAppended`. */
   readonly messagesAfterAppend: readonly Message[]
   /** Internal to the node. */
@@ -288,6 +293,7 @@ export class RawNode {
       snapshot,
       entries,
       mustSync: entries.length > 0 || snapshot !== undefined || voteOrTermChanged,
+      commitsConfChange: raft.log.hasCommittedConfChange(before.commit),
       messagesAfterAppend,
       sequence: this.#nextJob++,
       mark: raft.log.stableMark(),

@@ -333,6 +333,10 @@ export class Cluster implements MemberClusterApi {
     this.version.onApplied()
   }
 
+  onConfChangeSaved(): void {
+    this.#config.answer()
+  }
+
   /** The state was replaced by that of another member's snapshot. */
   onInstalled(): void {
     this.#config.onInstalled()

@@ -11,7 +11,7 @@ const MEMBERS: readonly MemberRecord[] = [
 
 const setup = () => {
   const clock = new HandClock()
-  const path = { open: true, takes: true, term: term(1) }
+  const path = { open: true, takes: true, isSaving: false, term: term(1) }
   const sent: raftpb.ConfChange[] = []
   let id = 0n
   const proposals = new ConfigProposals({
@@ -24,6 +24,9 @@ const setup = () => {
       },
     },
     driver: {
+      get isSavingConfChange() {
+        return path.isSaving
+      },
       proposeConfChange: (change) => {
         if (path.takes) sent.push(change)
         return path.takes ? path.term : undefined
@@ -146,4 +149,26 @@ t.test('a lost change whose requester has canceled is not proposed again', async
   proposals.flush()
   t.equal(sent.length, 1)
   t.same(await outcome, { kind: 'refused', status: errors.notLeader })
+})
+
+t.test('an applied change waits until its commit is durable, and is not proposed again meanwhile', async (t) => {
+  for (const [diskMs, expected] of [
+    [1000, { kind: 'ok', members: MEMBERS }],
+    [8000, { kind: 'refused', status: errors.timeout }],
+  ] as const) {
+    const { clock, path, sent, proposals, submit, accepted } = setup()
+    const outcomes = submit()
+    path.isSaving = true
+    proposals.onDecided(sent[0]!, accepted, MEMBERS)
+    proposals.onAdvanced()
+    proposals.onTermStart(term(2))
+    await clock.advance(500)
+    t.same(outcomes, [])
+    await clock.advance(diskMs)
+    path.isSaving = false
+    proposals.answer()
+    await clock.settle()
+    t.same(outcomes, [expected])
+    t.equal(sent.length, 1)
+  }
 })

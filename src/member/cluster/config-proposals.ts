@@ -26,6 +26,8 @@ interface PendingChange {
   isUnsent: boolean
   /** Term in which consensus accepted it, as for other proposals. */
   boundTo: Term
+  /** Result of applying the change, and whether consensus knows that it is applied. */
+  decided?: { readonly outcome: ConfChangeOutcome; isAdvanced: boolean }
 }
 
 export interface ConfigProposalsOptions {
@@ -33,7 +35,7 @@ export interface ConfigProposalsOptions {
   readonly ids: Pick<RequestIds, 'next'>
   readonly timeoutMs: number
   readonly leadership: Pick<LeaderTracker, 'leader'>
-  readonly driver: Pick<RaftDriver, 'proposeConfChange'>
+  readonly driver: Pick<RaftDriver, 'proposeConfChange' | 'isSavingConfChange'>
   readonly causes: Pick<TimeoutCauses, 'of'>
 }
 
@@ -45,8 +47,6 @@ export class ConfigProposals {
   readonly #options: ConfigProposalsOptions
   /** Pending changes by id, in order of arrival and thus of expiry. */
   readonly #pending = new Map<bigint, PendingChange>()
-  /** Applied changes that are not answered yet. */
-  #decided: { readonly pending: PendingChange; readonly outcome: ConfChangeOutcome }[] = []
   #closed = false
 
   constructor(options: ConfigProposalsOptions) {
@@ -81,7 +81,7 @@ export class ConfigProposals {
   flush(): void {
     if (this.#closed) return
     for (const [id, pending] of [...this.#pending]) {
-      if (!pending.isUnsent) continue
+      if (!pending.isUnsent || pending.decided !== undefined) continue
       if (pending.requester?.canceled === true) {
         this.#pending.delete(id)
         pending.settle(refusedWith(pending.requester.reason ?? errors.contextCanceled))
@@ -115,10 +115,9 @@ export class ConfigProposals {
   onDecided({ id }: raftpb.ConfChange, decision: ConfigDecision, members: readonly MemberRecord[]): void {
     const pending = this.#pending.get(id)
     if (pending === undefined) return
-    this.#pending.delete(id)
     const outcome: ConfChangeOutcome =
       decision.kind === 'accepted' ? { kind: 'ok', members } : refusedWith(decision.status)
-    this.#decided.push({ pending, outcome })
+    pending.decided ??= { outcome, isAdvanced: false }
   }
 
   /** Others report that `self` was removed. It will never apply that change, so the calls that ask for it succeed now. */
@@ -135,10 +134,19 @@ export class ConfigProposals {
    * change refused.
    */
   onAdvanced(): void {
-    if (this.#decided.length === 0) return
-    const decided = this.#decided
-    this.#decided = []
-    for (const { pending, outcome } of decided) pending.settle(outcome)
+    if (this.#pending.size === 0) return
+    for (const { decided } of this.#pending.values()) if (decided !== undefined) decided.isAdvanced = true
+    this.answer()
+  }
+
+  /** Answers the changes of `onAdvanced` if their commit is durable. */
+  answer(): void {
+    if (this.#options.driver.isSavingConfChange) return
+    for (const [id, { decided, settle }] of this.#pending) {
+      if (decided?.isAdvanced !== true) continue
+      this.#pending.delete(id)
+      settle(decided.outcome)
+    }
   }
 
   /** Fails changes that have timed out and proposes the waiting ones again. Returns the number of failed ones. */

@@ -27,6 +27,8 @@ export interface RaftObserver {
   onAppend?(entries: readonly LogEntry[], written: Promise<void>): void
   /** Applies entries in order, now or in later turns, and tells `node.onApplied`. */
   onCommitted(entries: readonly raftpb.Entry[]): void
+  /** Called when the commit of a configuration change has become durable. */
+  onConfChangeSaved?(): void
   onReadIndex(context: Uint8Array, index: Index): void
   onLeadership(leader: MemberId, term: Term): void
   /**
@@ -81,6 +83,10 @@ export class RaftDriver {
   #restsUntilMs = -Infinity
   #stopped = false
   #appendsInFlight = 0
+  /** The newest unfinished write that commits a configuration change. */
+  #savingChange: AppendJob | undefined
+  /** The rest of the `Ready` of that write, if it has to wait. Consensus stands still meanwhile. */
+  #held: Ready | undefined
   /** The last append or installation that waits for a received snapshot to reach the state machine. */
   #installing: Promise<void> | undefined
   #idle: (() => void) | undefined
@@ -117,6 +123,11 @@ export class RaftDriver {
     return this.node.role === 'leader'
   }
 
+  /** Whether a restart could still forget that a configuration change is committed. */
+  get isSavingConfChange(): boolean {
+    return this.#savingChange !== undefined
+  }
+
   /**
    * Returns a requester for the proposals that this member makes as leader. It cancels them when this term of
    * leadership ends, since the next leader may decide otherwise, even if it is the same member.
@@ -133,7 +144,7 @@ export class RaftDriver {
   }
 
   tick(): void {
-    if (this.#stopped) return
+    if (this.#stopped || this.#held !== undefined) return
     this.node.tick()
     this.pump()
   }
@@ -247,7 +258,9 @@ export class RaftDriver {
     const startedMs = scheduler.nowMs
     try {
       while (this.#hasReady()) {
-        this.#carryOut(this.node.ready())
+        const ready = this.#held ?? this.node.ready()
+        this.#held = undefined
+        this.#carryOut(ready)
         if (scheduler.hasTime(deadlineMs)) continue
         const { nowMs } = scheduler
         this.#continueLater(nowMs < this.#restsUntilMs ? Math.min(nowMs - startedMs, REST_MS_MAX) : 0)
@@ -262,6 +275,7 @@ export class RaftDriver {
   }
 
   #hasReady(): boolean {
+    if (this.#held !== undefined) return !this.isSavingConfChange
     if (this.#pace !== undefined) for (const message of this.#pace.release()) this.node.step(message)
     const append = this.#followerPace?.release()
     if (append !== undefined) this.node.step(append)
@@ -286,6 +300,15 @@ export class RaftDriver {
       this.#heartbeats.reset()
       this.commitTimes.reset()
       this.#observer.onLeadership(ready.softState.leader, this.node.term)
+    }
+    if (ready.append?.commitsConfChange === true) {
+      this.#savingChange = ready.append
+      // The other of two voters may leave for good once it hears of the commit, and nobody else could remind this one.
+      // Larger clusters do not wait, since they go on without the leader's disk.
+      if (this.isLeader && this.node.confState().voters.length === 2) {
+        this.#held = { ...ready, softState: undefined, append: undefined }
+        return this.#append(ready.append)
+      }
     }
     // A configuration change takes effect when it is applied. A follower applies it before it sends anything, or it
     // could answer with the old configuration; a leader sends first, so that a removed member still learns of its
@@ -327,6 +350,10 @@ export class RaftDriver {
       () => {
         this.#appendDone(bytes)
         disk?.onLogWritten()
+        if (job === this.#savingChange) {
+          this.#savingChange = undefined
+          this.#observer.onConfChangeSaved?.()
+        }
         if (this.#stopped) return
         this.#send(this.node.onAppended(job))
         this.pump()
@@ -342,7 +369,7 @@ export class RaftDriver {
   #store(job: AppendJob): Promise<void> {
     const { snapshot } = job
     if (snapshot === undefined) {
-      const written = this.#log.append(job.hardState, job.entries)
+      const written = this.#log.append(job.hardState, job.entries, job.commitsConfChange)
       this.#observer.onAppend?.(job.entries, written)
       return this.#installing === undefined ? written : this.#afterInstalling(both(this.#installing, written))
     }

@@ -152,10 +152,10 @@ export class KeptDatabase {
     this.#checkpoint = isCheckpoint && snapshot
     this.#recorded = isCheckpoint || snapshot === undefined ? NO_INDEX : snapshot.index
     this.log = {
-      append: (hardState, entries) => {
+      append: (hardState, entries, savesCommit) => {
         this.#count(entries)
         if (hardState !== undefined || entries.length > 0) this.#isCommitUnsaved = entries.length === 0
-        return log.append(hardState, entries)
+        return log.append(hardState, entries, savesCommit)
       },
       saveSnapshot: (snapshot) => this.#saveSnapshot(snapshot),
       install: (snapshot, hardState, entries) => {

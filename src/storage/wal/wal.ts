@@ -180,9 +180,9 @@ export class Wal implements LogStorage {
   }
 
   /** An empty call keeps its place in the order of calls: its promise settles after those before it. */
-  append(hardState: LogHardState | undefined, entries: readonly LogEntry[]): Promise<void> {
+  append(hardState: LogHardState | undefined, entries: readonly LogEntry[], savesCommit = false): Promise<void> {
     const state = hardState === undefined || isEmptyHardState(hardState) ? undefined : hardState
-    let mustSync = entries.length > 0
+    let mustSync = savesCommit || entries.length > 0
     if (state !== undefined) {
       mustSync ||= state.term !== this.#acceptedState.term || state.vote !== this.#acceptedState.vote
     }
