@@ -302,6 +302,17 @@ export class Member implements MemberApi {
     return caller.kind === 'unknown' ? errors.invalidAuthToken : undefined
   }
 
+  /**
+   * Reports whether this member has every write that is more than `ageMs` old, and a disk that is not stalled. It must
+   * reach the commit index of the moment of the call in that time, so steady writes do not move its goal.
+   */
+  async hasCaughtUp(ageMs: number): Promise<boolean> {
+    const { clock } = this.#parts
+    const endMs = clock.monotonicMs() + ageMs
+    const failure = await this.#loop.barrier.passed()
+    return failure === undefined && clock.monotonicMs() <= endMs && this.diskStall === undefined
+  }
+
   readBarrier(waiter: ReadWaiter): void {
     this.#loop.barrier.wait(waiter)
   }

@@ -62,7 +62,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   client: [...basics, 'trust'],
   'backup/snapshot': [...core, 'member', ...storage],
   'backup/archive': [...basics, ...storage, 'files', 'client', 'backup/snapshot'],
-  server: [...shell, 'server/import', 'server/discovery', 'server/limits'],
+  server: [...shell, 'api/progress', 'server/import', 'server/discovery', 'server/limits'],
   'server/limits': [
     ...basics,
     'kubernetes',

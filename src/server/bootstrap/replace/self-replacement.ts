@@ -2,6 +2,7 @@
 // (docs/internals/membership.md). ../replacement-record.ts describes the stages, and ../plan.ts chooses among the steps
 // of a start.
 
+import { CATCH_UP_MS } from '../../../api/progress/index.js'
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { pause } from '../../../env/index.js'
 import type { ServerConfig } from '../../config/index.js'
@@ -168,11 +169,17 @@ export class SelfReplacement {
         if (isJoin) eventHistory.did(known.isLearner ? 'became a read replica' : 'became a voter', fields)
         return
       }
-      if (known !== undefined && isJoin) {
+      // Leaders ask only for 90 % of their index, which in an old cluster allows a lag of weeks.
+      if (known !== undefined && !(await member.hasCaughtUp(CATCH_UP_MS))) {
+        eventHistory.waits(
+          VOTE,
+          member.leader === NO_MEMBER ? errors.noLeader.message : 'this member must catch up first',
+        )
+      } else if (known !== undefined && isJoin) {
         const why = await member.cluster.becomeVoter()
         if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
       } else if (known !== undefined) await member.cluster.promote(member.id)
-      // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
+      // The member's own log will soon tell whether the promotion has succeeded.
       await pause(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal)
     }
   }
