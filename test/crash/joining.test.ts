@@ -24,7 +24,7 @@ const settled = (by: ClusterMember, names: readonly string[]): Promise<void> =>
           .join() === names.join()
       )
     },
-    { timeoutMs: 90_000, detail: () => `\n${by.log.slice(-3000)}` },
+    { detail: () => `\n${by.log.slice(-3000)}` },
   ).then(() => undefined)
 
 /** Starts a member that finds the cluster itself; its address may be new. */
@@ -40,7 +40,7 @@ t.test('a removed member that finds no peer at startup rejoins at the next start
   await first.client.call('Cluster/MemberRemove', { ID })
   await Promise.all([first.kill(), second.kill()])
   launch(cluster, third)
-  await waitFor('its old data', () => third.log.includes('serving peer traffic'), { timeoutMs: 60_000 })
+  await waitFor('its old data', () => third.log.includes('serving peer traffic'))
   for (const member of [first, second]) launch(cluster, member)
   // So that supervisors start it again.
   matches(t, await third.exited, { code: 1 })

@@ -130,7 +130,7 @@ export class KillRun {
     if (round % 2 !== 0) return
     const hasWritten = (): boolean =>
       this.ledger.acknowledged > (round + 2) * WRITES_PER_ROUND && this.#authentication?.acknowledged !== 0
-    await waitFor('acknowledged writes', hasWritten, { timeoutMs: 60_000 })
+    await waitFor('acknowledged writes', hasWritten)
   }
 
   #loadMs(round: number): number {

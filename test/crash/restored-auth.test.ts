@@ -64,7 +64,6 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
   const clients = Array.from({ length: CLIENTS }, (_, i) => clientOf(`c${i}`, i, 'app'))
   for (const client of clients) client.run()
   await waitFor('all clients to work', () => clients.every(({ rounds }) => rounds > 0), {
-    timeoutMs: 60_000,
     detail: () => clients.map(({ name, doing, faults }) => `${name} ${faults.at(-1) ?? doing}`).join(', '),
   })
 
@@ -90,7 +89,6 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
 
     const readyMs = performance.now()
     await waitFor('all clients to work again', () => clients.every(({ roundBeganMs }) => roundBeganMs > readyMs), {
-      timeoutMs: 60_000,
       detail: () => `after restore ${round}: ${clients.map(({ name, doing }) => `${name} ${doing}`).join(', ')}`,
     })
     backMs.push(performance.now() - readyMs)

@@ -91,14 +91,10 @@ const forget = (member: ClusterMember): void => {
 
 /** Returns the voters according to `by`, once there are three again. */
 const healed = (by: ClusterMember): Promise<string[]> =>
-  waitFor(
-    'three voters',
-    async () => {
-      const voters = await votersOf(by)
-      return voters.length === 3 && voters
-    },
-    { timeoutMs: 60_000 },
-  )
+  waitFor('three voters', async () => {
+    const voters = await votersOf(by)
+    return voters.length === 3 && voters
+  })
 
 /** Starts the member with its data from before `pass`, so that it misses entries that it has acknowledged since. */
 const comeBackWithOldCopy = async (member: ClusterMember, pass: () => Promise<void>): Promise<void> => {

@@ -37,12 +37,10 @@ t.test('members with one command line bootstrap a cluster once all are up', asyn
   const members = addresses.slice(0, 2).map(launch)
   const waiting = new RegExp(`"msg":"waiting".*"why":"[^"]*${local('http://10.0.0.3:2380')}`)
   await waitFor('log lines that name the missing member', () => members.every(({ stderr }) => waiting.test(stderr)), {
-    timeoutMs: 30_000,
     detail: () => members.map(({ stderr }) => stderr).join('\n'),
   })
   members.push(launch(addresses[2]!))
   await waitFor('three members', () => members.every(({ stderr }) => stderr.includes(READY_LINE)), {
-    timeoutMs: 30_000,
     detail: () => members.map(({ stderr }) => stderr).join('\n'),
   })
   t.ok(members.every(({ running }) => running))

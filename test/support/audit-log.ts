@@ -34,7 +34,7 @@ export class AuditFile {
       const last = lines.findIndex(isLast)
       return last >= 0 && lines.slice(0, last + 1)
     }
-    const lines = await waitFor('audit line', probe, { timeoutMs: 30_000, detail: () => this.text.slice(-2000) })
+    const lines = await waitFor('audit line', probe, { detail: () => this.text.slice(-2000) })
     this.#taken += lines.length
     return lines
   }

@@ -1,7 +1,7 @@
 // Real etcdctl: runs one command, or a session that is controlled line by line.
 import { Child, cleanEnvironment } from './child.js'
 import { mustFindTool } from './repository.js'
-import { waitFor, delay } from './wait.js'
+import { HANG_MS, waitFor, delay } from './wait.js'
 
 export type EtcdctlVersion = '3.4' | '3.5' | '3.7'
 
@@ -18,18 +18,23 @@ export interface CommandOptions {
   readonly timeoutMs?: number
 }
 
-const COMMAND_TIMEOUT_MS = 30_000
-const SESSION_END_TIMEOUT_MS = 10_000
+/** etcdctl's own are 2 s and 5 s. These end before the command is killed, so that it prints what it waited for. */
+const TIMEOUTS = [`--dial-timeout=${HANG_MS / 2}ms`, `--command-timeout=${HANG_MS / 2}ms`]
 /** Time without output after which a session is considered complete. */
 const QUIET_MS = 50
 
-const launch = (endpoint: string, args: readonly string[], version: EtcdctlVersion): Child =>
-  new Child(mustFindTool('etcdctl', version), [`--endpoints=${endpoint}`, ...args], { env: cleanEnvironment() })
+/** A command that must time out names a timeout, and then gets none of `TIMEOUTS`. */
+const launch = (endpoint: string, args: readonly string[], version: EtcdctlVersion): Child => {
+  const timeouts = args.some((arg) => /^--(dial|command)-timeout/.test(arg)) ? [] : TIMEOUTS
+  return new Child(mustFindTool('etcdctl', version), [`--endpoints=${endpoint}`, ...timeouts, ...args], {
+    env: cleanEnvironment(),
+  })
+}
 
 export const etcdctl = async (
   endpoint: string,
   args: readonly string[],
-  { version = '3.7', stdin = '', timeoutMs = COMMAND_TIMEOUT_MS }: CommandOptions = {},
+  { version = '3.7', stdin = '', timeoutMs = HANG_MS }: CommandOptions = {},
 ): Promise<CommandResult> => {
   const child = launch(endpoint, args, version)
   child.endInput(stdin)
@@ -66,7 +71,7 @@ export class EtcdctlSession {
   }
 
   /** Waits until standard output matches `pattern`. */
-  async expect(pattern: RegExp, timeoutMs = 10_000): Promise<RegExpExecArray> {
+  async expect(pattern: RegExp, timeoutMs = HANG_MS): Promise<RegExpExecArray> {
     return waitFor(`${pattern} from ${this.#name}`, () => pattern.exec(this.stdout) ?? undefined, {
       timeoutMs,
       detail: () => `\n${this.stdout}${this.stderr}`,
@@ -99,7 +104,7 @@ export class EtcdctlSession {
   }
 
   async #result(): Promise<CommandResult> {
-    const timer = setTimeout(() => this.#child.signal('SIGKILL'), SESSION_END_TIMEOUT_MS)
+    const timer = setTimeout(() => this.#child.signal('SIGKILL'), HANG_MS)
     const { code } = await this.#child.exited
     clearTimeout(timer)
     return { stdout: this.stdout, stderr: this.stderr, code }

@@ -4,9 +4,9 @@ import { Client, credentials, Metadata, status, type ClientDuplexStream, type Se
 import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader'
 import { join } from 'node:path'
 import { repositoryRoot } from './repository.js'
+import { HANG_MS } from './wait.js'
 
 const protoRoot = join(repositoryRoot, 'proto')
-const CALL_TIMEOUT_MS = 30_000
 const MESSAGE_MAX_BYTES = 2 ** 31 - 1
 
 type Method = MethodDefinition<object, object>
@@ -100,7 +100,7 @@ export class Stream<T> {
    * Returns the next message; undefined when the stream ended with OK.
    * @throws CallFailure, or Error after `timeoutMs`.
    */
-  async next(timeoutMs = CALL_TIMEOUT_MS): Promise<T | undefined> {
+  async next(timeoutMs = HANG_MS): Promise<T | undefined> {
     const deadline = performance.now() + timeoutMs
     while (this.#arrived.length === 0) {
       if (this.#end === 'ended') return undefined
@@ -136,7 +136,7 @@ export class GrpcClient {
   readonly #timeoutMs: number
 
   /** Uses TLS when `tls` is given. */
-  constructor(endpoint: string, { timeoutMs = CALL_TIMEOUT_MS, tls }: GrpcClientOptions = {}) {
+  constructor(endpoint: string, { timeoutMs = HANG_MS, tls }: GrpcClientOptions = {}) {
     this.#timeoutMs = timeoutMs
     const secure = tls === undefined ? credentials.createInsecure() : credentials.createSsl(tls.ca, tls.key, tls.cert)
     this.#client = new Client(endpoint, secure, {

@@ -13,7 +13,6 @@ import type { Workbench } from './workbench.js'
 
 export const BUCKET = 'backups'
 const KEYS = { accessKeyId: 'key', secretAccessKey: 'secret' }
-const START_TIMEOUT_MS = 60_000
 
 /** `cut`: half of the real response. `code`: an error code of S3. */
 export type Fault = 'cut' | { readonly status: number; readonly code?: string; readonly body?: string }
@@ -53,7 +52,6 @@ export class ObjectStorage {
       env: environment,
     })
     await waitFor('an S3 server', () => child.stderr.includes('Running on') || !child.running, {
-      timeoutMs: START_TIMEOUT_MS,
       detail: () => child.stderr,
     })
     const storage = workbench.own(new ObjectStorage(port, new AmazonRules()))
@@ -93,7 +91,7 @@ export class ObjectStorage {
         () => true,
         () => false,
       )
-    await waitFor('a bucket', create, { timeoutMs: 2 * START_TIMEOUT_MS, intervalMs: 1000, detail: () => child.stderr })
+    await waitFor('a bucket', create, { intervalMs: 1000, detail: () => child.stderr })
     client.destroy()
     return storage
   }

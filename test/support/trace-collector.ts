@@ -75,7 +75,6 @@ export class TraceCollector {
   trace(traceId: string, isComplete: (spans: readonly CollectedSpan[]) => boolean): Promise<readonly CollectedSpan[]> {
     const found = (): CollectedSpan[] => this.spans.filter((span) => span.traceId === traceId)
     return waitFor(`trace ${traceId}`, () => (isComplete(found()) ? found() : undefined), {
-      timeoutMs: 30_000,
       detail: () => JSON.stringify(this.spans, null, 1),
     })
   }

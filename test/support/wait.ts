@@ -1,10 +1,8 @@
 // Bounded waits in real time, for tests of real processes and sockets.
 import { setTimeout as delay } from 'node:timers/promises'
+import { HANG_MS } from '#support/hang.js'
 
-export { delay }
-
-/** Limit that only ends a hang: no machine is so slow that a step of a test takes this long. */
-export const HANG_MS = 120_000
+export { HANG_MS, delay }
 
 const PAUSE_MS = 10
 /** An asynchronous probe asks a server or starts a program, so the pause after it grows up to this. */

@@ -7,14 +7,14 @@ import { seededRandom } from '#support/base.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'
 import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const KILLS = Number(process.env.KILLS ?? 3)
 
 const VERSIONS: readonly ReferenceVersion[] = ['3.5', '3.6', '3.7']
 const LOAD = { lanes: 4, valueBytes: 1000, timeoutMs: 20_000 }
-const PATIENCE = { timeoutMs: 60_000, intervalMs: 1 }
+const PATIENCE = { timeoutMs: HANG_MS, intervalMs: 1 }
 const random = seededRandom()
 
 const QUORATE = { kind: 'quorate', extra: ['--quorate-etcd-database=100ms'] } as const

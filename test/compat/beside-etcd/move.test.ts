@@ -56,7 +56,7 @@ class RenewedLease {
   async progress(): Promise<void> {
     this.#renewedAt.clear()
     const isDone = (): boolean => this.#renewedAt.size === this.#cluster.members.length
-    await waitFor('a renewal through each member', isDone, { timeoutMs: 60_000 })
+    await waitFor('a renewal through each member', isDone)
   }
 
   async close(): Promise<void> {

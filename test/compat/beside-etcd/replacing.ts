@@ -2,10 +2,10 @@
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { CommandResult } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
-const LONG = { timeoutMs: 60_000, intervalMs: 1000 }
+const LONG = { timeoutMs: HANG_MS, intervalMs: 1000 }
 
 /** Repeats the check before the replacement of `member` until it has the expected result. */
 async function check(workbench: Workbench, member: ClusterMember, isExpected: (result: CommandResult) => boolean) {

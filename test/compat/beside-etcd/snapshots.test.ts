@@ -6,7 +6,7 @@ import t from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
 import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const WRITES = 60
@@ -113,7 +113,7 @@ t.test('etcd 3.5 needs one snapshot, however long it takes', { skip: missingRefe
   await new Promise<void>((resolve) => relay.listen(third.address.peer, '127.0.0.1', resolve))
   t.teardown(() => void relay.close())
   third.launch({ extra: [`--listen-peer-urls=http://127.0.0.1:${port}`] })
-  const patient = { timeoutMs: 60_000, detail: () => third.log.slice(-3000) }
+  const patient = { timeoutMs: HANG_MS, detail: () => third.log.slice(-3000) }
   await waitFor('a snapshot', () => held!.length > 0, patient)
   // No client writes, so the next entry is the v2 request by which the member publishes itself again.
   const indexOf = async (): Promise<number> => Number((await waitFor('a status', () => first.status())).raftIndex)

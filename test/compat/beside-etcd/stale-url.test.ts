@@ -7,10 +7,10 @@ import type { ClusterMember } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missingReference } from '../../support/reference-etcd.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-const LONG = { timeoutMs: 60_000, intervalMs: 200 }
+const LONG = { timeoutMs: HANG_MS, intervalMs: 200 }
 
 for (const [version, order] of [
   ['3.7', ['m3', 'm2']],

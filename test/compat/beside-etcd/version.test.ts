@@ -11,10 +11,7 @@ import { Workbench } from '../../support/workbench.js'
 const remove = async (by: ClusterMember, member: ClusterMember): Promise<void> => {
   const ID = await member.id()
   const removed = () => by.client.attempt('Cluster/MemberRemove', { ID })
-  await waitFor(`the removal of ${member.name}`, async () => (await removed()).ok, {
-    timeoutMs: 30_000,
-    intervalMs: 200,
-  })
+  await waitFor(`the removal of ${member.name}`, async () => (await removed()).ok, { intervalMs: 200 })
   await member.exited
 }
 
@@ -64,7 +61,7 @@ for (const version of ['3.5', '3.6'] as const) {
       const promote = async (by: ClusterMember, ID: string): Promise<boolean> =>
         (await by.client.attempt('Cluster/MemberPromote', { ID })).ok
       const learner = await second.id()
-      await waitFor('the promotion by a leader of etcd', () => promote(first, learner), { timeoutMs: 30_000 })
+      await waitFor('the promotion by a leader of etcd', () => promote(first, learner))
       await askForLeases(t, cluster, old)
       await askForLeases(t, cluster, first)
 

@@ -113,10 +113,7 @@ t.test('keys exist while their lease is kept alive, and are deleted when it is r
   await lease.put('leased').value('x')
   // This lease is younger, so it expires later unless the first is renewed.
   await client.lease(5, { autoKeepAlive: false }).put('short').value('x')
-  await waitFor('expiry', async () => (await client.get('short').string()) === null, {
-    timeoutMs: 60_000,
-    intervalMs: 100,
-  })
+  await waitFor('expiry', async () => (await client.get('short').string()) === null, { intervalMs: 100 })
   t.equal(await client.get('leased').string(), 'x', 'kept alive beyond its TTL')
   await lease.revoke()
   t.equal(await client.get('leased').string(), null)

@@ -3,6 +3,9 @@ import type { Test } from 'tap'
 import { etcdctl } from '../../support/etcdctl.js'
 import { delay } from '../../support/wait.js'
 
+/** etcdctl's defaults, within which each write must succeed. */
+const TIMEOUTS = ['--dial-timeout=2s', '--command-timeout=5s']
+
 let runs = 0
 
 /** Asserts that no write fails during `work`, although none is repeated, and that all are there afterwards. */
@@ -19,7 +22,7 @@ export async function underWrites(
   const write = async (): Promise<void> => {
     for (; !ended.signal.aborted; await delay(100)) {
       const beganMs = performance.now()
-      const { code, stderr } = await etcdctl(endpoints, [...flags, 'put', `${prefix}${count++}`, 'v'])
+      const { code, stderr } = await etcdctl(endpoints, [...TIMEOUTS, ...flags, 'put', `${prefix}${count++}`, 'v'])
       slowestMs = Math.max(slowestMs, performance.now() - beganMs)
       if (code !== 0) failures.push(stderr)
     }

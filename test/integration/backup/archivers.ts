@@ -72,7 +72,6 @@ export class Archivers {
   /** Resolves once an archiver follows the cluster. */
   async following(child: Child): Promise<void> {
     await waitFor('an archiver', () => child.stderr.includes('backup: following') || !child.running, {
-      timeoutMs: 30_000,
       detail: () => child.stderr,
     })
     if (!child.running) throw new Error(`the archiver ended: ${child.stderr}`)

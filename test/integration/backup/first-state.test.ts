@@ -32,7 +32,6 @@ const startArchiver = async (workbench: Workbench, { endpoint }: ClusterMember, 
   const archivers = new Archivers(workbench, endpoint, seededRandom(1), ['--full-every=1h'], { place })
   archivers.start()
   await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'), {
-    timeoutMs: 60_000,
     detail: () => archivers.log,
   })
   return archivers
@@ -112,7 +111,7 @@ t.test('--quorate-restore-to-time restores that point in time, once for an ID, a
     (await quorateCommand(workbench, ['backup', 'list', `--from=${directory}`, '-w', 'json'])).stdout.includes(
       `"lastRevision":${revision}`,
     )
-  await waitFor('the change in the archive', isArchived, { timeoutMs: 60_000 })
+  await waitFor('the change in the archive', isArchived)
   // The archive begins at the time of its first snapshot, rounded up to a second.
   const timeMs = Math.ceil(Date.now() / 1000) * 1000
   await waitFor('a later time', () => Date.now() > timeMs)

@@ -24,7 +24,7 @@ t.test('saves a snapshot with authentication, and logs in again at a cluster wit
   const archivers = new Archivers(workbench, relay.endpoint, seededRandom(1), ['--user=root:root', '--full-every=24h'])
   const restoredAfter = async (snapshots: number): Promise<string> => {
     const isSaved = (): boolean => archivers.log.split('saved a full snapshot').length > snapshots
-    await waitFor(`snapshot ${snapshots}`, isSaved, { timeoutMs: 90_000, detail: () => archivers.log })
+    await waitFor(`snapshot ${snapshots}`, isSaved, { detail: () => archivers.log })
     return operator.run(
       'backup',
       'restore',

@@ -17,12 +17,11 @@ t.test('learns the current members from the previous ones', async (t) => {
   const second = await cluster.join(first!, [first!])
   // The archiver learns the members within this time.
   await second.client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('1') })
-  await waitFor('a look at the members', () => archivers.log.includes(second.endpoint), { timeoutMs: 30_000 })
+  await waitFor('a look at the members', () => archivers.log.includes(second.endpoint))
   await cluster.lead(second)
   const ID = await first!.id()
   // Refused until both have been connected for some seconds.
   await waitFor('the removal', async () => (await second.client.attempt('Cluster/MemberRemove', { ID })).ok, {
-    timeoutMs: 30_000,
     intervalMs: 200,
   })
   await first!.exited
@@ -38,14 +37,11 @@ t.test('learns the current members from the previous ones', async (t) => {
       spans = await listTimelines(await Archive.open(store))
       return spans[0]?.lastRevision === Number(header.revision)
     },
-    { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log },
+    { intervalMs: 200, detail: () => archivers.log },
   )
   t.equal(spans.length, 1, 'without a gap')
   t.match(archivers.log, /lost the cluster, trying the next member/)
   const snapshots = (): number => archivers.log.split('saved a full snapshot').length
   const before = snapshots()
-  await waitFor('a snapshot of the new member', () => snapshots() > before, {
-    timeoutMs: 30_000,
-    detail: () => archivers.log,
-  })
+  await waitFor('a snapshot of the new member', () => snapshots() > before, { detail: () => archivers.log })
 })

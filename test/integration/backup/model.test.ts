@@ -110,7 +110,7 @@ const caughtUp = async ({ model, archivers }: Scene): Promise<void> => {
       const spans = await listTimelines(await open(archivers.directory))
       return spans.some(({ lastRevision }) => lastRevision >= model.revision)
     },
-    { timeoutMs: 30_000, intervalMs: 100, detail: () => archivers.log.slice(-4000) },
+    { intervalMs: 100, detail: () => archivers.log.slice(-4000) },
   )
 }
 

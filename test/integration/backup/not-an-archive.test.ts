@@ -31,17 +31,13 @@ type Files = Readonly<Record<string, Uint8Array | string>>
 const server = await workbench.start('quorate')
 const archivers = new Archivers(workbench, server.endpoint, seededRandom(1), ['--full-every=1h'])
 archivers.start()
-await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'), { timeoutMs: 60_000 })
+await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'))
 const client = workbench.own(new GrpcClient(server.endpoint))
 for (let i = 0; i < WRITES; i++) await client.call('KV/Put', { key: Buffer.from(`key ${i}`) })
-await waitFor(
-  'the last write',
-  async () => {
-    const { stdout } = await quorateCommand(workbench, ['backup', 'verify', '--from', archivers.directory])
-    return new RegExp(`to\\W+${WRITES + 1}\\b`).test(stdout)
-  },
-  { timeoutMs: 60_000 },
-)
+await waitFor('the last write', async () => {
+  const { stdout } = await quorateCommand(workbench, ['backup', 'verify', '--from', archivers.directory])
+  return new RegExp(`to\\W+${WRITES + 1}\\b`).test(stdout)
+})
 await archivers.stop()
 const [FULL, LOG] = readdirSync(archivers.directory).sort() as [string, string]
 const [full, log] = [FULL, LOG].map((name) => readFileSync(join(archivers.directory, name))) as [Buffer, Buffer]

@@ -23,7 +23,7 @@ t.test('takes neither changes nor snapshots from it, and waits for its own clust
   const flags = [`--metrics-listen=${metrics}`, '--full-every=1s']
   const archivers = new Archivers(workbench, own.endpoint, seededRandom(1), flags)
   const until = (what: string, holds: () => boolean | Promise<boolean>) =>
-    waitFor(what, holds, { timeoutMs: 60_000, intervalMs: 100, detail: () => archivers.log })
+    waitFor(what, holds, { intervalMs: 100, detail: () => archivers.log })
   const readiness = async (): Promise<string> => (await fetch(`http://${metrics}/readyz`)).text()
   const open = () => Archive.open(new DirectoryStore({ fs: nodeFileSystem(), path: archivers.directory }))
   archivers.start()

@@ -142,7 +142,6 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     const archivers = new Archivers(workbench, server.endpoint, random, ['--full-every=1h'], { place, env })
     await archivers.following(archivers.start())
     await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'), {
-      timeoutMs: 60_000,
       detail: () => archivers.log,
     })
     t.equal(refused, 1, 'the region is asked for once')

@@ -105,7 +105,7 @@ export class ModelTraffic {
         await this.write([])
         return this.#short === undefined
       },
-      { timeoutMs: 60_000, intervalMs: 200 },
+      { intervalMs: 200 },
     )
   }
 
@@ -132,14 +132,10 @@ export class ModelTraffic {
 
   /** Retries with another member after each failure. */
   #retry<T>(ask: (client: GrpcClient) => Promise<T | false>): Promise<T> {
-    return waitFor<T>(
-      'response',
-      async () => {
-        const answer = await ask(this.#client)
-        if (answer === false) this.#client = this.#random.pick(this.#clients)
-        return answer
-      },
-      { timeoutMs: 60_000 },
-    )
+    return waitFor<T>('response', async () => {
+      const answer = await ask(this.#client)
+      if (answer === false) this.#client = this.#random.pick(this.#clients)
+      return answer
+    })
   }
 }

@@ -22,9 +22,7 @@ t.test('shows progress on a terminal, and clears its line', async (t) => {
     `--to=${archive}`,
     `--endpoints=${member.endpoint}`,
   ])
-  await waitFor('a full snapshot', () => readdirSync(archive).some((name) => name.endsWith('.db')), {
-    timeoutMs: 30_000,
-  })
+  await waitFor('a full snapshot', () => readdirSync(archive).some((name) => name.endsWith('.db')))
   await archiver.kill()
   await member.kill()
   for (const args of [

@@ -126,11 +126,11 @@ t.test(
     const page = async (name: string): Promise<string> => (await fetch(member.clientUrl + name)).text()
     const mismatch = (value: number): Promise<boolean> => {
       const has = async () => (await page('/metrics')).includes(`\nquorate_root_password_mismatch ${value}\n`)
-      return waitFor(`a mismatch of ${value}`, has, { timeoutMs: 60_000, intervalMs: 100 })
+      return waitFor(`a mismatch of ${value}`, has, { intervalMs: 100 })
     }
     await mismatch(1)
     const logged = /"level":"error".*--quorate-root-password-file does not match the password of root/
-    await waitFor('the error', () => logged.test(member.log), { timeoutMs: 60_000 })
+    await waitFor('the error', () => logged.test(member.log))
     t.match(await page('/quorate/journal'), /does not match/)
     writeFileSync(path, 'root')
     await mismatch(0)
@@ -164,11 +164,9 @@ t.test('--quorate-root-password-file: a restarted follower is ready once it serv
   const metrics = `http://127.0.0.1:${await freePort()}`
   const statusOf = async (page: string): Promise<number> => (await fetch(metrics + page)).status
   follower.launch({ extra: [`--quorate-root-password-file=${path}`, `--listen-metrics-urls=${metrics}`] })
-  await waitFor('the port of the probes', async () => (await statusOf('/livez').catch(() => 0)) === 200, {
-    timeoutMs: 60_000,
-  })
+  await waitFor('the port of the probes', async () => (await statusOf('/livez').catch(() => 0)) === 200)
   const isReady = async (): Promise<boolean> => (await Promise.all(['/readyz', '/health'].map(statusOf))).includes(200)
-  await waitFor('a probe to pass', isReady, { timeoutMs: 60_000 })
+  await waitFor('a probe to pass', isReady)
   await t.rejects(leader.client.call('KV/Put', { key: Buffer.from('k') }), /user name is empty/)
   away.resume()
   await follower.ready()

@@ -79,7 +79,6 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
 
   const ready = async (child: Child): Promise<void> => {
     await waitFor('a member to be ready', () => child.stderr.includes(READY_LINE) || !child.running, {
-      timeoutMs: 60_000,
       detail: () => child.stderr.slice(-4000),
     })
     if (!child.running) throw new Error(child.stderr.slice(-4000))
@@ -135,10 +134,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
       Child,
     ]
     const says = (child: Child, text: RegExp): Promise<boolean> =>
-      waitFor(String(text), () => text.test(child.stderr), {
-        timeoutMs: 60_000,
-        detail: () => child.stderr.slice(-4000),
-      })
+      waitFor(String(text), () => text.test(child.stderr), { detail: () => child.stderr.slice(-4000) })
     await says(first, /"waiting".*error setting up initial cluster/)
     const records = ZONE.services[AUTO_RECORDS]!
     network.change({ ...ZONE, services: { ...ZONE.services, [AUTO_RECORDS]: records.slice(0, 2) } })
@@ -196,7 +192,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
         const line = await waitFor(
           'the cluster',
           () => linesOf(child.stderr).find(({ msg }) => msg === 'starting local member'),
-          { timeoutMs: 60_000, detail: () => child.stderr.slice(-4000) },
+          { detail: () => child.stderr.slice(-4000) },
         )
         const lines = linesOf(child.stderr)
         const lookups = lines.filter(({ msg }) => /SRV|got bootstrap from DNS/.test(msg))

@@ -86,7 +86,7 @@ t.test('a removed member that is process 1 exits after `quorate leave`', { skip:
       --listen-peer-urls=${peer} --listen-client-urls=${client} --advertise-client-urls=${client}`
   const container = workbench.spawn('unshare', [...AS_PROCESS_ONE, 'sh', '-c', script])
   const logged = (text: string): Promise<boolean> =>
-    waitFor(text, () => container.stderr.includes(text), { timeoutMs: 60_000, detail: () => container.stderr })
+    waitFor(text, () => container.stderr.includes(text), { detail: () => container.stderr })
   await logged('ready to serve client requests')
   await m1.client.call('Cluster/MemberRemove', { ID: member.ID })
   await logged('closed etcd server')

@@ -37,10 +37,7 @@ const compact = async (client: GrpcClient): Promise<void> => {
 }
 
 const roomFor = (client: GrpcClient): Promise<unknown> =>
-  waitFor('a write that is taken', async () => (await put(client)) === undefined, {
-    timeoutMs: 60_000,
-    intervalMs: 100,
-  })
+  waitFor('a write that is taken', async () => (await put(client)) === undefined, { intervalMs: 100 })
 
 t.test('a full cluster accepts writes after a compaction, and the alarm does not return', async (t) => {
   const workbench = new Workbench(t)

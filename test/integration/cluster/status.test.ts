@@ -138,7 +138,7 @@ t.test('the survivor of a lost quorum, without and with authentication', async (
   const look = async (...flags: string[]): Promise<void> => {
     await m2!.kill()
     const page = async (): Promise<string> => (await fetch(`${m1!.clientUrl}/quorate/journal`)).text()
-    await waitFor('no leader', async () => (await page()).includes('"hasLeader":false'), { timeoutMs: 60_000 })
+    await waitFor('no leader', async () => (await page()).includes('"hasLeader":false'))
     // A dial that times out changes nothing: the event history has the members too.
     const args = ['status', '--dial-timeout=500ms', '--command-timeout=60s', `--endpoints=${m1!.endpoint}`, ...flags]
     const [text, json] = await Promise.all([

@@ -11,7 +11,7 @@ import { containing, matches } from '#support/match.js'
 import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const PATIENT = ['--dial-timeout=10s', '--command-timeout=60s']
@@ -45,7 +45,7 @@ async function diskOf(t: Test, workbench: Workbench, member: ClusterMember) {
 }
 
 const { fetch } = globalThis
-const polling = { intervalMs: 1000, timeoutMs: 60_000 }
+const polling = { intervalMs: 1000, timeoutMs: HANG_MS }
 
 /** Runs the page's observer as in a browser that has opened it at this member. */
 function observerAt({ clientUrl }: ClusterMember): Observer {

@@ -27,7 +27,7 @@ const backup = (command: string, ...args: string[]) =>
 const restore = (keys: readonly string[], ...args: string[]) =>
   backup('restore', keysFlag(workbench.directory(), ...keys), `--output=${join(directory, 'restored.db')}`, ...args)
 const wait = (what: string, condition: () => boolean | Promise<boolean>): Promise<unknown> =>
-  waitFor(what, condition, { timeoutMs: 60_000, intervalMs: 50, detail: () => archivers.log })
+  waitFor(what, condition, { intervalMs: 50, detail: () => archivers.log })
 const metric = async (name: string): Promise<number> =>
   Number(
     new RegExp(`^quorate_backup_${name} (.*)`, 'm').exec(await (await fetch(`http://${metrics}/metrics`)).text())![1],

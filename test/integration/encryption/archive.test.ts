@@ -34,7 +34,7 @@ t.test('an archive continues through a kill and a key rotation', async (t) => {
   await secrets.write(member, 50)
   const isWhole = async (): Promise<boolean> =>
     (await run('backup', 'list', from, flag, '-w', 'json')).stdout.includes('"lastRevision":401')
-  await waitFor('the last revision', isWhole, { timeoutMs: 60_000 })
+  await waitFor('the last revision', isWhole)
   await archivers.kill()
   t.same(plainFiles(archivers.directory), [])
   matches(t, await run('backup', 'verify', from, flag), {

@@ -32,7 +32,7 @@ t.test('an unencrypted member is encrypted, and survives kills under load and ke
     t.same(await secrets.lostOn(member), [])
     const enough = secrets.size + 150
     const load = secrets.write(member, Infinity).catch(() => undefined)
-    await waitFor('writes', () => secrets.size > enough, { timeoutMs: 60_000 })
+    await waitFor('writes', () => secrets.size > enough)
     await member.kill()
     await load
     t.same(plainFiles(member.dataDir), [])
@@ -71,7 +71,7 @@ t.test('the rotation of docs/operating/encryption.md', async (t) => {
   const member = cluster.members[0]!
   const shows = async (line: string): Promise<void> => {
     const has = async (): Promise<boolean> => (await (await fetch(`${member.clientUrl}/metrics`)).text()).includes(line)
-    await waitFor(line, has, { timeoutMs: 60_000, intervalMs: 100 })
+    await waitFor(line, has, { intervalMs: 100 })
     await secrets.write(member, 60)
   }
   keysFlag(cwd, 'unrelated')

@@ -64,7 +64,6 @@ t.test('get, put, del and watch print what etcdctl prints', { skip: missing('etc
     // The last change deletes a2.
     await waitFor('the last event', () => /DELETE\na2\n|"type":1,"kv":{"key":"YTI="/.test(reference.stdout), PATIENT)
     await waitFor('equal events', () => own.stdout === reference.stdout, {
-      timeoutMs: 20_000,
       detail: () => `${own.stdout}\n${reference.stdout}`,
     })
   }

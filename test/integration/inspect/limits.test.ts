@@ -120,7 +120,7 @@ t.test('a member counts its prefixes again after a restart and after a snapshot'
         (await (await fetch(`${member.clientUrl}/metrics`)).text()).includes(
           `limit_used{resource="keys",rule="tenant"} ${keys}\n`,
         ),
-      { timeoutMs: 60_000, intervalMs: 100 },
+      { intervalMs: 100 },
     )
   await fill(client, 1000, (i) => `/t/a${i}`, '')
   await counts(follower, 1000)

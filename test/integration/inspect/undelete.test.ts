@@ -173,7 +173,6 @@ t.test('after a compaction, the keys come from an archive', async (t) => {
   const list = ['backup', 'list', '--from', archivers.directory, '-w', 'json']
   const archived = (revision: number) =>
     waitFor('the archive', async () => new RegExp(`:${revision}\\b`).test((await operator.attempt(...list)).stdout), {
-      timeoutMs: 60_000,
       intervalMs: 100,
     })
   await archived((await client.cluster.status()).revision)

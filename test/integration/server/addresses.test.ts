@@ -24,7 +24,6 @@ const start = async (flags: readonly string[]): Promise<Child> => {
   const [path, firstArgs] = serverCommand(subjectKind)
   const server = workbench.spawn(path, [...firstArgs, ...flags], { cwd: directory })
   await waitFor('the server', () => server.stderr.includes(READY_LINE) || !server.running, {
-    timeoutMs: 30_000,
     detail: () => server.stderr.slice(-4000),
   })
   return server

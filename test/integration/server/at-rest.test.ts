@@ -40,7 +40,7 @@ t.test('a member at rest', { skip: process.platform === 'linux' ? false : 'needs
     await sleep(2000)
     return (perSecond = (wakeUpsOf(pid) - before) / 2) <= WAKE_UPS_MAX
   }
-  await waitFor('few wake-ups', sleeps, { timeoutMs: 60_000, detail: () => `${perSecond} a second` })
+  await waitFor('few wake-ups', sleeps, { detail: () => `${perSecond} a second` })
   await waitFor('the memory', () => grownMib() < 10, patience)
   t.pass(`wakes up ${perSecond} times a second, and has ${grownMib().toFixed(0)} MiB more than at its start`)
 })

@@ -64,7 +64,6 @@ t.test(
       const [program, first] = serverCommand('quorate')
       const child = workbench.spawn(program, [...first, ...args])
       await waitFor(`listeners of ${command}`, () => listenersOf(child.pid).length >= addresses.length, {
-        timeoutMs: 60_000,
         detail: () => child.stderr,
       })
       t.same(listenersOf(child.pid).sort(), addresses.sort(), command || 'the server')

@@ -137,7 +137,7 @@ t.test(
     await change(t, member, QUORATE)
     t.equal(await storage(), '3.7.0')
     await client.call('Maintenance/Downgrade', { action: 'ENABLE', version: '3.6' })
-    await waitFor('the lower version', async () => (await storage()) === '3.6.0', { timeoutMs: 60_000, intervalMs: 10 })
+    await waitFor('the lower version', async () => (await storage()) === '3.6.0', { intervalMs: 10 })
     await change(t, member, old, 'kill')
   },
 )

@@ -9,10 +9,10 @@ import { matches } from '#support/match.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-const PATIENCE = { timeoutMs: 30_000, intervalMs: 50 }
+const PATIENCE = { timeoutMs: HANG_MS, intervalMs: 50 }
 const skip = missing('etcd 3.7')
 
 const fileOf = ({ dataDir }: ClusterMember): string => join(dataDir, 'member/snap/db')

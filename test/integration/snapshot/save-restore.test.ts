@@ -88,7 +88,7 @@ const fill = async (t: Test): Promise<Filled & { readonly workbench: Workbench }
   const stop = writing(client, lease)
   const revision = async (): Promise<number> =>
     Number((await client.call<StatusResponse>('Maintenance/Status')).header.revision)
-  await waitFor('several versions of each key', async () => (await revision()) > 5 * KEYS, { timeoutMs: 60_000 })
+  await waitFor('several versions of each key', async () => (await revision()) > 5 * KEYS)
   const compacted = (await stop()) >> 1
   await client.call('KV/Compact', { revision: String(compacted), physical: true })
   await waitFor('the storage version', async () => {

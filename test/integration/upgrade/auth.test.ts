@@ -57,7 +57,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
       await away.terminate()
       t.equal(await addUser(today, 'ann'), 'ok')
       away.launch({ mainPath: released })
-      await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
+      await waitFor('the refusal', () => away.log.includes('server version incompatibility'))
       const key = Buffer.from('k')
       await today.client.call('KV/Put', { key })
       t.notOk(away.isReady)
@@ -105,7 +105,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
     const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.directory(), 'store')]
     renameSync(store, kept)
     away.launch({ mainPath: released })
-    await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
+    await waitFor('the refusal', () => away.log.includes('server version incompatibility'))
     for (let i = 0; i < 10; i++) await today.client.call('KV/Put', put)
     const read = { ...put, serializable: true }
     t.notOk((await away.client.attempt('KV/Range', read, { timeoutMs: 500 })).ok, 'no client is admitted')

@@ -23,26 +23,19 @@ t.test(`waits while a member of ${RELEASE} leads`, { skip: cannotBuild(RELEASE) 
   third.wipe()
   third.launch({ mainPath: undefined, state: 'auto' })
   await waitFor('the reason', () => third.log.includes('the leader may be of etcd or an older release'), {
-    timeoutMs: 30_000,
     detail: () => third.log.slice(-3000),
   })
   t.same(await members(), before, 'the membership is as it was')
   await second.terminate()
   await second.start({ mainPath: undefined })
   const targetID = await second.id()
-  await waitFor(
-    'a leader of the current build',
-    async () => {
-      const leader = await cluster.leader([first, second])
-      if (leader !== second) await leader.client.attempt('Maintenance/MoveLeader', { targetID }, { timeoutMs: 5_000 })
-      return leader === second
-    },
-    { timeoutMs: 60_000 },
-  )
-  await third.ready()
-  await waitFor('three voters', async () => (await members()).filter(({ isLearner }) => !isLearner).length === 3, {
-    timeoutMs: 60_000,
+  await waitFor('a leader of the current build', async () => {
+    const leader = await cluster.leader([first, second])
+    if (leader !== second) await leader.client.attempt('Maintenance/MoveLeader', { targetID }, { timeoutMs: 5_000 })
+    return leader === second
   })
+  await third.ready()
+  await waitFor('three voters', async () => (await members()).filter(({ isLearner }) => !isLearner).length === 3)
   t.equal((await members()).length, 3)
   const hashes = await cluster.hashes()
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes')

@@ -85,7 +85,7 @@ const catchUp = async (t: Test, leading: string | undefined, lagging: string | u
   await away.kill()
   await write(leader, MISSED_WRITES)
   await away.start()
-  await waitFor('the snapshot', () => away.log.includes('applied snapshot'), { timeoutMs: 30_000 })
+  await waitFor('the snapshot', () => away.log.includes('applied snapshot'))
   await write(away, WRITES_PER_STAGE)
   await sameHashes(t, cluster)
 
@@ -94,11 +94,9 @@ const catchUp = async (t: Test, leading: string | undefined, lagging: string | u
   await learner.start({ mainPath: lagging })
   t.ok(learner.log.includes('applied snapshot'), 'a new member starts with a snapshot')
   const ID = await learner.id()
-  await waitFor('the promotion', async () => (await away.client.attempt('Cluster/MemberPromote', { ID })).ok, {
-    timeoutMs: 30_000,
-  })
+  await waitFor('the promotion', async () => (await away.client.attempt('Cluster/MemberPromote', { ID })).ok)
   // The promotion is acknowledged before the new member has applied it.
-  await waitFor('the new voter', async () => (await learner.status())?.isLearner === false, { timeoutMs: 30_000 })
+  await waitFor('the new voter', async () => (await learner.status())?.isLearner === false)
   await write(learner, WRITES_PER_STAGE)
   await sameHashes(t, cluster)
 

@@ -3,6 +3,7 @@
 //   SEED=n     first seed; default 1, so that the verdict depends on the commit alone. `npm run search` draws others.
 //   SEEDS=n    number of seeds in tests that try many (`seedsToRun`)
 import { setTimeout as delay } from 'node:timers/promises'
+import { HANG_MS } from './hang.js'
 import './poison.js'
 
 /** Repeatable random numbers. Implements `Random` of env/. Its functions may be destructured. */
@@ -122,7 +123,7 @@ const wholeNumber = (variable: string): number | undefined => {
 }
 
 /** Polls in real time until `condition` holds. Tests of processes use `waitFor` of test/support/. */
-export async function until(condition: () => boolean, limitMs = 30_000): Promise<void> {
+export async function until(condition: () => boolean, limitMs = HANG_MS): Promise<void> {
   const deadline = performance.now() + limitMs
   while (!condition()) {
     if (performance.now() > deadline) throw new Error(`never came true: ${condition.toString()}`)

@@ -4,12 +4,10 @@ import type { RequestListener } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
+import { FAR_MS } from '#support/env.js'
 import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { reasonToStay } from './stateful-set.js'
-
-/** Long enough for a busy machine. */
-const TIMEOUT_MS = 5_000
 
 /** Serves `answer` as the API of Kubernetes; the result asks as the pod `name` does. */
 const kubernetes = async (t: Test, answer: RequestListener) => {
@@ -30,7 +28,7 @@ const kubernetes = async (t: Test, answer: RequestListener) => {
   const env = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: port }
   return {
     lab,
-    ask: (name: string, more = {}, timeoutMs = TIMEOUT_MS) =>
+    ask: (name: string, more = {}, timeoutMs = FAR_MS) =>
       reasonToStay({ env: { ...env, HOSTNAME: name, ...more }, serviceAccount: lab.directory, timeoutMs }),
   }
 }

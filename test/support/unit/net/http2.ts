@@ -10,6 +10,7 @@ import { IoBatcher } from '#src/net/http2/output.js'
 import { FRAME_HEAD_BYTES, readUint31, readUint32, writeFrameHead, writeUint32 } from '#src/net/http2/protocol.js'
 import type { Http2Request } from '#src/net/http2/request.js'
 import type { Http2Stream } from '#src/net/http2/stream.js'
+import { HANG_MS } from '../hang.js'
 import { lacks } from '../host/platform.js'
 
 export const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ''), 'hex')
@@ -64,9 +65,6 @@ function frameText({ type, flags, id, payload }: Frame): string {
   if (type === 8) return `${name} ${id} ${readUint31(payload, 0)}`
   return `${name}${(flags & 1) !== 0 ? ' ack' : ''}`
 }
-
-/** Ends a wait that hangs. */
-const HANG_MS = 60_000
 
 export class RawClient {
   readonly socket: Socket
