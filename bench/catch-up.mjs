@@ -12,7 +12,7 @@
 // root. etcd has no limit. `--away` is in seconds.
 import { readFileSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { STEADY_LEADER } from '../dist-test/test/support/cluster.js'
+import { SLOW_ELECTIONS } from '../dist-test/test/support/cluster.js'
 import { MemoryGroup } from '../dist-test/test/support/memory-group.js'
 import { serverCommand } from '../dist-test/test/support/server.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
@@ -108,7 +108,7 @@ async function measure(name, workbench, groups) {
     member.useFlags({ command: group.command(...serverCommand(kind)).flat() })
     return member
   }
-  const flags = [`--quota-backend-bytes=${2 * KEYS * VALUE_BYTES + 2 ** 33}`, ...sized(STEADY_LEADER, [])]
+  const flags = [`--quota-backend-bytes=${2 * KEYS * VALUE_BYTES + 2 ** 33}`, ...sized(SLOW_ELECTIONS, [])]
   const cluster = await workbench.makeCluster({ kind, size: 1, flags, logsToFiles: true })
   const leader = limit(cluster.members[0])
   const addLearner = async () => limit(await cluster.add(leader, [...cluster.members], true))

@@ -12,8 +12,16 @@ import { HANG_MS, waitFor } from './wait.js'
 const START_ATTEMPTS = 3
 const STATUS_TIMEOUT_MS = 1_000
 
-/** Flags for tests that an election would fail: the leader outlasts the stalls of a busy machine. */
-export const STEADY_LEADER = ['--heartbeat-interval=300', '--election-timeout=3000'] as const
+/**
+ * Flags for tests that an election would fail: the leader outlasts a stall of 8 s. The heartbeat stays short, since it
+ * paces the return of a follower and the succession of a killed leader. No lease is shorter than 15 s.
+ */
+export const STEADY_LEADER = ['--heartbeat-interval=300', '--election-timeout=10000'] as const
+/**
+ * Flags for tests that `STEADY_LEADER` would hold up: they wait until a lost quorum is noticed, or until real etcd
+ * elects. The leader outlasts only about 2.5 s.
+ */
+export const SLOW_ELECTIONS = ['--heartbeat-interval=300', '--election-timeout=3000'] as const
 
 /** Ports of a member on 127.0.0.1. */
 export interface Address {
@@ -356,7 +364,7 @@ export class Cluster {
     )
   }
 
-  /** Makes `member` the leader, so that later steps are the same in every run. */
+  /** Makes `member` the leader, so that later steps are the same in every run. `STEADY_LEADER` keeps it there. */
   async lead(member: ClusterMember): Promise<void> {
     const targetID = await member.id()
     await waitFor(

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
+import { type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
@@ -29,7 +29,7 @@ t.test('the check fails while members have a client certificate that the others 
     peerScheme: 'https',
     flags: [
       // Only m3 reaches both others, so it must stay the leader.
-      ...STEADY_LEADER,
+      ...SLOW_ELECTIONS,
       ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
       ...['--peer-trusted-ca-file', lab.path('ca.crt'), '--peer-client-cert-auth'],
     ],

@@ -3,7 +3,7 @@
 // Needs: etcd 3.7
 import t from 'tap'
 import { etcdserverpb } from '#src/proto/index.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
+import { SLOW_ELECTIONS } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -11,7 +11,7 @@ const { NOSPACE } = etcdserverpb.AlarmType
 
 for (const kind of ['reference', 'quorate'] as const) {
   t.test(`${kind}: the two members with the smaller quota raise NOSPACE`, async (t) => {
-    const cluster = await new Workbench(t).makeCluster({ kind, version: '3.7', size: 3, flags: STEADY_LEADER })
+    const cluster = await new Workbench(t).makeCluster({ kind, version: '3.7', size: 3, flags: SLOW_ELECTIONS })
     const [first, ...small] = cluster.members
     for (const member of small) member.useFlags({ extra: ['--quota-backend-bytes=900000'] })
     await Promise.all(cluster.members.map((member) => member.start({ initialCluster: cluster.initialCluster() })))

@@ -10,7 +10,7 @@ import { computeClusterId, computeMemberId } from '#src/proto/index.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { Party, compareSteps, partyDirectory, storageVersionSet } from '../../compat/conformance/runner.js'
 import { topics } from '../../compat/conformance/topics/index.js'
-import { type Cluster, type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
+import { type Cluster, type ClusterMember, SLOW_ELECTIONS } from '../../support/cluster.js'
 import type { StatusResponse } from '../../support/messages.js'
 import { secured } from '../../support/secure-cluster.js'
 import { waitFor } from '../../support/wait.js'
@@ -21,7 +21,7 @@ import { BareSystem } from './bare-system.js'
 /** The topics name the member of a `Server` by these. */
 const NAMED_MEMBER = { peerUrl: 'http://127.0.0.1:2380', id: 'b71f75320dc06a6c' }
 /** Otherwise a young cluster refuses new members. */
-const FLAGS = [...STEADY_LEADER, '--strict-reconfig-check=false']
+const FLAGS = [...SLOW_ELECTIONS, '--strict-reconfig-check=false']
 const SIXTEEN_DIGITS = 16n ** 15n
 
 const statusOf = (member: ClusterMember): Promise<StatusResponse> =>

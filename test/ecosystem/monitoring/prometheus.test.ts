@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { matches } from '#support/match.js'
-import { STEADY_LEADER } from '../../support/cluster.js'
+import { SLOW_ELECTIONS } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Load } from './load.js'
@@ -47,7 +47,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({
     size: 3,
-    flags: ['--metrics=extensive', ...STEADY_LEADER],
+    flags: ['--metrics=extensive', ...SLOW_ELECTIONS],
   })
   const own = chartRules(JOB)
   const ownPath = join(workbench.directory(), 'chart.json')

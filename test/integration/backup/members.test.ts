@@ -4,13 +4,14 @@ import t from 'tap'
 import { Archive, DirectoryStore, listTimelines, type TimelineRange } from '#src/backup/archive/index.js'
 import { seededRandom } from '#support/base.js'
 import { nodeFileSystem } from '#src/host/index.js'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
 t.test('learns the current members from the previous ones', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 1 })
+  const cluster = await workbench.startCluster({ size: 1, flags: STEADY_LEADER })
   const [first] = cluster.members
   const archivers = new Archivers(workbench, first!.endpoint, seededRandom(1))
   await archivers.following(archivers.start())

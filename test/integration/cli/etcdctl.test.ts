@@ -4,6 +4,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { containing, matches } from '#support/match.js'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { example } from '../../docs/examples.js'
 import { type Child, cleanEnvironment } from '../../support/child.js'
 import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
@@ -12,7 +13,7 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const workbench = new Workbench(t)
-const cluster = await workbench.startCluster({ size: 3, flags: ['--bcrypt-cost=4'] })
+const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, '--bcrypt-cost=4'] })
 const env = {
   ETCDCTL_ENDPOINTS: cluster.members.map(({ endpoint }) => endpoint).join(),
   ETCDCTL_DIAL_TIMEOUT: '60s',
@@ -223,7 +224,7 @@ t.test('maintenance, and a member that is lost and replaced', async (t) => {
     stdout: `Leadership transferred from ${lost} to ${next}\n`,
   })
 
-  const id = (await quorate('lease grant 9')).stdout.split(' ')[1]!
+  const id = (await quorate('lease grant 15')).stdout.split(' ')[1]!
   const keeper = start('lease', 'keep-alive', id)
   await printed(keeper, /keepalived/)
   await first!.kill()

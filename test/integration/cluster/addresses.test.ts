@@ -2,7 +2,7 @@
 import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { loopback, missingIpv6 } from '../../support/ipv6.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
@@ -40,7 +40,7 @@ const forwarder = async (port: number, to: number): Promise<{ close(): void; rea
 t.test('members connect by socket file, IPv6 and several URLs', { skip: missingIpv6 }, async (t) => {
   const workbench = new Workbench(t)
   // Allows adding members before the others have been connected for some seconds.
-  const cluster = await workbench.makeCluster({ size: 3, flags: ['--strict-reconfig-check=false'] })
+  const cluster = await workbench.makeCluster({ size: 3, flags: [...STEADY_LEADER, '--strict-reconfig-check=false'] })
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   const [first, second] = [await freePort(), await freePort()]
   const relay = async (port: number) => workbench.own(await forwarder(port, three.address.peer))

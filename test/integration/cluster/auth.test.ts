@@ -3,14 +3,19 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { matches } from '#support/match.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { freePort } from '../../support/ports.js'
 import { Workbench } from '../../support/workbench.js'
 
 const MISSED_WRITES = 400
 const WRITES_AT_ONCE = 20
-const FLAGS = ['--bcrypt-cost=4', '--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
+const FLAGS = [
+  ...STEADY_LEADER,
+  '--bcrypt-cost=4',
+  '--snapshot-count=100',
+  '--experimental-snapshot-catchup-entries=20',
+]
 
 const login = async ({ client }: ClusterMember, name: string): Promise<{ metadata: { token: string } }> => {
   const { token } = await client.call<{ token: string }>('Auth/Authenticate', { name, password: name })
@@ -155,7 +160,11 @@ t.test('--quorate-root-password-file: a restarted follower is ready once it serv
   const workbench = new Workbench(t)
   const path = join(workbench.directory(), 'password')
   writeFileSync(path, 'root')
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: ['--bcrypt-cost=4'] })
+  const cluster = await workbench.startCluster({
+    kind: 'quorate',
+    size: 3,
+    flags: [...STEADY_LEADER, '--bcrypt-cost=4'],
+  })
   const [leader, follower, away] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   await cluster.lead(leader)
   await follower.terminate()

@@ -3,7 +3,7 @@
 //   QUORATE_SUBJECT=reference    tests the expectations with real etcd
 import t, { type Test } from 'tap'
 import { status } from '@grpc/grpc-js'
-import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
+import { SLOW_ELECTIONS, type Cluster, type ClusterMember } from '../../support/cluster.js'
 import type { CallFailure, CallOptions, Stream } from '../../support/grpc-client.js'
 import { Ledger } from '../../support/ledger.js'
 import type { LeaseGrantResponse, RangeResponse, StatusResponse, WatchResponse } from '../../support/messages.js'
@@ -109,7 +109,7 @@ const withoutQuorum = async (t: Test, cluster: Cluster, ledger: Ledger): Promise
 for (const { size, tolerated } of SIZES) {
   t.test(`${size} members tolerate ${tolerated} stopped ones`, async (t) => {
     const workbench = new Workbench(t)
-    const cluster = await workbench.startCluster({ size, flags: STEADY_LEADER })
+    const cluster = await workbench.startCluster({ size, flags: SLOW_ELECTIONS })
     const ledger = new Ledger()
     await (await cluster.leader()).client.call('KV/Put', PUT)
     await writesGoOn(t, cluster, ledger)

@@ -7,7 +7,7 @@ import { runSubcommand } from '#src/tools/cli/common/run.js'
 import { leaveCommand } from '#src/tools/cli/leave.js'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import type { MemberListResponse } from '../../support/messages.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
@@ -24,7 +24,7 @@ const namesAt = async (member: ClusterMember): Promise<string[]> => {
 
 t.test('members leave until one is left, the leader too', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3 })
+  const cluster = await workbench.startCluster({ size: 3, flags: STEADY_LEADER })
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   await cluster.lead(m1)
   const left = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m1.endpoint}`])

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
+import { SLOW_ELECTIONS, type ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
@@ -34,7 +34,7 @@ const membersOf = async (member: ClusterMember): Promise<string[]> => {
 for (const kind of new Set([subjectKind, 'reference'] as const)) {
   t.test(`recovers from a lost majority with ${kind}`, async (t) => {
     const workbench = new Workbench(t)
-    const cluster = await workbench.startCluster({ kind, size: 3, flags: STEADY_LEADER })
+    const cluster = await workbench.startCluster({ kind, size: 3, flags: SLOW_ELECTIONS })
     const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
     await cluster.lead(m1)
     await put(m1, 'acknowledged')

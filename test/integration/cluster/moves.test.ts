@@ -3,7 +3,7 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
@@ -16,7 +16,7 @@ t.test(
   { skip: missingOpenssl },
   async (t) => {
     const workbench = new Workbench(t)
-    const flags = ['--snapshot-count=10', '--snapshot-catchup-entries=5']
+    const flags = [...STEADY_LEADER, '--snapshot-count=10', '--snapshot-catchup-entries=5']
     const cluster = await startSecureCluster(workbench, workbench.own(new CertificateLab()), { size: 3, flags })
     const [m1, m2, m3] = cluster.members as Three
     await cluster.lead(m1)

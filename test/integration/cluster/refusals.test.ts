@@ -7,7 +7,7 @@
 // Needs: etcd, etcdctl
 import t from 'tap'
 import { status } from '@grpc/grpc-js'
-import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
+import { SLOW_ELECTIONS, type Cluster } from '../../support/cluster.js'
 import type { CallFailure, Stream } from '../../support/grpc-client.js'
 import type { LeaseGrantResponse } from '../../support/messages.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -38,7 +38,7 @@ const noticed = async (cluster: Cluster, at: readonly string[], gone: string): P
 }
 
 t.test('refuses changes of members like etcd', (t) =>
-  compareScenario(t, { size: 3, spare: 1, flags: STEADY_LEADER }, async (operator, cluster, spare) => {
+  compareScenario(t, { size: 3, spare: 1, flags: SLOW_ELECTIONS }, async (operator, cluster, spare) => {
     const [m1, m2, m3] = await Promise.all(['m1', 'm2', 'm3'].map((name) => ids(cluster, name)))
     await operator.learnIds()
     await cluster.lead(operator.member('m1'))
@@ -163,7 +163,7 @@ const endOf = async (stream: Stream<unknown>): Promise<string> => {
 }
 
 t.test('calls without a quorum fail like in etcd', (t) =>
-  compareScenario(t, { size: 3, flags: STEADY_LEADER }, async (operator, cluster) => {
+  compareScenario(t, { size: 3, flags: SLOW_ELECTIONS }, async (operator, cluster) => {
     await operator.learnIds()
     await cluster.lead(operator.member('m1'))
     const m1 = operator.member('m1')

@@ -6,7 +6,7 @@
 // Runs: long
 // Needs: etcd, etcdctl
 import t from 'tap'
-import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
+import { SLOW_ELECTIONS, type Cluster } from '../../support/cluster.js'
 import type { EtcdctlVersion } from '../../support/etcdctl.js'
 import { missing } from '../../support/repository.js'
 import { HANG_MS } from '../../support/wait.js'
@@ -180,7 +180,7 @@ const maintenance = async (operator: Operator, cluster: Cluster): Promise<void> 
 for (const client of CLIENTS) {
   const skip = missing(`etcdctl ${client}`)
   t.test(`compares an operator's session (etcdctl ${client})`, { skip }, (t) =>
-    compareScenario(t, { size: 3, spare: 2, client, flags: STEADY_LEADER }, async (operator, cluster, spare) => {
+    compareScenario(t, { size: 3, spare: 2, client, flags: SLOW_ELECTIONS }, async (operator, cluster, spare) => {
       operator.save('M5PORT', String(spare[1]?.peer))
       await operator.learnIds()
       await cluster.lead(operator.member('m1'))

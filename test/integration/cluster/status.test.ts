@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
 import { matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
+import { type Cluster, SLOW_ELECTIONS, STEADY_LEADER } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -87,7 +87,7 @@ t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
   await looksAt(
     t,
     workbench,
-    await workbench.startCluster({ kind: 'reference', size: 3, flags: STEADY_LEADER }),
+    await workbench.startCluster({ kind: 'reference', size: 3, flags: SLOW_ELECTIONS }),
     / 3\.7\.\d+ /,
   )
 })

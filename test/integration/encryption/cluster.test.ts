@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { matches, rejects } from '#support/match.js'
 import { waitForLog } from '../../support/wait.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
@@ -13,7 +13,7 @@ const flags = ['--snapshot-count=50', '--snapshot-catchup-entries=10']
 
 t.test('a wrong key is refused, while corruption is healed', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.makeCluster({ size: 3, flags })
+  const cluster = await workbench.makeCluster({ size: 3, flags: [...STEADY_LEADER, ...flags] })
   const [plain, other, member] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   const [secrets, directory] = [secretLedger(), workbench.directory()]
   const extra = [keysFlag(directory, 'a')]

@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { simulate } from '../../sim/raft/simulate.js'
 import { GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { RangeResponse, WatchResponse } from '../../support/messages.js'
@@ -49,7 +50,7 @@ t.test('one server: put, get, watch; all of it is there after SIGKILL and in a r
 })
 
 t.test('three members continue without their leader, which catches up after its restart', async (t) => {
-  const cluster = await new Workbench(t).startCluster({ kind: 'quorate', size: 3 })
+  const cluster = await new Workbench(t).startCluster({ kind: 'quorate', size: 3, flags: STEADY_LEADER })
   const leader = await cluster.leader()
   await put(leader.client, 'before')
   await leader.kill()

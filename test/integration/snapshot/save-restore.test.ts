@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { matches } from '#support/match.js'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import {
@@ -195,7 +196,7 @@ t.test('etcd completes a compaction that was running during the snapshot', { ski
 
 t.test('followers and learners serve snapshots too', { skip }, async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2 })
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: STEADY_LEADER })
   const [leader, follower] = [cluster.member('m1'), cluster.member('m2')]
   await cluster.lead(leader)
   const learner = await cluster.join(leader, [leader, follower], true)

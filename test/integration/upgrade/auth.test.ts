@@ -5,7 +5,7 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
@@ -50,7 +50,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
     { skip },
     async (t) => {
       const mainPaths = [undefined, undefined, released]
-      const flags = ['--bcrypt-cost=4']
+      const flags = [...STEADY_LEADER, '--bcrypt-cost=4']
       const cluster = await new Workbench(t).startCluster({ kind: 'quorate', size: 3, mainPaths, flags })
       const [today, , away] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
       await cluster.lead(today)

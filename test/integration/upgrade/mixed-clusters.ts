@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Test } from 'tap'
 import { seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { type Cluster, type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -78,7 +78,8 @@ const callsThroughFollower = async (t: Test, { client }: ClusterMember): Promise
 const catchUp = async (t: Test, leading: string | undefined, lagging: string | undefined): Promise<void> => {
   const workbench = new Workbench(t)
   const mainPaths = [leading, leading, lagging]
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags: SHORT_LOG })
+  const flags = [...STEADY_LEADER, ...SHORT_LOG]
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags })
   const [leader, away] = [cluster.member('m1'), cluster.member('m3')]
   await cluster.lead(leader)
   await callsThroughFollower(t, away)

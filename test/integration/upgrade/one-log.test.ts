@@ -3,7 +3,7 @@
 //
 // Runs: long
 import t from 'tap'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
@@ -23,7 +23,7 @@ const attempt = async ({ client }: ClusterMember, method: string, request: objec
 t.test(`a log of ${COMMIT} and the current build`, { skip: cannotBuild(COMMIT) }, async (t) => {
   const workbench = new Workbench(t)
   const released = buildRelease(COMMIT, workbench.directory())
-  const flags = ['--bcrypt-cost=4', `--compact-hash-check-time=${CHECK_MS}ms`]
+  const flags = [...STEADY_LEADER, '--bcrypt-cost=4', `--compact-hash-check-time=${CHECK_MS}ms`]
   const mainPaths = [undefined, released, released]
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags })
   const [today, old] = cluster.members as [ClusterMember, ClusterMember]
