@@ -76,11 +76,8 @@ const jobsOf = (files) => batchesOf(files).map((batch) => () => runBatch(batch))
 const together = jobsOf(runnable.filter((file) => !isAlone(file) && !isBackground(file)))
 const background = jobsOf(runnable.filter(isBackground))
 if (isEverything && !values.quick && changed?.length !== 0) (isWhole ? background : together).unshift(runLint)
-await Promise.all([
-  ...Array.from({ length: PROCESSORS + MORE_WORKERS }, () => drain(together)),
-  ...Array.from({ length: PROCESSORS }, () => drain(background)),
-])
-await drain(jobsOf(runnable.filter(isAlone)))
+await Promise.all([runForeground(), ...Array.from({ length: PROCESSORS }, () => drain(background))])
+await drain(jobsOf(runnable.filter((file) => isAlone(file) && !isInGate(file))))
 
 const wider = changed === undefined ? [] : widerCommands(testFiles(), changed)
 report.summary(wider.map((command) => `wider tests: ${command}`))
@@ -125,6 +122,15 @@ function wantedFiles() {
     .filter((file) => !values.gate || isInGate(file))
     .filter((file) => wantedSuites === undefined || isIn(wantedSuites, file))
     .filter((file) => positionals.length === 0 || named.includes(file))
+}
+
+/**
+ * The gate's files that run alone measure memory, and leave processors idle for minutes. They come first, so that the
+ * background can use that time. Nightly ones measure time, and wait until the background has ended too.
+ */
+async function runForeground() {
+  await drain(jobsOf(runnable.filter((file) => isAlone(file) && isInGate(file))))
+  await Promise.all(Array.from({ length: PROCESSORS + MORE_WORKERS }, () => drain(together)))
 }
 
 async function drain(jobs) {

@@ -1,3 +1,4 @@
+// Runs: own process
 import { getHeapStatistics } from 'node:v8'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'

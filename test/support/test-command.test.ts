@@ -29,6 +29,7 @@ const DECLARED: Readonly<Record<string, string>> = {
   'sim/fine': '// Runs: computing',
   'sim/throws': '// Runs: computing',
   'sim/rejects': '// Runs: computing',
+  'crash/measures': '// Runs: alone',
   'crash/misspelt': '// Runs: nigthly',
 }
 
@@ -175,6 +176,16 @@ t.test('--help and wrong arguments get an explanation, and run nothing', async (
 t.test('an unknown mark stops the run', async (t) => {
   const { status, seedsOf } = run({ 'crash/misspelt': PASSES })
   t.same([status, seedsOf('crash/misspelt')], [1, []])
+})
+
+t.test('beside a file that runs alone, the gate starts only its background', async (t) => {
+  const measures = `const { existsSync } = await import('node:fs')
+    const hasStarted = (name) => existsSync('dist-test/test/' + name + '.test.js.runs')
+    await wait.waitFor('background', () => hasStarted('sim/fine'))
+    if (!hasStarted('crash/kill')) ${PASSES}`
+  const files = { 'crash/kill': PASSES, 'crash/measures': measures, 'sim/fine': PASSES }
+  const { lines, stdout } = run(files, {}, ['test.mjs', '--gate', '.test.js'])
+  t.equal(lines.at(-1), '3 passed, 0 failed', stdout)
 })
 
 t.test('the gate runs files that only compute at a low priority, and their uncaught errors count', async (t) => {

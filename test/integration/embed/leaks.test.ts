@@ -1,4 +1,6 @@
 // Starts and closes many servers, and everything that a client has, which must not leak.
+//
+// Runs: alone
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,6 +1,6 @@
 // Each kind of call arrives as a crowd, with large messages, at a member in a cgroup of 256 MiB. The member survives,
 // its process holds no memory that the ledger does not know, and it serves a bystander.
-// Runs: long
+// Runs: alone
 import t, { type Test } from 'tap'
 import { quoratepb } from '#src/proto/index.js'
 import { GrpcClient, encodeRequest, methodNames } from '../../support/grpc-client.js'
