@@ -3,6 +3,7 @@
 // Runs: long, computing
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { STEADY_LEADER } from '../support/cluster.js'
 import { CHANGE_MS } from './server/bystander.js'
 import { MAINTENANCE } from './server/client.js'
 import { bothWays, markLinks, starve } from './server/faults.js'
@@ -74,6 +75,23 @@ const succession = (
 const slowTimeout = (stage: Stage, last: Machine) => restartWith(stage, last, '--election-timeout=5000')
 
 const results = {
+  'the steady leader of the tests outlasts a stall of 8 s, and is replaced after a crash': await play(
+    async (stage) => {
+      const { world } = stage
+      const [leader, follower] = await cluster(stage, 3)
+      const { clock } = leader.process!
+      clock.hang()
+      await world.timeline.sleep(8000)
+      clock.resume()
+      await world.timeline.sleep(15_000)
+      assert.equal(world.leader?.name, leader.name)
+      const bystander = await stage.bystander(follower)
+      leader.kill()
+      await stage.put(follower, 'k')
+      assert.ifError(await bystander.stop())
+    },
+    { flags: [...BASE_FLAGS, ...STEADY_LEADER] },
+  ),
   'a low priority comes last after a crash and a stop': await succession(async () => undefined, false, [1, 1, 0]),
   'a long election timeout comes last after a crash': await succession(slowTimeout),
   'a long election timeout comes last after a silence': await succession(slowTimeout, true),
