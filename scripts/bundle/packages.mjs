@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url'
 /** Packages that load from their own file on first use of an export: package -> file. src/ imports them as usual. */
 export const LATE_PACKAGES = new Map([
   ['@grpc/grpc-js', 'grpc-js.cjs'],
-  ...['asn1js', 'jose', 'pkijs', 'ws', 'yaml'].map((name) => [name, `${name}.cjs`]),
+  ...['asn1js', 'jose', 'pkijs', 'pprof-format', 'ws', 'yaml'].map((name) => [name, `${name}.cjs`]),
 ])
 
 /** Makes a late package take another from that one's file, so that `instanceof` works between them. */

@@ -10,6 +10,7 @@ import type {
   FileSystem,
   LogProvider,
   Logger,
+  Profiler,
   Random,
   Resolver,
   Service,
@@ -103,6 +104,8 @@ export interface ServerEnvironment {
   readonly metrics: MetricsRegistry
   /** Loads the reader of archives for `--quorate-restore-from`. Without it the flag is refused. */
   readonly archives?: () => Promise<Archives>
+  /** Loads the profiler for `--enable-pprof`. Without it the flag has no effect. */
+  readonly loadProfiler?: () => Promise<Profiler>
   /** Limit of the process's open files, which bounds the number of client connections. */
   readonly openFilesMax: number
   /** Aborts a start. */

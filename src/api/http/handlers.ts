@@ -5,6 +5,7 @@ import type { Logger } from '../../env/index.js'
 import { type AccessOptions, withAccess } from './access.js'
 import { type HealthSource, healthPaths } from './health.js'
 import { metricsPage } from './metrics-page.js'
+import { PROFILES_PATH } from './profiles.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import {
   type Respond,
@@ -47,6 +48,8 @@ export interface ClientHttpDeps extends MonitoringDeps {
   readonly gateway: RespondAt | undefined
   /** Options of the status page under `/ui`; undefined disables it. */
   readonly statusPage: StatusPageOptions | undefined
+  /** Handles everything under `/debug/pprof`; undefined disables it. */
+  readonly profiles?: Respond | undefined
 }
 
 const GATEWAY_PREFIX = '/v3/'
@@ -81,13 +84,14 @@ export const createClientHandler = (deps: ClientHttpDeps): Respond => {
   const paths = monitoringPaths(deps)
   paths.set('/version', onlyGet(versionHandler(deps.versions)))
   paths.set('/debug/vars', onlyGet(varsHandler(deps.debugVars)))
-  const { gateway, statusPage } = deps
+  const { gateway, statusPage, profiles } = deps
   const ui = statusPage === undefined ? undefined : lateStatusPage(statusPage)
   const respond = route(paths, (request, response) => {
     const path = targetOf(request)?.path
     if (gateway !== undefined && path?.startsWith(GATEWAY_PREFIX) === true) gateway(request, response, path)
     else if (gateway !== undefined && `${path}/` === GATEWAY_PREFIX) redirect(request, response, GATEWAY_PREFIX)
     else if (ui !== undefined && (path === '/ui' || path?.startsWith('/ui/') === true)) ui(request, response, path)
+    else if (profiles !== undefined && `${path}/`.startsWith(`${PROFILES_PATH}/`)) profiles(request, response)
     else notFound(request, response)
   })
   const checked = withAccess(deps.access, respond)

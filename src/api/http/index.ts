@@ -10,6 +10,7 @@ export {
 export { type HealthSource } from './health.js'
 export { metricsPage } from './metrics-page.js'
 export { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
+export { PROFILES_PATH, Profiles } from './profiles.js'
 export {
   type Respond,
   type RespondAt,

@@ -8,8 +8,8 @@ export const monitoringFlags = {
   'enable-pprof': row(
     'bool',
     'false',
-    inert('Node.js has its own profiler: set NODE_OPTIONS=--cpu-prof'),
-    'Serve profiles under /debug/pprof/.',
+    limited('no effect on an embedded member'),
+    'Serve CPU and heap profiles under /debug/pprof/.',
   ),
   metrics: row(
     'string',

@@ -174,7 +174,7 @@ export interface FlagOptions {
   readonly bcryptCost?: number | undefined
   /** Lifetime of a simple token after its last use, in seconds. Default: `300`. */
   readonly authTokenTtl?: number | undefined
-  /** Serve profiles under /debug/pprof/. Default: `false`. */
+  /** Serve CPU and heap profiles under /debug/pprof/. Default: `false`. */
   readonly enablePprof?: boolean | undefined
   /** Level of detail of the metrics: basic, or extensive with histograms of gRPC latency. Default: `basic`. */
   readonly metrics?: string | undefined

@@ -2,7 +2,7 @@
 
 import { untilAborted } from '../../base/index.js'
 import { type Invoker, LocalChannel } from '../../api/invoker/index.js'
-import { createClientHandler } from '../../api/http/index.js'
+import { PROFILES_PATH, Profiles, createClientHandler } from '../../api/http/index.js'
 import { FIGURES_EVERY_MS, RecentFigures } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { createGrpcServer } from '../../net/index.js'
@@ -43,10 +43,13 @@ export async function serveClients(
   }
   const gateway = createGateway(context, invoker, member)
   const figures = recordFigures(context)
-  const pages = createClientHandler(clientEndpoints(config, member, monitoring, logger, gateway?.respond, figures))
+  const profiles = createProfiles(context)
+  const endpoints = clientEndpoints(config, member, monitoring, logger, gateway?.respond, figures)
+  const pages = createClientHandler({ ...endpoints, profiles: profiles?.respond })
   // Clients close before the member, so that their calls can still complete.
   resources.defer(async () => {
     gateway?.close()
+    profiles?.close()
     await Promise.all([ports.client, ports.http].map((port) => port.close(config.requestTimeoutMs)))
   })
   // Leadership is transferred first: the clients of other members must not wait for this member's clients.
@@ -79,6 +82,15 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     gatheredBytes: memory.shares.send_queues,
     usesCommonNames: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
   })
+}
+
+function createProfiles({ config, env: { clock, logger, loadProfiler } }: StartContext): Profiles | undefined {
+  if (!config.flags['enable-pprof'] || loadProfiler === undefined) return undefined
+  logger.warn('pprof is enabled', {
+    path: PROFILES_PATH,
+    risk: 'a profile needs no login, and pauses the member briefly',
+  })
+  return new Profiles({ loadProfiler, clock, logger, heartbeatMs: config.heartbeatMs, electionMs: config.electionMs })
 }
 
 /** Records figures from the start on, for the charts of the status page. */

@@ -13,6 +13,7 @@ import {
   goArch,
   goOs,
   keepYoungObjectsYoung,
+  loadProfiler,
   logRuntimeWarnings,
   lookupHost,
   loopDelay,
@@ -38,6 +39,7 @@ import {
 } from '../../host/index.js'
 import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
 import { MemoryBudget, type ServerEnvironment, ServerRunner, startFailure } from '../../server/index.js'
+import { sourceFinder } from '../launch/index.js'
 import { asTyped } from './common/program.js'
 import { loadServerConfig } from './common/server-config.js'
 import { outliveLeave } from './leave-hook.js'
@@ -114,6 +116,7 @@ function hostOf(
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
     memory: new MemoryBudget(config, processMemory()),
     archives: async () => (await import('./backup/newest.js')).newestStates,
+    loadProfiler: () => loadProfiler(systemClock, sourceFinder()),
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
     // A member that left takes this path too when no other member confirms the cause in time.
     beforeRejoin: outliveLeave,

@@ -2,5 +2,5 @@
 export { loadScript } from './cached-script.js'
 export { useCompiledCode } from './compiled-code.js'
 export { platformProblem } from './platforms.js'
-export { nameSources } from './source-names.js'
+export { nameSources, sourceFinder } from './source-names.js'
 export { endByBrokenPipe, shareStandardStreams } from './standard-streams.js'

@@ -20,16 +20,24 @@ const ROW_BYTES = 8
 
 /** Makes `stack` of every error name sources where the file of a frame has a table. */
 export const nameSources = (): void => {
-  const tables = new Map<string, PositionTable | undefined>()
+  const findSource = sourceFinder()
   const nameOf = (text: string, frame: NodeJS.CallSite): string => {
     const [file, line, column] = [frame.getFileName(), frame.getLineNumber(), frame.getColumnNumber()]
     if (!file || line === null || column === null) return text
-    if (!tables.has(file)) tables.set(file, openTable(file))
-    const source = tables.get(file)?.find(line, column - 1)
+    const source = findSource(file, line, column - 1)
     return source === undefined ? text : text.replace(`${file}:${line}:${column}`, source)
   }
   Error.prepareStackTrace = (error, frames) =>
     [headOf(error), ...frames.map(String).map((text, i) => nameOf(text, frames[i]!))].join('\n    at ')
+}
+
+/** Returns `PositionTable.find` for any file. It keeps the tables that it has read. */
+export const sourceFinder = (): ((file: string, line: number, column: number) => string | undefined) => {
+  const tables = new Map<string, PositionTable | undefined>()
+  return (file, line, column) => {
+    if (!tables.has(file)) tables.set(file, openTable(file))
+    return tables.get(file)?.find(line, column)
+  }
 }
 
 /** Returns the first line of a stack trace, in V8's format. */

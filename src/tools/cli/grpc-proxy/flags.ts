@@ -51,7 +51,7 @@ export const FLAGS: readonly Flag[] = [
   textFlag('experimental-leasing-prefix', '', 'prefix of the claims that allow linearizable reads from memory'),
   boolFlag('experimental-enable-grpc-logging', 'log every request and response, with values'),
   boolFlag('debug', 'log at level debug'),
-  boolFlag('enable-pprof', 'no effect: Node.js has its own profiler'),
+  boolFlag('enable-pprof', 'no effect: only members serve profiles'),
 ]
 
 /** Returns a duration within the range of timers. */

@@ -1,0 +1,91 @@
+// V8's sampling profilers, through an inspector session within the process, which opens no port.
+
+import type { Profiler as Cpu, HeapProfiler, Session } from 'node:inspector'
+import { getHeapStatistics } from 'node:v8'
+import { type Clock, type ProfileKind, type Profiler, type Recording, schedulerOf } from '../env/index.js'
+import { cpuLimit } from './machine.js'
+import { CPU_PERIOD_US, type FindSource, HEAP_PERIOD_BYTES, PprofWriter } from './pprof-writer.js'
+
+/**
+ * Pauses on the reference machine, a virtual core of a server. The start of a CPU profile walks the heap for compiled
+ * code, and the end of a heap profile collects all garbage at once.
+ */
+const PAUSES = {
+  cpu: { fixedMs: 120, msPerMiB: 2.2 },
+  heap: { fixedMs: 30, msPerMiB: 1 },
+} as const
+
+/** The reference machine sorts `SORTED_NUMBERS` in `SORT_MS`. */
+const SORTED_NUMBERS = 4096
+const SORT_MS = 0.3
+/** Duration of a measurement of speed: several time slices of the system's scheduler. */
+const PROBE_MS = 40
+
+/** @throws Error if this Node.js was built without the inspector. */
+export async function loadProfiler(clock: Clock, findSource: FindSource): Promise<Profiler> {
+  const [inspector, format] = await Promise.all([import('node:inspector'), import('pprof-format')])
+  const queue = schedulerOf(clock).queue('background')
+
+  const start = (kind: ProfileKind): Recording => {
+    const session = new inspector.Session()
+    session.connect()
+    try {
+      if (kind === 'heap') post(session, 'HeapProfiler.startSampling', { samplingInterval: HEAP_PERIOD_BYTES })
+      else {
+        post(session, 'Profiler.enable')
+        post(session, 'Profiler.setSamplingInterval', { interval: CPU_PERIOD_US })
+        post(session, 'Profiler.start')
+      }
+    } catch (error) {
+      session.disconnect()
+      throw error
+    }
+    const [wallMs, startMs] = [clock.wallMs(), clock.monotonicMs()]
+    return {
+      stop: async () => {
+        const writer = new PprofWriter(format, findSource, wallMs, clock.monotonicMs() - startMs)
+        await queue.runAsync(
+          kind === 'cpu'
+            ? writer.addCpu((post(session, 'Profiler.stop') as Cpu.StopReturnType).profile)
+            : writer.addHeap(
+                (post(session, 'HeapProfiler.stopSampling') as HeapProfiler.StopSamplingReturnType).profile,
+              ),
+        )
+        return writer.encode()
+      },
+      close: () => session.disconnect(),
+    }
+  }
+  return {
+    estimatePauseMs: (kind) => pauseMs(kind, getHeapStatistics().used_heap_size, threadSpeed(clock), cpuLimit()),
+    start,
+  }
+}
+
+/** `speed`: see `threadSpeed`. More of it, or of `cores`, earns nothing: one thread mostly waits for memory. */
+export const pauseMs = (kind: ProfileKind, heapBytes: number, speed: number, cores: number): number =>
+  (PAUSES[kind].fixedMs + (PAUSES[kind].msPerMiB * heapBytes) / 2 ** 20) / Math.min(1, speed) / Math.min(1, cores)
+
+/**
+ * Measures this thread against the reference machine: 0.5 on a processor that is half as fast, or that it shares with
+ * another program. The work is native code, so it needs no warm-up.
+ */
+function threadSpeed(clock: Clock): number {
+  const unsorted = Int32Array.from({ length: SORTED_NUMBERS }, (_, i) => Math.sin(i) * 1e9)
+  const numbers = new Int32Array(SORTED_NUMBERS)
+  const startMs = clock.monotonicMs()
+  for (let sorts = 1; ; sorts++) {
+    numbers.set(unsorted)
+    numbers.sort()
+    const tookMs = clock.monotonicMs() - startMs
+    if (tookMs >= PROBE_MS) return (sorts * SORT_MS) / tookMs
+  }
+}
+
+/** A session on its own thread responds within the call. */
+function post(session: Session, method: string, parameters: object = {}): unknown {
+  let outcome: unknown = new Error(`${method} got no response`)
+  session.post(method, parameters, (error, result) => (outcome = error ?? result))
+  if (outcome instanceof Error) throw outcome
+  return outcome
+}
