@@ -3,8 +3,9 @@
 // Runs: computing
 import assert from 'node:assert/strict'
 import { KV } from './server/client.js'
-import { DATA_DIR, USUAL_WAL_DIR } from './server/disks.js'
+import { DATA_DIR, type Disks, USUAL_WAL_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
+import { restoreMember, saveSnapshot } from './server/slips.js'
 import { type Script, type Stage, type Three, playAll, putOf } from './server/stage.js'
 
 const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--max-snapshots=1', '--backend-batch-limit=50']
@@ -48,7 +49,93 @@ async function loseEntries(stage: Stage, machine: Machine, by: Machine): Promise
   machine.disks = copy
 }
 
+const COPY = /looks like a copy.*restore a snapshot.*add the other members to --initial-cluster/
+
+/** Each leaves a member stopped, and returns a copy of its disks that would heal itself. */
+const COPIES = {
+  old: async (stage, machine) => {
+    const disks = await machine.disks.copy()
+    await stage.put(machine, 'later')
+    await machine.stop()
+    return disks
+  },
+  corrupt: async (_, machine) => {
+    const repair = await damage(machine)
+    return machine.disks.copy().finally(repair)
+  },
+  'about to heal': async (stage, machine) => {
+    await loseEntries(
+      stage,
+      machine,
+      stage.world.machines.find(({ ledTerm }) => ledTerm > 0)!,
+    )
+    await refuses(stage, machine, /entries were lost/)
+    return machine.disks.copy()
+  },
+  diverged: async (stage, machine) => {
+    stage.world.machines.at(-1)!.divergedId = machine.process!.server.memberId
+    await machine.stop()
+    return machine.disks.copy()
+  },
+} satisfies Record<string, (stage: Stage, machine: Machine) => Promise<Disks>>
+
+/** Returns a cluster whose first member leads, and a fourth machine with a copy of the third, which is stopped. */
+async function withCopy(stage: Stage, kind: keyof typeof COPIES) {
+  const all = [...(await stage.bootstrapOnce(3))].sort((a, b) => b.ledTerm - a.ledTerm) as Three
+  await stage.put(all[2], 'a')
+  const voters = await stage.voters(all[0])
+  const copy = stage.newMachine()
+  copy.disks = await COPIES[kind](stage, all[2])
+  return { all, voters, copy }
+}
+
+const aloneAs = (name: string, { peerUrl }: Machine): string[] => [
+  `--name=${name}`,
+  `--initial-cluster=${name}=${peerUrl}`,
+]
+
+const copyStaysDown =
+  (kind: keyof typeof COPIES, flagsOf = aloneAs): Script =>
+  async (stage) => {
+    const { all, voters, copy } = await withCopy(stage, kind)
+    const [first, second, original] = all
+    await refuses(stage, copy, COPY, [...flagsOf(original.name, copy), '--feature-gates=InitialCorruptCheck=true'])
+    copy.cutPower(0)
+    await refuses(stage, copy, COPY)
+    assert.deepEqual(await stage.voters(first, all), voters)
+    // No leader could now tell the copy that it must not vote.
+    first.kill()
+    await refuses(stage, copy, COPY)
+    await stage.serve(first)
+    await stage.serve(original)
+
+    copy.wipe()
+    await restoreMember(stage, copy, await saveSnapshot(stage, second), 'staging', [copy])
+    await stage.serve(copy, stage.flags('new', [copy]))
+    assert.equal(await stage.count(copy, 'a'), 1)
+    await stage.voters(first, all)
+  }
+
 const SCRIPTS: Record<string, Script> = {
+  'an old copy of a disk with its own member list stays down': copyStaysDown('old'),
+  'so does a corrupt copy': copyStaysDown('corrupt'),
+  'so does a diverged copy': copyStaysDown('diverged'),
+  'so does a copy of a member that was about to heal': copyStaysDown('about to heal'),
+  'so does a renamed copy that lists strangers': copyStaysDown('old', (_, { peerUrl }) => [
+    '--name=s1',
+    `--initial-cluster=s1=${peerUrl},s2=http://10.0.0.9:2380`,
+  ]),
+
+  'a moved member that was taken for a copy heals once it lists the others': async (stage) => {
+    const { all, voters, copy } = await withCopy(stage, 'old')
+    const [first, second, { name }] = all
+    const [named, list] = aloneAs(name, copy) as [string, string]
+    await refuses(stage, copy, COPY, [named, list])
+    await stage.serve(copy, [named, [list, ...[first, second].map((each) => `${each.name}=${each.peerUrl}`)].join()])
+    assert.notDeepEqual(await stage.voters(first, all), voters)
+    assert.equal(await stage.count(copy, 'later'), 1)
+  },
+
   'a rebuild continues after an interruption in each stage, and is not repeated within a day': async (stage) => {
     const [first, , third] = (await stage.bootstrapOnce(3)) as Three
     await stage.put(first, 'a')

@@ -7,6 +7,7 @@ import { NO_INDEX, hexId } from '../../base/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
 import { WalCorrupt, walDirIn } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
+import { type StatedCluster, copyRefusal, statedCluster } from './copied-disk.js'
 import type { FoundLog } from './log-survey.js'
 import type { ReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
@@ -18,6 +19,7 @@ export interface Intent extends Pick<
 > {
   /** Name of the file that records the order of `--quorate-force-once`. */
   readonly forceOrder?: string | undefined
+  readonly stated?: StatedCluster | undefined
   readonly hasKeys: boolean
   /** The flags have `--quorate-restore-from`. */
   readonly restores: boolean
@@ -39,6 +41,7 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
     memberDir,
     snapDir,
     walDir,
+    stated: statedCluster(config),
     hasKeys,
     restores,
     canBeReplaced,
@@ -235,6 +238,12 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
     )
   }
   const isPending = record?.stage === 'replacing' && record.reason !== 'empty'
+  const copy = isPending ? copyRefusal(intent.stated, record) : undefined
+  if (isPending && copy !== undefined) {
+    // An operator may have exchanged the data since, or repaired it. Corruption that remains is found and refused again.
+    const isUnsafe = wal?.kind === 'read' && wal.memberId === record.oldId && record.reason !== 'damaged'
+    return isUnsafe || learnt.replacement === 'refused' ? refuse(copy) : undefined
+  }
   if (isPending && intent.selfHealing && learnt.replacement === undefined) return { kind: 'replace', record }
   const hasIdentity = log === 'present' || record?.stage === 'joining'
   return findsCluster(intent) && hasIdentity && learnt.isMember !== true ? { kind: 'check membership' } : undefined

@@ -33,6 +33,8 @@ export interface ReplacementRecord {
   /** The new member has to become a voter, as the old one was. */
   readonly isVoter: boolean
   readonly others: readonly PeerEndpoint[]
+  /** Names of `others`. Joins, and releases before 0.9.0, record none. */
+  readonly otherNames?: readonly string[]
 }
 
 const pathIn = (directory: string): string => `${directory}/${REPLACEMENT_FILE}`
@@ -58,12 +60,12 @@ export const encodeRecord = (record: ReplacementRecord): string =>
 export function decodeRecord(text: string): ReplacementRecord | undefined {
   const value = objectOf(text)
   if (value === undefined) return undefined
-  const { stage, reason, beganMs, peerUrls, isVoter, others } = value
+  const { stage, reason, beganMs, peerUrls, isVoter, others, otherNames } = value
   const [cluster, oldId, newId] = [value['clusterId'], value['oldId'], value['newId']].map(idOf)
   const peers = Array.isArray(others) ? others.map(endpointOf) : [undefined]
   const isWhole =
     typeof stage === 'string' && STAGES.includes(stage) && Number.isSafeInteger(beganMs) && typeof isVoter === 'boolean'
-  if (!REASONS.includes(reason)) return undefined
+  if (!REASONS.includes(reason) || (otherNames !== undefined && !areTexts(otherNames))) return undefined
   if (!isWhole || !areTexts(peerUrls) || !peers.every((peer) => peer !== undefined)) return undefined
   if (cluster === undefined || oldId === undefined || newId === undefined) return undefined
   return {
@@ -76,6 +78,7 @@ export function decodeRecord(text: string): ReplacementRecord | undefined {
     peerUrls,
     isVoter,
     others: peers,
+    ...(otherNames !== undefined && { otherNames }),
   }
 }
 

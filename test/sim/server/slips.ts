@@ -146,17 +146,17 @@ class Slip {
       await Promise.all(all.map((machine) => stage.serve(machine, this.#flags('new', 'foreign'))))
       // It has the revision of the right snapshot.
       for (const key of ['k/1', 'k/foreign']) await stage.put(first, key)
-      this.#wrongSnapshot = await this.#save()
+      this.#wrongSnapshot = await saveSnapshot(stage, first)
       await keepDisks()
       for (const machine of all) machine.wipe()
     }
     await Promise.all(all.map((machine) => stage.serve(machine, this.#flags(state === 'auto' ? state : 'new'))))
     if (wasReplaced) await this.#join(third)
-    if (source === 'empty') this.#wrongSnapshot = await this.#save()
+    if (source === 'empty') this.#wrongSnapshot = await saveSnapshot(stage, first)
     await stage.put(first, 'k/1')
-    if (source === 'older') this.#wrongSnapshot = await this.#save()
+    if (source === 'older') this.#wrongSnapshot = await saveSnapshot(stage, first)
     await stage.put(first, 'k/2')
-    this.#snapshot = await this.#save()
+    this.#snapshot = await saveSnapshot(stage, first)
     await stage.put(first, 'k/mistake')
     if (source === 'older') await keepDisks()
   }
@@ -248,7 +248,7 @@ class Slip {
 
   /** Empties a member and restores it, or lets its next start do so from an archive. */
   async #restore(machine: Machine, file = this.#snapshot): Promise<void> {
-    const { runbook, hasWalDir } = this.#plan
+    const { runbook } = this.#plan
     machine.wipe()
     machine.flags = this.#flags()
     if (runbook === 'archive') {
@@ -261,22 +261,7 @@ class Slip {
       }
       return
     }
-    const clock = new ProcessClock(this.#stage.world.timeline)
-    await machine.disks.put('/snapshot.db', file)
-    await restoreSnapshot({
-      fs: machine.disks.mount(clock).fs,
-      clock,
-      logger: silentLogger,
-      name: machine.name,
-      token: this.#token,
-      bumpRevision: 0,
-      path: '/snapshot.db',
-      skipHashCheck: false,
-      dataDir: DATA_DIR,
-      segmentBytes: 256 * 1024,
-      walDir: hasWalDir ? WAL_DIR : undefined,
-      initial: this.#all.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
-    })
+    await restoreMember(this.#stage, machine, file, this.#token, this.#all)
   }
 
   /** Empties a member, and readies the cluster and the flags for its return. */
@@ -309,14 +294,6 @@ class Slip {
     }
   }
 
-  async #save(): Promise<Uint8Array> {
-    const blobs: Uint8Array[] = []
-    const request = new etcdserverpb.SnapshotRequest()
-    const onBlob = ({ blob }: etcdserverpb.SnapshotResponse): boolean => blobs.push(blob) > 0
-    assert.equal(await this.#stage.client.stream(this.#all[0], MAINTENANCE.snapshot, request, {}, onBlob), '')
-    return Buffer.concat(blobs)
-  }
-
   async #keysAt(machine: Machine, prefix = 'k/'): Promise<string[]> {
     return keysIn(await this.#stage.retry(machine, KV.range, rangeOf(prefix)))
   }
@@ -324,6 +301,40 @@ class Slip {
   #flags(state: string = this.#plan.state, token = this.#token): string[] {
     return [...this.#stage.flags(state), `--initial-cluster-token=${token}`]
   }
+}
+
+export async function saveSnapshot(stage: Stage, at: Machine): Promise<Uint8Array> {
+  const blobs: Uint8Array[] = []
+  const request = new etcdserverpb.SnapshotRequest()
+  const onBlob = ({ blob }: etcdserverpb.SnapshotResponse): boolean => blobs.push(blob) > 0
+  assert.equal(await stage.client.stream(at, MAINTENANCE.snapshot, request, {}, onBlob), '')
+  return Buffer.concat(blobs)
+}
+
+/** Restores a snapshot onto the empty disks of a machine. */
+export async function restoreMember(
+  stage: Stage,
+  machine: Machine,
+  file: Uint8Array,
+  token: string,
+  initial: readonly Machine[],
+): Promise<void> {
+  const clock = new ProcessClock(stage.world.timeline)
+  await machine.disks.put('/snapshot.db', file)
+  await restoreSnapshot({
+    fs: machine.disks.mount(clock).fs,
+    clock,
+    logger: silentLogger,
+    name: machine.name,
+    token,
+    bumpRevision: 0,
+    path: '/snapshot.db',
+    skipHashCheck: false,
+    dataDir: DATA_DIR,
+    segmentBytes: 256 * 1024,
+    walDir: machine.logDir === WAL_DIR ? WAL_DIR : undefined,
+    initial: initial.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
+  })
 }
 
 /** Returns disks with the data directory of `data`, and the `--wal-dir` of `log`. */

@@ -8,7 +8,12 @@ import type { FetchPage } from '../existing-cluster.js'
 import { decodeRecord, encodeRecord } from '../replacement-record.js'
 import { type AskPeer, NotReplaced, isRemoved, isReplaced, recordOf, replaceMember } from './replace.js'
 
-const MEMBERS = [1n, 2n, 3n].map((id) => ({ id: id as MemberId, peerUrls: [`http://m${id}:2380`], isLearner: false }))
+const MEMBERS = [1n, 2n, 3n].map((id) => ({
+  id: id as MemberId,
+  name: `m${id}`,
+  peerUrls: [`http://m${id}:2380`],
+  isLearner: false,
+}))
 const RECORD = recordOf('damaged', 3n as MemberId, 9n as ClusterId, MEMBERS, 1_000)
 
 /** Clock whose timers fire at once. */

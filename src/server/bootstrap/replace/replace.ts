@@ -12,9 +12,10 @@ import {
   sleep,
 } from '../../../env/index.js'
 import { type KeptLog, quorumOf, readQueryStatus } from '../../../member/index.js'
-import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
+import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
 import { isRemovalReport } from '../../../net/index.js'
+import { copyRefusal, statedCluster } from '../copied-disk.js'
 import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
 import { readClusterRecord, recordedClusterId } from '../formation/cluster-record.js'
 import { fetchClusterRecord } from '../formation/probe.js'
@@ -82,14 +83,17 @@ export async function planReplacement(
     identity === undefined ? peerUrls.some((url) => own.includes(url)) : id === identity.memberId,
   )
   if (old === undefined) throw new NotReplaced('the others do not know this member')
-  if (old.name !== '' && old.name !== config.name && !old.peerUrls.some((url) => own.includes(url))) {
+  const record = recordOf(reason, old.id, clusterId, members, clock.wallMs())
+  const isOfOther = old.name !== '' && old.name !== config.name && !old.peerUrls.some((url) => own.includes(url))
+  // A renamed copy needs its record too, which keeps it down.
+  if (isOfOther && copyRefusal(statedCluster(config), record) === undefined) {
     throw new NotReplaced(`the log in ${config.walDir} is that of the member ${old.name}`)
   }
   const voters = members.filter(({ isLearner }) => !isLearner)
   if (voters.filter((voter) => voter !== old).length < quorumOf(voters.length)) {
     throw new NotReplaced('the others are too few for a quorum without this member')
   }
-  return recordOf(reason, old.id, clusterId, members, clock.wallMs())
+  return record
 }
 
 export interface OwnMembership {
@@ -220,10 +224,11 @@ export function recordOf(
   reason: RebuildReason,
   oldId: MemberId,
   clusterId: ClusterId,
-  members: readonly { readonly id: MemberId; readonly peerUrls: readonly string[]; readonly isLearner: boolean }[],
+  members: readonly Pick<MemberRecord, 'id' | 'name' | 'peerUrls' | 'isLearner'>[],
   beganMs: number,
 ): ReplacementRecord {
   const old = members.find(({ id }) => id === oldId)!
+  const others = members.filter((member) => member !== old)
   return {
     stage: 'replacing',
     reason,
@@ -233,7 +238,8 @@ export function recordOf(
     newId: computeMemberId(old.peerUrls, `in place of ${hexId(oldId)}`),
     peerUrls: old.peerUrls,
     isVoter: !old.isLearner,
-    others: members.flatMap(({ id, peerUrls }) => (id === oldId ? [] : [{ id, urls: peerUrls }])),
+    others: others.map(({ id, peerUrls }) => ({ id, urls: peerUrls })),
+    otherNames: others.map(({ name }) => name),
   }
 }
 

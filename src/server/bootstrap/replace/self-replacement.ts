@@ -9,6 +9,7 @@ import type { ServerConfig } from '../../config/index.js'
 import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
+import { copyRefusal, statedCluster } from '../copied-disk.js'
 import type { ExistingCluster } from '../existing-cluster.js'
 import type { FoundLog } from '../log-survey.js'
 import { type Learnt, isRepeat } from '../plan.js'
@@ -131,7 +132,7 @@ export class SelfReplacement {
     if (this.#config.selfHealing) await this.#plan('lost')
   }
 
-  /** Handles data of a running member that differs from all others'. Returns true if the next start replaces it. */
+  /** Handles data of a running member that differs from all others'. Returns true if the member has to exit. */
   async planAfterDivergence({ id, clusterId, state }: Member): Promise<boolean> {
     if (!this.#config.selfHealing) return false
     const nowMs = this.#env.clock.wallMs()
@@ -217,12 +218,16 @@ export class SelfReplacement {
     return error
   }
 
-  /** A learner that an unfinished replacement should have promoted still becomes a voter. */
-  async #writeNext(next: ReplacementRecord): Promise<ReplacementRecord> {
+  /** Records a replacement. Returns undefined on a copy of a disk, where the record only keeps later starts from voting. */
+  async #writeNext(next: ReplacementRecord): Promise<ReplacementRecord | undefined> {
     const last = await this.#read()
+    // A learner that an unfinished replacement should have promoted still becomes a voter.
     const record = { ...next, isVoter: next.isVoter || (last?.stage === 'joining' && last.isVoter) }
     await this.#write(record)
-    return record
+    const error = copyRefusal(statedCluster(this.#config), record)
+    if (error === undefined) return record
+    this.#env.logger.error('this member is not rebuilt from the others', { error })
+    return undefined
   }
 
   #read(): Promise<ReplacementRecord | undefined> {

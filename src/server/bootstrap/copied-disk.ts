@@ -1,0 +1,50 @@
+// Tells a copy of a member's disk, such as a staging machine, from a member that has moved. A copy that healed itself
+// would remove the original from its cluster. Both have the same data, so only the flags can tell; in doubt it is a move.
+
+import { hexId } from '../../base/index.js'
+import { computeMemberId } from '../../proto/index.js'
+import { type ServerConfig, urlTexts } from '../config/index.js'
+import type { ReplacementRecord } from './replacement-record.js'
+
+/** The member and its cluster, as the flags describe them. */
+export interface StatedCluster {
+  readonly ownUrls: readonly string[]
+  readonly token: string
+  /** Names and URLs in `--initial-cluster`. */
+  readonly names: readonly string[]
+  readonly urls: readonly string[]
+}
+
+/** Returns undefined if the flags leave the member's URLs or its peers open. With `auto` and `join` it may move freely. */
+export function statedCluster(config: ServerConfig): StatedCluster | undefined {
+  const { initialCluster, initialClusterState: state, discovery } = config
+  const hasFixedList =
+    (state === 'new' || state === 'existing') && discovery.srvDomain === '' && discovery.endpoints.length === 0
+  if (!hasFixedList || !config.arePeerUrlsGiven) return undefined
+  return {
+    ownUrls: urlTexts(config.advertisePeerUrls),
+    token: config.initialClusterToken,
+    names: [...initialCluster.keys()],
+    urls: [...initialCluster.values()].flatMap((urls) => urlTexts(urls)),
+  }
+}
+
+/** Returns the refusal to carry out a replacement, if the flags name neither the old member's URLs nor another member. */
+export function copyRefusal(
+  stated: StatedCluster | undefined,
+  { oldId, peerUrls, others, otherNames }: ReplacementRecord,
+): Error | undefined {
+  if (stated === undefined) return undefined
+  const { ownUrls, token, names, urls } = stated
+  // After `member update`, the flags may keep the first URLs. The ID and the names then still match.
+  const isOwn = peerUrls.some((url) => ownUrls.includes(url)) || computeMemberId(ownUrls, token) === oldId
+  const namesOther = otherNames?.some((name) => names.includes(name)) ?? names.length > 1
+  if (isOwn || namesOther || others.some((other) => other.urls.some((url) => urls.includes(url)))) return undefined
+  return new Error(
+    `this data directory looks like a copy: it belongs to member ${hexId(oldId)} at ${peerUrls.join()}, but this process ` +
+      `advertises ${ownUrls.join()}, and its --initial-cluster has no other member of that cluster. Self-healing would ` +
+      'remove the original. For a separate cluster, restore a snapshot into empty directories, with a new ' +
+      '--initial-cluster-token. If the member itself has moved here, add the other members to --initial-cluster ' +
+      '(docs/operating/lost-majority.md#a-copy-on-another-machine)',
+  )
+}
