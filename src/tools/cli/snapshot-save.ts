@@ -15,6 +15,9 @@ import { GLOBAL_FLAGS, givenEndpoints, serversOf } from './etcdctl/global-flags.
 import { salvage } from './snapshot-salvage.js'
 import { memberDirIn, ownIn, walDirIn } from '../../storage/index.js'
 
+const MAY_BE_OLD =
+  'Warning: the snapshot may lack acknowledged writes, because no member with a leader could send one\n'
+
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
   summary: 'Saves a snapshot of a running member, or of the data directory of a stopped one',
@@ -62,7 +65,7 @@ export const save: Subcommand = {
 
 /**
  * Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. A member without
- * a leader may be far behind, so it is used only when all have been tried.
+ * a leader may be far behind, so it is used only when all have been tried, and with a warning.
  */
 async function download(endpoints: Endpoints, path: string, timeoutMs: number): Promise<string> {
   const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
@@ -72,19 +75,20 @@ async function download(endpoints: Endpoints, path: string, timeoutMs: number): 
   let [failures, failuresMax] = [0, length]
   const saved = await endpoints.follow(
     (endpoint) => {
-      const call = { timeoutMs: endMs - performance.now(), needsLeader: length > 1 && failures < length }
+      const call = { timeoutMs: endMs - performance.now(), needsLeader: failures < length }
       const parts = endpoint.stream(service, service.methods.snapshot, new SnapshotRequest(), call)
       const show = (share: number): void => progress.show(`saving ${path}`, share)
       return outputSnapshot(nodeFileSystem(), path, parts, show).finally(() => progress.end())
     },
     {
       onLost: (error, url) => {
-        if (length > 1 && messageIn(error) === NO_LEADER) failuresMax = 2 * length
+        if (messageIn(error) === NO_LEADER) failuresMax = 2 * length
         if (++failures >= failuresMax || url === undefined || performance.now() >= endMs) throw error
-        process.stderr.write(`Warning: no snapshot from ${url}: ${reasonOf(error)}\n`)
+        if (length > 1) process.stderr.write(`Warning: no snapshot from ${url}: ${reasonOf(error)}\n`)
       },
     },
   )
+  if (failures >= length) process.stderr.write(MAY_BE_OLD)
   return saved.version
 }
 

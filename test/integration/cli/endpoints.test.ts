@@ -1,5 +1,5 @@
 // How commands reach a cluster: past dead endpoints, and with a remedy for each TLS mistake.
-import { readFileSync, statSync } from 'node:fs'
+import { readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { systemClock } from '#src/host/index.js'
@@ -45,7 +45,7 @@ t.test('a write whose connection breaks is not sent again', async (t) => {
   t.equal(await etcd.client.get('only once'), undefined)
 })
 
-t.test('snapshot save passes a member without a leader, unless all are', async (t) => {
+t.test('snapshot save passes a member without a leader, or else warns', async (t) => {
   const workbench = new Workbench(t)
   const [cluster, healthy] = [workbench.own(await startCluster(2)), workbench.own(await startEtcd())]
   await cluster.members[1]!.stop()
@@ -62,8 +62,12 @@ t.test('snapshot save passes a member without a leader, unless all are', async (
   const relay = workbench.own(await relayTo(alone))
   matches(t, await save(alone, relay.endpoint), {
     code: 0,
-    stderr: /^(Warning: no snapshot from \S+ .*no leader\n){2}$/,
+    stderr: /^(Warning: no snapshot from \S+ .*no leader\n){2}Warning: the snapshot may lack acknowledged writes.*\n$/,
   })
+  rmSync(file)
+  matches(t, await save(alone), { code: 0, stderr: /^Warning: the snapshot may lack acknowledged writes.*\n$/ })
+  t.ok(statSync(file).size > 0)
+  matches(t, await save(healthy.endpoint), { code: 0, stderr: '' })
 })
 
 t.test('each TLS mistake gets one line with its remedy', { skip: missingOpenssl }, async (t) => {
