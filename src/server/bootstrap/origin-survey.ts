@@ -40,6 +40,9 @@ interface Restored {
   readonly isUnopened: boolean
 }
 
+/** Such a copy replaces all of etcd's data, but leaves the old store. */
+const IF_COPIED = 'If you have copied a restored member over this one'
+
 export async function surveyOrigin(
   fs: FileSystem,
   { memberDir, snapDir, walDir }: EtcdDirectory,
@@ -53,7 +56,7 @@ export async function surveyOrigin(
   if (log.kind === 'corrupt') return marks[0]?.origin ?? 'unknown'
   const [storePath, databasePath] = [`${memberDir}/${slots[0]}`, databaseIn(snapDir)]
   const advice = (await fs.exists(databasePath))
-    ? `If etcd last ran on this log and ${databasePath}, move only ${storePath} away, and keep it. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
+    ? `${IF_COPIED}, or etcd last ran on this log and ${databasePath}, move only ${storePath} away, and keep it. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
     : undefined
   const mismatch = store && (await storeMismatch(fs, storePath, walDir, log, advice))
   // The member may have joined its cluster again under etcd, with a new ID and a log without an origin.
@@ -66,7 +69,9 @@ export async function surveyOrigin(
   const origin = restored?.origin ?? marked
   const state = partText(restored === undefined ? storePath : databasePath, origin)
   if (store !== undefined && originsDiffer(origin, marked)) {
-    const remedy = 'To keep the store, move that database away; to use the database, restore into empty directories'
+    const remedy =
+      `${IF_COPIED}, with its log, move only ${storePath} away, and keep it. ` +
+      'Otherwise, to keep the store, move that database away; to use the database, restore into empty directories'
     return new OriginMismatch(state, partText(storePath, marked), remedy)
   }
   // Restored data needs the log of a restore, even if that records no origin.

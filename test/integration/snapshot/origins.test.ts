@@ -2,7 +2,7 @@
 //
 // Needs: etcd 3.7, etcd 3.4
 import { execFile } from 'node:child_process'
-import { copyFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
@@ -192,6 +192,31 @@ t.test('a second restore refuses the log of the first, but etcd may leave a stor
   await runEtcd(TOKEN)
   await member.start()
   t.equal(await valueAt(member.endpoint), 'etcd')
+})
+
+t.test('a restore that was copied over a data directory is used once the store is moved away', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.makeCluster({ size: 1, token: TOKEN })
+  const member = cluster.members[0]!
+  await member.start()
+  // The second log has the same metadata as the first, so only its database differs from the store.
+  for (const [tool, file] of [
+    [ETCDUTL, older],
+    [ETCDUTL, newer],
+    [PROGRAM, older],
+  ] as const) {
+    await member.terminate()
+    const [own, old] = [join(member.dataDir, 'member'), join(workbench.directory(), 'member')]
+    renameSync(own, old)
+    await restore(tool, file, cluster, member)
+    cpSync(old, own, { recursive: true, force: false })
+    const log = await refusalOf(member)
+    const store = /If you have copied a restored member over this one.*? move only (\S+) away/.exec(log)?.[1]
+    if (store === undefined) throw new Error(`no advice:\n${log}`)
+    renameSync(store, join(workbench.directory(), 'store'))
+    await member.start()
+    t.equal(await valueAt(member.endpoint), file)
+  }
 })
 
 t.test('etcd runs on a log with an origin, and repeats it in the next segment', async (t) => {
