@@ -1,4 +1,8 @@
 // The origin of a member's data: the state from which its log began (docs/internals/membership.md#origins).
+//
+// The origin is a field of the log's metadata. etcd and earlier releases ignore that field, but repeat it in each
+// segment. A process never changes its origin, so an open link needs no second check. Queries for hashes check it too,
+// so a different origin never looks like corruption.
 
 /** A restored state has its revision and a digest. etcd and releases before 0.8.0 record no origin. */
 export type Origin = 'unknown' | 'empty' | `revision-${number}-${string}`

@@ -90,7 +90,7 @@ export class Absences {
     return membership.members().filter(({ id }) => this.lengthMs(id) >= removeAfterMs)
   }
 
-  /** Voters are removed only if enough remain, and all of those are healthy. */
+  /** Voters are removed only if enough remain, and all of those are healthy. Learners need neither. */
   #whyNot(due: readonly MemberRecord[]): string | undefined {
     const voters = votersOf(this.#host.membership)
     const staying = voters.filter((voter) => !due.includes(voter))

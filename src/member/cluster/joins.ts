@@ -3,6 +3,15 @@
 //
 // Invariant: a member asks under one id until it is a voter, and a removed id is never used again. A repeated request,
 // here or on the next leader, therefore finds the member or adds the same one, never a second (joins.test.ts).
+//
+// The member draws that id at random. `JoinMember` is its own method, so that an older leader cannot take a join for a
+// replacement. If two members match the name and the URL, an operator must decide.
+//
+// The previous member is removed even if the limit of learners allows no new one yet. That may let a waiting learner be
+// promoted, so joins cannot block each other.
+//
+// A promotion waits until the learner has been connected for 5 s. The new voter could fail at once, so the others must
+// reach the new quorum without it. Only a second voter is exempt, or a cluster could never grow.
 
 import { type Membership, sharesUrl } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'

@@ -3,6 +3,13 @@
 //
 // Invariant: the new id is derived from the old one, and a removed id is never used again. A repeated request, here or
 // on the next leader, therefore finds the new member or adds the same one, never a second (replacements.test.ts).
+//
+// The requester authenticates like any member, by its peer certificate if the port has TLS. The others need a quorum
+// over links that are at least 5 s old, and the limit of learners must allow another, whatever
+// `--strict-reconfig-check` says.
+//
+// Rejected: keeping the old id without a vote until the member has caught up. An earlier vote, in a term that no other
+// member knows yet, would still count. Adding the new member first fails because its peer URLs are taken.
 
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'

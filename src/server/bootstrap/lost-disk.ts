@@ -5,6 +5,8 @@
 // ahead of its messages. etcd and releases before 0.6.0 are asked for their member list at their first message.
 //
 // Differs: etcd asks only at its start, and votes if nobody has responded then.
+//
+// Rejected: a blank member that waits for all others. A majority could then no longer bootstrap a cluster.
 
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, PeerReceiver } from '../../env/index.js'

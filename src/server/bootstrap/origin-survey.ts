@@ -1,4 +1,8 @@
 // Finds the origin of a data directory, and whether its store, its log and etcd's database share it. Changes nothing.
+//
+// A marked store needs the log that its mark names; `verify`, a salvage and the way back to etcd check that too. A
+// freshly restored database needs a log with its origin and one of its members, in which no leader has written yet.
+// etcd's tools record no origin: the first start computes it from the database, and only the mark keeps it.
 
 import { type MemberId, NO_INDEX, type Origin, originsDiffer } from '../../base/index.js'
 import { type FileSystem, STORE_DIRECTORIES, type StoreDirectory } from '../../env/index.js'

@@ -287,7 +287,10 @@ const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
   wal.end.index < store.index &&
   database.index <= store.index
 
-/** A disk that corrupts a member's data twice within a day will do it again, and needs an operator. */
+/**
+ * A disk that corrupts a member's data twice within a day will do it again, and needs an operator. Empty members are
+ * exempt, since volumes are lost as often as somebody deletes them.
+ */
 const REPEAT_MS = 24 * 60 * 60_000
 
 export const isRepeat = (record: ReplacementRecord | undefined, nowMs: number): boolean =>

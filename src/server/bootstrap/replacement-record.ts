@@ -4,6 +4,8 @@
 //   replaced    the member was replaced or removed; the data in the usual directories is the old member's
 //   joining     the old data is set aside; the new member joins and catches up
 //   done        the cluster is as it was before
+//
+// An operator who removes a member in the stage `replacing` has to do so twice, because its next start brings it back.
 
 import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../base/index.js'
 import type { FileSystem, PeerEndpoint } from '../../env/index.js'

@@ -1,5 +1,7 @@
 // Gets a member's data ready and opens it: survey, plan, run, and again until the data is open or the start is refused
 // (docs/internals/membership.md).
+//
+// A failed step frees its space. A stop signal ends waits at once, and long steps at their next slice.
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'

@@ -1,5 +1,7 @@
 // Describes a data directory for the plan of a start (docs/internals/membership.md). Changes no data, and decides
 // nothing.
+//
+// LevelDB recovers its own files when it is opened, so `verify --plan` gives it a temporary copy.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, type Origin } from '../../base/index.js'

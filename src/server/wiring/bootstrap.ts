@@ -70,7 +70,8 @@ export async function findMembers(
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)
   if (findsCluster(given)) {
-    // The wait for others has no limit, and health checks may use any port. Clients of gRPC wait.
+    // The wait for others has no limit, and health checks may use any port. Clients of gRPC wait, or use other
+    // endpoints. Responding `Unavailable` would fail their writes, which they do not retry.
     report.waiting()
     serveWhileWaiting(given, context)
   }

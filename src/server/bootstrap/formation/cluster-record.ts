@@ -1,5 +1,8 @@
 // The files in which a member remembers its cluster: `member/cluster.json`, and `member/place.json` of an initial
 // member. Both stay when the member's data is set aside.
+//
+// A member writes `cluster.json` when its own cluster has a leader, and before it acts on a response from a cluster
+// with its token. It then withdraws any agreement to bootstrap. An unmounted volume hides the file.
 
 import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'

@@ -14,6 +14,9 @@
 //
 // Invariant: a member that has seen a cluster with its token, or runs in the state `join`, never agrees
 // (decide.test.ts).
+//
+// A member also draws a new nonce when it withdraws its agreement, or gets another member list. Every initial member
+// has to respond before a bootstrap. Other listed peers may be absent, but not silent.
 
 import { createHash } from 'node:crypto'
 import { hexId } from '../../../base/index.js'

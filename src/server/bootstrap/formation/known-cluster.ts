@@ -4,6 +4,8 @@
 //
 //   without data   `recall`, then `remember` for a cluster that it finds
 //   with a log     `adopt`; `keep` once the cluster has had a leader; `track` while the member runs
+//
+// The leader marks an automatic removal in the context of its configuration change, which no state machine reads.
 
 import { type MemberId, SerialQueue, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'

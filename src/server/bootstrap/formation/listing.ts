@@ -1,4 +1,8 @@
 // Lists the member slots: those of --initial-cluster, of SRV records, or of a discovery service.
+//
+// The first `size` members that register with a discovery service are the initial members. Nobody can change that
+// order, or bootstraps before the list is full. Later members register too, unlike in etcd. So a member that lost its
+// disk finds its cluster even after all initial members were replaced.
 
 import { errorText } from '../../../base/index.js'
 import {

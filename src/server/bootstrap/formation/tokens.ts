@@ -1,5 +1,11 @@
 // Decides which --initial-cluster-token a running cluster has. The token is not in the replicated state, so each member
 // reports what it knows (docs/internals/membership.md).
+//
+// A token is proven by `place.json` after a bootstrap with `auto`, and otherwise by a member ID or cluster ID that the
+// flags give again. Members copy proven tokens from each other at `/quorate/cluster`, and keep them.
+//
+// Both a joining member and the leader check the token. The member ignores a cluster only if that has proven another
+// token, and none of its members has this one in its flags. After any other mismatch it waits.
 
 const DEFAULT_TOKEN = 'etcd-cluster'
 

@@ -120,7 +120,7 @@ export async function ownMembership(
 /**
  * Tells whether a member of the cluster reports that the id was removed. One report is enough, because a removed id
  * never comes back. An id that is only missing in a list may be too new for it. Asks again while members are there that
- * are too busy to respond.
+ * are too busy to respond. If nobody responds, the member starts, and learns of a removal before it serves.
  */
 export async function isRemoved(
   own: OwnMembership,
