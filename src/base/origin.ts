@@ -27,5 +27,5 @@ export const ORIGIN_RUNBOOK = 'docs/operating/snapshots.md#if-a-step-went-wrong'
 
 export const ORIGIN_REMEDY =
   'stop each member that has the wrong data, and move its data directory and the files in any --wal-dir away; then start ' +
-  'it with --initial-cluster-state=join if the others have a quorum, or else restore it from the same snapshot as they ' +
-  `were (${ORIGIN_RUNBOOK})`
+  'it with --initial-cluster-state=join and the others in --initial-cluster if they have a quorum, or else restore it ' +
+  `from the same snapshot as they were (${ORIGIN_RUNBOOK})`

@@ -34,6 +34,8 @@ export const UNFINISHED_RESTORE = 'member.part'
 
 /** Empty file in `member/` while the old files of log and snapshots move to `damagedPlaces`. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
+/** Empty file in `member/` that keeps a member down (server/bootstrap/other-origin.ts). */
+export const OTHER_ORIGIN_FILE = 'other-origin'
 export const BOOTSTRAP_FILE = 'place.json'
 export const CLUSTER_FILE = 'cluster.json'
 export const FIRST_STATE_FILE = 'first-state.db'
@@ -103,6 +105,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
     { name: /^db\.(?:unused|broken)$/, ...KEPT, plain: 'unmarked' },
     { name: /^db\.(?:unused|broken)\.part$/, plain: 'maybe' },
     { name: (name) => name.replace(/\.part$/, '') === FIRST_STATE_FILE, plain: 'unmarked', isDisposable: true },
+    { name: OTHER_ORIGIN_FILE, plain: 'never' },
     { name: SETTING_ASIDE_FILE, plain: 'unmarked' },
     { name: /^order\.(?:force|restore|restoring)\..+$/, plain: 'maybe' },
   ],

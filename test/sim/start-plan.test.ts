@@ -49,6 +49,7 @@ const STATES = product<DirectorySurvey>({
   receivedIndex: [undefined],
   orders: [[]],
   origin: ['unknown'],
+  hasMetOtherOrigin: [false],
   isNewDirectory: [false],
   inUse: [undefined, new FileLocked('/wal/0.wal')],
   hasLeftovers: BOTH,

@@ -9,6 +9,7 @@ import { WalCorrupt, walDirIn } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
 import { type StatedCluster, copyRefusal, statedCluster } from './copied-disk.js'
 import type { FoundLog } from './log-survey.js'
+import { otherOriginRefusal } from './other-origin.js'
 import type { ReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
@@ -199,7 +200,8 @@ const logText = (log: FoundLog): string =>
     : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
 
 /** Rule: entries are applied only to the state from which their log began. Both are sound, so nothing is healed. */
-function oneOrigin(_: Intent, { origin }: DirectorySurvey): StartStep | undefined {
+function oneOrigin({ memberDir }: Intent, { origin, hasMetOtherOrigin }: DirectorySurvey): StartStep | undefined {
+  if (hasMetOtherOrigin && origin === 'empty') return refuse(otherOriginRefusal(memberDir))
   return origin instanceof Error ? refuse(origin) : undefined
 }
 

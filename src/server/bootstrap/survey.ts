@@ -17,6 +17,7 @@ import { receivedPointOf } from '../../member/index.js'
 import { type DatabaseSurvey, type EtcdDirectory, Original, findDatabase, surveyDatabase } from '../import/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import {
+  OTHER_ORIGIN_FILE,
   type OriginMismatch,
   type StoreSurvey,
   type StoreVolume,
@@ -58,6 +59,8 @@ export interface DirectorySurvey {
   readonly store: StoreState
   /** The origin that the log and the state share, or the error that names both. */
   readonly origin: Origin | OriginMismatch
+  /** The member was alone, and exited when a restored one dialled it (other-origin.ts). */
+  readonly hasMetOtherOrigin: boolean
   /** There is a log, but no server has run on the data directory: it is empty beside `--wal-dir`, or just restored. */
   readonly isNewDirectory: boolean
   /** Index of a snapshot whose store was received, and waits for the log to begin with it. */
@@ -93,6 +96,7 @@ export const EMPTY_DIRECTORY: DirectorySurvey = {
   otherWal: undefined,
   store: { kind: 'empty' },
   origin: 'unknown',
+  hasMetOtherOrigin: false,
   isNewDirectory: false,
   receivedIndex: undefined,
   database: { kind: 'missing' },
@@ -142,6 +146,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
       { store, log: logs.wal, hasRun, isLeftBehind: logs.database.kind === 'newer' },
       parts.originOf ?? originOf,
     ),
+    hasMetOtherOrigin: names.includes(OTHER_ORIGIN_FILE),
     isNewDirectory: !hasRun && (isLogAlone || isRestored),
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await listFiles(fs, snapDir, isSnapTemporary)).length > 0 || (await hasPlainStore(fs, memberDir)),

@@ -24,6 +24,7 @@ import { clusterWithId } from '../bootstrap/existing-cluster.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
 import { MEMBERS_LIMIT_MS, urlsBeside } from '../bootstrap/replace/replace.js'
 import { snapshotLoader } from '../bootstrap/open-data.js'
+import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/other-origin.js'
 import { REPLACE_BY_HAND, findsCluster } from '../bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
@@ -80,6 +81,7 @@ export class MemberWiring {
   /** Number of defragmentations in progress. */
   #defragmenting = 0
   #lostDisk: LostDiskCheck | undefined
+  #staysDown = false
 
   private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
@@ -226,8 +228,25 @@ export class MemberWiring {
   #onOtherOrigin(id: MemberId, origin: Origin, hasServed: boolean): void {
     const isJoining = this.#data.started.recovered.hardState.commit === 0
     if (this.#context.dataDir.origin !== 'empty' || isJoining) return
+    if (id !== this.member.id && this.#hasAlwaysBeenAlone()) return this.#stayDown()
     const text = `different origins: this member began empty, but member ${hexId(id)} ${originText(origin)}; ${ORIGIN_REMEDY}`
     this.#lostDisk?.endIfBlank(hasServed ? new DiskLost(this.member.id, id) : new Error(text))
+  }
+
+  #hasAlwaysBeenAlone(): boolean {
+    const { membership } = this.member.state
+    if (this.#owner.isServing) return membership.members().length === 1 && membership.removedIds().length === 0
+    // The rest of a replay may still add members. A new log has one entry for each.
+    return this.#context.dataDir.wasBlank && this.#data.started.recovered.hardState.commit === 1
+  }
+
+  #stayDown(): void {
+    if (this.#staysDown || this.#owner.isClosing) return
+    this.#staysDown = true
+    const { config, env } = this.#context
+    void recordOtherOrigin(env.fs, config.memberDir)
+      .catch((error: unknown) => env.logger.error('failed to record that this member must stay down', { error }))
+      .finally(() => env.onFatal(otherOriginRefusal(config.memberDir)))
   }
 
   #createMember(applyWatch: ApplyWatch): Member {
