@@ -186,6 +186,8 @@ export class Server {
       ...this.#eventHistory.page(name, wiring === undefined ? '' : hexId(wiring.member.id)),
       ...wiring?.links,
       ...this.#expiry.page(),
+      ...(wiring && { backup: wiring.backups.state }),
+      peerUrls: urlTexts(this.#config.advertisePeerUrls),
     }
     const facts = { ...page, sizeBytes: wiring?.member.state.store.allocatedBytes, quotaBytes }
     return { ...page, problems: [...problemsFrom(facts, this.#env.clock.wallMs()), ...(wiring?.problems ?? [])] }

@@ -99,7 +99,7 @@ t.test('MoveLeader responds empty or with an error; a disconnect ends the wait',
 })
 
 t.test('answers the queries of other members', async (t) => {
-  const { member, ask } = setUp(peerQueryService)
+  const { member, ask } = setUp((member) => peerQueryService(member, { exchange: (news) => news }))
   const { QueryCode, HashKVRequest, LeaseRenewRequest, LeaseTimeToLiveRequest, PromoteMemberRequest, VersionRequest } =
     quoratepeer
   const ok = { code: QueryCode.OK, grpcCode: 0, error: '' }

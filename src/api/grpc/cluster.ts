@@ -3,6 +3,8 @@
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type Headed, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { REPORT_HEADER } from '../status/index.js'
+import type { BackupListener } from './backup-listener.js'
 import { checked, whenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 
@@ -12,11 +14,12 @@ const { methods } = ClusterService
 
 export interface ClusterServiceOptions {
   readonly member: MemberApi
+  readonly backups?: BackupListener
   /** Returns valid URLs in canonical form, sorted; undefined when one is invalid, or there is none. */
   readonly parsePeerUrls: (texts: readonly string[]) => readonly string[] | undefined
 }
 
-export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions): Service {
+export function clusterService({ member, backups, parsePeerUrls }: ClusterServiceOptions): Service {
   const listChecked = checked(
     member,
     (_: etcdserverpb.MemberListRequest, call: UnaryCall<etcdserverpb.MemberListResponse>) =>
@@ -57,6 +60,10 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
       unaryMethod({
         ...methods.memberList,
         handle: (request, call, caller) => {
+          const report = call.metadata.get(REPORT_HEADER)
+          // Only a caller who may take a backup may report one.
+          if (report !== undefined && member.check(new etcdserverpb.SnapshotRequest(), caller) === undefined)
+            backups?.onReport(report)
           const answerNow = (): void => listChecked(request, call, caller)
           if (!request.linearizable) return answerNow()
           member.readBarrier({ onReady: answerNow, onFailed: (status) => call.fail(status) })

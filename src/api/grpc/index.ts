@@ -1,3 +1,4 @@
+export type { BackupListener } from './backup-listener.js'
 export { HealthState } from './health.js'
 export { inspectService } from './inspect.js'
 export { Redirector } from './redirector.js'

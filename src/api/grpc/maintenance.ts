@@ -4,6 +4,7 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod, type Requester } from '../../env/index.js'
 import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
+import type { BackupListener } from './backup-listener.js'
 import { ProposalResponder, checked, whenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { SnapshotStream } from './snapshot-stream.js'
@@ -13,7 +14,7 @@ const { AlarmType, DowngradeAction, InternalRaftRequest, MaintenanceService } = 
 const { DowngradeResponse, HashKVResponse, HashResponse } = etcdserverpb
 const { methods } = MaintenanceService
 
-export function maintenanceService(member: MemberApi): Service {
+export function maintenanceService(member: MemberApi, backups?: BackupListener): Service {
   return {
     name: MaintenanceService.name,
     methods: [
@@ -37,7 +38,7 @@ export function maintenanceService(member: MemberApi): Service {
       streamMethod({
         ...methods.snapshot,
         kind: 'server_stream',
-        open: (call, caller) => new SnapshotStream(member, call, caller),
+        open: (call, caller) => new SnapshotStream(member, call, caller, () => backups?.onSnapshotSent()),
       }),
       unaryMethod({
         ...methods.moveLeader,

@@ -4,6 +4,7 @@ import { bytesOfKey } from '../../base/index.js'
 import { type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type MemberApi, type MembersOutcome, queryStatus } from '../../member/index.js'
 import { errors, messageOf, quoratepeer } from '../../proto/index.js'
+import type { BackupListener } from './backup-listener.js'
 import { whenDone } from './responses.js'
 
 const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildResponse, ReplaceMemberResponse } =
@@ -11,7 +12,7 @@ const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildRespon
 const { methods } = QueryService
 
 /** Queries for the leader are answered only by the leader: no request is forwarded twice. */
-export function peerQueryService(member: MemberApi): Service {
+export function peerQueryService(member: MemberApi, backups: Pick<BackupListener, 'exchange'>): Service {
   return {
     name: QueryService.name,
     methods: [
@@ -68,6 +69,7 @@ export function peerQueryService(member: MemberApi): Service {
             call.respond(messageOf(RebuildResponse, { status: queryStatus(refusal) })),
           ),
       }),
+      unaryMethod({ ...methods.backups, handle: (news, call) => call.respond(backups.exchange(news)) }),
     ],
   }
 }

@@ -23,7 +23,7 @@ export const createServices = (options: ServicesOptions): readonly Service[] => 
   watchService(options.member),
   leaseService(options.member, options.clock),
   clusterService(options),
-  maintenanceService(options.member),
+  maintenanceService(options.member, options.backups),
   authService(options.member),
   healthService(options.health),
 ]

@@ -13,18 +13,30 @@ const start = (blobs: (Uint8Array | Error)[], room = Infinity) => {
   member.blobs = blobs
   const call = new StreamProbe<etcdserverpb.SnapshotResponse>()
   call.room = room
-  const stream = new SnapshotStream(member, call, MEMBER)
+  const sent = { count: 0 }
+  const stream = new SnapshotStream(member, call, MEMBER, () => sent.count++)
   stream.onMessage(new etcdserverpb.SnapshotRequest())
   stream.onHalfClose()
-  return { member, call, stream }
+  return { member, call, stream, sent }
 }
+
+t.test('only a whole snapshot counts as sent', async (t) => {
+  const all = [start([bytes('a'), bytes('b')]), start([bytes('a'), new Error('EIO')]), start([bytes('a')], 0)]
+  await settled()
+  all[2]!.stream.onCancel('deadline')
+  await settled()
+  t.same(
+    all.map(({ sent }) => sent.count),
+    [1, 0, 0],
+  )
+})
 
 t.test('refuses a snapshot without the permission', async (t) => {
   const member = new FakeMember()
   member.refusal = errors.permissionDenied
   member.blobs = [bytes('secret')]
   const call = new StreamProbe<etcdserverpb.SnapshotResponse>()
-  new SnapshotStream(member, call, MEMBER).onMessage(new etcdserverpb.SnapshotRequest())
+  new SnapshotStream(member, call, MEMBER, () => t.fail('sent')).onMessage(new etcdserverpb.SnapshotRequest())
   await settled()
   t.same([call.sent, call.status], [[], errors.permissionDenied])
 })

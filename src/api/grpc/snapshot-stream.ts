@@ -9,13 +9,15 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
   readonly #member: MemberApi
   readonly #call: StreamCall<etcdserverpb.SnapshotResponse>
   readonly #caller: Caller
+  readonly #onSent: () => void
   readonly #gone = new AbortController()
   #onDrain: (() => void) | undefined
 
-  constructor(member: MemberApi, call: StreamCall<etcdserverpb.SnapshotResponse>, caller: Caller) {
+  constructor(member: MemberApi, call: StreamCall<etcdserverpb.SnapshotResponse>, caller: Caller, onSent: () => void) {
     this.#member = member
     this.#call = call
     this.#caller = caller
+    this.#onSent = onSent
   }
 
   onMessage(request: etcdserverpb.SnapshotRequest, caller = this.#caller): void {
@@ -46,6 +48,7 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
         const response = Object.assign(new etcdserverpb.SnapshotResponse(), part)
         if (!this.#call.send(response)) await new Promise<void>((resolve) => (this.#onDrain = resolve))
       }
+      if (!signal.aborted) this.#onSent()
       this.#call.end()
     } catch (error) {
       this.#call.fail(error instanceof ClientSnapshotEnded ? error.status : unmappedError(error))

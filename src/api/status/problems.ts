@@ -9,7 +9,7 @@ import { bytesText } from './words.js'
 export interface MemberProblem {
   /** Stable name, for programs. */
   readonly name: string
-  /** Headline, the same for all problems of this name. */
+  /** Headline without changing numbers. Viewers group problems by it. */
   readonly title: string
   /** One sentence with the cause and the remedy, without a full stop. Anybody may read it without a login. */
   readonly text: string
@@ -27,6 +27,12 @@ export const PROBLEMS = {
   'no-space': ['Writes are refused for lack of space', 'space.md#out-of-space'],
   'key-index-low': ['The key index is near its memory limit', 'memory.md#when-the-index-is-full'],
   'no-memory': ['Writes are refused for lack of memory', 'memory.md#when-the-index-is-full'],
+  'limit-reached': ['A limit is reached', 'diagnose.md#set-limits'],
+  'soft-limit-exceeded': ['A soft limit is exceeded', 'diagnose.md#set-limits'],
+  'limits-file-invalid': ['The limits file is wrong', 'diagnose.md#set-limits'],
+  'backup-silent': ['The archiver has fallen silent', 'cluster.md#the-state-of-the-backup'],
+  'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],
+  'backup-behind': ['The backup lags', 'backup.md#monitor-the-archiver'],
 } as const
 
 export function memberProblem(name: keyof typeof PROBLEMS, text: string): MemberProblem {

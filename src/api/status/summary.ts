@@ -1,26 +1,108 @@
-// Combines the reports of all members for a viewer.
+// Reads what each member says of its problems and of the backup, and combines that for a viewer.
 
 import type { MemberProblem } from './problems.js'
+import { durationText } from './words.js'
 
-interface Reporter {
-  readonly name: string
-  readonly problems?: readonly MemberProblem[] | undefined
+interface ArchiveState {
+  readonly id: string
+  /** Age of its archiver's last report. */
+  readonly reportAgeSeconds: number
+  /** Time since the archive was last known to be complete. */
+  readonly lagSeconds?: number
+  readonly reasons: readonly string[]
 }
 
-/** All problems of one name. */
+/** The cluster's backups, as far as one member has heard of them. */
+export interface BackupState {
+  readonly archives: readonly ArchiveState[]
+  /** Time since any member last sent a whole snapshot to a client. */
+  readonly snapshotAgeSeconds?: number
+}
+
+/** A part of /quorate/journal, which older releases lack. */
+export interface Findings {
+  /** Problems that need an operator, although the member may be healthy now. */
+  readonly problems?: readonly MemberProblem[]
+  readonly backup?: BackupState
+}
+
+/** All problems with one title. */
 interface ClusterProblem extends Omit<MemberProblem, 'text'> {
-  /** Each sentence once, after the names of the members that report it. */
+  /** Each sentence once, after the names of the members that it concerns. */
   readonly texts: readonly string[]
 }
 
-export function clusterProblems(members: readonly Reporter[]): ClusterProblem[] {
-  const all = members.flatMap((member) => (member.problems ?? []).map((problem) => ({ ...problem, who: member.name })))
-  return groupsOf(all, 'name').map((group) => {
+/** Keeps only well-formed fields of a journal. `clean` makes a text fit for display. */
+export function findingsIn(page: unknown, clean: (text: string) => string = String): Findings {
+  const textOf = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
+  const { problems, backup } = recordOf(page)
+  const { archives, snapshotAgeSeconds } = recordOf(backup)
+  const problemOf = ({ name, title, text, manual }: Fields): MemberProblem => ({
+    name: textOf(name),
+    title: textOf(title),
+    text: textOf(text),
+    manual: textOf(manual),
+  })
+  const archiveOf = ({ id, reportAgeSeconds, lagSeconds, reasons }: Fields): ArchiveState[] => {
+    if (typeof reportAgeSeconds !== 'number' || !Array.isArray(reasons)) return []
+    const lag = typeof lagSeconds === 'number' && { lagSeconds }
+    return [{ id: textOf(id), reportAgeSeconds, ...lag, reasons: reasons.map(textOf) }]
+  }
+  return {
+    ...(Array.isArray(problems) && { problems: problems.map(recordOf).map(problemOf) }),
+    ...(Array.isArray(archives) && {
+      backup: {
+        archives: archives.map(recordOf).flatMap(archiveOf),
+        ...(typeof snapshotAgeSeconds === 'number' && { snapshotAgeSeconds }),
+      },
+    }),
+  }
+}
+
+/** Problems of the backup concern the whole cluster, so one member speaks for all. */
+export function clusterProblems(members: readonly (Findings & { readonly name: string })[]): ClusterProblem[] {
+  const speaker = bestInformed(members)
+  const all = members.flatMap((member) =>
+    (member.problems ?? []).flatMap((problem) => {
+      if (!problem.name.startsWith('backup-')) return { ...problem, who: member.name }
+      return member === speaker ? { ...problem, who: '' } : []
+    }),
+  )
+  return groupsOf(all, 'title').map((group) => {
     const { name, title, manual } = group[0]!
-    const texts = groupsOf(group, 'text').map((same) => `${same.map(({ who }) => who).join(', ')}: ${same[0]!.text}`)
+    const texts = groupsOf(group, 'text').map((same) =>
+      [same.map(({ who }) => who).join(', '), same[0]!.text].filter(Boolean).join(': '),
+    )
     return { name, title, manual, texts }
   })
 }
+
+/** Returns one line for each archive, and one for the last snapshot; at least one line. */
+export function backupLines(members: readonly Findings[]): string[] {
+  const lines = (bestInformed(members)?.backup?.archives ?? []).map(archiveLine)
+  const seconds = Math.min(...members.map(({ backup }) => backup?.snapshotAgeSeconds ?? Infinity))
+  if (seconds < Infinity) lines.push(`a client was last sent a whole snapshot ${agoText(seconds)}`)
+  return lines.length > 0 ? lines : ['no archiver or snapshot has been reported']
+}
+
+function archiveLine({ id, reportAgeSeconds, lagSeconds, reasons }: ArchiveState): string {
+  const reported = `as reported ${agoText(reportAgeSeconds)}`
+  if (reasons.includes('no_snapshot')) return `archive ${id} has no verified full snapshot yet, ${reported}`
+  if (lagSeconds === undefined) return `archive ${id} is catching up, ${reported}`
+  const doubt = reasons.length > 0 ? `, but its archiver reports ${reasons.join(', ')}` : ''
+  return `archive ${id} has all changes until ${agoText(lagSeconds)}${doubt}`
+}
+
+/** Returns the member with the newest report of an archiver. Others may be cut off, or have just restarted. */
+function bestInformed(members: readonly Findings[]): Findings | undefined {
+  const ages = members.map(({ backup }) => Math.min(...(backup?.archives ?? []).map((one) => one.reportAgeSeconds)))
+  return members[ages.indexOf(Math.min(...ages))]
+}
+
+const agoText = (seconds: number): string => `${durationText(seconds * 1000)} ago`
+
+type Fields = Readonly<Record<string, unknown>>
+const recordOf = (value: unknown): Fields => Object(value) as Fields
 
 const groupsOf = <T>(items: readonly T[], field: keyof T): T[][] =>
   [...new Set(items.map((item) => item[field]))].map((key) => items.filter((item) => item[field] === key))

@@ -19,12 +19,13 @@ export class EventHistoryView {
   })
   readonly #steps = new DomRows<HistoryStep>(part('steps'), () => {
     const [time, text, details] = [element('span', 'note'), element('span'), element('small')]
+    const folded = element('details', '', element('summary', '', time, ' ', text), details)
     const show = (step: HistoryStep): void => {
       setText(time, timeText(step.atMs, this.#atMs))
       setText(text, `${step.member}: ${step.text}`)
-      setText(details, step.details)
+      setText(details, step.details || 'No details.')
     }
-    return { root: element('li', '', time, ' ', text, ' ', details), show }
+    return { root: element('li', '', folded), show }
   })
 
   show({ eventHistories, atMs }: Picture): void {

@@ -1,5 +1,6 @@
-// Reads the actions, waits, broken links and build of each member that the browser reaches, from `quorate/journal`.
+// Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
+import { type Findings, findingsIn, problemsFrom } from '../status/index.js'
 import { fetchText, fieldOf, isReachable, listField, textField } from './gateway.js'
 import type { Release } from './words.js'
 
@@ -28,7 +29,9 @@ interface BrokenLink {
   readonly works: boolean
 }
 
-export interface ShownHistory {
+export interface ShownHistory extends Findings {
+  readonly name: string
+  readonly clusterId: string
   /** Member ID in hex; empty without a response. */
   readonly id: string
   readonly build: Release['build']
@@ -57,7 +60,21 @@ export function eventHistoryOf(page: unknown): ShownHistory {
   const broken = listField(page, 'links').filter((link) => textField(link, 'dialError') !== '')
   const build = fieldOf(page, 'build')
   const entries = (name: string) => listField(page, name).filter((entry) => fieldOf(entry, 'isAlias') !== true)
+  const texts = <Name extends string>(list: string, ...names: Name[]) =>
+    entries(list).map(
+      (entry) => Object.fromEntries(names.map((name) => [name, textField(entry, name)])) as Record<Name, string>,
+    )
+  const facts = {
+    certificates: texts('certificates', 'file', 'subject', 'notAfter'),
+    unreadableCrls: texts('unreadableCrls', 'file', 'error'),
+    waits: texts('waits', 'task', 'why'),
+  }
+  const findings = findingsIn(page)
   return {
+    ...findings,
+    problems: findings.problems ?? problemsFrom(facts, Date.now()),
+    name: member,
+    clusterId: textField(page, 'clusterId'),
     id: textField(page, 'id'),
     build:
       build === undefined ? undefined : { version: textField(build, 'version'), commit: textField(build, 'commit') },

@@ -35,15 +35,17 @@ export class MembersView {
 }
 
 function makeRow(): DomRow<Shown> {
-  const [name, note, role, health] = [element('b'), element('small'), element('td'), element('span', 'state')]
+  const [name, note, role, health] = [element('b'), element('span'), element('td'), element('span', 'state')]
   const [lag, size, version] = [element('td', 'number'), element('td', 'wide number'), element('td', 'wide')]
-  const head = element('th', '', name, note)
+  const address = element('small', 'address')
+  const head = element('th', '', name, ' ', note, address)
   head.setAttribute('scope', 'row')
   const root = element('tr', '', head, role, element('td', '', health), lag, size, version)
   const show = ({ member, picture }: Shown): void => {
     const { status } = member
     setText(name, nameOf(member))
-    note.className = member.isSelf ? '' : 'wide'
+    setText(address, member.clientUrls.join('\n'))
+    note.className = member.isSelf ? 'note' : 'note wide'
     setText(note, member.isSelf ? 'serves this page' : member.name === '' ? '' : member.id)
     const isLeader = member.id === leaderOf(picture) && !isDown(member)
     setText(role, isLeader ? 'leader' : member.isLearner ? 'learner' : 'voter')

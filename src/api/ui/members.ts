@@ -31,6 +31,7 @@ export interface MemberView {
   /** Name; empty while it is unknown. */
   readonly name: string
   readonly isLearner: boolean
+  readonly clientUrls: readonly string[]
   readonly isSelf: boolean
   /** Status that the member reported; undefined when the browser got none. */
   readonly status: ShownStatus | undefined

@@ -96,9 +96,9 @@ export class Observer {
     const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
     const stall = isWriteOld && statuses.get(self) === undefined ? stallIn([await fetchIllness()]) : undefined
     const members = listed.map((member): MemberView => {
-      const { id, name, isLearner } = member
+      const { id } = member
       const isSelf = id === self
-      const known = { id, name, isLearner, isSelf }
+      const known = { ...member, isSelf }
       if (lost !== undefined || metrics === undefined)
         return { ...known, status: statuses.get(id), isLinked: undefined, isEtcd: false, matched: undefined }
       const own = isSelf ? { ...statusOfMetrics(metrics, self), stall } : undefined

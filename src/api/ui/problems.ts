@@ -1,10 +1,12 @@
-// Detects problems, the worst first. Thresholds are those of etcd's alert rules where they exist.
+// Lists problems, the worst first: the members' own, and those that show only across members or over time.
+// Thresholds are those of etcd's alert rules where they exist.
 
 import { lackOf, lackText } from '../progress/index.js'
+import { clusterProblems, refusesWrites } from '../status/index.js'
 import type { MemberView } from './members.js'
 import type { Picture } from './picture.js'
-import { dbSizeOf, isFull, isShortOfSpace, quotaOf, spaceAdvice } from './space-advice.js'
-import { bytesText, countText, listText, quantileText } from './words.js'
+import { isFull, spaceAdvice } from './space-advice.js'
+import { capitalized, countText, listText, quantileText } from './words.js'
 
 export interface Problem {
   readonly isCritical: boolean
@@ -12,7 +14,7 @@ export interface Problem {
   readonly title: string
   readonly advice: string
   /** Page below `ui/manual/`, with a heading, that explains the problem. */
-  readonly manual: ManualLink
+  readonly manual: string
 }
 
 /** Pages of the manual, each with a heading. */
@@ -20,10 +22,8 @@ export const MANUAL = {
   lostMajority: 'lost-majority',
   corrupt: 'lost-majority#a-damaged-member',
   space: 'space#out-of-space',
-  memory: 'memory#when-the-index-is-full',
   replace: 'cluster#replace-a-member',
   links: 'cluster#broken-links',
-  limits: 'diagnose#set-limits',
   troubleshooting: 'cluster#when-something-is-wrong',
 } as const
 
@@ -71,8 +71,8 @@ function spareOf(picture: Picture): number {
 
 export function problemsOf(picture: Picture): readonly Problem[] {
   const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture), ...lagging(picture)]
-  if (picture.lost === undefined)
-    all.push(...refusals(picture), ...links(picture), ...capacity(picture), ...limits(picture), ...pace(picture))
+  all.push(...listed(picture))
+  if (picture.lost === undefined) all.push(...links(picture), ...pace(picture))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
@@ -145,12 +145,17 @@ function alarms({ metrics, members, space }: Picture): Problem[] {
   })
 }
 
-/** A lack of space is left to `alarms`. */
-function refusals({ eventHistories }: Picture): Problem[] {
-  return eventHistories
-    .flatMap(({ waits }) => waits)
-    .filter(({ task, why }) => task === 'accept writes' && !why.includes('NOSPACE'))
-    .map(({ member, why }) => critical(`${member} refuses writes`, `${why}.`, MANUAL.memory))
+/** The problems that the members list themselves. The alarm NOSPACE is left to `alarms`, which knows more. */
+function listed({ eventHistories, metrics, space }: Picture): Problem[] {
+  return clusterProblems(eventHistories)
+    .filter(({ name }) => !isFull(metrics) || (name !== 'no-space' && name !== 'quota-low'))
+    .map(({ name, title, texts, manual }) => {
+      const cause = name === 'quota-low' && space?.isPartial === false ? [spaceAdvice(space, metrics)] : []
+      const advice = [...texts, ...cause]
+        .map((text) => `${name.startsWith('backup-') ? capitalized(text) : text}.`)
+        .join('\n')
+      return { isCritical: refusesWrites({ name }), title, advice, manual: manual.replace(/^.*[/\\]|\.md/g, '') }
+    })
 }
 
 function absent(picture: Picture): Problem[] {
@@ -200,38 +205,6 @@ function links({ eventHistories, members }: Picture): Problem[] {
         : 'No messages travel between them: run quorate status before you stop a member.'
       return warning(`${from} cannot dial ${to}`, `At ${urls}: ${error}. ${result}`, MANUAL.links)
     })
-}
-
-function capacity({ metrics, space }: Picture): Problem[] {
-  if (isFull(metrics) || !isShortOfSpace(metrics)) return []
-  const left = bytesText(Math.max(0, (quotaOf(metrics) ?? 0) - dbSizeOf(metrics)))
-  const advice = `${left} left before writes are refused. ${spaceAdvice(space, metrics)}.`
-  return [warning('The DB size is near its quota', advice, MANUAL.space)]
-}
-
-function limits({ metrics }: Picture): Problem[] {
-  if (metrics === undefined) return []
-  const exceeded = metrics.samples('quorate_limit_used').flatMap(({ labels, value }) => {
-    const [soft = Infinity, hard = Infinity] = ['soft', 'hard'].map(
-      (level) => metrics.samples(`quorate_limit_${level}`, labels)[0]?.value,
-    )
-    const isReached = value >= hard || metrics.samples('quorate_limit_reached', labels)[0]?.value === 1
-    if (value <= soft && !isReached) return []
-    const { rule = '', resource = '' } = labels
-    const amount = (count: number): string =>
-      resource === 'bytes' ? bytesText(count) : `${countText(count)} ${resource.replaceAll('-', ' ')}`
-    const advice = isReached
-      ? `Requests beyond ${amount(hard)} are refused.`
-      : `${amount(value)}, above the soft limit of ${amount(soft)}.`
-    return [warning(`The limit "${rule}" on ${resource} is reached`, advice, MANUAL.limits)]
-  })
-  const isWrong = metrics.samples('quorate_limits_file_valid')[0]?.value === 0
-  const wrong = warning(
-    'The limits file is wrong',
-    "The previous limits still apply. The member's log has the error.",
-    MANUAL.limits,
-  )
-  return isWrong ? [wrong, ...exceeded] : exceeded
 }
 
 function pace(picture: Picture): Problem[] {

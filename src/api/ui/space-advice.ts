@@ -18,8 +18,7 @@ export const quotaOf = (metrics: MetricsText | undefined): number | undefined =>
 export const isFull = (metrics: MetricsText | undefined): boolean =>
   (metrics?.total('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' }) ?? 0) > 0
 
-export const dbSizeOf = (metrics: MetricsText | undefined): number =>
-  metrics?.total('etcd_mvcc_db_total_size_in_bytes') ?? 0
+const dbSizeOf = (metrics: MetricsText | undefined): number => metrics?.total('etcd_mvcc_db_total_size_in_bytes') ?? 0
 
 const isNearQuota = (metrics: MetricsText | undefined): boolean =>
   dbSizeOf(metrics) >= (quotaOf(metrics) ?? Infinity) * QUOTA_SHARE

@@ -1,5 +1,6 @@
 // The summary at the top of the page: whether the cluster is healthy, and otherwise what to do.
 
+import { backupLines } from '../status/index.js'
 import { DomRows, element, part, setText } from './dom.js'
 import { type Problem, isDown, leaderOf, nameOf, problemsOf } from './problems.js'
 import type { Picture } from './picture.js'
@@ -23,6 +24,7 @@ export class VerdictView {
     }
     return { root, show }
   })
+  #clusterId = ''
   #announced = ''
   #wanted = ''
   #wantedSinceMs = 0
@@ -36,7 +38,11 @@ export class VerdictView {
     part('verdict').dataset['level'] = level
     document.documentElement.dataset['contact'] = picture.lost === undefined ? 'live' : 'lost'
     setText(part('verdict-title'), title)
-    setText(part('summary'), summaryOf(picture))
+    const { eventHistories } = picture
+    this.#clusterId = eventHistories[0]?.clusterId || this.#clusterId
+    setText(part('summary'), `${this.#clusterId && `Cluster ${this.#clusterId}: `}${summaryOf(picture)}`)
+    const isHeard = eventHistories.some(({ backup }) => backup !== undefined)
+    setText(part('backup'), isHeard ? `Backup: ${backupLines(eventHistories).join('; ')}.` : '')
     this.#problems.show(problems, (problem) => problem.title)
     part('problems').hidden = problems.length === 0
     const self = picture.members.find(({ isSelf }) => isSelf)

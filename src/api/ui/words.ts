@@ -30,5 +30,7 @@ export const timeText = (atMs: number, nowMs: number): string => {
   return then === now ? clockText(atMs) : `${then} ${clockText(atMs)}`
 }
 
+export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1)
+
 export const listText = (names: readonly string[]): string =>
   names.length < 2 ? (names[0] ?? '') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`

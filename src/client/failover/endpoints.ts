@@ -43,6 +43,8 @@ export interface AnyOptions extends Limits {
 interface EndpointCall extends Limits {
   /** Makes a member without a leader refuse the call, or end the stream. */
   readonly needsLeader?: boolean | undefined
+  /** Further headers of this call. */
+  readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
 interface EndpointStream<Req> extends EndpointCall {
@@ -264,9 +266,9 @@ export class Endpoints {
 
   #endpointOf(link: Link): Endpoint {
     const { headers: common, timeoutMs: defaultMs } = this.#options
-    const optionsOf = async ({ signal, timeoutMs, needsLeader = false }: EndpointCall) => {
+    const optionsOf = async ({ signal, timeoutMs, headers, needsLeader = false }: EndpointCall) => {
       await untilAborted(signal, this.#dial(link))
-      return { signal, timeoutMs, headers: { ...common, ...(needsLeader && REQUIRE_LEADER) } }
+      return { signal, timeoutMs, headers: { ...common, ...headers, ...(needsLeader && REQUIRE_LEADER) } }
     }
     return {
       url: link.endpoint,

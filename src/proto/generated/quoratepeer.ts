@@ -1155,6 +1155,154 @@ export const RebuildResponseCodec: WireCodec<RebuildResponse> = {
   },
 }
 
+/**
+ * A stamp names an event: it is the wall time of the member that saw it, and is compared only for equality. A member
+ * ignores an event that it knows, which would else get younger by the time in transit with each exchange.
+ */
+export class BackupNews {
+  archives: ArchiveNews[] = []
+  /** Last whole snapshot that a client was sent; the stamp is 0 if none is known. */
+  snapshotStamp: number = 0
+  snapshotAgeMs: number = 0
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readBackupNews(r: Reader, end: number, m: BackupNews): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10: {
+        const stop = r.enter(end)
+        const item = new ArchiveNews()
+        readArchiveNews(r, stop, item)
+        m.archives.push(item)
+        r.leave()
+        break
+      }
+      case 16: {
+        m.snapshotStamp = r.uint53(end)
+        break
+      }
+      case 24: {
+        m.snapshotAgeMs = r.uint53(end)
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeBackupNews(w: Writer, m: BackupNews): void {
+  if (m.snapshotAgeMs !== 0) {
+    w.int53(m.snapshotAgeMs)
+    w.varint32(24)
+  }
+  if (m.snapshotStamp !== 0) {
+    w.int53(m.snapshotStamp)
+    w.varint32(16)
+  }
+  for (let i = m.archives.length - 1; i >= 0; i--) {
+    const size = w.size()
+    writeArchiveNews(w, m.archives[i]!)
+    w.length(size)
+    w.varint32(10)
+  }
+}
+
+export const BackupNewsCodec: WireCodec<BackupNews> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new BackupNews()
+    readBackupNews(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeBackupNews(scratch, message)
+    return scratch.take()
+  },
+}
+
+export class ArchiveNews {
+  /** Value of the archiver's header quorate-backup. */
+  report: string = ''
+  stamp: number = 0
+  ageMs: number = 0
+  /** Part of the age in which a further report would have been heard. */
+  silentMs: number = 0
+  /** Time before this report in which none was healthy. */
+  troubledMs: number = 0
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readArchiveNews(r: Reader, end: number, m: ArchiveNews): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10: {
+        m.report = r.string(end, 'quoratepeer.ArchiveNews.report')
+        break
+      }
+      case 16: {
+        m.stamp = r.uint53(end)
+        break
+      }
+      case 24: {
+        m.ageMs = r.uint53(end)
+        break
+      }
+      case 32: {
+        m.silentMs = r.uint53(end)
+        break
+      }
+      case 40: {
+        m.troubledMs = r.uint53(end)
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeArchiveNews(w: Writer, m: ArchiveNews): void {
+  if (m.troubledMs !== 0) {
+    w.int53(m.troubledMs)
+    w.varint32(40)
+  }
+  if (m.silentMs !== 0) {
+    w.int53(m.silentMs)
+    w.varint32(32)
+  }
+  if (m.ageMs !== 0) {
+    w.int53(m.ageMs)
+    w.varint32(24)
+  }
+  if (m.stamp !== 0) {
+    w.int53(m.stamp)
+    w.varint32(16)
+  }
+  if (m.report !== '') {
+    w.string(m.report)
+    w.varint32(10)
+  }
+}
+
+export const ArchiveNewsCodec: WireCodec<ArchiveNews> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new ArchiveNews()
+    readArchiveNews(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeArchiveNews(scratch, message)
+    return scratch.take()
+  },
+}
+
 /** The first frame of every stream. */
 export class Hello {
   protocolVersion: number = 0
@@ -2976,6 +3124,13 @@ export const QueryService = {
       kind: 'unary',
       request: RebuildRequestCodec,
       response: RebuildResponseCodec,
+    },
+    /** Exchanges what two members have heard of backups. Since 0.9.0. */
+    backups: {
+      name: 'Backups',
+      kind: 'unary',
+      request: BackupNewsCodec,
+      response: BackupNewsCodec,
     },
   },
 } as const

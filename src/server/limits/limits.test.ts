@@ -75,7 +75,7 @@ async function open(text: string) {
     else txn.put(key as Key, Buffer.from(value), NO_LEASE)
     txn.end()
   }
-  return { waits, caller, force, file, lines, clock, metrics, store, refusalOf, put, call, passed, seconds }
+  return { limits, waits, caller, force, file, lines, clock, metrics, store, refusalOf, put, call, passed, seconds }
 }
 
 t.test('a full prefix refuses growth only, and names the rule', async (t) => {
@@ -411,4 +411,18 @@ t.test('where a limit would refuse, a denial comes first and is not counted', as
   await seconds(1)
   t.notMatch(metrics.render(), /^quorate_limit_(reached|refused_total).* [1-9]/m)
   t.equal(put('/b/k'), undefined, 'within the limits the log decides')
+})
+
+t.test('lists exceeded limits and a wrong file as problems, without the prefix', async (t) => {
+  const { limits, put, file, clock } = await open('a: { prefix: /secret/, keys: { soft: 1, hard: 3 } }')
+  const namesAfter = async (key: string): Promise<string[]> => {
+    put(`/secret/${key}`)
+    for (let i = 0; i < 3; i++) await clock.advance(CHECK_EVERY_MS)
+    return limits.problems.map(({ name }) => name)
+  }
+  t.same(await namesAfter('1'), [])
+  t.same(await namesAfter('2'), ['soft-limit-exceeded'])
+  file.text = '/secret/ {'
+  t.same(await namesAfter('3'), ['limits-file-invalid', 'limit-reached'])
+  t.notMatch(JSON.stringify(limits.problems), /secret/)
 })

@@ -1,6 +1,7 @@
 // The limits of --quorate-limits-file: reloads the file, and reports limits that are exceeded in the log, in metrics
 // and in the event history. These name only rules, because they must not reveal keys.
 
+import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
 import { type Parsed, equalBytes, errorText, failed, parsed } from '../../base/index.js'
 import type { Steps } from '../../core/mvcc/index.js'
 import type { CallLimiter, Clock, EventHistory, FileSystem, Logger, Status, Timer } from '../../env/index.js'
@@ -96,6 +97,12 @@ export class Limits {
       const amounts = { used: used(), soft: shown(levels.soft), hard: shown(levels.hard), refused }
       return messageOf(quoratepb.LimitState, { rule, resource, ...amounts })
     })
+  }
+
+  get problems(): MemberProblem[] {
+    const found = this.#limits().flatMap((limit) => problemOf(limit) ?? [])
+    const text = "the limits file is wrong, so the previous limits still apply; the member's log has the error"
+    return this.#isValid ? found : [memberProblem('limits-file-invalid', text), ...found]
   }
 
   #limits(): readonly Limit[] {
@@ -233,6 +240,21 @@ export class Limits {
       each(({ refused }) => refused),
     )
   }
+}
+
+function problemOf({ rule, resource, levels, used, isReached }: Limit): MemberProblem | undefined {
+  if (!isReached && used() <= levels.soft) return undefined
+  const amount = (count: number): string =>
+    resource === 'bytes'
+      ? bytesText(count)
+      : `${Math.round(count).toLocaleString('en')} ${resource.replaceAll('-', ' ')}`
+  const problem = isReached
+    ? memberProblem('limit-reached', `requests beyond ${amount(levels.hard)} are refused by the limit "${rule}"`)
+    : memberProblem(
+        'soft-limit-exceeded',
+        `${amount(used())}, above the soft limit "${rule}" of ${amount(levels.soft)}`,
+      )
+  return { ...problem, title: `The limit "${rule}" on ${resource} is reached` }
 }
 
 const readLimitsFile = (fs: LimitsEnvironment['fs'], path: string): Promise<Parsed<Uint8Array>> =>

@@ -32,6 +32,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
     createServices({
       member,
       health,
+      backups: wiring.backups,
       clock,
       txnOpsMax: config.flags['max-txn-ops'],
       requestBytesMax: config.maxRequestBytes,

@@ -1,7 +1,15 @@
 // Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
 // itself.
 
-import { type MemberId, ORIGIN_REMEDY, type Origin, hexId, originText, untilAborted } from '../../base/index.js'
+import {
+  type MemberId,
+  NO_MEMBER,
+  ORIGIN_REMEDY,
+  type Origin,
+  hexId,
+  originText,
+  untilAborted,
+} from '../../base/index.js'
 import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
 import type { MemberProblem } from '../../api/status/index.js'
@@ -19,7 +27,8 @@ import { HealthState, peerQueryService } from '../../api/grpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
 import type { RaftNetwork } from '../../net/index.js'
 import { ApplyWatch } from '../../telemetry/request-log/index.js'
-import type { raftpb } from '../../proto/index.js'
+import { quoratepeer, type raftpb } from '../../proto/index.js'
+import { BackupReports } from '../backup-reports.js'
 import { clusterWithId } from '../bootstrap/existing-cluster.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
 import { MEMBERS_LIMIT_MS, urlsBeside } from '../bootstrap/replace/replace.js'
@@ -73,6 +82,7 @@ export class MemberWiring {
   /** Status that the gRPC health service reports. */
   readonly grpcHealth = new HealthState()
   readonly traces: TraceLines
+  readonly backups: BackupReports
   readonly #context: StartContext
   readonly #data: Bootstrapped
   readonly #owner: MemberOwner
@@ -107,6 +117,13 @@ export class MemberWiring {
     })
     this.#indexGuard = limitIndex(env, context.indexes, context.resources)
     this.member = this.#createMember(applies)
+    this.backups = new BackupReports({
+      clock,
+      hasLeader: () => this.member.leader !== NO_MEMBER,
+      peers: () => this.member.state.membership.members().filter(({ id }) => id !== this.member.id),
+      ask: (id, news) =>
+        opened.network.query(id, quoratepeer.QueryService.methods.backups, news, config.requestTimeoutMs),
+    })
   }
 
   static async create(
@@ -140,8 +157,13 @@ export class MemberWiring {
 
   /** Problems that the member's parts have found. Anybody may ask, so this reads only what they already know. */
   get problems(): MemberProblem[] {
-    const { dataDir } = this.#context
-    return [...lowDisks(dataDir.space), ...this.#indexGuard.problems()]
+    const { dataDir, limits } = this.#context
+    return [
+      ...lowDisks(dataDir.space),
+      ...this.#indexGuard.problems(),
+      ...(limits?.problems ?? []),
+      ...this.backups.problems,
+    ]
   }
 
   get isDefragmenting(): boolean {
@@ -172,8 +194,14 @@ export class MemberWiring {
         origin: dataDir.origin,
       }),
     )
-    env.peers?.answer(member.id, peerQueryService(member))
-    const servers = createPeerServers(config, env, [...network.services, queriesOf(member, dataDir.origin)], http)
+    const queries = peerQueryService(member, resources.use(this.backups))
+    env.peers?.answer(member.id, queries)
+    const servers = createPeerServers(
+      config,
+      env,
+      [...network.services, queriesOf(member, queries, dataDir.origin)],
+      http,
+    )
     ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())

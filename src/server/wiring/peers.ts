@@ -8,7 +8,6 @@ import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
 import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../../env/index.js'
 import type { LoadedState, Member, Started } from '../../member/index.js'
 import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
-import { peerQueryService } from '../../api/grpc/index.js'
 import {
   AcceptedTunnels,
   type GrpcServer,
@@ -138,6 +137,8 @@ export interface LinksBody {
     readonly clientUrls: readonly string[]
     readonly isLearner: boolean
   }[]
+  /** Cluster ID in hex. */
+  readonly clusterId?: string
   /** Whether this member knows a leader. */
   readonly hasLeader?: boolean
   /** Its `--quorate-leader-priority`, unless that is 0. */
@@ -166,6 +167,7 @@ export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriorit
       clientUrls,
       isLearner,
     })),
+    clusterId: hexId(member.clusterId),
     hasLeader: member.leader !== NO_MEMBER,
     ...(leaderPriority > 0 && { leaderPriority }),
   }
@@ -182,8 +184,8 @@ export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
 })
 
 /** Queries that other members of this cluster may make. */
-export const queriesOf = (member: Member, origin: Origin): Service =>
-  guardedQueries(peerQueryService(member), {
+export const queriesOf = (member: Member, queries: Service, origin: Origin): Service =>
+  guardedQueries(queries, {
     memberId: member.id,
     clusterId: member.clusterId,
     origin,

@@ -308,7 +308,7 @@ const eventHistoryOf = ({
   status,
 }: Probe): Pick<
   MemberState,
-  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority' | 'problems'
+  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority' | 'problems' | 'backup'
 > => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
@@ -318,6 +318,7 @@ const eventHistoryOf = ({
   problems:
     eventHistory?.problems ??
     problemsFrom({ ...eventHistory, sizeBytes: status?.dbSize, quotaBytes: status?.dbSizeQuota }, Date.now()),
+  ...(eventHistory?.backup !== undefined && { backup: eventHistory.backup }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })

@@ -88,6 +88,7 @@ t.test('the archiver stays with a member while the bytes of its watch arrive', a
     lag: new Lag(0),
     leaseIntervalMs: 1000,
     position: undefined,
+    report: () => ({ archive: '00000000', lagMs: 0, reasons: [] }),
     onMembers: nothing,
     log: { begin: nothing, note: nothing },
     leases: { restart: nothing, list: () => member.unary() },

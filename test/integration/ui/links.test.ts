@@ -16,6 +16,7 @@ t.test('names broken links, but not those to a member that does not respond', as
     id,
     name: id,
     isLearner: false,
+    clientUrls: [],
     isSelf: id === 'a',
     isLinked: true,
     isEtcd: false,

@@ -1,6 +1,7 @@
 // The status page in a real browser: one cluster, whose first member serves it, under load, with a lost member, unusual
 // names and authentication.
 import t from 'tap'
+import { PROBLEMS } from '#src/api/status/problems.js'
 import { MANUAL } from '#src/api/ui/problems.js'
 import { containing, matches } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
@@ -21,6 +22,9 @@ const post = async ({ clientUrl }: ClusterMember, path: string, body: object): P
 
 const EVENT_HISTORY = {
   name: ODD,
+  clusterId: 'cafe',
+  problems: [{ name: 'later', title: 'Odd', text: ODD, manual: 'docs/operating/space.md#compaction' }],
+  backup: { archives: [{ id: 'abcd', reportAgeSeconds: 1, lagSeconds: 2, reasons: [] }] },
   steps: [{ time: new Date().toISOString(), step: 'removed a member', fields: { id: 'abc', name: ODD } }],
   waits: [{ since: new Date(Date.now() - 9_000_000).toISOString(), task: 'replace m3', why: 'm2 does not answer' }],
 }
@@ -102,7 +106,15 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     t.match(table, containing(`quorate ${version} (${commit})`), 'the release of other members')
     const eventHistory = String(await browser.read(`document.getElementById('journal').innerText`))
     t.match(eventHistory, containing(`${ODD} waits to replace m3, for 2 h: m2 does not answer`))
-    t.match(eventHistory, containing(`${ODD}: removed a member id abc, name ${ODD}`))
+    t.notMatch(eventHistory, /id abc/, 'the fields are folded')
+    await browser.read(`document.querySelectorAll('#steps summary').forEach((summary) => summary.click())`)
+    const text = await browser.text()
+    t.match(text, containing(`${ODD}: removed a member\nid abc, name ${ODD}`))
+    t.match(text, /Needs attention\s+Cluster cafe: .*\s+Backup: archive abcd has all changes until 2 s ago/)
+    t.match(text, containing(`Odd. ${ODD}: ${ODD}.`))
+    t.equal(await browser.read(`document.querySelectorAll('[href="ui/manual/space#compaction"]').length`), 1)
+    t.match(text, containing(third.clientUrl))
+    t.match(text, /WAL sync, p99[^]*Automatic actions/)
     t.equal(await browser.read('document.images.length'), 0)
     t.equal(await browser.read('document.documentElement.scrollWidth'), 360, 'nothing sticks out')
     t.same(browser.complaints, [], 'no error, and nothing that the policy refuses')
@@ -159,7 +171,8 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     t.match(text, /DB size\s+[\d.]+ \w+ of 2 GiB/)
   })
 
-  for (const link of Object.values(MANUAL)) {
+  const listed = Object.values(PROBLEMS).map(([, page]) => page.replace('.md', ''))
+  for (const link of new Set([...Object.values(MANUAL), ...listed])) {
     const [page, heading] = link.split('#')
     const text = await (await fetch(`${first.clientUrl}/ui/manual/${page}`)).text()
     matches(t, text, heading === undefined ? /<h1 id=/ : containing(`id="${heading}"`), link)

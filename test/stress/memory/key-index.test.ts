@@ -60,8 +60,8 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   const eventHistories = [eventHistoryOf(JSON.parse(await text('/quorate/journal')))]
   matches(
     t,
-    problemsOf({ members: [], eventHistories } as unknown as Picture).find(({ title }) => /refuses/.test(title)),
-    { title: 'default refuses writes', advice: /compact the history/, isCritical: true },
+    problemsOf({ members: [], eventHistories } as unknown as Picture).find(({ title }) => /refused/.test(title)),
+    { title: 'Writes are refused for lack of memory', advice: /^default: .*compact the history/, isCritical: true },
   )
   await first.server.terminate()
 

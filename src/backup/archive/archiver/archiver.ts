@@ -8,6 +8,9 @@
 //
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
+import { createHash } from 'node:crypto'
+import { resolve } from 'node:path'
+import type { ArchiverReport } from '../../../api/status/index.js'
 import type { Endpoint, Endpoints } from '../../../client/index.js'
 import { type Clock, type LabelledMetrics, type Logger, pause } from '../../../env/index.js'
 import type { ArchiveStore } from '../store.js'
@@ -55,6 +58,8 @@ const STOP_MAX_MS = 5_000
 
 export class Archiver {
   readonly #options: ArchiverOptions
+  /** Name of the archive in `quorate status`. */
+  readonly #id: string
   readonly #stopping = new AbortController()
   readonly #metrics: ArchiverMetrics
   readonly #lag: Lag
@@ -77,6 +82,7 @@ export class Archiver {
   constructor(options: ArchiverOptions) {
     const { store, clock, logger, metrics, writer, syncIntervalMs } = options
     this.#options = options
+    this.#id = archiveId(store.location)
     this.#metrics = archiverMetrics(metrics)
     this.#clockJump = new ClockJump(clock)
     this.#lag = new Lag(clock.wallMs())
@@ -138,11 +144,20 @@ export class Archiver {
 
   /** Reasons why the backup does not work now; empty if it does. */
   get problems(): string[] {
-    const { clock, syncIntervalMs } = this.#options
     const { problems } = this.#metrics.health
-    const behindMs = this.#lag.behindMs(clock.wallMs())
-    if (behindMs <= syncIntervalMs + LAG_MAX_MS) return problems
+    const behindMs = this.#lag.behindMs(this.#options.clock.wallMs())
+    if (!this.#isTooFar(behindMs)) return problems
     return [...problems, `changes of the last ${Math.round(behindMs / 1000)} s may be missing from the archive`]
+  }
+
+  #isTooFar(behindMs: number): boolean {
+    return behindMs > this.#options.syncIntervalMs + LAG_MAX_MS
+  }
+
+  #state(): ArchiverReport {
+    const behindMs = this.#lag.behindMs(this.#options.clock.wallMs())
+    const reasons = [...this.#metrics.health.reasons, ...(this.#isTooFar(behindMs) ? ['behind'] : [])]
+    return { archive: this.#id, lagMs: this.#lag.hasCaughtUp ? behindMs : undefined, reasons }
   }
 
   /** Call it when the store has got other keys. */
@@ -205,9 +220,15 @@ export class Archiver {
         position,
         newTimeline,
         signal: this.#session.signal,
+        report: () => this.#state(),
         onPosition: (reached) => {
           const { timeline: span, revisions } = reached
-          logger.info('backup: following', { endpoint: member.url, span, revision: revisions.complete })
+          logger.info('backup: following', {
+            endpoint: member.url,
+            span,
+            revision: revisions.complete,
+            archive: this.#id,
+          })
           position = this.#position = reached
           isFollowing = true
           this.#metrics.health.set('unproven_member', undefined)
@@ -312,4 +333,10 @@ export class Archiver {
       })
     }
   }
+}
+
+/** A relative path or a slash at the end names the same archive. */
+function archiveId(location: string): string {
+  const place = location.includes('://') ? location.replace(/\/+$/, '') : resolve(location)
+  return createHash('sha256').update(place).digest('hex').slice(0, 8)
 }

@@ -22,6 +22,10 @@ export class ArchiverHealth {
     return [...this.#problems.values()]
   }
 
+  get reasons(): string[] {
+    return [...this.#problems.keys()]
+  }
+
   /** An undefined `problem` ends it. */
   set(reason: Reason, problem: string | undefined): void {
     if (problem === undefined) this.#problems.delete(reason)

@@ -8,19 +8,25 @@ export class Lag {
   /** Reported revisions that the archive has not reached, with the times of the requests. */
   #ahead: { readonly revision: number; readonly askedMs: number }[] = []
   /** Latest time at which the archive is known to have been complete. */
-  #caughtUpMs: number
+  #caughtUpMs: number | undefined
+  readonly #startMs: number
 
   constructor(nowMs: number) {
-    this.#caughtUpMs = nowMs
+    this.#startMs = nowMs
   }
 
   get revisions(): number {
     return Math.max(0, this.#head - this.#durable)
   }
 
+  /** False while `behindMs` counts only from the start of this run. */
+  get hasCaughtUp(): boolean {
+    return this.#caughtUpMs !== undefined
+  }
+
   /** Upper bound of the changes that would be lost with the cluster now, in milliseconds. */
   behindMs(nowMs: number): number {
-    return Math.max(0, nowMs - this.#caughtUpMs)
+    return Math.max(0, nowMs - (this.#caughtUpMs ?? this.#startMs))
   }
 
   /** Starts over with another history. */

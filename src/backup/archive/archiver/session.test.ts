@@ -43,6 +43,7 @@ const scene = async (t: Test) => {
     position: undefined,
     newTimeline: () => 't',
     onPosition: nothing,
+    report: () => ({ archive: '00000000', lagMs: 0, reasons: [] }),
     onMembers: nothing,
     onAuth: nothing,
   }).run()

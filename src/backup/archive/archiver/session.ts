@@ -1,6 +1,7 @@
 // Follows a cluster through one member until the connection ends.
 
 import { setMaxListeners } from 'node:events'
+import { type ArchiverReport, REPORT_HEADER, reportText } from '../../../api/status/index.js'
 import { hexId, NO_LEASE } from '../../../base/index.js'
 import { type Endpoint, hasCode } from '../../../client/index.js'
 import { type Clock, pause } from '../../../env/index.js'
@@ -56,6 +57,8 @@ export interface SessionOptions {
   readonly position: ArchivePosition | undefined
   readonly newTimeline: () => string
   readonly signal: AbortSignal
+  /** Returns the state of the backup, for the member. */
+  report(): ArchiverReport
   /** Called when the watch runs. */
   onPosition(position: ArchivePosition): void
   /** Called with the client URLs of the voting members. */
@@ -245,12 +248,15 @@ export class ArchiverSession {
   }
 
   async #askMembers(): Promise<void> {
-    const { member, clock, onMembers } = this.#options
+    const { member, clock, report, onMembers } = this.#options
     const request = new etcdserverpb.MemberListRequest()
     const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     while (!this.#ended.signal.aborted) {
       const { members } = await this.#behindEvents(() =>
-        member.unary(ClusterService, ClusterService.methods.memberList, request, call),
+        member.unary(ClusterService, ClusterService.methods.memberList, request, {
+          ...call,
+          headers: { [REPORT_HEADER]: reportText(report()) },
+        }),
       )
       // Learners do not serve the requests that are needed here.
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)

@@ -1,7 +1,7 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
-import type { MemberProblem } from '../../../api/status/index.js'
+import { type Findings, findingsIn } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
@@ -12,10 +12,11 @@ export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
 export type ReportedMember = NonNullable<LinksBody['members']>[number]
-/** Older releases report no `build`, `members`, `hasLeader` and `problems`. */
+/** Older releases report no `build`, `members`, `hasLeader` and `peerUrls`. */
 export type MemberPage = EventHistoryBody &
   LinksBody &
-  CertificatesBody & { readonly build?: Build; readonly problems?: readonly MemberProblem[] }
+  CertificatesBody &
+  Findings & { readonly build?: Build; readonly peerUrls?: readonly string[] }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
@@ -81,7 +82,7 @@ const jsonOf = (text: string): unknown => {
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
-  const { certificates, unreadableCrls, leaderPriority, originMismatches, problems } = recordOf(value)
+  const { certificates, unreadableCrls, leaderPriority, originMismatches, peerUrls } = recordOf(value)
   return {
     name: stringIn(name),
     id: stringIn(id),
@@ -116,14 +117,8 @@ export const pageOf = (value: unknown): MemberPage => {
         error: stringIn(error),
       })),
     }),
-    ...(Array.isArray(problems) && {
-      problems: listOf(problems).map(({ name, title, text, manual }) => ({
-        name: stringIn(name),
-        title: stringIn(title),
-        text: stringIn(text),
-        manual: stringIn(manual),
-      })),
-    }),
+    ...findingsIn(value, plainText),
+    ...(Array.isArray(peerUrls) && { peerUrls: stringsIn(peerUrls) }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),
     ...(typeof leaderPriority === 'number' && { leaderPriority }),

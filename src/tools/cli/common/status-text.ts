@@ -1,13 +1,20 @@
 // Text of `quorate status` for a terminal of any width.
 
-import { type MemberProblem, bytesText, clusterProblems, durationText, versionText } from '../../../api/status/index.js'
+import {
+  type Findings,
+  backupLines,
+  bytesText,
+  clusterProblems,
+  durationText,
+  versionText,
+} from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { CertificateEnd, CertificatesBody } from '../../../server/index.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
 import type { BrokenLink, LostQuorum, StopVerdict } from './status-links.js'
 
 /** State of a member, also as printed by `-w json`. Fields that the member does not report are left out. */
-export interface MemberState extends Partial<StopVerdict> {
+export interface MemberState extends Partial<StopVerdict>, Findings {
   /** Member ID in hex; empty for a server that belongs to no cluster yet. */
   readonly id: string
   readonly name: string
@@ -36,8 +43,6 @@ export interface MemberState extends Partial<StopVerdict> {
   /** Certificates and CAs in use. */
   readonly certificates?: readonly CertificateEnd[]
   readonly unreadableCrls?: CertificatesBody['unreadableCrls']
-  /** Problems that need an operator, although the member may be healthy now. */
-  readonly problems?: readonly MemberProblem[]
   readonly waits: readonly HistoryWait[]
   readonly steps: readonly HistoryStep[]
 }
@@ -97,6 +102,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   )
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
+  if (state.clusterId !== '' || members.some(({ backup }) => backup)) section('Backup', lines(backupLines(members)))
   section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) =>
     member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })),

@@ -1,0 +1,28 @@
+// The report that an archiver adds to each of its MemberList calls. etcd and older releases ignore it. Members show it
+// without a login, so it holds no path and no error text; and it has ages, since clocks differ.
+//
+//   quorate-backup: archive=1f2e3d4c lag-ms=1200 reasons=log_failed,behind
+
+export const REPORT_HEADER = 'quorate-backup'
+
+export interface ArchiverReport {
+  /** Hash of the archive's location: eight hexadecimal digits. */
+  readonly archive: string
+  /** Time since the archive was last complete; undefined until this run of the archiver has caught up. */
+  readonly lagMs: number | undefined
+  /** Codes of what does not work: `behind`, or a `reason` of quorate_backup_failing. */
+  readonly reasons: readonly string[]
+}
+
+/** Later releases may append fields. */
+const REPORT = /^archive=([0-9a-f]{8}) lag-ms=(\d{0,15}) reasons=([a-z_,]{0,128})(?: |$)/
+
+export const reportText = ({ archive, lagMs, reasons }: ArchiverReport): string =>
+  `archive=${archive} lag-ms=${lagMs === undefined ? '' : Math.round(lagMs)} reasons=${reasons.join()}`
+
+/** Returns undefined for a malformed text. */
+export function parseReport(text: string): ArchiverReport | undefined {
+  const [, archive, lag, reasons = ''] = REPORT.exec(text) ?? []
+  if (archive === undefined) return undefined
+  return { archive, lagMs: lag === '' ? undefined : Number(lag), reasons: reasons.split(',').filter(Boolean) }
+}

@@ -1,0 +1,76 @@
+import t from 'tap'
+import { seededRandom } from '#support/base.js'
+import { parseReport, reportText } from './archiver-report.js'
+import { memberProblem, problemsFrom } from './problems.js'
+import { backupLines, clusterProblems, findingsIn } from './summary.js'
+
+t.test('finds problems in the facts that older members report', async (t) => {
+  for (const [facts, names] of [
+    [{ sizeBytes: 79, quotaBytes: 100 }, []],
+    [{ sizeBytes: 80, quotaBytes: 100 }, ['quota-low']],
+    [{ sizeBytes: 80, quotaBytes: -1 }, []],
+    [{ waits: [{ task: 'accept writes', why: 'the alarm NOSPACE is active' }] }, ['no-space']],
+    [{ waits: [{ task: 'accept writes', why: 'no memory for new keys' }] }, ['no-memory']],
+    [{ waits: [{ task: 'become a voter', why: '' }] }, []],
+    [{ unreadableCrls: [{ file: 'crl', error: 'ENOENT' }] }, ['crl-unreadable']],
+  ] as const) {
+    t.same(
+      problemsFrom(facts, 0).map(({ name }) => name),
+      names,
+    )
+  }
+})
+
+t.test('shows a problem once, and believes the newest report of the backup', async (t) => {
+  const [disk, silent] = [memberProblem('disk-low', 'full'), memberProblem('backup-silent', 'silent')]
+  const backup = (age: number) => ({ archives: [{ id: 'x', reportAgeSeconds: age, lagSeconds: age, reasons: [] }] })
+  const members = [
+    { name: 'etcd' },
+    { name: 'a', problems: [disk, silent], backup: { ...backup(400), snapshotAgeSeconds: 7200 } },
+    { name: 'b', problems: [disk, silent], backup: backup(400) },
+    { name: 'c', problems: [], backup: backup(3) },
+  ]
+  const textsOf = (count: number) => clusterProblems(members.slice(0, count)).flatMap(({ texts }) => texts)
+  t.same([textsOf(3), textsOf(4)], [['a, b: full', 'silent'], ['a, b: full']])
+  t.same(backupLines(members), [
+    'archive x has all changes until 3 s ago',
+    'a client was last sent a whole snapshot 2 h ago',
+  ])
+  t.same(backupLines([]), ['no archiver or snapshot has been reported'])
+})
+
+t.test('a damaged report is ignored, or is short and plain', async (t) => {
+  const random = seededRandom()
+  const report = { archive: '0123abcd', lagMs: 12, reasons: ['log_failed', 'behind'] }
+  const text = reportText(report)
+  t.same(parseReport(`${text} later=field`), report)
+  const taken = Array.from({ length: 5000 }, () => {
+    const pos = random.below(text.length + 1)
+    const piece = random.pick([...'9a,_ =-.</\n\x1b']).repeat(random.pick([0, 1, 20, 400]))
+    return parseReport(text.slice(0, pos) + piece + text.slice(pos + random.below(3))) ?? []
+  }).flat()
+  t.ok(taken.length > 0)
+  t.same(
+    taken.map(reportText).filter((again) => !/^[\w =,-]{1,200}$/.test(again) || !parseReport(again)),
+    [],
+  )
+})
+
+t.test('any JSON can be shown as a journal, and each text is cleaned', async (t) => {
+  const random = seededRandom()
+  const archives = [{ id: '\x1b', reportAgeSeconds: 1, lagSeconds: 1, reasons: ['\x1b'] }]
+  const page = JSON.stringify({
+    problems: [memberProblem('disk-low', '\x1b')],
+    backup: { archives, snapshotAgeSeconds: 1 },
+  })
+  const damage = (_key: string, value: unknown): unknown =>
+    random.chance(10) ? random.pick<unknown>([null, undefined, -1, '\x1b', [], [null], { toString: 1 }]) : value
+  const shown = Array.from({ length: 2000 }, () => {
+    const members = [{ name: 'a', ...findingsIn(JSON.parse(page, damage), (text) => text.replace('\x1b', '?')) }]
+    return JSON.stringify([members, clusterProblems(members), backupLines(members)])
+  })
+  t.same(
+    shown.filter((text) => /u001b|undefined|NaN/.test(text)),
+    [],
+  )
+})

@@ -1,0 +1,221 @@
+// Keeps what a member has heard of the cluster's backups, in memory only, and judges it.
+//
+// An archiver reports to the one member that it follows. Members that know anything exchange it with all others.
+// Otherwise the member that an archiver has left would warn for ever, and a rolling restart would forget a dead one.
+// A cluster without backups has no timer and no queries for this.
+
+import type { BackupListener } from '../api/grpc/index.js'
+import {
+  type ArchiverReport,
+  type BackupState,
+  type MemberProblem,
+  durationText,
+  memberProblem,
+  parseReport,
+  reportText,
+} from '../api/status/index.js'
+import type { MemberId } from '../base/index.js'
+import { type Clock, Code, PeerUnavailable, type Timer } from '../env/index.js'
+import { messageOf, quoratepeer } from '../proto/index.js'
+
+const MINUTE_MS = 60_000
+const DAY_MS = 24 * 60 * MINUTE_MS
+const EXCHANGE_MS = 5000
+/** Maximum of archives; the one with the oldest report is dropped. */
+const ARCHIVES_MAX = 8
+/** A healthy report outranks later ones that are not for this long: of two archivers, the healthy one counts. */
+const HEALTHY_LEAD_MS = 30_000
+const SILENT_MS = 5 * MINUTE_MS
+/** Time for an archiver to repeat what has failed, as when its member restarts. */
+const RETRY_MS = 30_000
+/** Time for an archiver that starts to catch up, and to store or verify a snapshot. */
+const START_MS = 10 * MINUTE_MS
+/** A silent archive is forgotten after this time: sooner if another one has reported that much later. */
+const FORGET_MS = { alone: 30 * DAY_MS, succeeded: DAY_MS }
+
+const FAILURES: ReadonlyMap<string, string> = new Map([
+  ['no_snapshot', 'has no usable full snapshot'],
+  ['snapshot_failed', 'cannot store a full snapshot'],
+  ['log_failed', 'cannot store changes'],
+])
+
+interface BackupReportsParts {
+  readonly clock: Clock
+  readonly hasLeader: () => boolean
+  /** Returns the other members. */
+  readonly peers: () => readonly { readonly id: MemberId; readonly isLearner: boolean }[]
+  /** @throws PeerUnavailable */
+  readonly ask: (id: MemberId, news: quoratepeer.BackupNews) => Promise<quoratepeer.BackupNews>
+}
+
+/** `BackupNews` in proto/quoratepeer describes the fields of these two. */
+interface Heard {
+  readonly stamp: number
+  /** Time on this member's monotonic clock. */
+  readonly atMs: number
+}
+
+interface HeardReport extends Heard, ArchiverReport {
+  readonly troubledMs: number
+  silentMs: number
+}
+
+export class BackupReports implements BackupListener {
+  readonly #parts: BackupReportsParts
+  /** One report for each archive, the newest first. */
+  #reports: HeardReport[] = []
+  #snapshot: Heard | undefined
+  readonly #asked = new Set<MemberId>()
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(parts: BackupReportsParts) {
+    this.#parts = parts
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  onReport(text: string): void {
+    const report = parseReport(text)
+    if (report === undefined) return
+    const now = this.#now()
+    // The member keeps this time, because an archiver that crashes in a loop would begin it anew.
+    const last = this.#reports.find(({ archive }) => archive === report.archive)
+    const isLasting = last !== undefined && !isHealthy(last) && !isHealthy(report)
+    this.#keep({ ...report, ...now, silentMs: 0, troubledMs: isLasting ? last.troubledMs + now.atMs - last.atMs : 0 })
+  }
+
+  onSnapshotSent(): void {
+    this.#snapshot = this.#now()
+    this.#start()
+  }
+
+  exchange(news: quoratepeer.BackupNews): quoratepeer.BackupNews {
+    this.#learn(news)
+    return this.#news()
+  }
+
+  get state(): BackupState {
+    const seconds = (ms: number): number => Math.floor(ms / 1000)
+    const archives = this.#reports.map((report) => ({
+      id: report.archive,
+      reportAgeSeconds: seconds(this.#ageMs(report)),
+      ...(report.lagMs !== undefined && { lagSeconds: seconds(this.#ageMs(report) + report.lagMs) }),
+      reasons: report.reasons,
+    }))
+    archives.sort((a, b) => (a.id < b.id ? -1 : 1))
+    return { archives, ...(this.#snapshot && { snapshotAgeSeconds: seconds(this.#ageMs(this.#snapshot)) }) }
+  }
+
+  get problems(): MemberProblem[] {
+    return this.#reports.flatMap((report) => problemOf(report, this.#ageMs(report)) ?? [])
+  }
+
+  #now(): Heard {
+    const { clock } = this.#parts
+    return { stamp: Math.floor(clock.wallMs()), atMs: clock.monotonicMs() }
+  }
+
+  #ageMs({ atMs }: Heard): number {
+    return Math.round(this.#parts.clock.monotonicMs() - atMs)
+  }
+
+  #keep(report: HeardReport): void {
+    const last = this.#reports.find(({ archive }) => archive === report.archive)
+    if (last !== undefined && rankOf(report) < rankOf(last)) return
+    this.#reports = [report, ...this.#reports.filter((other) => other !== last)].sort((a, b) => b.atMs - a.atMs)
+    this.#forget()
+    this.#start()
+  }
+
+  #forget(): void {
+    this.#reports = this.#reports.filter(
+      (report, i, [newest]) =>
+        i < ARCHIVES_MAX && this.#ageMs(report) < FORGET_MS.alone && newest!.atMs - report.atMs < FORGET_MS.succeeded,
+    )
+  }
+
+  #learn({ archives, snapshotStamp, snapshotAgeMs }: quoratepeer.BackupNews): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    for (const { report: text, stamp, ageMs, silentMs, troubledMs } of archives.slice(0, ARCHIVES_MAX)) {
+      const report = parseReport(text)
+      if (report === undefined) continue
+      const isKnown = this.#reports.some((own) => own.archive === report.archive && own.stamp === stamp)
+      if (!isKnown) this.#keep({ ...report, stamp, atMs: nowMs - ageMs, silentMs, troubledMs })
+    }
+    const { stamp, atMs = -Infinity } = this.#snapshot ?? {}
+    if (snapshotStamp === 0 || snapshotStamp === stamp || nowMs - snapshotAgeMs < atMs) return
+    this.#snapshot = { stamp: snapshotStamp, atMs: nowMs - snapshotAgeMs }
+    this.#start()
+  }
+
+  #news(): quoratepeer.BackupNews {
+    const archives = this.#reports.map((report) =>
+      messageOf(quoratepeer.ArchiveNews, {
+        report: reportText(report),
+        stamp: report.stamp,
+        ageMs: this.#ageMs(report),
+        silentMs: report.silentMs,
+        troubledMs: Math.round(report.troubledMs),
+      }),
+    )
+    const snapshot = this.#snapshot && {
+      snapshotStamp: this.#snapshot.stamp,
+      snapshotAgeMs: this.#ageMs(this.#snapshot),
+    }
+    return messageOf(quoratepeer.BackupNews, { archives, ...snapshot })
+  }
+
+  #start(): void {
+    if (!this.#isClosed) this.#timer ??= this.#parts.clock.every(EXCHANGE_MS, () => this.#tick())
+  }
+
+  #tick(): void {
+    this.#forget()
+    // An archiver cannot report without a leader, nor to a process that is suspended.
+    if (this.#parts.hasLeader()) for (const report of this.#reports) report.silentMs += EXCHANGE_MS
+    for (const { id, isLearner } of this.#parts.peers()) if (!this.#asked.has(id)) void this.#ask(id, isLearner)
+  }
+
+  /** Never rejects: the next tick asks again. */
+  async #ask(id: MemberId, isLearner: boolean): Promise<void> {
+    this.#asked.add(id)
+    try {
+      this.#learn(await this.#parts.ask(id, this.#news()))
+    } catch (error) {
+      // The archiver may follow this voter, which runs etcd or an older release. So silence proves nothing.
+      const mayHide = !isLearner && error instanceof PeerUnavailable && error.code === Code.unimplemented
+      if (mayHide) for (const report of this.#reports) report.silentMs = 0
+    } finally {
+      this.#asked.delete(id)
+    }
+  }
+}
+
+const isHealthy = ({ lagMs, reasons }: ArchiverReport): boolean => lagMs !== undefined && reasons.length === 0
+
+const rankOf = (report: HeardReport): number => report.atMs + (isHealthy(report) ? HEALTHY_LEAD_MS : 0)
+
+function problemOf(
+  { archive, lagMs, reasons, silentMs, troubledMs }: HeardReport,
+  ageMs: number,
+): MemberProblem | undefined {
+  const who = `the archiver of archive ${archive}`
+  if (silentMs >= SILENT_MS)
+    return memberProblem(
+      'backup-silent',
+      `${who} has not reported for ${durationText(ageMs)}; start it, or read its log`,
+    )
+  // It may have recovered unheard.
+  if (ageMs - silentMs > SILENT_MS) return undefined
+  const failures = reasons
+    .filter((reason) => reason !== 'behind' && troubledMs >= (reason === 'no_snapshot' ? START_MS : RETRY_MS))
+    .map((reason) => FAILURES.get(reason) ?? `reports ${reason}`)
+  if (failures.length > 0) return memberProblem('backup-failing', `${who} ${failures.join(' and ')}; read its log`)
+  const isBehind = reasons.includes('behind') ? troubledMs >= RETRY_MS : lagMs === undefined && troubledMs >= START_MS
+  if (!isBehind) return undefined
+  return memberProblem('backup-behind', `${who} does not keep up with the changes; check its log, disk and network`)
+}
