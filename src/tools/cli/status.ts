@@ -126,20 +126,38 @@ class Survey {
     )
     const map = new LinkMap(linked)
     const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
-    // Endpoints of no listed member: servers that wait to bootstrap or join, or do not respond.
-    const others = given.flatMap((probe, i) => {
-      const endpoint = this.#servers.endpoints[i]!
-      const isListed = members.some(
-        ({ id, clientUrls }) =>
-          id === probe.status?.header?.memberId ||
-          hexId(id) === probe.eventHistory?.id ||
-          clientUrls.some((url) => isSame(url, endpoint)),
-      )
-      return isListed ? [] : [unlistedState(endpoint, probe)]
-    })
-    const state = clusterOf([...known, ...others], probes, map)
+    const state = clusterOf(await this.#withUnlisted(known, members, given), probes, map)
     const problem = sharedIdIn(given)
     return { state: problem === undefined ? state : { ...state, healthy: false, problem }, linked }
+  }
+
+  /** Adds the endpoints of no listed member: servers that wait to bootstrap or join, or do not respond. */
+  async #withUnlisted(
+    known: readonly MemberState[],
+    members: readonly ListedMember[],
+    given: readonly Probe[],
+  ): Promise<MemberState[]> {
+    const states = [...known]
+    for (const probe of given) {
+      const { status, eventHistory: page, options } = probe
+      const endpoint = probe.urls[0]!
+      const isListed = members.some(
+        ({ id, clientUrls }) =>
+          id === status?.header?.memberId || hexId(id) === page?.id || clientUrls.some((url) => isSame(url, endpoint)),
+      )
+      if (isListed) continue
+      // A member that is being replaced has no ID, or another one. Its new entry in the list has only the peer URLs.
+      const pos = members.findIndex(
+        ({ name, peerUrls }) => name === page?.name || peerUrls.some((url) => page?.peerUrls?.includes(url)),
+      )
+      const [own, listed] = [unlistedState(endpoint, probe), known[pos]]
+      if (listed === undefined || states[pos] !== listed) states.push(own)
+      else if (listed.health === 'down' || listed.health === 'new')
+        states[pos] = { ...listed, ...own, id: listed.id, role: listed.role }
+      // It may have joined since it was asked. Otherwise it is a second server.
+      else if ((await eventHistoryAt(endpoint, options.tls, this.#timeoutMs))?.id !== listed.id) states.push(own)
+    }
+    return states
   }
 
   async #withNewLinks(probe: Probe): Promise<Probe> {

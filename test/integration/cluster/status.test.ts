@@ -198,3 +198,29 @@ t.test('servers that were first started alone are no cluster, although their IDs
   matches(t, await status(0, 1), { code: 1, stderr: /m1 and m2 have the same member ID/ })
   matches(t, await status(0, 0), { code: 0 })
 })
+
+t.test('a member that is being replaced has one row', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1 })
+  const m1 = cluster.members[0]!
+  const m2 = await cluster.add(m1, [m1], true)
+  /** The first responses of a server that has no ID yet. The last one is repeated. */
+  let pages: object[] = []
+  const server = createServer((_request, response) =>
+    response.end(JSON.stringify(pages.length > 1 ? pages.shift() : pages[0])),
+  )
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => void server.close().closeAllConnections())
+  const endpoints = `--endpoints=${m1.endpoint},127.0.0.1:${(server.address() as AddressInfo).port}`
+  const rowsWith = async (...responses: object[]): Promise<string[]> => {
+    pages = responses
+    const { stdout } = await quorateCommand(workbench, [...STATUS, endpoints, '-w', 'json'])
+    const { members } = JSON.parse(stdout) as { members: Record<'name' | 'health', string>[] }
+    return members.map(({ name, health }) => `${name} ${health}`).sort()
+  }
+  t.same(await rowsWith({ name: 'm2', peerUrls: [m2.peerUrl] }), ['m1 ok', 'm2 waiting'])
+  const joined = (await (await fetch(`${m1.clientUrl}/quorate/journal`)).json()) as object
+  matches(t, joined, { peerUrls: [m1.peerUrl] })
+  t.same(await rowsWith({ name: 'm1' }, joined), [' new', 'm1 ok'], 'it joins while the command runs')
+  t.same(await rowsWith({ name: 'm1' }), [' new', 'm1 ok', 'm1 waiting'], 'a second server with the same name')
+})
