@@ -35,6 +35,7 @@ export class ServicePort {
   readonly listeners: readonly Listener[]
   #grpc: GrpcServer | undefined
   #http: HttpServer | undefined
+  #httpListener: RequestListener | undefined
   #closing: Promise<void> | undefined
 
   constructor(options: ServicePortOptions) {
@@ -57,6 +58,11 @@ export class ServicePort {
     )
   }
 
+  /** Handler of HTTP in the last call of `serve`. */
+  get httpListener(): RequestListener | undefined {
+    return this.#httpListener
+  }
+
   /**
    * Binds all addresses; from now on clients can connect and wait. When one fails, those already bound are closed
    * again.
@@ -73,19 +79,24 @@ export class ServicePort {
   /**
    * Starts serving clients. Takes ownership of `grpc`. Without a handler, connections of that protocol are closed
    * without a response; with `later`, those of gRPC wait for the next call. Called again, replaces the handlers; open
-   * connections end with their request.
+   * connections end with their request, except those of an unchanged `http`.
    */
   serve(handlers: { grpc?: GrpcServer | 'later' | undefined; http?: RequestListener | undefined }): void {
-    for (const before of [this.#grpc, this.#http]) void before?.close(REPLACED_GRACE_MS)
+    void this.#grpc?.close(REPLACED_GRACE_MS)
     this.#grpc = handlers.grpc === 'later' ? undefined : handlers.grpc
-    const { http } = handlers
+    if (handlers.http !== this.#httpListener) this.#replaceHttp(handlers.http)
+    for (const listener of this.listeners)
+      listener.serve({ grpc: handlers.grpc === 'later' ? 'later' : this.#grpc, http: this.#http })
+  }
+
+  #replaceHttp(http: RequestListener | undefined): void {
+    void this.#http?.close(REPLACED_GRACE_MS)
+    this.#httpListener = http
     const { clock, idle, endpoint } = this.#options
     const headerTimeoutMs = this.#headerTimeoutMs
     // As in etcd, only the peer port closes connections for being idle.
     const idleTimeoutMs = endpoint === 'peer' ? headerTimeoutMs : undefined
     this.#http = http && new HttpServer({ listener: http, clock, headerTimeoutMs, idle, idleTimeoutMs })
-    for (const listener of this.listeners)
-      listener.serve({ grpc: handlers.grpc === 'later' ? 'later' : this.#grpc, http: this.#http })
   }
 
   /** Refuses new connections, lets calls finish for at most `graceMs`, then closes the rest. Idempotent. */

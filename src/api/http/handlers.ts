@@ -106,11 +106,22 @@ export const createClientHandler = (deps: ClientHttpDeps): Respond => {
 /** Creates the listener for `--listen-metrics-urls`: monitoring only, open to every host and origin. */
 export const createMetricsHandler = (deps: MonitoringDeps): Respond => route(monitoringPaths(deps), notFound)
 
-/** Creates the listener for the client port of a member that does not serve yet: monitoring, and 503 for the rest. */
-export const createWaitingHandler = (deps: MonitoringDeps, access: AccessOptions): Respond =>
+/**
+ * Creates the listener for the client port of a member that does not serve yet. It serves monitoring. Of the other
+ * requests, `hold` gets all, or only the calls of the gateway; the rest gets 503.
+ */
+export const createWaitingHandler = (
+  deps: MonitoringDeps,
+  access: AccessOptions,
+  hold: Respond,
+  held: 'all' | 'calls',
+): Respond =>
   withAccess(
     access,
-    route(monitoringPaths(deps), (_request, response) => sendError(response, 503, 'the member is starting')),
+    route(monitoringPaths(deps), (request, response) => {
+      if (held === 'all' || /^\/v3(?:beta)?\//.test(targetOf(request)?.path ?? '')) hold(request, response)
+      else sendError(response, 503, 'the member is starting')
+    }),
   )
 
 const monitoringPaths = (deps: MonitoringDeps): Map<string, Respond> => {

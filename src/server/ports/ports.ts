@@ -16,6 +16,7 @@ import {
 } from '../../net/index.js'
 import type { CertificateExpiry } from './certificate-expiry.js'
 import { refusalCounter } from '../client-room.js'
+import { ClientPages } from './client-pages.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from '../environment.js'
 import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
@@ -31,6 +32,8 @@ export interface Ports {
   readonly client: ServicePort
   /** Listeners of `--listen-client-http-urls`. Without any, HTTP shares `client` with gRPC. */
   readonly http: ServicePort
+  /** Listener for HTTP on `http` or `client`. */
+  readonly pages: ClientPages
   readonly metrics: ServicePort
   /** TLS for connections to other members. */
   readonly dial: PeerDialTls
@@ -89,6 +92,8 @@ export async function openPorts(
     client: await bind('client', config.listenClientUrls, clientTls.listen),
     http: await bind('client', config.flags['listen-client-http-urls'], clientTls.listen),
     metrics: await bind('metrics', config.flags['listen-metrics-urls'], clientTls.metrics),
+    // Last, so that it closes before the ports wait for their requests.
+    pages: resources.use(new ClientPages()),
     dial: peerTls.dial,
   }
 }
@@ -100,6 +105,7 @@ export function serveHttp(
   config: ServerConfig,
   env: ServerEnvironment,
 ): void {
+  if (port.httpListener === http) return
   const secure = port.listeners.some(({ spec }) => spec.secure)
   const nobody = new Invoker({ services: [], clock: env.clock })
   port.serve({ http, grpc: secure ? createGrpcServer({ ...grpcOptions(nobody, config, env), http }) : undefined })

@@ -88,7 +88,9 @@ export function serveWhileWaiting(
   config: ServerConfig,
   { env, ports, monitoring }: Pick<StartContext, 'env' | 'ports' | 'monitoring'>,
 ): void {
-  const http = createWaitingHandler(monitoring, accessTo(config, env.logger))
+  const { hold, respond: http } = ports.pages
+  const held = findsCluster(config) ? 'calls' : 'all'
+  ports.pages.use(createWaitingHandler(monitoring, accessTo(config, env.logger), hold, held))
   ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
   serveHttp(ports.http, http, config, env)
 }

@@ -54,7 +54,7 @@ export async function serveClients(
   })
   // Leadership is transferred first: the clients of other members must not wait for this member's clients.
   resources.defer(() => member.handOver())
-  const http = ports.http.listeners.length > 0 ? undefined : pages
+  const http = ports.http.listeners.length > 0 ? undefined : ports.pages.respond
   const grpc = createGrpcServer({
     ...grpcOptions(invoker, config, env),
     http,
@@ -64,8 +64,9 @@ export async function serveClients(
     onFlood: refusalCounter(env, 'flood', 'connections'),
   })
   meterClients(env.memory, grpc, gateway)
+  ports.pages.use(pages)
   ports.client.serve({ grpc, http })
-  serveHttp(ports.http, pages, config, env)
+  serveHttp(ports.http, ports.pages.respond, config, env)
   return channel
 }
 
