@@ -1,7 +1,7 @@
 // Clients of a chaos run: each sends one call at a time, on a few shared keys, with unique values.
 import type { SeededRandom } from '#support/base.js'
 import type { ClusterMember } from '../../support/cluster.js'
-import { GrpcClient } from '../../support/grpc-client.js'
+import type { GrpcClient } from '../../support/grpc-client.js'
 import { delay } from '../../support/wait.js'
 import type { Request } from './history.js'
 import type { Recorder } from './recorder.js'
@@ -112,7 +112,7 @@ class LoadClient {
     if (this.#client === undefined || member !== this.#member) {
       this.#client?.close()
       this.#member = member
-      this.#client = new GrpcClient(member.endpoint)
+      this.#client = member.dial()
     }
     return { member, client: this.#client }
   }
