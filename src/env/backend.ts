@@ -95,7 +95,7 @@ export interface Backend extends RowSource {
    * their memory may be reused. After a failed write every later one fails.
    */
   write(rows: readonly BackendRow[]): Promise<void>
-  /** Makes all completed writes final: no repair of a corrupt end returns to a state before them. */
+  /** Makes all completed writes final: no repair of a corrupt or missing end returns to a state before them. */
   sync(): Promise<void>
   /**
    * Returns the space of deleted rows to the file system without blocking reads or writes. Afterwards no file holds a

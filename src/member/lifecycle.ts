@@ -158,9 +158,18 @@ export class Lifecycle {
     await spaceClosed
     await this.#purging
     // A failed committer has reported its error, and nothing more can be saved.
-    await committer.commit().catch(() => undefined)
+    await committer.commit().then(
+      () => this.#syncBackend(),
+      () => undefined,
+    )
     await committer.close()
     await this.#parts.started.log.close()
+  }
+
+  /** A failure loses nothing: the log still has all entries since the last sync. */
+  #syncBackend(): Promise<void> {
+    const { backend, logger } = this.#parts
+    return backend.sync().catch((error: unknown) => logger.warn('failed to sync the store', { error }))
   }
 
   /** Whether `close` was called or has to be called. */

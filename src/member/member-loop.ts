@@ -320,6 +320,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       self: started.memberId,
       logger,
       committer,
+      backend,
       storedLog,
       describe,
       onFatal,

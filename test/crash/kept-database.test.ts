@@ -39,6 +39,19 @@ for (const [ms, interval] of [
   })
 }
 
+t.test('a refresh releases no log that a store without its journal needs', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  await member.write(20)
+  await member.wait(INTERVAL_MS)
+  await member.database.log.purge(1, 1)
+  await disk.fs.remove(DATABASE)
+  await disk.fs.syncDirectory(PLACES.snapDir)
+  await disk.crash()
+  disk.directories.loseJournals()
+  t.equal((await KeepingMember.start(disk)).applied.index, 23)
+})
+
 t.test('a restart reads the log from its checkpoint, and keeps what etcd needs', async (t) => {
   const disk = new Disk(1)
   const first = await started(disk)

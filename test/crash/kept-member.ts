@@ -187,6 +187,7 @@ export class KeepingMember {
   async snapshotLog(): Promise<void> {
     const { log } = this.database
     const { index } = this.applied
+    await this.#backend.sync()
     await log.saveSnapshot(snapshotAt(index))
     await log.release(index)
     await log.purge(1, 1)

@@ -87,6 +87,7 @@ class Machine {
   crash(seed: number, crashAt: number | undefined): void {
     const random = seededRandom(seed)
     this.#stores.crash({ clock: quickClock(), random })
+    if (random.below(2) === 0) this.#stores.loseJournals()
     this.fs.crash({ random, ...(crashAt !== undefined && { crashAt }) })
   }
 
@@ -98,7 +99,9 @@ class Machine {
       [1, 2, 3, 4, 5, 6].map((at) => entry(at, 1)),
     )
     await wal.close()
-    await (await this.directories.open('store')).write(rowsAt(OLD))
+    const backend = await this.directories.open('store')
+    await backend.write(rowsAt(OLD))
+    await backend.sync()
   }
 
   get parts() {

@@ -20,7 +20,8 @@ export interface SimBackendOptions {
 export class SimBackend implements Backend {
   /** Number of durable batches. */
   batches = 0
-  readonly #rows = new Map<string, SimRow>()
+  #rows = new Map<string, SimRow>()
+  #synced = new Map<string, SimRow>()
   #options: SimBackendOptions
   #inFlight: readonly BackendRow[] | undefined
 
@@ -59,7 +60,14 @@ export class SimBackend implements Backend {
     this.#apply(rows)
   }
 
-  async sync(): Promise<void> {}
+  async sync(): Promise<void> {
+    this.#synced = new Map(this.#rows)
+  }
+
+  /** Returns to the last `sync`, as LevelDB does without its journal. */
+  loseJournal(): void {
+    this.#rows = new Map(this.#synced)
+  }
 
   async reclaim(): Promise<void> {}
 

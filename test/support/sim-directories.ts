@@ -26,6 +26,10 @@ export class SimDirectories implements BackendDirectories {
     for (const store of this.stores.values()) store.crash({ ...options, writeMsMax: 0 })
   }
 
+  loseJournals(): void {
+    for (const store of this.stores.values()) store.loseJournal()
+  }
+
   async list(): Promise<readonly StoreDirectory[]> {
     return [...this.stores.keys()].sort()
   }
@@ -34,6 +38,8 @@ export class SimDirectories implements BackendDirectories {
     await this.#operation()
     const store = this.stores.get(directory) ?? new SimBackend({ ...this.#options, writeMsMax: 0 })
     this.stores.set(directory, store)
+    // LevelDB turns its journal into a table when it opens.
+    await store.sync()
     return {
       get: (bucket, key) => store.get(bucket, key),
       scan: (bucket, lo, hi) => store.scan(bucket, lo, hi),

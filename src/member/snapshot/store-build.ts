@@ -115,6 +115,8 @@ export class StoreBuild {
     ) {
       throw new MalformedRows('the rows are not those of the snapshot')
     }
+    // No log holds these rows.
+    await backend.sync()
     await this.#directories.sync(directory)
     return { ...this.#store, restored: this.#restore }
   }

@@ -61,9 +61,11 @@ t.test('a corrupt store that the log cannot replace fails the start and is kept'
   t.same(directories.steps, ['open store', 'close store'])
 })
 
-t.test('rows without an applied index are not used', async (t) => {
-  const { parts } = await world({ store: [row] })
+t.test('rows without an applied index are set aside', async (t) => {
+  const { directories, parts } = await world({ store: [row] })
+  const calls = t.capture(directories, 'setAside', directories.setAside)
   const { backend } = await openNewest(parts)
+  t.same(calls.args(), [['store']])
   t.equal(backend.get('lease', row.key), undefined)
 })
 

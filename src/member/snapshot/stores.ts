@@ -80,7 +80,9 @@ export async function openNewest(
     else await store.backend.close()
   }
   if (!(await isRemnant(newest.backend))) return newest
-  await discard(directories, newest)
+  logger.warn('set a store without an applied index aside', { directory: newest.directory })
+  await newest.backend.close()
+  await directories.setAside(newest.directory)
   return { directory: newest.directory, backend: await directories.open(newest.directory) }
 }
 
@@ -192,6 +194,7 @@ export async function completeStore(directories: BackendDirectories, { directory
     { bucket: 'meta', key: CONSISTENT_INDEX, value: backend.get('meta', RECEIVED_INDEX)! },
     { bucket: 'meta', key: RECEIVED_INDEX, value: undefined },
   ])
+  await backend.sync()
   await directories.sync(directory)
 }
 

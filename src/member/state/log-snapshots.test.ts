@@ -32,6 +32,7 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
         return new Promise<void>((done, fail) => commits.push({ done, fail }))
       },
     },
+    backend: { sync: async () => void log.calls.push('sync') },
     describe: () => ({
       index: index(state.applied),
       term: term(3),
@@ -52,7 +53,7 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
   return { clock: new HandClock(), log, state, storedLog, commits, fatal, snapshotter, apply }
 }
 
-t.test('commits the backend, then saves the snapshot, then releases segments', async (t) => {
+t.test('commits and syncs the backend, then saves the snapshot, then releases segments', async (t) => {
   const { clock, log, commits, apply } = setup()
   apply(10)
   t.same(log.calls, [], 'more entries than the count, not as many')
@@ -61,7 +62,7 @@ t.test('commits the backend, then saves the snapshot, then releases segments', a
   t.same(log.calls, ['commit 11'])
   commits[0]!.done()
   await clock.settle()
-  t.same(log.calls, ['commit 11', 'snapshot 11', 'release 11'])
+  t.same(log.calls, ['commit 11', 'sync', 'snapshot 11', 'release 11'])
 })
 
 t.test('takes a snapshot when asked, unless nothing was applied since the last one', async (t) => {
@@ -74,9 +75,9 @@ t.test('takes a snapshot when asked, unless nothing was applied since the last o
   await clock.settle()
   commits[0]!.done()
   await taken
-  t.same(log.calls, ['commit 5', 'snapshot 5', 'release 5'])
+  t.same(log.calls, ['commit 5', 'sync', 'snapshot 5', 'release 5'])
   await snapshotter.take()
-  t.equal(log.calls.length, 3)
+  t.equal(log.calls.length, 4)
 })
 
 t.test('index, configuration and membership belong to the same state', async (t) => {
@@ -223,7 +224,7 @@ t.test('protects the entries that other members need before it releases any', as
   await clock.settle()
   commits[0]!.done()
   await clock.settle()
-  t.same(log.calls, ['commit 11', 'snapshot 11', 'keep', 'release 11'])
+  t.same(log.calls, ['commit 11', 'sync', 'snapshot 11', 'keep', 'release 11'])
 })
 
 t.test('a snapshot of another member counts as the last one, and restarts the log', async (t) => {

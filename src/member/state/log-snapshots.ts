@@ -2,7 +2,7 @@
 // and releases older segments.
 
 import { type Index, type MemberId, index as toIndex, asError, hexId } from '../../base/index.js'
-import type { LogSnapshot, LogStorage, Logger } from '../../env/index.js'
+import type { Backend, LogSnapshot, LogStorage, Logger } from '../../env/index.js'
 import { type BackendCommitter, CommitFailed } from './backend-committer.js'
 
 export interface SnapshotPolicy {
@@ -20,6 +20,7 @@ export interface SnapshotPolicy {
 export interface LogSnapshotsOptions {
   readonly self: MemberId
   readonly committer: Pick<BackendCommitter, 'commit'>
+  readonly backend: Pick<Backend, 'sync'>
   readonly log: LogStorage
   /** Returns the applied index with the configuration and membership at that index. */
   readonly describe: () => LogSnapshot
@@ -93,7 +94,7 @@ export class LogSnapshots {
   }
 
   async #snapshot(isForced: boolean): Promise<void> {
-    const { committer, describe, log, logger, policy, self, storedLog } = this.#options
+    const { backend, committer, describe, log, logger, policy, self, storedLog } = this.#options
     // Index, configuration and membership are read in one turn, so that they match. The backend may get ahead of them.
     const snapshot = describe()
     const { index } = snapshot
@@ -105,8 +106,9 @@ export class LogSnapshots {
       'local-member-snapshot-count': policy.everyEntries,
       'snapshot-forced': isForced,
     })
-    // Commit the backend first: after the snapshot record, older entries are no longer in the log.
+    // After the snapshot record, older entries are no longer in the log, so no repair of the backend may need them.
     await committer.commit()
+    await backend.sync()
     await log.saveSnapshot(snapshot)
     this.#lastIndex = toIndex(Math.max(this.#lastIndex, index))
     logger.info('saved snapshot to disk', { 'snapshot-index': index })

@@ -1,6 +1,7 @@
 // A member's data directory on a disk. docs/internals/storage.md lists its files.
 
-import { type Index, type Origin, formatMs } from '../../base/index.js'
+import { type Index, NO_INDEX, type Origin, formatMs } from '../../base/index.js'
+import { readAppliedPoint } from '../../core/apply/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
 import {
@@ -8,16 +9,19 @@ import {
   type BackendDirectories,
   type FileSystem,
   type LogProvider,
+  STORE_DIRECTORIES,
   type StoreDirectory,
+  StoreFileCorrupt,
   exponentialBuckets,
   sleep,
 } from '../../env/index.js'
-import type { DatabaseReceipt, IndexBuilder, VersionMark } from '../../member/index.js'
+import { type DatabaseReceipt, type IndexBuilder, type VersionMark, receivedPointOf } from '../../member/index.js'
 import { ReceivedDatabase, openVersionMark } from '../import/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
   BackendLocked,
   type DiskStoreOptions,
+  JournalMissing,
   SEGMENT_BYTES,
   type StoreMark,
   type StoreSurvey,
@@ -28,6 +32,7 @@ import {
   levelDirectories,
   openCatalogue,
   openDiskStore,
+  openLevelCopy,
   openWal,
   originOf,
   ownIn,
@@ -128,7 +133,7 @@ export class DiskDataDir implements DataDir {
     const survey = await surveyDirectory(this.#config, {
       fs: this.#env.fs,
       encryption: this.#encryption,
-      surveyStore: (directory) => this.#surveyStore(directory),
+      surveyStore: (directory) => this.#surveyRepairedStore(directory),
       originOf: (database) => (this.#restored ??= originOf(database, this.#options.onProgress)),
     })
     const { wal, origin } = survey
@@ -228,21 +233,49 @@ export class DiskDataDir implements DataDir {
     return backend
   }
 
-  async #surveyStore(directory: StoreDirectory): Promise<StoreSurvey | undefined> {
+  /**
+   * Gives up a missing journal only if the log replaces it. Releases up to 0.8.0 did not ensure that, and their store
+   * must stay such that the journal can be put back, or the values salvaged.
+   */
+  async #surveyRepairedStore(directory: StoreDirectory): Promise<StoreSurvey | undefined> {
+    try {
+      return await this.#surveyStore(directory)
+    } catch (error) {
+      if (!(error instanceof JournalMissing) || !(await this.logReaches(await this.#repairedIndex()))) throw error
+      return this.#surveyStore(directory, { mayLoseJournal: true })
+    }
+  }
+
+  /** Returns the highest index that a store would have after a repair. */
+  async #repairedIndex(): Promise<Index> {
+    // A container may have no other writable directory.
+    const openCatalogue = (path: string): Promise<Backend> => openLevelCopy(path, { at: `${path}/trial` })
+    let highest = NO_INDEX
+    for (const directory of STORE_DIRECTORIES) {
+      const store = await this.#surveyStore(directory, { openCatalogue }).catch((error: unknown) => {
+        if (error instanceof StoreFileCorrupt) return undefined
+        throw error
+      })
+      const point = store && (readAppliedPoint(store.meta) ?? receivedPointOf({ get: (_, key) => store.meta(key) }))
+      if (point !== undefined && point.index > highest) highest = point.index
+    }
+    return highest
+  }
+
+  async #surveyStore(directory: StoreDirectory, more?: Partial<DiskStoreOptions>): Promise<StoreSurvey | undefined> {
     const { fs } = this
     const usual = `${this.#config.memberDir}/${directory}`
     // The encrypted copy is the store once the plain one has been renamed (storage/values/sealed-store.ts).
     const isReplaced = !(await fs.exists(usual)) && (await fs.exists(`${usual}.plain`))
     const path = isReplaced ? `${usual}.sealing` : usual
     if ((await fs.list(path)).length === 0) return undefined
-    return this.#whenFree(path, () => surveyStore(path, this.#storeOptions()))
+    return this.#whenFree(path, () => surveyStore(path, this.#storeOptions(more)))
   }
 
   #storeOptions(more?: Partial<DiskStoreOptions>): DiskStoreOptions {
     const { clock, logger, memory } = this.#env
     const { space } = this
     const options: DiskStoreOptions = {
-      ...more,
       fileBytes: space.data.unitBytes,
       fs: this.fs,
       clock,
@@ -253,6 +286,7 @@ export class DiskDataDir implements DataDir {
       memoryBytes: memory.shares.leveldb,
       syncWrites: !this.#config.flags['unsafe-no-fsync'],
       onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
+      ...more,
     }
     return { ...options, openCatalogue: (directory) => space.openCatalogue(() => openCatalogue(directory, options)) }
   }

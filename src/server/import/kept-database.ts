@@ -445,6 +445,8 @@ export class KeptDatabase {
       try {
         // The member is installing a snapshot.
         if (index < this.#recorded) return
+        // The log before this state is about to be released.
+        await this.#parts.backend.sync()
         version = await versionOfRows(view)
         await this.#write(view, 'db', this.#pacer(signal, rest))
       } finally {

@@ -1,4 +1,5 @@
 export { BackendLocked, BackendNotOpened, LevelBackend, type LevelBackendOptions } from './level-backend.js'
 export { levelDirectories } from './level-directories.js'
 export { openLevelCopy } from './level-copy.js'
+export { JournalMissing } from './store-check.js'
 export { isLevelFile } from './private-files.js'

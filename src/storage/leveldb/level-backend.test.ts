@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, statSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -323,13 +323,36 @@ for (const method of ['sync', 'reclaim'] as const) {
   }
 }
 
+t.test(
+  'without its journal, sync succeeds only with a table and a new journal',
+  { skip: lacks.posixErrors },
+  async (t) => {
+    for (const blocked of ['log', 'ldb', undefined]) {
+      const path = directory()
+      const backend = await LevelBackend.open(path)
+      await backend.write([put('meta', 'k', 'v')])
+      rmSync(join(path, '000003.log'))
+      if (blocked === undefined) await backend.sync()
+      else {
+        block(path, blocked)
+        await t.rejects(backend.sync(), /cannot create a file|Is a directory/, blocked)
+      }
+      await backend.close()
+      if (blocked !== undefined) continue
+      const again = await LevelBackend.open(path)
+      t.same(await scanned(again, 'meta'), ['k=v'])
+      await again.close()
+    }
+  },
+)
+
 t.test('reclaim fails if the log becomes a table, but the tables cannot be rewritten', async (t) => {
   const path = directory()
   const backend = await LevelBackend.open(path)
   await backend.write([put('meta', 'k', 'v')])
-  // The files 4 to 7 are two new logs, and the tables of the logs before them.
+  // The files 4 to 7 are two new logs, and the tables of the logs before them. An empty log takes two more numbers.
   block(path, 'ldb', 8)
-  await t.rejects(backend.reclaim(), /000008\.ldb: (Is a directory|.*\r\n)/)
+  await t.rejects(backend.reclaim(), /000010\.ldb: (Is a directory|.*\r\n)/)
   await backend.close()
 })
 

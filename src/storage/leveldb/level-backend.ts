@@ -49,6 +49,8 @@ export interface LevelBackendOptions {
   readonly memoryBytes?: number
   /** Receives a function that returns the memory which LevelDB uses now. */
   readonly meter?: (heldBytes: () => number) => void
+  /** Opens a store whose journal is missing, with the state of its tables. The journal cannot be put back afterwards. */
+  readonly mayLoseJournal?: boolean
   /** Called when corrupt batches at the end were dropped; the store then has the state before them. */
   readonly onRepair?: (repair: Pick<StoreRepair, 'path' | 'reason'>) => void
 }
@@ -66,8 +68,8 @@ const PIECE_BYTES = 256 * 1024
 const ROW_BYTES = 1024
 /** More rows than any slice holds, so that only the byte limit applies. */
 const SLICE_ROWS_MAX = 100_000
-/** LevelDB drops a request for a new log that it happens to group with a write, so one attempt proves no failure. */
-const COMPACT_ATTEMPTS = 3
+/** Somebody may delete a new log before it is seen, so one attempt proves no failure. */
+const FLUSH_ATTEMPTS = 3
 
 // These numbers are stored: `key` is the last bucket.
 const BUCKET_BYTES = Object.fromEntries(
@@ -111,7 +113,7 @@ export class LevelBackend implements Backend {
     OPEN_HERE.add(directory)
     try {
       await mustBeFree(directory)
-      for (const repair of await checkStore(directory)) {
+      for (const repair of await checkStore(directory, options.mayLoseJournal)) {
         options.onRepair?.(repair)
         await repair.apply()
       }
@@ -210,11 +212,24 @@ export class LevelBackend implements Backend {
   }
 
   async sync(): Promise<void> {
+    for (let left = FLUSH_ATTEMPTS; left > 0; left--) if (await this.#flush()) return
+    throw new Error(
+      `${this.#path}: cannot create a file; check the free space, the permissions and the limit of open files`,
+    )
+  }
+
+  /** Turns the log into a table. LevelDB's compactRange reports no failure, so the files have to show the result. */
+  async #flush(): Promise<boolean> {
     await this.#lastWrite
-    // Compact a range after all rows: LevelDB then writes the log's rows into a table, which it syncs, and rewrites no
-    // row.
-    const isInTable = await this.#compact(AFTER_LAST_BUCKET)
-    if (!isInTable && !this.#syncWrites) throw noNewLog(this.#path)
+    const old = (await logsIn(this.#path)).at(-1)
+    // A range after all rows rewrites none. Writes wait: LevelDB drops a request that it happens to group with one.
+    this.#lastWrite = this.#lastWrite.then(() => this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET))
+    await this.#lastWrite
+    const logs = await logsIn(this.#path)
+    // LevelDB removes the old log once its table is durable. Without that proof, a write fails if the table has failed.
+    if (old === undefined || logs.includes(old)) await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
+    // If LevelDB cannot begin a new log, it continues the old one and forgets the error.
+    return (logs.at(-1) ?? 0) > (old ?? 0)
   }
 
   /**
@@ -222,30 +237,13 @@ export class LevelBackend implements Backend {
    * higher one overlaps it. So the log becomes a table first, and another one that spans all rows follows.
    */
   async reclaim(): Promise<void> {
-    await this.#lastWrite
-    if (!(await this.#compact(AFTER_LAST_BUCKET))) throw noNewLog(this.#path)
+    await this.sync()
     await this.#deleteAbsent(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
-    if (!(await this.#compact(BEFORE_FIRST_BUCKET))) throw noNewLog(this.#path)
+    await this.sync()
+    await this.#level.compactRange(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
     // Only a write tells whether the tables were rewritten.
     await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
     await this.#files.closeToOthers()
-  }
-
-  /**
-   * Turns the log into a table, and rewrites the tables from `lo` on. LevelDB's compactRange reports no failure, but
-   * the old log is removed only once its table is durable, and the next write fails with the error of a table.
-   * Resolves with false if LevelDB could not begin a new log: it then continues the old one, and forgets the error.
-   */
-  async #compact(lo: Uint8Array): Promise<boolean> {
-    const old = (await logsIn(this.#path)).at(-1)!
-    for (let left = COMPACT_ATTEMPTS; left > 0; left--) {
-      await this.#level.compactRange(lo, AFTER_LAST_BUCKET)
-      const logs = await logsIn(this.#path)
-      if (!logs.includes(old)) return true
-      await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
-      if (logs.at(-1) !== old) return true
-    }
-    return false
   }
 
   /** Writes a batch that changes no row. */
@@ -273,9 +271,6 @@ const logsIn = async (path: string): Promise<number[]> =>
     .filter((entry) => entry.isFile() && /^\d+\.log$/.test(entry.name))
     .map(({ name }) => Number.parseInt(name, 10))
     .sort((a, b) => a - b)
-
-const noNewLog = (path: string): Error =>
-  new Error(`${path}: cannot create a file; check the free space, the permissions and the limit of open files`)
 
 /**
  * Throws LevelDB's error when another process has the store open: its files change while they are read, and must not be

@@ -1,7 +1,7 @@
 // Reads a LevelDB without changing it. LevelDB rewrites its log and its manifest when it opens a directory, so it gets
 // a temporary one with copies of those, and links to the tables, which it never changes.
 
-import { mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Backend } from '../../env/index.js'
@@ -10,21 +10,29 @@ import { LevelBackend } from './level-backend.js'
 const TABLE = /^\d+\.(?:ldb|sst)$/
 const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
 
+interface CopyOptions {
+  /** Directory for the copy, which is emptied first. Default: a new one among the system's temporary files. */
+  readonly at?: string
+  /** Default true. */
+  readonly mayLoseJournal?: boolean
+}
+
 /**
  * Closing the result removes the copy.
  * @throws BackendNotOpened, StoreFileCorrupt
  */
-export async function openLevelCopy(path: string): Promise<Backend> {
-  const copy = await mkdtemp(join(tmpdir(), 'quorate-'))
+export async function openLevelCopy(path: string, { at, mayLoseJournal = true }: CopyOptions = {}): Promise<Backend> {
+  const copy = at ?? (await mkdtemp(join(tmpdir(), 'quorate-')))
   const remove = (): Promise<void> => rm(copy, { recursive: true, force: true })
   try {
+    if (at !== undefined) await remove().then(() => mkdir(at, 0o700))
     for (const name of await readdir(path)) {
       const [from, to] = [resolve(path, name), join(copy, name)]
       // Windows allows links only to privileged users.
       if (TABLE.test(name)) await symlink(from, to).catch(() => copyWhole(from, to))
       else if (REWRITTEN.test(name)) await copyWhole(from, to)
     }
-    const level = await LevelBackend.open(copy, { syncWrites: false })
+    const level = await LevelBackend.open(copy, { syncWrites: false, mayLoseJournal })
     const refuse = (): Promise<void> => Promise.reject(new Error(`${path} is open for reading only`))
     return {
       get: (bucket, key) => level.get(bucket, key),

@@ -110,10 +110,10 @@ const makeStore = async (path: string): Promise<Model> => {
 }
 
 /** Returns the batch whose state the store has; -1 for a state that never existed; a text when it does not open. */
-const openedAt = async (path: string, states: readonly string[]): Promise<number | string> => {
+const openedAt = async (path: string, states: readonly string[], mayLoseJournal = false): Promise<number | string> => {
   let backend: LevelBackend
   try {
-    backend = await LevelBackend.open(path)
+    backend = await LevelBackend.open(path, { mayLoseJournal })
   } catch (error) {
     if (error instanceof StoreFileCorrupt || error instanceof BackendNotOpened) return error.message
     throw error
@@ -200,6 +200,9 @@ t.test('batches in several logs are valid up to the first corrupt or missing one
     ['a flipped bit in the second', 12, (directory) => flipIn(pathOf(directory, 1), endOf(12) - endOf(10) + 9)],
     ['the first cut short', 9, (directory) => truncateSync(pathOf(directory, 0), endOf(10) - 1)],
     ['the first cut between two batches', 9, (directory) => truncateSync(pathOf(directory, 0), endOf(9))],
+    ['the first missing', 0, (directory) => rmSync(pathOf(directory, 0))],
+    ['the first emptied', 0, (directory) => truncateSync(pathOf(directory, 0))],
+    ['the second emptied', 10, (directory) => truncateSync(pathOf(directory, 1))],
     ['the second missing', 10, (directory) => rmSync(pathOf(directory, 1))],
     ['the last cut short', 29, (directory) => truncateSync(pathOf(directory, 2), endOf(30) - endOf(20) - 1)],
     ['zeros behind the last', 30, (directory) => appendFileSync(pathOf(directory, 2), Buffer.alloc(5000))],
@@ -210,7 +213,7 @@ t.test('batches in several logs are valid up to the first corrupt or missing one
     for (const [i, part] of parts.entries()) writeFileSync(pathOf(directory, i), part)
     damage(directory)
     for (const start of ['first', 'second'])
-      t.equal(await openedAt(directory, model.states), expected, `${what}, ${start} start`)
+      t.equal(await openedAt(directory, model.states, start === 'first'), expected, `${what}, ${start} start`)
   }
 })
 

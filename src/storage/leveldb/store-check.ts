@@ -5,7 +5,7 @@
 //   CURRENT      names the MANIFEST
 //   MANIFEST-*   names the tables and the first log that counts
 //   *.ldb        tables: rows up to that log
-//   *.log        batches since, in order. Up to the first corruption they are a state that the store once had.
+//   *.log        the journal: batches since, in order. Up to the first gap they are a state that the store once had.
 
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -25,14 +25,18 @@ export interface StoreRepair {
   apply(): Promise<void>
 }
 
+/** The first log that counts is gone. The tables are sound, and hold an earlier state. */
+export class JournalMissing extends StoreFileCorrupt {}
+
 const BROKEN = '.broken'
 const CURRENT = 'CURRENT'
 
 /**
  * Reads every file in use once; changes nothing. `directory` must exist.
- * @throws StoreFileCorrupt when no repair leads to a state that the store once had.
+ * @throws StoreFileCorrupt when no repair leads to a state that the store once had; JournalMissing unless
+ * `mayLoseJournal`.
  */
-export const checkStore = async (directory: string): Promise<readonly StoreRepair[]> => {
+export const checkStore = async (directory: string, mayLoseJournal = false): Promise<readonly StoreRepair[]> => {
   const names = (await readdir(directory)).sort()
   const hasRows = names.some((name) => /^\d+\.(ldb|sst|log)$/.test(name))
   // The first start was interrupted, or there was none.
@@ -40,7 +44,7 @@ export const checkStore = async (directory: string): Promise<readonly StoreRepai
   const { manifest, repairs } = await findManifest(directory, names)
   const files = await manifestOf(join(directory, manifest))
   await checkTables(directory, names, files)
-  return [...repairs, ...(await checkLogs(directory, names, files))]
+  return [...repairs, ...(await checkLogs(directory, names, files, mayLoseJournal))]
 }
 
 /** LevelDB removes older ones at each start: if CURRENT is corrupt and there is a single one, that is it. */
@@ -126,30 +130,35 @@ const checkLogs = async (
   directory: string,
   names: readonly string[],
   { logNumber, previousLogNumber }: StoreFiles,
+  mayLoseJournal: boolean,
 ): Promise<StoreRepair[]> => {
-  if (logNumber > 0 && !names.includes(`${fileStem(logNumber)}.log`))
-    throw new StoreFileCorrupt(join(directory, `${fileStem(logNumber)}.log`), 'missing')
   const logs = names
     .filter((name) => /^\d+\.log$/.test(name))
     .map((name) => ({ name, number: Number.parseInt(name, 10) }))
     .filter(({ number }) => number >= logNumber || (number === previousLogNumber && number > 0))
     .sort((a, b) => a.number - b.number)
+    .map(({ name }) => join(directory, name))
+  const first = join(directory, `${fileStem(logNumber)}.log`)
+  if (logNumber > 0 && !logs.includes(first)) {
+    if (!mayLoseJournal) throw new JournalMissing(first, 'missing')
+    return [{ path: first, reason: 'missing', apply: () => cutLogs(directory, first, undefined, logs) }]
+  }
   let sequence: number | undefined
-  for (const [i, { name }] of logs.entries()) {
-    const path = join(directory, name)
+  for (const [i, path] of logs.entries()) {
     const { records, rest } = readRecordLog(await readable(path, readFile(path)))
     let endOffset = 0
     let isWhole = rest !== 'corrupt'
     for (const record of records) {
       const batch = batchHead(record)
-      if (batch === undefined || (sequence !== undefined && batch.sequence !== sequence)) {
+      // An empty log before this one may have been emptied.
+      if (batch === undefined || (sequence === undefined ? i > 0 : batch.sequence !== sequence)) {
         isWhole = false
         break
       }
       sequence = batch.sequence + batch.count
       endOffset = record.endOffset
     }
-    const later = logs.slice(i + 1).map((log) => join(directory, log.name))
+    const later = logs.slice(i + 1)
     // LevelDB stops at a torn record by itself, but would continue with the next log.
     if (isWhole && (rest === 'nothing' || later.length === 0)) continue
     const reason = `corrupt at offset ${endOffset}`

@@ -23,7 +23,9 @@ import { mainOf, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
 import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.js'
 import {
   type LeafRow,
+  JournalMissing,
   SalvagedStore,
+  openLevelCopy,
   encodeRevisionKey,
   isSegment,
   memberDirIn,
@@ -82,7 +84,7 @@ const ANY_KEY = 'any key may be missing or have an older value, and deleted keys
 
 /** @throws KeyRefused, OriginMismatch, FileLocked while the member runs, Error if nothing is readable */
 export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged> {
-  const { dataDir, walDir, keys, clock, openCatalogue } = options
+  const { dataDir, walDir, keys } = options
   const memberDir = memberDirIn(dataDir)
   const keyring = await Keyring.read(options.fs, memberDir, keys)
   const fs = keyring === undefined ? options.fs : sealedFileSystem(options.fs, keyring)
@@ -94,8 +96,7 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
     for (const directory of STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)) {
       const mismatch = log && (await storeMismatch(fs, directory, walDir, log))
       if (mismatch !== undefined) throw mismatch
-      if (await fs.exists(directory))
-        stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue }))
+      if (await fs.exists(directory)) stores.push(await openStore({ ...options, fs }, directory))
     }
     const { state, replayed } = await bestState({ ...options, fs }, stores)
     const counts = await listLosses(state, replayed, options.onFinding)
@@ -107,6 +108,24 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   } finally {
     for (const store of stores) await store.close()
     await lock?.release()
+  }
+}
+
+/** Without LevelDB's journal, its tables count only if the log continues them. Otherwise the value files hold more. */
+async function openStore(options: SalvageOptions, directory: string): Promise<SalvagedStore> {
+  const { fs, clock, dataDir, walDir, openCatalogue } = options
+  const store = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue })
+  if (!(store.others instanceof JournalMissing)) return store
+  const tables = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue: openLevelCopy })
+  let isContinued = false
+  try {
+    if (tables.others instanceof Error) return store
+    const point = pointOf(tables.others)
+    const { log } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
+    isContinued = log !== undefined && continues(log, point)
+    return isContinued ? tables : store
+  } finally {
+    await (isContinued ? store : tables).close()
   }
 }
 
