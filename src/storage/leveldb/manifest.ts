@@ -8,7 +8,7 @@
 
 import { concatBytes } from '../../base/index.js'
 import { ByteReader, MalformedFile } from './byte-reader.js'
-import type { RecordLog } from './record-log.js'
+import { visitRecords } from './record-log.js'
 
 export interface StoreFiles {
   /** Logs from this number on hold rows that are in no table; 0 before the first one. */
@@ -19,12 +19,17 @@ export interface StoreFiles {
   readonly tables: readonly { readonly number: number; readonly sizeBytes: number }[]
 }
 
-/** @throws MalformedFile */
-export const readManifest = ({ records }: RecordLog): StoreFiles => {
+/**
+ * Keeps no records: each Raft snapshot adds one, so a long run leaves millions.
+ * @throws MalformedFile
+ */
+export const readManifest = (file: Uint8Array): StoreFiles => {
   let logNumber = 0
   let previousLogNumber = 0
   const tables = new Map<string, { number: number; sizeBytes: number }>()
-  for (const { parts } of records) {
+  let end = 0
+  const rest = visitRecords(file, ({ parts, endOffset }) => {
+    end = endOffset
     const change = new ByteReader(concatBytes(parts))
     const text = (): Uint8Array => change.take(change.varint())
     const added: [string, { number: number; sizeBytes: number }][] = []
@@ -48,6 +53,9 @@ export const readManifest = ({ records }: RecordLog): StoreFiles => {
     }
     // Within one change additions win over removals, in any order.
     for (const [key, table] of added) tables.set(key, table)
-  }
+  })
+  // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
+  // missing.
+  if (rest === 'corrupt' || end === 0) throw new MalformedFile(`corrupt at offset ${end}`)
   return { logNumber, previousLogNumber, tables: [...tables.values()] }
 }

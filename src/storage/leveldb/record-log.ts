@@ -23,7 +23,7 @@ export interface LogRecord {
   readonly endOffset: number
 }
 
-export interface RecordLog {
+interface RecordLog {
   /** All complete records from the start of the file. */
   readonly records: readonly LogRecord[]
   /**
@@ -35,35 +35,39 @@ export interface RecordLog {
 
 /** Reads records up to the first corruption. */
 export const readRecordLog = (file: Uint8Array): RecordLog => {
-  const view = new DataView(file.buffer, file.byteOffset, file.length)
   const records: LogRecord[] = []
+  return { records, rest: visitRecords(file, (record) => records.push(record)) }
+}
+
+/** Like `readRecordLog`, without keeping the records. */
+export const visitRecords = (file: Uint8Array, visit: (record: LogRecord) => void): RecordLog['rest'] => {
+  const view = new DataView(file.buffer, file.byteOffset, file.length)
   let open: Uint8Array[] | undefined
-  const end = (rest: RecordLog['rest']): RecordLog => ({ records, rest })
 
   for (let at = 0; at < file.length;) {
     const blockEnd = Math.min(file.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES)
     if (blockEnd - at < HEAD_BYTES) {
-      if (blockEnd === file.length && file.length % BLOCK_BYTES !== 0) return end('torn')
+      if (blockEnd === file.length && file.length % BLOCK_BYTES !== 0) return 'torn'
       at = blockEnd
       continue
     }
     const length = view.getUint16(at + 4, true)
     const type = file[at + 6]!
     const next = at + HEAD_BYTES + length
-    if (next > blockEnd) return end(blockEnd === file.length ? 'torn' : 'corrupt')
-    if (type === FragmentType.none && length === 0) return end(isZero(file, at) ? 'torn' : 'corrupt')
-    if (unmasked(view.getUint32(at, true)) !== crc32c(file.subarray(at + 6, next))) return end('corrupt')
+    if (next > blockEnd) return blockEnd === file.length ? 'torn' : 'corrupt'
+    if (type === FragmentType.none && length === 0) return isZero(file, at) ? 'torn' : 'corrupt'
+    if (unmasked(view.getUint32(at, true)) !== crc32c(file.subarray(at + 6, next))) return 'corrupt'
 
     const isStart = type === FragmentType.whole || type === FragmentType.first
-    if (type > FragmentType.last || isStart !== (open === undefined)) return end('corrupt')
+    if (type > FragmentType.last || isStart !== (open === undefined)) return 'corrupt'
     open ??= []
     open.push(file.subarray(at + HEAD_BYTES, next))
     at = next
     if (type !== FragmentType.whole && type !== FragmentType.last) continue
-    records.push({ parts: open, endOffset: at })
+    visit({ parts: open, endOffset: at })
     open = undefined
   }
-  return end(open === undefined ? 'nothing' : 'torn')
+  return open === undefined ? 'nothing' : 'torn'
 }
 
 const MASK_DELTA = 0xa282ead8

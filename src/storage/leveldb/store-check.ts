@@ -69,12 +69,8 @@ const findManifest = async (
 }
 
 const manifestOf = async (path: string): Promise<StoreFiles> => {
-  const log = readRecordLog(await readable(path, readFile(path)))
-  const end = log.records.at(-1)?.endOffset ?? 0
-  // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
-  // missing.
-  if (log.rest === 'corrupt' || end === 0) throw new StoreFileCorrupt(path, `corrupt at offset ${end}`)
-  return naming(path, () => readManifest(log))
+  const file = await readable(path, readFile(path))
+  return naming(path, () => readManifest(file))
 }
 
 const checkTables = async (directory: string, names: readonly string[], { tables }: StoreFiles): Promise<void> => {
