@@ -1,6 +1,8 @@
 // Interface of the ordered store under the state machine. Buckets have etcd's names (etcd's
 // server/storage/schema/bucket.go).
 
+import type { FileOwner } from './file-system.js'
+
 export type Bucket =
   'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'key' | 'lease' | 'members' | 'members_removed' | 'meta'
 
@@ -54,7 +56,7 @@ export interface BackendView extends RowSource {
 /** Allocates memory with arbitrary content. */
 export type TakeBytes = (sizeBytes: number) => Uint8Array
 
-export interface Backend extends RowSource {
+export interface Backend extends RowSource, FileOwner {
   /** Like that of `RowSource`. Rows may lie in memory from `take`, which is no longer written once the scan has ended. */
   scan(
     bucket: Bucket,

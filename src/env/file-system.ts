@@ -63,6 +63,26 @@ export interface FileHandle {
   close(): Promise<void>
 }
 
+/** A file that the next start reads. Its first bytes are not all zero. */
+export interface NeededFile {
+  readonly path: string
+  /** Bytes that are written, and no longer change. Undefined: all that the file has ever had. */
+  readonly sizeBytes: number | undefined
+  /** The running member reads it too, through a descriptor that outlives its name. */
+  readonly isRead?: true
+  /** Path of a file that can stand in for it. */
+  readonly copy?: string
+  /** Replaces the file from memory. */
+  readonly renew?: () => Promise<void>
+}
+
+export interface FileOwner {
+  /** Lists no file that the owner has begun to remove, and no bytes that it has begun to cut. Absent without a disk. */
+  neededFiles?(): Promise<readonly NeededFile[]>
+}
+
+export const neededFilesOf = async (owner: FileOwner): Promise<readonly NeededFile[]> => owner.neededFiles?.() ?? []
+
 export interface FileLock {
   release(): Promise<void>
 }

@@ -1,6 +1,7 @@
 // Interface between consensus and stable storage. The types are structural: the records of proto/raftpb satisfy them.
 
 import type { ClusterId, Index, MemberId, Origin, Term } from '../base/index.js'
+import type { FileOwner } from './file-system.js'
 
 export interface LogEntry {
   readonly type: number
@@ -50,7 +51,7 @@ export interface RecoveredLog<E extends LogEntry = LogEntry> {
   readonly entries: readonly E[]
 }
 
-export interface LogStorage {
+export interface LogStorage extends FileOwner {
   /**
    * Appends a batch; calls may overlap, and are written and settled in call order. All batches that wait during a sync
    * share the next write and sync. Resolves once the batch is on stable storage; nothing in it may be acknowledged

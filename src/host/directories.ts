@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import { errorCode } from '../base/index.js'
 import { closedMode, isOverQuota } from '../env/index.js'
 import { FileSystemSpace } from './file-system-space.js'
+import { lockShared } from './libc.js'
 
 type DirectoryState =
   | { readonly kind: 'missing' }
@@ -31,6 +32,8 @@ interface DiskState {
 export interface HeldDirectory {
   /** Tells whether a path leads to it, by default the one by which it was opened. */
   isInPlace(at?: string): Promise<boolean>
+  /** Keeps systemd-tmpfiles out until `close`. Does nothing while another process has the lock, or without `flock`. */
+  lock(): void
   close(): Promise<void>
 }
 
@@ -122,6 +125,7 @@ export const nodeDirectories: Directories = {
         const found = await stat(at, { bigint: true }).catch(unlessGone)
         return found?.dev === own.dev && found.ino === own.ino
       },
+      lock: () => lockShared(fd),
       close: () => promisify(close)(fd),
     }
     if (await held.isInPlace().catch(() => false)) return held

@@ -15,7 +15,7 @@ type Call = (...args: readonly (number | Uint8Array | readonly (Uint8Array | nul
 
 // Linux has these values on x64, arm64 and arm.
 const [AF_UNIX, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_CLOEXEC] = [1, 2, 0o4000, 0o2000000]
-const [LOCK_EX, LOCK_NB, F_OFD_SETLK] = [2, 4, 37]
+const [LOCK_SH, LOCK_EX, LOCK_NB, F_OFD_SETLK] = [1, 2, 4, 37]
 const [F_RDLCK, F_WRLCK] = [0, 1]
 const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
@@ -69,6 +69,9 @@ export function lockOpenFile(fd: number): LockOutcome {
     bind('int fcntl(int, int, void *)')?.(fd, F_OFD_SETLK, Buffer.alloc(STRUCT_BYTES)),
   ])
 }
+
+/** Takes a shared `flock` until the descriptor is closed, if it can. Repeating it is harmless. */
+export const lockShared = (fd: number): void => void bind('int flock(int, int)')?.(fd, LOCK_SH | LOCK_NB)
 
 /**
  * Locks one byte far beyond the end of an open file, which conflicts with every lock on the whole file but with no read

@@ -59,7 +59,16 @@ const middle = (bytes: Buffer): number => {
 
 const DAMAGE: Readonly<Record<string, (member: ClusterMember) => void | Promise<void>>> = {
   'the log, in the middle': (member) => flip(filesOf(member, 'wal', /-\w{16}\.wal$/).at(-1), middle),
-  'the log of the store': (member) => flip(storeFiles(member, /\.log$/).at(-1), (bytes) => endOf(bytes) - 9),
+  'the log of the store': async (member) => {
+    const journal = (): string | undefined => storeFiles(member, /\.log$/).find((path) => readFileSync(path).length > 0)
+    // A snapshot may have emptied it just before the kill.
+    while (journal() === undefined) {
+      await member.start()
+      await member.client.call('Maintenance/Hash')
+      await member.kill()
+    }
+    flip(journal(), (bytes) => endOf(bytes) - 9)
+  },
   'a table of the store': async (member) => {
     // A store that came with a snapshot has no table until it is opened again.
     if (storeFiles(member, /\.ldb$/).length === 0)

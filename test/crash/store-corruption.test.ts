@@ -1,11 +1,12 @@
 // Corrupts the store of a killed member: the member must return with all acknowledged data, or its start must be
 // refused with the file, the offset and the remedy.
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, PutResponse, RangeResponse } from '../support/messages.js'
+import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 
 const SEED = runSeed()
@@ -61,6 +62,19 @@ const fill = async ({ endpoint }: { endpoint: string }, random: SeededRandom): P
   }
 }
 
+/** Commits the store of an idle member until its journal has more than `bytes`, and no snapshot is about to empty it. */
+async function growJournal(member: { endpoint: string; log: string }, dataDir: string, bytes: number): Promise<void> {
+  const client = new GrpcClient(member.endpoint)
+  const isGrown = async (): Promise<boolean> => {
+    await client.call('Maintenance/Hash')
+    if (member.log.lastIndexOf('triggering snapshot') > member.log.lastIndexOf('saved snapshot')) return false
+    return readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.log'))
+      .some((name) => (statSync(join(dataDir, name), { throwIfNoEntry: false })?.size ?? 0) > bytes)
+  }
+  await waitFor('batches in the journal', isGrown, { intervalMs: 0 }).finally(() => client.close())
+}
+
 const flip = (path: string, at: number): void => {
   const bytes = readFileSync(path)
   bytes[at]! ^= 1
@@ -81,6 +95,7 @@ t.test(`revisions lost in a corrupt store are restored from the log (seed ${SEED
   const random = seededRandom(SEED)
   await fill(server, random)
   const expected = await stateOf(server)
+  await growJournal(server, server.options.dataDir, 2000)
   await server.kill()
 
   const { dataDir } = server.options
@@ -115,6 +130,7 @@ t.test('a member of a cluster catches up on the lost part of its store', async (
   const [first, second] = [cluster.member('m1'), cluster.member('m2')]
   await fill(first, seededRandom(SEED))
   await stateOf(second)
+  await growJournal(second, second.dataDir, 2000)
   await second.kill()
   flip(storeFile(second, '.log'), 2000)
   await second.start()

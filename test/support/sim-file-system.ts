@@ -255,7 +255,13 @@ export class SimFileSystem implements FileSystem {
     closeToOthers: async () => undefined,
     hold: async (path) => {
       const node = this.#find(path)
-      return node && { isInPlace: async (at = path) => this.#find(at) === node, close: async () => undefined }
+      return (
+        node && {
+          isInPlace: async (at = path) => this.#find(at) === node,
+          lock: () => undefined,
+          close: async () => undefined,
+        }
+      )
     },
     freeBytes: async () => this.freeBytes,
     disk: async (path) => {

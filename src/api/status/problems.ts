@@ -24,6 +24,7 @@ export const PROBLEMS = {
   'crl-unreadable': ['A revocation list cannot be read', 'security.md#revoke-certificates'],
   'quota-low': ['The DB size is near its quota', 'space.md#out-of-space'],
   'disk-low': ['A disk is nearly full', 'space.md#out-of-space'],
+  'missing-files': ['Files for the next start are missing', 'space.md#missing-files'],
   'no-space': ['Writes are refused for lack of space', 'space.md#out-of-space'],
   'key-index-low': ['The key index is near its memory limit', 'memory.md#when-the-index-is-full'],
   'no-memory': ['Writes are refused for lack of memory', 'memory.md#when-the-index-is-full'],

@@ -14,6 +14,7 @@ import {
   STORE_DIRECTORIES,
   isDiskFull,
   isOverQuota,
+  neededFilesOf,
   roomFor,
 } from '../../env/index.js'
 import type { Directories } from '../../host/index.js'
@@ -80,6 +81,10 @@ export class DiskSpace implements DiskRoom {
   /** From now on, `fs` changes nothing while one of these directories is moved or replaced. */
   async hold(paths: readonly string[]): Promise<void> {
     for (const path of paths) await this.#held.hold(path)
+  }
+
+  lockDirectories(): void {
+    this.#held.lock()
   }
 
   isReplaced(): Promise<boolean> {
@@ -162,6 +167,11 @@ export class DiskSpace implements DiskRoom {
     })
     /** Bytes that are only in LevelDB's log, at most. */
     let loggedBytes = 0
+    const sync = async (): Promise<void> => {
+      await ensureFree(loggedBytes)
+      loggedBytes = 0
+      await this.#changeCatalogue(() => catalogue.sync())
+    }
     return {
       get: (bucket, key, scratch) => catalogue.get(bucket, key, scratch),
       scan: (bucket, lo, hi, sliceBytes) => catalogue.scan(bucket, lo, hi, sliceBytes),
@@ -172,11 +182,9 @@ export class DiskSpace implements DiskRoom {
         await ensureFree(bytes + loggedBytes)
         await this.#changeCatalogue(() => catalogue.write(rows))
       },
-      sync: async () => {
-        await ensureFree(loggedBytes)
-        loggedBytes = 0
-        await this.#changeCatalogue(() => catalogue.sync())
-      },
+      sync,
+      neededFiles: async () =>
+        (await neededFilesOf(catalogue)).map((file) => (file.renew ? { ...file, renew: sync } : file)),
       reclaim: async () => {
         await ensureFree(tableBytesMax)
         await this.#changeCatalogue(() => catalogue.reclaim())

@@ -23,6 +23,12 @@ export class HeldDirectories {
   async hold(path: string): Promise<void> {
     const held = this.#held.has(path) ? undefined : await this.#directories.hold(path)
     if (held !== undefined) this.#held.set(path, held)
+    this.lock()
+  }
+
+  /** Call it now and then: a clean-up holds the same lock while it runs. */
+  lock(): void {
+    for (const held of this.#held.values()) held.lock()
   }
 
   async close(): Promise<void> {

@@ -39,6 +39,7 @@ import type { Bootstrapped } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
 import { lowDisks } from '../disk/low-disks.js'
+import { MissingFiles } from '../disk/missing-files.js'
 import { memberOptions } from '../member-options.js'
 import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.js'
 import { keepOwnAddress } from '../bootstrap/own-address.js'
@@ -90,6 +91,7 @@ export class MemberWiring {
   readonly #indexGuard: IndexGuard
   /** Number of defragmentations in progress. */
   #defragmenting = 0
+  #missingFiles: MissingFiles | undefined
   #lostDisk: LostDiskCheck | undefined
   #staysDown = false
 
@@ -159,6 +161,7 @@ export class MemberWiring {
   get problems(): MemberProblem[] {
     const { dataDir, limits } = this.#context
     return [
+      ...(this.#missingFiles?.problems ?? []),
       ...lowDisks(dataDir.space),
       ...this.#indexGuard.problems(),
       ...(limits?.problems ?? []),
@@ -185,6 +188,10 @@ export class MemberWiring {
     meterMember(env.memory, member, network)
     releaseUnused(env, this.#context.indexes, resources)
     if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
+    this.#missingFiles = resources.use(
+      dataDir.space && new MissingFiles(config, env, dataDir.space, { backend: this.#data.backend, log: started.log }),
+    )
+    this.#missingFiles?.open()
     // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
     Object.assign(started.recovered, { entries: [] })
     const http = peerListener(

@@ -1,4 +1,14 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -345,6 +355,18 @@ t.test(
     }
   },
 )
+
+t.test('sync leaves alone a store that was copied over its own', { skip: lacks.unlink }, async (t) => {
+  const [path, copy] = [directory(), directory()]
+  await (await LevelBackend.open(path)).close()
+  cpSync(path, copy, { recursive: true })
+  const backend = await LevelBackend.open(path)
+  rmSync(path, { recursive: true })
+  cpSync(copy, path, { recursive: true })
+  await t.rejects(backend.sync(), /replaced by another store/)
+  await backend.close()
+  t.same(readdirSync(path), readdirSync(copy))
+})
 
 t.test('reclaim fails if the log becomes a table, but the tables cannot be rewritten', async (t) => {
   const path = directory()

@@ -1,7 +1,7 @@
 // Buckets in one LevelDB: the catalogue of a store (../values/disk-store.ts). A row's key is one byte for its bucket,
 // then the row key, so buckets are adjacent and rows keep their order.
 
-import { mkdir, readdir, realpath, rename } from 'node:fs/promises'
+import { mkdir, readdir, readFile, realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import {
@@ -11,9 +11,10 @@ import {
   type BackendView,
   type Bucket,
   BUCKETS,
+  type NeededFile,
 } from '../../env/index.js'
 import { PrivateFiles } from './private-files.js'
-import { checkStore, type StoreRepair } from './store-check.js'
+import { checkStore, fileStem, type StoreRepair } from './store-check.js'
 
 /**
  * Thrown when another process, or another instance in this one, has the store open. The caller may wait and try again.
@@ -90,15 +91,18 @@ export class LevelBackend implements Backend {
   readonly #level: Level
   readonly #syncWrites: boolean
   readonly #files: PrivateFiles
+  /** LevelDB appends to one MANIFEST until it is closed. */
+  readonly #manifest: string
   /** The last write; later ones wait for it, since LevelDB does not order overlapping writes. */
   #lastWrite: Promise<void> = Promise.resolve()
   #closing: Promise<void> | undefined
 
-  private constructor(path: string, level: Level, syncWrites: boolean, files: PrivateFiles) {
+  private constructor(path: string, level: Level, syncWrites: boolean, files: PrivateFiles, manifest: string) {
     this.#path = path
     this.#level = level
     this.#syncWrites = syncWrites
     this.#files = files
+    this.#manifest = manifest
   }
 
   /**
@@ -118,12 +122,16 @@ export class LevelBackend implements Backend {
         await repair.apply()
       }
       const level = await openLevel(directory, options.memoryBytes)
+      const manifest = await manifestIn(directory).catch(async (error: unknown) => {
+        await level.close()
+        throw error
+      })
       const files = new PrivateFiles(directory)
       await files.open()
       options.meter?.(() =>
         level.status === 'open' ? Number(level.getProperty('leveldb.approximate-memory-usage')) : 0,
       )
-      return new LevelBackend(directory, level, options.syncWrites ?? true, files)
+      return new LevelBackend(directory, level, options.syncWrites ?? true, files, manifest)
     } catch (error) {
       OPEN_HERE.delete(directory)
       if (isLocked(error)) throw new BackendLocked(path, error)
@@ -221,6 +229,9 @@ export class LevelBackend implements Backend {
   /** Turns the log into a table. LevelDB's compactRange reports no failure, so the files have to show the result. */
   async #flush(): Promise<boolean> {
     await this.#lastWrite
+    // LevelDB would remove the files of a store that was copied over its own.
+    const named = await manifestIn(this.#path).catch(() => undefined)
+    if (named !== undefined && named !== this.#manifest) throw new Error(`${this.#path}: replaced by another store`)
     const old = (await logsIn(this.#path)).at(-1)
     // A range after all rows rewrites none. Writes wait: LevelDB drops a request that it happens to group with one.
     this.#lastWrite = this.#lastWrite.then(() => this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET))
@@ -246,6 +257,17 @@ export class LevelBackend implements Backend {
     await this.#files.closeToOthers()
   }
 
+  /** Leaves out CURRENT, which a start writes again. Only releases up to 0.8.0 need the journal, even an empty one. */
+  async neededFiles(): Promise<readonly NeededFile[]> {
+    const logs = await logsIn(this.#path).catch(() => undefined)
+    const files: NeededFile[] = [{ path: join(this.#path, this.#manifest), sizeBytes: undefined }]
+    if (logs?.length === 0) files.push({ path: join(this.#path, '*.log'), sizeBytes: 0, renew: () => this.sync() })
+    // Each table has a line ` NUMBER:SIZE[KEYS]`, with escaped keys.
+    for (const [, number, size] of this.#level.getProperty('leveldb.sstables').matchAll(/^ (\d+):(\d+)\[/gm))
+      files.push({ path: join(this.#path, `${fileStem(Number(number))}.ldb`), sizeBytes: Number(size), isRead: true })
+    return files
+  }
+
   /** Writes a batch that changes no row. */
   #deleteAbsent(...keys: Uint8Array[]): Promise<void> {
     const batch = keys.map((key) => ({ type: 'del' as const, key }))
@@ -263,6 +285,14 @@ export class LevelBackend implements Backend {
     await this.#level.close().finally(() => this.#files.close())
     OPEN_HERE.delete(this.#path)
   }
+}
+
+/** Returns the name in CURRENT. */
+const manifestIn = async (directory: string): Promise<string> => {
+  const path = join(directory, 'CURRENT')
+  const name = /^(MANIFEST-\d+)\n$/.exec(await readFile(path, 'latin1'))?.[1]
+  if (name === undefined) throw new Error(`${path}: names no MANIFEST`)
+  return name
 }
 
 /** Returns the numbers of LevelDB's logs, oldest first. */

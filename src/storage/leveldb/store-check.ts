@@ -201,7 +201,7 @@ const cutLogs = async (
   }
 }
 
-const fileStem = (number: number): string => String(number).padStart(6, '0')
+export const fileStem = (number: number): string => String(number).padStart(6, '0')
 
 /** Turns MalformedFile errors of `work` into corruption of the file at `path`. */
 const naming = <T>(path: string, work: () => T): T => {

@@ -12,8 +12,10 @@ import {
   type Clock,
   type FileSystem,
   type Logger,
+  type NeededFile,
   type StoreFileCorrupt,
   type TakeBytes,
+  neededFilesOf,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
 import { UpkeepRoom } from './disk-room.js'
@@ -208,6 +210,13 @@ export class DiskStore implements Backend {
       )
     }
     await this.#catalogue.reclaim()
+  }
+
+  /** Leaves out the indexes, which a start rebuilds, and new files, which have no row yet. */
+  async neededFiles(): Promise<readonly NeededFile[]> {
+    const others = await neededFilesOf(this.#catalogue)
+    const files = [...this.#log.locators.files.values()].filter(({ sizeBytes }) => sizeBytes > 0)
+    return [...others, ...files.map(({ path, sizeBytes }): NeededFile => ({ path, sizeBytes, isRead: true }))]
   }
 
   /** A disk that cannot be asked counts as low. */

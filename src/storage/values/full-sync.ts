@@ -2,7 +2,7 @@
 // nothing stronger. A sync of Node.js (F_FULLFSYNC) empties that cache, so one follows each change of the catalogue.
 // A batch is then durable when `write` resolves, and all that is removed or cut because of a batch waits for that.
 
-import type { Backend, FileSystem } from '../../env/index.js'
+import { type Backend, type FileSystem, neededFilesOf } from '../../env/index.js'
 
 export function withFullSync(catalogue: Backend, fs: FileSystem, directory: string): Backend {
   const fully = async (change: Promise<void>): Promise<void> => {
@@ -16,6 +16,7 @@ export function withFullSync(catalogue: Backend, fs: FileSystem, directory: stri
     write: (rows) => fully(catalogue.write(rows)),
     sync: () => fully(catalogue.sync()),
     reclaim: () => fully(catalogue.reclaim()),
+    neededFiles: () => neededFilesOf(catalogue),
     close: () => catalogue.close(),
   }
 }

@@ -20,6 +20,7 @@ import {
   type BackendView,
   type Bucket,
   type Clock,
+  type NeededFile,
   type RowSource,
   type Sealer,
   StoreFileCorrupt,
@@ -103,6 +104,10 @@ export class SealedRows implements Backend {
 
   reclaim(): Promise<void> {
     return this.#reclaims.run(() => this.#reclaim())
+  }
+
+  neededFiles(): Promise<readonly NeededFile[]> {
+    return this.#store.neededFiles!()
   }
 
   spareBytes(): Promise<number> {

@@ -104,6 +104,10 @@ export class ValueFile {
     return new ValueFile(parts, number, handle, extent, dead)
   }
 
+  get path(): string {
+    return this.#path('val')
+  }
+
   get count(): number {
     return this.#offsets.length - 1
   }

@@ -85,6 +85,7 @@ export const createWal = async (
       hardState: EMPTY_HARD_STATE,
       lastIndex: NO_INDEX,
       snapshot: undefined,
+      checkpointIndex: NO_INDEX,
       spans: new EntrySpans(),
     }
     return new Wal(state, options)
@@ -137,6 +138,7 @@ export const openWal = async (
       hardState,
       lastIndex,
       snapshot,
+      checkpointIndex: log.isCheckpoint ? log.snapshot!.index : NO_INDEX,
       spans: recovery.spans,
     }
     const wal = new Wal(state, options)

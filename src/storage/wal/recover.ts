@@ -232,7 +232,8 @@ class Scan implements RecordVisitor {
     const max = Math.min(this.#hardState.commit, this.#startMax)
     const committed = this.#snapshots.filter(({ record }) => record.index > 0 && record.index <= max)
     const withFile = committed.findLast(({ file }) => file !== undefined)
-    if (withFile !== undefined) return withFile
+    // If the newest file was deleted, an older one may lack the entries that follow it.
+    if (withFile !== undefined && withFile.record.index >= this.#floor) return withFile
     if (this.#floor > 0) return committed.findLast(({ record }) => (record.confState?.voters.length ?? 0) > 0)
     const restore = committed.findLast(({ record }) => this.#isRestore(record))
     return restore && { ...restore, changes: this.#entries.slice(0, restore.record.index) }

@@ -310,6 +310,21 @@ t.test(
   },
 )
 
+t.test('without the newest snap file, an older one whose entries are purged is no start', async (t) => {
+  const { create, open, snap } = setUp(t, 4096)
+  const wal = await create()
+  const confState = { ...EMPTY_CONF, voters: [7n as MemberId] }
+  for (let at = 1; at <= 50; at++) await wal.append(state(1, 7n, at), [entry(at, 1, 'x'.repeat(200))])
+  for (const at of [5, 45]) await wal.saveSnapshot({ index: index(at), term: term(1), confState, data: Buffer.of(1) })
+  await wal.release(index(45))
+  await wal.purge(1, 0)
+  await wal.close()
+  rmSync(join(snap, readdirSync(snap).sort().at(-1)!))
+  const again = await open()
+  matches(t, again.recovered, { snapshot: { index: 45 }, entries: { length: 5 } })
+  await again.wal.close()
+})
+
 t.test('refuses a log that begins too late', async (t) => {
   const { create, open, dir } = setUp(t, 4096)
   const wal = await create()

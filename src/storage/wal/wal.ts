@@ -12,7 +12,7 @@ import {
   type LogHardState,
   type LogSnapshot,
   type LogStorage,
-  type SnapshotPoint,
+  type NeededFile,
 } from '../../env/index.js'
 import { purgeSnapFiles, removeCheckpoints, saveSnapFile, snapFileName } from '../snap/snap-directory.js'
 import type { EntrySpans } from './entry-spans.js'
@@ -56,6 +56,8 @@ export interface WalOptions {
 /** A segment locked by this process. */
 export interface LockedSegment extends SegmentName {
   readonly lock: FileLock
+  /** Final size, if this process has ended the segment. */
+  sizeBytes?: number
 }
 
 /** State of `Wal` at the end of a log, which is durable. */
@@ -73,7 +75,8 @@ export interface WalState {
   readonly lastIndex: Index
   readonly spans: EntrySpans
   /** The snapshot from which recovery started; undefined for a checkpoint. */
-  readonly snapshot: SnapshotPoint | undefined
+  readonly snapshot: LogSnapshot | undefined
+  readonly checkpointIndex: Index
 }
 
 /** The content of one call. */
@@ -144,7 +147,8 @@ export class Wal implements LogStorage {
    * The snapshot from which a recovery would start. There may be newer files: those of received snapshots whose records
    * a crash cut off.
    */
-  #snapshot: Pick<SnapshotPoint, 'index' | 'term'> | undefined
+  #snapshot: LogSnapshot | undefined
+  #checkpointIndex: Index
   /** Index of the last snapshot record that this process has accepted for writing. */
   #acceptedSnapshot = 0
 
@@ -176,6 +180,7 @@ export class Wal implements LogStorage {
     this.#hardState = this.#acceptedState = state.hardState
     this.#lastIndex = this.#acceptedIndex = state.lastIndex
     this.#snapshot = state.snapshot
+    this.#checkpointIndex = state.checkpointIndex
     this.#next = this.#prepareNext()
   }
 
@@ -220,6 +225,7 @@ export class Wal implements LogStorage {
     // A checkpoint takes effect when the commit index on disk has reached it.
     await this.saveCommit()
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot, 'checkpoint')
+    this.#checkpointIndex = snapshot.index
     await removeCheckpoints(this.#fs, this.#snapDirectory, snapshot.index - 1)
   }
 
@@ -274,6 +280,21 @@ export class Wal implements LogStorage {
     return this.#spans.read(this.#fs, this.#directory, from, this.#durable)
   }
 
+  async neededFiles(): Promise<readonly NeededFile[]> {
+    const snapshot = this.#snapshot
+    const files = segmentsFrom(this.#segments, this.#checkpointIndex).map(({ name, sequence, sizeBytes }) => ({
+      path: `${this.#directory}/${name}`,
+      sizeBytes: sequence === this.#durable.sequence ? this.#durable.offset : sizeBytes,
+    }))
+    // Recovery has done without the file of a snapshot that has no data.
+    if (snapshot === undefined || snapshot.data.length === 0) return files
+    const path = `${this.#snapDirectory}/${snapFileName(snapshot.term, snapshot.index)}`
+    return [
+      ...files,
+      { path, sizeBytes: undefined, renew: () => saveSnapFile(this.#fs, this.#snapDirectory, snapshot) },
+    ]
+  }
+
   /** Writes and syncs everything appended, then closes files and locks. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -296,8 +317,8 @@ export class Wal implements LogStorage {
     })
   }
 
-  #noteSnapshot({ index, term }: LogSnapshot): void {
-    if (index > (this.#snapshot?.index ?? 0)) this.#snapshot = { index, term }
+  #noteSnapshot(snapshot: LogSnapshot): void {
+    if (snapshot.index > (this.#snapshot?.index ?? 0)) this.#snapshot = snapshot
   }
 
   #refusal(): Promise<void> | undefined {
@@ -502,6 +523,7 @@ export class Wal implements LogStorage {
     if (this.#records.length > 0) await this.#writePiece()
     await old.truncate(this.#flushedTo)
     await old.syncData()
+    this.#segments.at(-1)!.sizeBytes = this.#flushedTo
 
     const next = this.#next
     this.#file = await next.take()

@@ -1,0 +1,184 @@
+// Finds files that the next start needs, and that somebody has removed or shortened under the running member. The
+// member holds them open, so nothing else would tell before that start. A finding stops nothing.
+//
+// A file that is shortened regains its size with the next append, and has zeros in place of the lost bytes. So each
+// round remembers a piece at the end that is not all zeros, and the next round reads it again.
+
+import { basename, dirname } from 'node:path'
+import { type MemberProblem, memberProblem } from '../../api/status/index.js'
+import { errorCode } from '../../base/index.js'
+import { type FileOwner, type LabelledMetrics, type NeededFile, type Timer, neededFilesOf } from '../../env/index.js'
+import { KEYRING_FILES } from '../../storage/index.js'
+import type { ServerConfig } from '../config/index.js'
+import type { ServerEnvironment } from '../environment.js'
+import type { DiskSpace } from './disk-space.js'
+
+const ROUND_MS = 10_000
+const PIECE_BYTES = 32
+/** Files that a problem names. The log names all. */
+const NAMED_MAX = 3
+
+const REMEDIES = {
+  readable:
+    'run `etcdctl snapshot save` before this member stops; then replace the member, or restore that snapshot if the others have no quorum',
+  unreadable: 'replace the member, or restore a backup if the others have no quorum',
+}
+
+type Fault = 'missing' | 'shortened'
+
+interface Finding {
+  readonly file: NeededFile
+  readonly fault: Fault
+}
+
+/** State of a file when it was last sound. */
+interface Seen {
+  readonly sizeBytes: number
+  /** End of a piece that was not all zeros. */
+  readonly pieceEnd: number
+}
+
+type Config = Pick<ServerConfig, 'memberDir' | 'walDir'>
+type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger'> & {
+  readonly metrics: Pick<LabelledMetrics, 'gaugeFrom'>
+}
+type Space = Pick<DiskSpace, 'fs' | 'isReplaced' | 'lockDirectories'>
+
+interface Owners {
+  readonly backend: { readonly current: FileOwner }
+  readonly log: FileOwner
+}
+
+export class MissingFiles {
+  readonly #config: Config
+  readonly #env: Environment
+  readonly #space: Space
+  readonly #owners: Owners
+  readonly #seen = new Map<string, Seen>()
+  /** Store of the last round. A later one reuses the names of its files. */
+  #store: FileOwner | undefined
+  #found: readonly Finding[] = []
+  #timer: Timer | undefined
+  #round: Promise<void> | undefined
+
+  constructor(config: Config, env: Environment, space: Space, owners: Owners) {
+    this.#config = config
+    this.#env = env
+    this.#space = space
+    this.#owners = owners
+  }
+
+  get problems(): MemberProblem[] {
+    if (this.#found.length === 0) return []
+    const named = this.#found
+      .slice(0, NAMED_MAX)
+      .map(({ file: { path }, fault }) => `${basename(dirname(path))}/${basename(path)} is ${fault}`)
+    if (this.#found.length > NAMED_MAX) named.push(`and the log names ${this.#found.length - NAMED_MAX} more`)
+    return [memberProblem('missing-files', `${named.join(', ')}; ${remedyFor(this.#found)}`)]
+  }
+
+  open(): void {
+    const help = 'Files that the next start needs, and that were removed or shortened.'
+    this.#env.metrics.gaugeFrom('quorate_disk_missing_files', help, () => this.#found.length)
+    this.#timer = this.#env.clock.every(ROUND_MS, () => void this.check())
+    void this.check()
+  }
+
+  /** Runs a round, unless one is under way. Never rejects: a disk that cannot be asked proves nothing. */
+  check(): Promise<void> {
+    return (this.#round ??= this.#check()
+      .catch((error: unknown) => this.#env.logger.warn('failed to check the files of this member', { error }))
+      .finally(() => (this.#round = undefined)))
+  }
+
+  /** Runs a last round, since a stop is the last chance to renew a file. */
+  async close(): Promise<void> {
+    this.#timer?.cancel()
+    await this.#round
+    await this.check()
+  }
+
+  async #check(): Promise<void> {
+    const [config, space, { logger }, { backend }] = [this.#config, this.#space, this.#env, this.#owners]
+    space.lockDirectories()
+    if (this.#store !== backend.current) this.#seen.clear()
+    this.#store = backend.current
+    const files = await this.#list()
+    const paths = new Set(files.flatMap(({ path, copy }) => [path, copy]))
+    for (const path of this.#seen.keys()) if (!paths.has(path)) this.#seen.delete(path)
+    const suspects = await this.#find(files)
+    const found = await this.#find(suspects.map(({ file }) => file))
+    const isReplaced = found.length > 0 && (await space.isReplaced())
+    if (this.#store !== backend.current) return
+    // The next start uses the directories that have taken the place of the member's.
+    if (isReplaced && (await space.fs.exists(config.memberDir)) && (await space.fs.exists(config.walDir)))
+      return this.#report([])
+    this.#report(found.filter(({ file }) => file.renew === undefined))
+    // Renewing the journal may make LevelDB read a damaged table.
+    if (isReplaced || this.#found.length > 0) return
+    for (const { file, fault } of found) {
+      await file.renew?.()
+      this.#seen.delete(file.path)
+      logger.warn('replaced a lost file; keep clean-ups away from this directory', { path: file.path, reason: fault })
+    }
+  }
+
+  async #list(): Promise<NeededFile[]> {
+    const { backend, log } = this.#owners
+    const files = [...(await neededFilesOf(backend.current)), ...(await neededFilesOf(log))]
+    if (this.#env.fs.sealer === undefined) return files
+    const [{ memberDir }, [name, copy]] = [this.#config, KEYRING_FILES]
+    return [...files, { path: `${memberDir}/${name}`, copy: `${memberDir}/${copy}`, sizeBytes: 1 }]
+  }
+
+  #report(found: readonly Finding[]): void {
+    const { logger } = this.#env
+    const before = new Map(this.#found.map(({ file, fault }) => [file.path, fault]))
+    const remedy = remedyFor(found)
+    this.#found = found
+    for (const { file, fault } of found) {
+      if (before.get(file.path) !== fault)
+        logger.error('a file that the next start needs is lost', { path: file.path, reason: fault, remedy })
+    }
+    if (before.size > 0 && found.length === 0) logger.info('the next start no longer needs a lost file')
+  }
+
+  async #find(files: readonly NeededFile[]): Promise<Finding[]> {
+    const found: Finding[] = []
+    for (const file of files) {
+      const fault = await this.#inspect(file.path, file.sizeBytes)
+      if (fault === undefined) continue
+      if (file.copy === undefined || (await this.#inspect(file.copy, file.sizeBytes)) !== undefined)
+        found.push({ file, fault })
+    }
+    if (found.length === 0) return found
+    // The member's own work may have removed or cut a file since it was listed.
+    const sizes = new Map((await this.#list()).map(({ path, sizeBytes = 0 }) => [path, sizeBytes]))
+    return found.filter(({ file }) => (sizes.get(file.path) ?? -1) >= (file.sizeBytes ?? 0))
+  }
+
+  async #inspect(path: string, neededBytes: number | undefined): Promise<Fault | undefined> {
+    const file = await this.#space.fs.open(path, 'read').catch((error: unknown) => {
+      if (errorCode(error) !== 'ENOENT') throw error
+    })
+    if (file === undefined) return 'missing'
+    const hasData = async (end: number): Promise<boolean> => {
+      const start = Math.max(0, end - PIECE_BYTES)
+      return (await file.read(start, end - start)).some((byte) => byte !== 0)
+    }
+    try {
+      const actualBytes = await file.sizeBytes()
+      const seen = this.#seen.get(path)
+      const sizeBytes = neededBytes ?? Math.max(actualBytes, seen?.sizeBytes ?? 1)
+      const end = seen !== undefined && seen.pieceEnd <= sizeBytes ? seen.pieceEnd : Math.min(PIECE_BYTES, sizeBytes)
+      if (actualBytes < sizeBytes || !(await hasData(end))) return 'shortened'
+      this.#seen.set(path, { sizeBytes, pieceEnd: end < sizeBytes && (await hasData(sizeBytes)) ? sizeBytes : end })
+      return undefined
+    } finally {
+      await file.close()
+    }
+  }
+}
+
+const remedyFor = (found: readonly Finding[]): string =>
+  found.some(({ file, fault }) => file.isRead && fault === 'shortened') ? REMEDIES.unreadable : REMEDIES.readable
