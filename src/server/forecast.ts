@@ -17,7 +17,7 @@ import { readSeenCluster } from './bootstrap/formation/cluster-record.js'
 import { KnownCluster } from './bootstrap/formation/known-cluster.js'
 import { plannedClusterId, seenBefore } from './bootstrap/new-member.js'
 import { urlsBeside } from './bootstrap/replace/replace.js'
-import { type Intent, type Learnt, type StartStep, intentOf, nextStep } from './bootstrap/plan.js'
+import { type Intent, type Learnt, type StartStep, intentOf, learntAfter, nextStep } from './bootstrap/plan.js'
 import type { ReplacementRecord } from './bootstrap/replacement-record.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './bootstrap/survey.js'
 
@@ -158,9 +158,8 @@ export function* foresee(
     const step = nextStep(intent, survey, learnt)
     yield { step, survey }
     if (step.kind === 'open' || step.kind === 'refuse') return
-    const effect = effectOf(step, survey, intent)
-    survey = { ...survey, ...effect.survey }
-    learnt = { ...learnt, ...effect.learnt }
+    survey = { ...survey, ...effectOf(step, survey, intent) }
+    learnt = { ...learnt, ...learntAfter(step), ...RESPONSES[step.kind] }
   }
 }
 
@@ -179,12 +178,15 @@ const REPLACED: ReplacementRecord = {
   others: [],
 }
 
-/** Returns what a successful step changes, as far as the plan depends on it. */
-function effectOf(
-  step: StartStep,
-  survey: DirectorySurvey,
-  intent: Intent,
-): { survey?: Partial<DirectorySurvey>; learnt?: Learnt } {
+/** Responses that the forecast assumes of other members. */
+const RESPONSES: Partial<Record<StartStep['kind'], Learnt>> = {
+  bootstrap: { start: NEW_CLUSTER },
+  'find cluster': { start: NEW_CLUSTER },
+  join: { start: RUNNING_CLUSTER },
+}
+
+/** Returns what a successful step changes on the disk, as far as the plan depends on it. */
+function effectOf(step: StartStep, survey: DirectorySurvey, intent: Intent): Partial<DirectorySurvey> {
   const { store, database, record, wal, orders } = survey
   const isSealed = intent.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
@@ -192,54 +194,48 @@ function effectOf(
   const built = { kind: 'found', directory: 'store', index, needsUpgrade: false, isSealed, volume: NO_VOLUME } as const
   switch (step.kind) {
     case 'clean up':
-      return { survey: { hasLeftovers: false } }
+      return { hasLeftovers: false }
     case 'record order':
-      return { survey: { orders: [...orders, step.name] } }
+      return { orders: [...orders, step.name] }
     case 'cut tail':
-      return { survey: { wal: wal?.kind === 'read' ? { ...wal, tail: undefined } : wal } }
+      return { wal: wal?.kind === 'read' ? { ...wal, tail: undefined } : wal }
     case 'create keyring':
-      return { survey: { keyring: 'unused' } }
+      return { keyring: 'unused' }
     case 'remove keyring':
-      return { survey: { keyring: 'missing' } }
+      return { keyring: 'missing' }
     case 'cancel replacement':
-      return { survey: { record: undefined } }
+      return { record: undefined }
     case 'set database aside':
-      return { survey: { database: { kind: 'missing' } } }
+      return { database: { kind: 'missing' } }
     case 'move log': {
       // Without its log, the survey could not relate the database to it.
       const isState = database.kind === 'unrelated'
       const logs = { log: 'present', wal: survey.otherWal, otherWal: undefined } as const
-      return { survey: { ...logs, database: isState ? { kind: 'newer', index, isInLog: true } : database } }
+      return { ...logs, database: isState ? { kind: 'newer', index, isInLog: true } : database }
     }
     case 'import':
     case 'finish import': {
       const next = { store: built, database: { kind: 'missing' }, isImportUnfinished: false } as const
       // The new store is where the log begins, or later.
       const continued = wal?.kind === 'read' ? { ...wal, first: NO_INDEX } : wal
-      return { survey: { ...next, wal: continued }, learnt: { isImported: true, corruption: undefined } }
+      return { ...next, wal: continued }
     }
     case 'upgrade':
-      return { survey: { store: converted } }
     case 'encrypt':
-      return { survey: { store: converted }, learnt: { isEncrypted: true } }
-    case 'check membership':
-      return { learnt: { isMember: true } }
+      return { store: converted }
     case 'begin replacement':
     case 'replace':
-      return { survey: { record: REPLACED } }
+      return { record: REPLACED }
     case 'set data aside': {
       const stage = step.record?.reason === 'empty' ? 'done' : 'joining'
       const next = step.record === undefined ? record : ({ ...step.record, stage } as const)
-      const learnt = { corruption: undefined, start: undefined, isBootstrapLost: false }
-      return { survey: { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next, orders }, learnt }
+      return { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next, orders }
     }
+    case 'check membership':
     case 'bootstrap':
     case 'find cluster':
-      return { learnt: { start: NEW_CLUSTER, isMember: true } }
     case 'join':
-      return { learnt: { start: RUNNING_CLUSTER } }
     case 'restore':
-      return { learnt: { isRestored: true } }
     case 'open':
     case 'refuse':
       return {}

@@ -139,7 +139,7 @@ export class DiskDataDir implements DataDir {
     const { wal, origin } = survey
     if (origin instanceof Error) return survey
     this.origin = origin
-    this.wasBlank = wal === undefined || (wal.kind === 'read' && origin === 'empty' && wal.end.term <= 1)
+    this.wasBlank = wal === undefined || (wal.kind === 'read' && origin === 'empty' && wal.lastWriter !== 'leader')
     this.#mark = wal?.kind === 'read' ? { log: wal, origin } : undefined
     return survey
   }

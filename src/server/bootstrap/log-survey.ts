@@ -16,6 +16,8 @@ export interface ReadLog {
   /** Index of the snapshot that it begins with. */
   readonly first: Index
   readonly end: LogEnd
+  /** Writer of its last entry. `bootstrap` includes a restore. The log of a join begins without entries. */
+  readonly lastWriter: 'nobody' | 'bootstrap' | 'leader'
   /**
    * `joining`: a leader has reached the member, and has committed nothing in its log. `blank`: no term is recorded, so
    * a join or a bootstrap was interrupted.
@@ -44,7 +46,10 @@ export async function findLog(
     const stage = isMember ? 'member' : hardState.term > 0 ? 'joining' : 'blank'
     const first = snapshot?.index ?? NO_INDEX
     const identity = { clusterId, memberId, ...(origin && { origin }) }
-    return { found: { kind: 'read', ...identity, first, end: logEndOf(log), stage, tail }, recovered: log }
+    const end = logEndOf(log)
+    // Initial members write their first entries themselves, in term 1.
+    const lastWriter = end.term === 0 ? 'nobody' : end.term === 1 ? 'bootstrap' : 'leader'
+    return { found: { kind: 'read', ...identity, first, end, lastWriter, stage, tail }, recovered: log }
   } catch (error) {
     if (error instanceof WalCorrupt) return { found: { kind: 'corrupt', error } }
     throw error

@@ -83,7 +83,7 @@ export async function surveyOrigin(
   if (originsDiffer(origin, logged) || restored?.memberIds?.includes(log.memberId) === false)
     return new OriginMismatch(state, partText(walDir, logged, log))
   // The log of an earlier restore may have the same IDs, and the same origin or none.
-  if (restored?.isUnopened === true && !hasRun && log.end.term > 1)
+  if (restored?.isUnopened === true && !hasRun && log.lastWriter === 'leader')
     return new OriginMismatch(`${state} and was never used`, `${walDir} holds the log of a cluster that has run`)
   return log.origin ?? origin
 }
@@ -101,7 +101,7 @@ async function findRestored(
     const database = await EtcdDatabase.open(source)
     const [{ consistentIndex: index = NO_INDEX }, members] = [await database.meta(), await database.members()]
     const hasNewMembers = index === members.length && members.every(({ clientUrls }) => clientUrls.length === 0)
-    const isBeforeWrites = index <= emptyUntil || (log.first === index && log.end.term === 1)
+    const isBeforeWrites = index <= emptyUntil || (log.first === index && log.lastWriter === 'bootstrap')
     if (index === NO_INDEX || !(hasNewMembers || isBeforeWrites)) return undefined
     const origin = await originOf(database)
     // An etcd that was killed during its bootstrap leaves such a database too.

@@ -110,6 +110,25 @@ export type StartStep =
   /** `remedy` is left out where the error names it. `isRepeat`: corruption came back soon after a replacement. */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
 
+/** Returns what the success of a step teaches, for the run and the forecast. Each adds the responses of other members. */
+export function learntAfter({ kind }: StartStep): Learnt {
+  switch (kind) {
+    case 'check membership':
+    case 'find cluster':
+      return { isMember: true }
+    case 'set data aside':
+      return { corruption: undefined, start: undefined, isBootstrapLost: false, isRestored: false }
+    case 'import':
+      return { isImported: true, corruption: undefined }
+    case 'encrypt':
+      return { isEncrypted: true }
+    case 'restore':
+      return { isRestored: true, isEncrypted: true }
+    default:
+      return {}
+  }
+}
+
 type Rule = (intent: Intent, survey: DirectorySurvey, learnt: Learnt) => StartStep | undefined
 
 const RULES: readonly Rule[] = [
@@ -231,7 +250,7 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
   if (learnt.replacement === 'no learner slot') return refuse(new Error(NO_LEARNER_SLOT))
   if (learnt.replacement === 'forbidden') {
     // A blank log must never vote, so this error does not suggest --quorate-self-healing=false.
-    if (wal?.kind === 'read' && wal.end.term <= 1) return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)
+    if (wal?.kind === 'read' && wal.lastWriter !== 'leader') return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)
     return refuse(
       new Error(
         'this member misses entries that it had acknowledged, and cannot be rebuilt from the others now; start it again ' +
@@ -285,7 +304,7 @@ const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
   wal?.kind === 'read' &&
   store.kind === 'found' &&
   database.kind === 'unrelated' &&
-  wal.end.term > 1 &&
+  wal.lastWriter === 'leader' &&
   wal.end.index < store.index &&
   database.index <= store.index
 

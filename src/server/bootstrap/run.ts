@@ -20,7 +20,7 @@ import { BootstrapLost, type Formation } from './formation/formation.js'
 import type { KnownCluster } from './formation/known-cluster.js'
 import { planJoin, planNew, planRestart } from './new-member.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
-import { type Learnt, type StartStep, intentOf, nextStep, seals } from './plan.js'
+import { type Learnt, type StartStep, intentOf, learntAfter, nextStep, seals } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
 import type { SelfReplacement } from './replace/self-replacement.js'
 import type { DirectorySurvey } from './survey.js'
@@ -101,24 +101,25 @@ async function run(
 ): Promise<Outcome> {
   const { dataDir, fetch, firstState, formation, rebuild } = parts
   const { clock, logger, lookup, signal } = env
+  const learnt = learntAfter(step)
   switch (step.kind) {
     case 'check membership': {
       const removed = await rebuild.checkRemoved(survey.wal)
       return {
-        learnt: removed instanceof Error ? { loss: removed } : { isMember: true },
+        learnt: removed instanceof Error ? { loss: removed } : learnt,
         isUnchanged: removed !== true,
       }
     }
     case 'begin replacement':
-      return { learnt: { replacement: await rebuild.begin(step.corruption) } }
+      return { learnt: { ...learnt, replacement: await rebuild.begin(step.corruption) } }
     case 'replace': {
       const outcome = await rebuild.resume(step.record, survey.wal)
-      return { learnt: outcome instanceof Error ? { loss: outcome } : { replacement: outcome } }
+      return { learnt: outcome instanceof Error ? { loss: outcome } : { ...learnt, replacement: outcome } }
     }
     case 'set data aside':
       await (step.record === undefined ? setOldDataAside(config, env) : rebuild.setAside(step.record))
       await env.fs.makeDirectory(config.snapDir)
-      return { learnt: { corruption: undefined, start: undefined, isBootstrapLost: false, isRestored: false } }
+      return { learnt }
     case 'bootstrap':
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNew : planJoin
@@ -127,23 +128,22 @@ async function run(
       while (start.kind === 'new' && (await firstState?.describe()) === UNREAD) {
         await untilAborted(signal, firstState!.read('bootstrap a cluster'))
       }
-      return { learnt: { start }, isUnchanged: true }
+      return { learnt: { ...learnt, start }, isUnchanged: true }
     }
     case 'find cluster':
       await untilAborted(
         signal,
         formation!.find((existing) => rebuild.join(existing)),
       )
-      return { learnt: { start: formation!.start, isMember: true } }
+      return { learnt: { ...learnt, start: formation!.start } }
     case 'restore':
       await firstState!.restore(step.start)
-      return { learnt: { isRestored: true, isEncrypted: true } }
+      return { learnt }
     case 'open':
       return { data: await resources.attempt((own) => open(step, survey, config, env, parts, own)) }
     default:
       await dataDir.change(step, survey)
-      if (step.kind === 'import') return { learnt: { isImported: true, corruption: undefined } }
-      return { learnt: step.kind === 'encrypt' ? { isEncrypted: true } : {} }
+      return { learnt }
   }
 }
 

@@ -137,7 +137,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   const names = await fs.list(memberDir)
   const hasRun = [...STORE_DIRECTORIES, originalName(1)].some((name) => names.includes(name))
   const isLogAlone = logs.log === 'present' && !hasUsualLog(directory) && logs.database.kind === 'missing'
-  const isRestored = logs.wal?.kind === 'read' && logs.wal.first > 0 && logs.wal.end.term === 1
+  const isRestored = logs.wal?.kind === 'read' && logs.wal.first > 0 && logs.wal.lastWriter === 'bootstrap'
   const survey: DirectorySurvey = {
     ...logs,
     origin: await surveyOrigin(

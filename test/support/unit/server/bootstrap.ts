@@ -60,6 +60,7 @@ const read = {
   memberId: NO_MEMBER,
   first: index(0),
   end: { index: 20, term: 2, commit: 20 },
+  lastWriter: 'leader',
   stage: 'member',
   tail: undefined,
 } as const
@@ -69,9 +70,9 @@ export const LOGS = {
   torn: { ...read, tail: { path: '/wal/0.wal', offset: 512, reason: 'zeros' } },
   short: { ...read, end: { index: 7, term: 2, commit: 7 } },
   late: { ...read, first: index(15) },
-  restored: { ...read, first: index(12), end: { index: 12, term: 1, commit: 12 } },
-  joining: { ...read, stage: 'joining', end: { index: 0, term: 0, commit: 0 } },
-  blank: { ...read, stage: 'blank', end: { index: 0, term: 0, commit: 0 } },
+  restored: { ...read, first: index(12), lastWriter: 'bootstrap', end: { index: 12, term: 1, commit: 12 } },
+  joining: { ...read, stage: 'joining', lastWriter: 'nobody', end: { index: 0, term: 0, commit: 0 } },
+  blank: { ...read, stage: 'blank', lastWriter: 'nobody', end: { index: 0, term: 0, commit: 0 } },
   corrupt: { kind: 'corrupt', error: DATABASES.unknown.error },
 } as const satisfies Record<string, DirectorySurvey['wal']>
 
