@@ -6,6 +6,7 @@ import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
 import { advanceTicks, reachPeers } from './cluster/peers.js'
+import { countConnectedSince, quorumOf } from './consensus/connectivity.js'
 import { DISK_TICK_MS } from './consensus/disk-watch.js'
 import { TickSource } from './consensus/tick-source.js'
 import { MEASURE_LAG_MS } from './inflight/replica-lag.js'
@@ -108,6 +109,16 @@ export class Lifecycle {
       reclaim: () => this.reclaim(),
     })
     this.#timers.push(disarming)
+  }
+
+  /** See `Member.revokeExpiredLeases`. */
+  revokeExpiredLeases(): boolean {
+    const { lessor, membership, network, started } = this.#parts
+    if (this.isClosing || !lessor.hasExpired(this.#loop.leaseClock.nowMs())) return false
+    const voters = membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
+    if (countConnectedSince(network, Infinity, started.memberId, voters) < quorumOf(voters.length)) return false
+    this.#leaseKeeper.scan()
+    return true
   }
 
   /**

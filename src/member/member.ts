@@ -236,6 +236,14 @@ export class Member implements MemberApi {
     return this.#reads.lastBeganMs
   }
 
+  /**
+   * Starts to revoke expired leases without waiting for the next scan. Returns false if none is left, or if this member
+   * does not lead a quorum.
+   */
+  revokeExpiredLeases(): boolean {
+    return this.#lifecycle.revokeExpiredLeases()
+  }
+
   // --- client calls
 
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {

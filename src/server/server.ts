@@ -172,6 +172,11 @@ export class Server {
     return this.#wiring?.member.isLeader ?? false
   }
 
+  /** See `Member.revokeExpiredLeases`. */
+  revokeExpiredLeases(): boolean {
+    return this.#wiring?.member.revokeExpiredLeases() ?? false
+  }
+
   /** Called often during long work on the data directory, which a stop ends here. */
   #noteProgress(): void {
     this.#stop.signal.throwIfAborted()

@@ -39,6 +39,21 @@ const ttl = (lessor: Lessor, of: number, nowMs: number): number | string => {
   return outcome.kind === 'ok' ? outcome.ttlSeconds : outcome.kind
 }
 
+t.test('a lease counts as expired until it is revoked, or a new primary restarts it', async (t) => {
+  const { lessor, rows } = primary()
+  for (const seconds of [2, 20, 30]) lessor.grant(id(seconds), seconds, 0, rows)
+  t.same([lessor.hasExpired(1999), lessor.hasExpired(2000)], [false, true])
+  for (const nowMs of [2000, 9000]) t.same([lessor.expired(nowMs), lessor.hasExpired(nowMs)], [[id(2)], true])
+  lessor.revoke(id(2), rows)
+  t.equal(lessor.hasExpired(9000), false)
+  lessor.expired(20_000)
+  lessor.demote()
+  lessor.promote(20_000, 0)
+  t.equal(lessor.hasExpired(20_000), false)
+  lessor.revoke(id(20), rows)
+  t.same([lessor.expired(50_000), lessor.hasExpired(50_000)], [[id(30)], true])
+})
+
 t.test('a delay of expiry revives no lease, and gives each at most 5 s', async (t) => {
   const { lessor, rows } = primary()
   for (const seconds of [2, 3, 4, 7]) lessor.grant(id(seconds), seconds, 0, rows)

@@ -106,6 +106,8 @@ export class Lessor {
   #restartMs = 0
   #promoting: Generator<undefined, void, undefined> | undefined
   #nextOrder = 0
+  /** Leases that `expired` has reported under this promotion, and that still exist. */
+  #reportedCount = 0
   /** Period in which expiry is delayed. */
   #delayFromMs = 0
   #delayUntilMs = 0
@@ -178,7 +180,10 @@ export class Lessor {
     this.#checkpoints.delete(lease.checkpoint)
     deleteLeaseRow(rows, id)
     this.#revoked.inc()
-    if (this.#hasDeadline(lease) && lease.reported) this.#expired.inc()
+    if (this.#hasDeadline(lease) && lease.reported) {
+      this.#reportedCount--
+      this.#expired.inc()
+    }
     this.#settle(id, 'revoked')
   }
 
@@ -318,6 +323,11 @@ export class Lessor {
     return lease !== undefined && this.#hasDeadline(lease) && this.#passedMs(nowMs) >= lease.deadlineMs
   }
 
+  /** Reports whether `isExpired` holds for any lease. */
+  hasExpired(nowMs: number): boolean {
+    return this.#reportedCount > 0 || (this.#expiries.peek()?.timeMs ?? Infinity) <= this.#passedMs(nowMs)
+  }
+
   /**
    * Returns leases past their deadline, the longest overdue first, at most `limit`; none on a secondary. Each is
    * reported once, and again every `expiredRetryMs` until it is revoked.
@@ -327,6 +337,7 @@ export class Lessor {
     while (ids.length < limit) {
       const alarm = this.#expiries.peek()
       if (alarm === undefined || alarm.timeMs > this.#passedMs(nowMs)) break
+      if (!alarm.owner.reported) this.#reportedCount++
       alarm.owner.reported = true
       ids.push(alarm.owner.id)
       this.#expiries.set(alarm, nowMs + this.#options.expiredRetryMs)
@@ -451,6 +462,7 @@ export class Lessor {
 
   #dropDeadlines(): void {
     this.#promotion++
+    this.#reportedCount = 0
     this.#promoting = undefined
     this.#expiries.clear()
     this.#checkpoints.clear()

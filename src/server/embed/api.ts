@@ -31,7 +31,10 @@ export interface EtcdOptions extends FlagOptions {
 
 /** Clock of the embedded servers. */
 export interface TestClock {
-  /** Advances the clock: leases expire, elections start, and intervals pass. */
+  /**
+   * Advances the clock: leases expire, elections start, and intervals pass. If there is a quorum, it waits up to 4 s of
+   * real time until the keys of expired leases are deleted.
+   */
   advance(ms: number): Promise<void>
 }
 

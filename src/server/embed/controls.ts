@@ -1,6 +1,7 @@
 // Controls that embedded servers and clusters share: client, clock, faults and fixtures.
 
 import { LinkedClient, ServerChannel } from '../../client/index.js'
+import { sleep } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
 import { type MemoryDisk } from '../../storage/index.js'
 import type { Embedded } from './api.js'
@@ -12,6 +13,9 @@ import { reset, setNoSpace } from './reset.js'
 
 /** Default timeout of a call, as for clients that connect by URL. */
 const TIMEOUT_MS = 10_000
+/** Real time that one `advance` waits for revocations. Jest and Vitest give a test 5 s. */
+const REVOCATIONS_MS_MAX = 4_000
+const REVOCATIONS_POLL_MS = 1
 
 export interface ControlParts {
   readonly members: readonly EmbeddedMember[]
@@ -38,7 +42,10 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Em
     client,
     clock: {
       advance: async (ms) => {
-        await clock.advance(ms)
+        const revoked = revocationWait(members)
+        // A real disk does not follow the clock: a write that the steps overtake would look like a stall.
+        await clock.advance(ms, disk === undefined ? revoked : undefined)
+        await revoked()
         await client.renewLeases()
       },
     },
@@ -61,5 +68,17 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Em
     dump: (prefix) => dump(client, prefix),
     close,
     [Symbol.asyncDispose]: close,
+  }
+}
+
+/** Returns a function that waits until the expired leases are revoked. Its calls share one time limit. */
+function revocationWait(members: readonly EmbeddedMember[]): () => Promise<void> {
+  let leftMs = REVOCATIONS_MS_MAX
+  return async () => {
+    while (leftMs > 0 && members.some((member) => member.revokeExpiredLeases())) {
+      const startMs = systemClock.monotonicMs()
+      await sleep(systemClock, REVOCATIONS_POLL_MS).finally(stayAwake())
+      leftMs -= systemClock.monotonicMs() - startMs
+    }
   }
 }

@@ -92,6 +92,11 @@ export class EmbeddedMember {
     return this.#runner.server?.channel
   }
 
+  /** See `Member.revokeExpiredLeases`. */
+  revokeExpiredLeases(): boolean {
+    return this.#runner.server?.revokeExpiredLeases() ?? false
+  }
+
   dropWatches(): void {
     this.#watches.cut()
   }

@@ -29,7 +29,7 @@ export class MovedClock implements Clock {
    * for messages in between: members whose clocks jump together would elect no leader.
    * @throws RangeError unless `ms` is finite and not negative
    */
-  async advance(ms: number): Promise<void> {
+  async advance(ms: number, afterStep?: () => Promise<void>): Promise<void> {
     if (!(ms >= 0 && ms < Infinity)) throw new RangeError('the clock can only advance by 0 or more milliseconds')
     let leftMs = ms
     for (let step = 0; step < STEPS && leftMs > 0; step++) {
@@ -37,6 +37,7 @@ export class MovedClock implements Clock {
       this.#jump(stepMs)
       leftMs -= stepMs
       for (let turn = 0; turn < STEP_TURNS; turn++) await this.#clock.yieldTurn()
+      await afterStep?.()
     }
     this.#jump(leftMs)
     await this.#clock.yieldTurn()

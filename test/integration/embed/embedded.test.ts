@@ -4,7 +4,6 @@ import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
 import { rejects } from '#support/match.js'
-import { waitFor } from '../../support/wait.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
   const etcd = await startEtcd()
@@ -15,7 +14,6 @@ t.test('one member in memory serves, loses its data, and leaves nothing open', a
   const lease = client.lease(60, { autoKeepAlive: false })
   await lease.put('short').value('lived')
   await etcd.clock.advance(61_000)
-  await waitFor('expiry', async () => (await client.get('short').string()) === null)
   t.equal(await client.get('short').string(), null, 'a minute later the lease is over')
   client.close()
   await etcd.close()
