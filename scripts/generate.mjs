@@ -1,5 +1,6 @@
-// Writes the files that are derived from proto/, the tables of flags and metrics, and the assembly sources.
+// Writes the files that are derived from proto/, the tables of flags and metrics, the alerts, and the assembly sources.
 import { spawnSync } from 'node:child_process'
+import './generate-monitoring.mjs'
 import './generate-proto.mjs'
 
 // Each of these tests compares a derived file with its source, and writes the file instead when asked. The list of

@@ -1,8 +1,16 @@
-// Copies the README and the manual into an archive, with the chart and the manifests that its pages install.
+// Copies the README and the manual into an archive, with the files of deploy/ that its pages install.
 import { cpSync, existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-const COPIED = ['README.md', 'CHANGELOG.md', 'SECURITY.md', 'docs', 'deploy/helm', 'deploy/kubernetes']
+const COPIED = [
+  'README.md',
+  'CHANGELOG.md',
+  'SECURITY.md',
+  'docs',
+  'deploy/helm',
+  'deploy/kubernetes',
+  'deploy/monitoring',
+]
 const LINK = /\[([^[\]]*)\]\(([^\s#)]+)[^\s)]*\)/g
 
 /** A link to a file that only the repository has, such as a source file, becomes text. Copy the other files first. */

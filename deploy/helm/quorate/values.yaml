@@ -162,6 +162,10 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
+  # The Grafana dashboard, as a ConfigMap. One shows all clusters.
+  dashboard:
+    enabled: false
+    labels: {} # by which Grafana's sidecar selects; without any, grafana_dashboard: '1'
 
 # A continuous backup: docs/operating/backup.md.
 backup:

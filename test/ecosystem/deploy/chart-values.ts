@@ -59,6 +59,7 @@ export const VALUES: Readonly<Record<string, object>> = {
     metrics: {
       serviceMonitor: { enabled: true, labels: { release: 'prometheus' } },
       prometheusRule: { enabled: true },
+      dashboard: { enabled: true },
     },
   },
   'pods to taste': {

@@ -38,6 +38,11 @@ for (const arch of ARCHITECTURES) {
       ...['deploy', 'docs'],
       ...['etcd', 'etcd-backup.service', 'etcd.service', 'etcdctl', 'etcdutl', 'quorate', 'sbom.cdx.json'],
     ])
+    t.strictSame(readdirSync(join(directory, 'deploy/monitoring')).sort(), [
+      'alerts.yml',
+      'backup-alerts.yml',
+      'dashboard.json',
+    ])
 
     const elf = execFileSync('readelf', ['--file-header', '--dynamic', join(directory, 'etcd')], {
       encoding: 'utf8',

@@ -1,15 +1,17 @@
-// The alert rules as the Helm chart renders them, evaluated by `promtool test rules`: each fires for its fault, and no
-// other does.
+// The alert rules of the Helm chart and of deploy/monitoring/, evaluated by `promtool test rules`: each fires for its
+// fault, and no other does.
 //
 // Needs: promtool, helm
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { parseAllDocuments } from 'yaml'
+import { matches } from '#support/match.js'
 import { CHART, helm } from '../deploy/helm.js'
 import { mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
+import { BACKUP_ALERTS, DASHBOARD, MEMBER_ALERTS, rulesOf } from './files.js'
 import type { AlertRule } from './mixin.js'
 
 /** Values by series, one sample a minute, in promtool's notation: `0+60x40` starts at 0 and grows by 1 a second. */
@@ -26,7 +28,7 @@ interface Case {
 const member = (name: string, labels = '', i = 0): string =>
   `${name}{namespace="store", job="etcd", instance="etcd-${i}"${labels && `, ${labels}`}}`
 const archiver = (name: string): string => `${name}{namespace="store", job="etcd-backup", instance="backup"}`
-const constant = (value: number): string => `${value}+0x40`
+const constant = (value: number): string => `${value}+0x80`
 const calls = (code: string, perMinute: number): Series => ({
   [member('grpc_server_handled_total', `grpc_method="Txn", grpc_code="${code}"`)]: `0+${perMinute}x40`,
 })
@@ -39,6 +41,9 @@ const UP = [0, 1, 2].map((i) => member('up', '', i)) as [string, string, string]
 const SIZE = member('etcd_mvcc_db_total_size_in_bytes')
 const IN_USE = member('etcd_mvcc_db_total_size_in_use_in_bytes')
 const REACHED = member('quorate_limit_reached', 'rule="events", resource="bytes"')
+const INDEX = member('quorate_memory_key_index_ratio')
+const ROOM = member('quorate_disk_room_bytes')
+const MISSING = member('quorate_disk_missing_files')
 const FULL_SNAPSHOT = archiver('quorate_backup_full_snapshot_timestamp_seconds')
 const FAILING = archiver('quorate_backup_failing')
 
@@ -53,6 +58,9 @@ const HEALTHY: Series = {
   [archiver('quorate_backup_lag_seconds')]: constant(1),
   [FULL_SNAPSHOT]: constant(0),
   [REACHED]: constant(0),
+  [INDEX]: constant(0.79),
+  [ROOM]: constant(3e8),
+  [MISSING]: constant(0),
 }
 const FAILED = 'etcdHighNumberOfFailedGRPCRequests'
 const unary = (method: string): string => `grpc_type="unary", grpc_method="${method}", `
@@ -119,6 +127,12 @@ const CASES: Readonly<Record<string, Case>> = {
     series: { [member('quorate_admission_refusing')]: constant(1) },
     fire: ['etcdWritesRefused critical'],
   },
+  'a nearly full index': { series: { [INDEX]: constant(0.81) }, fire: ['etcdKeyIndexNearlyFull warning'] },
+  'a nearly full disk': { series: { [ROOM]: constant(2e8) }, fire: ['etcdDiskLowSpace warning'] },
+  'a disk fills in three hours': { series: { [ROOM]: '25e9-1e8x80' }, fire: ['etcdDiskLowSpace warning'], minute: 75 },
+  'a disk fills in a day': { series: { [ROOM]: '15e9-1e7x80' }, fire: [], minute: 75 },
+  'a new member copies the data': { series: { [ROOM]: '8e9 7e9 6e9+0x40' }, fire: [], minute: 12 },
+  'files are missing': { series: { [MISSING]: constant(2) }, fire: ['etcdFilesMissing critical'], minute: 2 },
   'a limit is reached': { series: { [REACHED]: constant(1) }, fire: ['etcdLimitReached warning'] },
   'a limit refuses one burst': { series: { [REACHED]: '0 1 1 0+0x40' }, fire: [], minute: 2 },
   'a certificate has 13 days left': {
@@ -157,7 +171,10 @@ const NAMED_LIMIT = {
         resource: 'bytes',
         severity: 'warning',
       },
-      exp_annotations: { summary: 'The limit "events" on bytes is reached at etcd-0.' },
+      exp_annotations: {
+        summary: 'The limit "events" on bytes is reached at etcd-0.',
+        runbook: 'docs/operating/diagnose.md#set-limits',
+      },
     },
   ],
 }
@@ -168,9 +185,9 @@ const groupsOf = (backup: object): { groups: [{ rules: AlertRule[] }] } => {
   return (parseAllDocuments(stdout)[0]!.toJS() as { spec: ReturnType<typeof groupsOf> }).spec
 }
 
-t.test('each fault fires its alerts and no other', async (t) => {
+/** `labels` are matchers that each alert must satisfy. */
+function checkCases(t: Test, rules: AlertRule[], labels: string): void {
   const directory = new Workbench(t).directory()
-  const file = groupsOf({ to: 's3://backups/etcd' })
   const tests = Object.entries(CASES).map(([name, { series, fire, minute = 30 }]) => ({
     name,
     interval: '1m',
@@ -180,7 +197,7 @@ t.test('each fault fires its alerts and no other', async (t) => {
     alert_rule_test: fire.includes('etcdLimitReached warning') ? [NAMED_LIMIT] : [],
     promql_expr_test: [
       {
-        expr: 'group by (alertname, severity) (ALERTS{alertstate="firing", namespace="store"})',
+        expr: `group by (alertname, severity) (ALERTS{alertstate="firing", ${labels}})`,
         eval_time: `${minute}m`,
         exp_samples: fire.map((text) => ({
           labels: text.replace(/(.*) (.*)/, '{alertname="$1", severity="$2"}'),
@@ -189,15 +206,36 @@ t.test('each fault fires its alerts and no other', async (t) => {
       },
     ],
   }))
-  writeFileSync(join(directory, 'rules.json'), JSON.stringify(file))
+  writeFileSync(join(directory, 'rules.json'), JSON.stringify({ groups: [{ name: 'all', rules }] }))
   writeFileSync(join(directory, 'tests.json'), JSON.stringify({ rule_files: ['rules.json'], tests }))
   const run = spawnSync(mustFindTool('promtool'), ['test', 'rules', 'tests.json'], { cwd: directory, encoding: 'utf8' })
   t.equal(run.status, 0, run.stdout + run.stderr)
   t.same(
     [...new Set(Object.values(CASES).flatMap(({ fire }) => fire))].sort(),
-    file.groups[0].rules.map(({ alert, labels }) => `${alert} ${labels.severity}`).sort(),
+    rules.map(({ alert, labels }) => `${alert} ${labels.severity}`).sort(),
     'each rule fires in some case',
   )
+}
+
+t.test('in the chart, each fault fires its alerts and no other', async (t) =>
+  checkCases(t, groupsOf({ to: 's3://backups/etcd' }).groups[0].rules, 'namespace="store"'),
+)
+
+t.test('in the rule files, each fault fires its alerts and no other', async (t) =>
+  checkCases(t, rulesOf(MEMBER_ALERTS, BACKUP_ALERTS), ''),
+)
+
+t.test('the chart installs the dashboard on request', async (t) => {
+  const render = (dashboard: object | null) =>
+    helm(['template', 'etcd', CHART, '--show-only=templates/dashboard.yaml'], { metrics: { dashboard } })
+  const mapOf = (labels: object) =>
+    parseAllDocuments(render({ enabled: true, labels }).stdout)[0]!.toJS() as { data: { 'quorate.json': string } }
+  const map = mapOf({})
+  matches(t, map, { kind: 'ConfigMap', metadata: { labels: { grafana_dashboard: '1' } } })
+  t.strictSame(JSON.parse(map.data['quorate.json']), DASHBOARD)
+  matches(t, mapOf({ team: 'store' }), { metadata: { labels: { team: 'store' } } })
+  // The values of an earlier release lack the key.
+  for (const dashboard of [{}, null]) t.match(render(dashboard).stderr, /could not find template/)
 })
 
 t.test('a release without a backup has no alerts for one', async (t) => {

@@ -1,8 +1,6 @@
-// Prometheus queries of etcd's own alert rules and dashboard (from scripts/install/operator-tools.sh), and of the Helm
-// chart's rules.
+// Prometheus queries of etcd's own alert rules and dashboard (from scripts/install/operator-tools.sh).
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parse } from 'yaml'
 import { repositoryRoot } from '../../support/repository.js'
 
 const directory = join(repositoryRoot, '.reference/mixin')
@@ -15,16 +13,11 @@ export interface AlertRule {
   readonly expr: string
   readonly for?: string
   readonly labels: { readonly severity: string }
+  readonly annotations: { readonly runbook?: string }
 }
 
-interface AlertFile {
+export interface AlertFile {
   readonly groups: readonly { readonly rules: readonly AlertRule[] }[]
-}
-
-/** Returns the rules of the Helm chart for members and archivers of one job. */
-export const chartRules = (job: string): AlertRule[] => {
-  const text = readFileSync(join(repositoryRoot, 'deploy/helm/quorate/files/alerts.yaml'), 'utf8')
-  return parse(text.replace(/\$(?:MEMBERS|BACKUP)/g, `job="${job}"`)) as AlertRule[]
 }
 
 export const alertRules = (): AlertRule[] =>

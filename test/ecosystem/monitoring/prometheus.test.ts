@@ -8,8 +8,9 @@ import { matches } from '#support/match.js'
 import { SLOW_ELECTIONS } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { MEMBER_ALERTS, PANEL_QUERIES, forJob, needsExtensive, rulesOf } from './files.js'
 import { Load } from './load.js'
-import { ALERTS_PATH, alertRules, chartRules, metricNames, panelExpressions } from './mixin.js'
+import { ALERTS_PATH, alertRules, metricNames, panelExpressions } from './mixin.js'
 import { Prometheus, type Rule } from './prometheus.js'
 
 /** The rules select jobs with "etcd" in their name. */
@@ -49,14 +50,13 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
     size: 3,
     flags: ['--metrics=extensive', ...SLOW_ELECTIONS],
   })
-  const own = chartRules(JOB)
-  const ownPath = join(workbench.directory(), 'chart.json')
+  const own = rulesOf(MEMBER_ALERTS)
+  const ownPath = join(workbench.directory(), 'own.json')
   // Without a label of their own, these alerts and etcd's would write the same series, and one would be out of order.
-  const labelled = own.map((rule) => ({ ...rule, labels: { ...rule.labels, source: 'chart' } }))
-  writeFileSync(ownPath, JSON.stringify({ groups: [{ name: 'chart', rules: labelled }] }))
+  const labelled = own.map((rule) => ({ ...rule, labels: { ...rule.labels, source: 'own' } }))
+  writeFileSync(ownPath, JSON.stringify({ groups: [{ name: 'own', rules: labelled }] }))
   const prometheus = await Prometheus.start(workbench, {
-    job: JOB,
-    targets: cluster.members.map(({ endpoint }) => endpoint),
+    jobs: { [JOB]: cluster.members.map(({ endpoint }) => endpoint) },
     ruleFiles: [ALERTS_PATH, ownPath],
   })
   await reached('sum(etcd_server_has_leader)', 3)
@@ -72,6 +72,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
     // Prometheus must have seen the value change, which takes some scrapes.
     await reached(expression, least)
   }
+  for (const { expr } of PANEL_QUERIES.filter(needsExtensive)) await reached(forJob(JOB, expr))
   await load.stop()
 
   const expected = alertRules()
@@ -92,7 +93,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
   t.same(
     names.filter((name) => !own.some(({ alert }) => alert === name)),
     [],
-    "the chart has etcd's alerts",
+    "alerts.yml has etcd's alerts",
   )
   await alerts('inactive', 'etcdInsufficientMembers', 'etcdNoLeader')
 

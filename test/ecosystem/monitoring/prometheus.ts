@@ -8,10 +8,8 @@ import { waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
 export interface PrometheusOptions {
-  /** Name of the scraped job. */
-  readonly job: string
-  /** host:port of each scraped target. */
-  readonly targets: readonly string[]
+  /** host:port of each scraped target, by the name of its job. */
+  readonly jobs: Readonly<Record<string, readonly string[]>>
   /** Paths of rule files; JSON is valid YAML for Prometheus. */
   readonly ruleFiles: readonly string[]
 }
@@ -43,13 +41,13 @@ export class Prometheus {
   }
 
   /** Resolves once it responds to queries; it ends with the workbench. */
-  static async start(workbench: Workbench, { job, targets, ruleFiles }: PrometheusOptions): Promise<Prometheus> {
+  static async start(workbench: Workbench, { jobs, ruleFiles }: PrometheusOptions): Promise<Prometheus> {
     const directory = workbench.directory()
     const address = `127.0.0.1:${await freePort()}`
     const config = {
       global: { scrape_interval: '1s', scrape_timeout: '1s', evaluation_interval: '1s' },
       rule_files: ruleFiles,
-      scrape_configs: [{ job_name: job, static_configs: [{ targets }] }],
+      scrape_configs: Object.entries(jobs).map(([job, targets]) => ({ job_name: job, static_configs: [{ targets }] })),
     }
     const configPath = join(directory, 'prometheus.yml')
     writeFileSync(configPath, JSON.stringify(config))

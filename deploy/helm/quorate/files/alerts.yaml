@@ -1,5 +1,6 @@
 # Alerts with the names, thresholds and severities of etcd's mixin (contrib/mixin/alerts), then quorate's own.
 # The chart replaces $MEMBERS and $BACKUP by labels of this cluster, and leaves etcdBackup* out if it runs no archiver.
+# `npm run generate` makes the rule files of deploy/monitoring/ from this one.
 - alert: etcdMembersDown
   expr: |
     count by (namespace, job) (up{$MEMBERS} == 0)
@@ -68,7 +69,9 @@
 - alert: etcdDiskStalled
   expr: quorate_disk_oldest_write_seconds{$MEMBERS} > 10
   labels: { severity: critical }
-  annotations: { summary: 'A write to the disk of {{ $labels.instance }} has been unfinished for {{ $value }} s.' }
+  annotations:
+    summary: 'A write to the disk of {{ $labels.instance }} has been unfinished for {{ $value }} s.'
+    runbook: docs/operating/failover.md#a-slow-disk
 - alert: etcdHighCommitDurations
   expr: histogram_quantile(0.99, rate(etcd_disk_backend_commit_duration_seconds_bucket{$MEMBERS}[5m])) > 0.25
   for: 10m
@@ -98,53 +101,95 @@
   expr: absent(up{$MEMBERS})
   for: 5m
   labels: { severity: critical }
-  annotations: { summary: 'Prometheus finds no member of {{ $labels.job }}.' }
+  annotations:
+    summary: 'Prometheus finds no member of {{ or $labels.job "etcd" }}.'
+    runbook: docs/operating/monitoring.md#scraping
 - alert: etcdRootPasswordMismatch
   expr: quorate_root_password_mismatch{$MEMBERS} == 1
   for: 10m
   labels: { severity: critical }
   annotations:
-    { summary: 'The secret of {{ $labels.job }} does not hold the password of root: backups and scaling down fail.' }
+    summary: 'The secret of {{ $labels.job }} does not hold the password of root: backups and scaling down fail.'
+    runbook: docs/operating/kubernetes.md#secrets
 - alert: etcdWritesRefused
   expr: quorate_admission_refusing{$MEMBERS} == 1
   for: 1m
   labels: { severity: critical }
   annotations:
     summary: 'A member of {{ $labels.job }} refuses writes ({{ $labels.reason }}): quorate status names the remedy.'
+    runbook: docs/operating/cluster.md#status
+- alert: etcdKeyIndexNearlyFull
+  expr: quorate_memory_key_index_ratio{$MEMBERS} > 0.8
+  for: 10m
+  labels: { severity: warning }
+  annotations:
+    summary: 'The key index of {{ $labels.instance }} is {{ $value | humanizePercentage }} full, and will refuse new keys.'
+    runbook: docs/operating/memory.md#when-the-index-is-full
+# The trend counts after an hour: the first minutes of a member, in which it copies the data, predict nothing.
+- alert: etcdDiskLowSpace
+  expr: |
+    quorate_disk_room_bytes{$MEMBERS} < 256 * 1024 * 1024
+      or
+    quorate_disk_room_bytes{$MEMBERS}
+      and predict_linear(quorate_disk_room_bytes{$MEMBERS}[4h], 14400) < 0
+      and quorate_disk_room_bytes{$MEMBERS} offset 1h
+  for: 10m
+  labels: { severity: warning }
+  annotations:
+    summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left until it refuses writes.'
+    runbook: docs/operating/space.md#out-of-space
+- alert: etcdFilesMissing
+  expr: quorate_disk_missing_files{$MEMBERS} > 0
+  for: 1m
+  labels: { severity: critical }
+  annotations:
+    summary: 'Data files of {{ $labels.instance }} have been removed: it may be unable to restart.'
+    runbook: docs/operating/space.md#missing-files
 - alert: etcdLimitReached
   expr: quorate_limit_reached{$MEMBERS} == 1
   for: 2m
   labels: { severity: warning }
   annotations:
     summary: 'The limit "{{ $labels.rule }}" on {{ $labels.resource }} is reached at {{ $labels.instance }}.'
+    runbook: docs/operating/diagnose.md#set-limits
 - alert: etcdCertificateExpiring
   expr: quorate_certificate_expiry_timestamp_seconds{$MEMBERS} - time() < 14 * 86400
   for: 10m
   labels: { severity: warning }
   annotations:
-    { summary: '{{ $labels.subject }} in {{ $labels.file }} of {{ $labels.instance }} has less than 14 days left.' }
+    summary: '{{ $labels.subject }} in {{ $labels.file }} of {{ $labels.instance }} has less than 14 days left.'
+    runbook: docs/operating/security.md#replace-certificates
 - alert: etcdBackupDown
   expr: max by (namespace, job) (up{$BACKUP}) == 0 or absent(up{$BACKUP})
   for: 5m
   labels: { severity: critical }
-  annotations: { summary: 'No archiver of {{ $labels.job }} runs: changes are not backed up.' }
+  annotations:
+    summary: 'No archiver of {{ or $labels.job "etcd" }} runs: changes are not backed up.'
+    runbook: docs/operating/backup.md#monitor-the-archiver
 - alert: etcdBackupFailing
   expr: quorate_backup_failing{$BACKUP} == 1
   for: 10m
   labels: { severity: critical }
   annotations:
     summary: "The backup does not work ({{ $labels.reason }}): the archiver's log and its /readyz name the cause."
+    runbook: docs/operating/backup.md#monitor-the-archiver
 - alert: etcdBackupBehind
   expr: quorate_backup_lag_seconds{$BACKUP} > 60
   for: 5m
   labels: { severity: critical }
-  annotations: { summary: 'Changes of the last {{ $value }} s are not in the backup.' }
+  annotations:
+    summary: 'Changes of the last {{ $value }} s are not in the backup.'
+    runbook: docs/operating/backup.md#monitor-the-archiver
 - alert: etcdBackupGap
   expr: increase(quorate_backup_gaps_total{$BACKUP}[1h]) > 0
   labels: { severity: warning }
-  annotations: { summary: 'The backup missed changes: some moments cannot be restored.' }
+  annotations:
+    summary: 'The backup missed changes: some moments cannot be restored.'
+    runbook: docs/reference/archive.md#spans
 - alert: etcdBackupOld
   expr: time() - quorate_backup_full_snapshot_timestamp_seconds{$BACKUP} > 172800
   for: 10m
   labels: { severity: warning }
-  annotations: { summary: 'The newest full snapshot of the backup is older than two days.' }
+  annotations:
+    summary: 'The newest full snapshot of the backup is older than two days.'
+    runbook: docs/operating/backup.md#monitor-the-archiver
