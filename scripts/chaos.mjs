@@ -9,6 +9,13 @@
 //   --keep                                           keep logs and histories also when nothing is wrong
 //   --plant stale-reads|missed-events                plant this bug, which the checkers must find
 //   --verbose                                        print each fault
+//
+// Twelve clients read, write and run transactions on ten keys, while watches follow them. Some give up after 0.4 s and
+// some wait for 10 s, so late responses are seen too.
+//
+// etcd 3.5.30 shows no violation in 10 rounds of each fault. But its --force-new-cluster drops entries that it does not
+// know to be committed, so `lose-majority` may find lost writes. It also takes up to 8 s to exit on SIGTERM while
+// watches are open.
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -13,6 +13,10 @@
 //   npm run mutants -- --changed BASE [src/core ...]   draws in the lines changed since BASE, and tries the nearest tests
 //   --seconds 75                                       CPU time for each mutant
 //   --mutant NAME --test WORD                          tries the test files whose path contains WORD; may be repeated
+//
+// --changed uses unit tests, sim, crash and integration, except files that are nightly or need a tool or the bundle. A
+// mutant is `found` if a test fails twice with it and passes without it, or if it makes a fast test time out. A failure
+// without that proof is `undecided`. `survived` and `never run` hold only for the files that were tried.
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'

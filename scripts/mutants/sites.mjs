@@ -1,5 +1,7 @@
 // Finds the one-line mutants of compiled files, and applies one. A mutant's name is its kind and its place in the
 // source, such as `flip:src/core/raft/log.ts:41:9`.
+//
+// Logging, metrics, assertions and constructors get no mutants.
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { join, sep } from 'node:path'
 import { decode } from '@jridgewell/sourcemap-codec'

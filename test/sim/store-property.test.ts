@@ -1,6 +1,8 @@
 // The search of the store, on its value files, plain and encrypted. Most disks and catalogues are simulated, so that a
 // seed decides what a power failure keeps. Some are the real file system and LevelDB, where a crash ends the process.
 //
+// One disk in 25 is real. A seed also draws caches, file sizes, free space, and values around each threshold.
+//
 // Runs: computing
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

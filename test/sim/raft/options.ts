@@ -126,7 +126,10 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
   }
 }
 
-/** For runs whose seeds were chosen without fast failover and stored logs. */
+/**
+ * For regression seeds, which were chosen without fast failover and stored logs. Draw a new option last and disable it
+ * here, so that they repeat their runs.
+ */
 export const PLAIN_RAFT: Partial<SimOptions> = { failsOverFast: false, suspicions: 0, storedReads: 0 }
 
 /** Values that disable each fault, to shrink a failing run. */

@@ -1,5 +1,9 @@
 // Faults that pass by themselves and destroy no durable data, so any number of them may overlap. Those that need an
 // operator are in operator.ts.
+//
+// Faults begin at random times, or when a member changes its state. Only the slow clients of pressures.ts really fill a
+// part of the memory limit: other runs tell the server that V8's heap is small, or take all free memory. Diverged data
+// is simulated only by a member that reports another hash.
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { MAINTENANCE } from './client.js'

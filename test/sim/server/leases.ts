@@ -3,6 +3,8 @@
 //   early lease     a lease lasts for its TTL from the time at which an answered renewal was sent
 //   stale renewal   that renewal was made after it was sent, by a leader that had no successor then
 //   renewed lease   in a sound cluster, a lease that is renewed in time does not end, and its renewal does not fail
+//
+// A cluster counts as sound during outages, and once all members have served for 3 s under one leader without faults.
 
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'

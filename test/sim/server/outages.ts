@@ -5,6 +5,8 @@
 //   leader changes   a harmless fault moves no leadership, and flapping links move it ever more rarely
 //   renewed lease    no lease that is renewed in time ends, however far away its member is from the leader
 //   bystander        see bystander.ts
+//
+// Without fast failover, no time is judged.
 
 import { REDIRECT } from '#src/api/grpc/redirector.js'
 import { leaseId } from '#src/base/index.js'

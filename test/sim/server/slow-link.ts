@@ -2,6 +2,8 @@
 //
 //   snapshots   a new member needs one snapshot, and one that returns needs none unless a flag bounds its lag
 //   catch-up    the member serves in bounded time
+//
+// Neither is judged if a quota or a limit refuses the writers.
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { Client, MAINTENANCE } from './client.js'

@@ -1,5 +1,8 @@
 // Counts the runs in which each fault, runbook and outage was drawn, took effect and was judged, so that a search shows
 // what it has not tried.
+//
+// A cut link, for example, takes effect when it meets a packet. A search fails if something was never judged, although
+// 20 runs drew it or there were 400 runs.
 
 import { FAULTS, OUTAGES, RUNBOOKS } from './scenario.js'
 

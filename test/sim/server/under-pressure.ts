@@ -2,6 +2,10 @@
 //
 //   placement    a leader whose disk has stalled gives way to a healthy quorum in time
 //   adaptation   10 s after a change, members serve about as well as ones that were started under the new conditions
+//
+// A quorum or a member that returns gets 10 s. A leader with a slow disk must keep serving reads and renewals; a
+// stalled one may hold up writes during the cooldown of transfers. A seed judges the adaptation to one of its changes.
+// No pressure lasts for the two minutes after which a leader with a slow disk gives way. VERBOSE=1 prints the timeline.
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { Bystander, CALL_MS, CHANGE_MS, KINDS, WRITES } from './bystander.js'

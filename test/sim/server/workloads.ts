@@ -1,4 +1,8 @@
 // The clients of a run. Each picks a member for every call, so a retry may reach another one.
+//
+// Reads, watches and compactions prefer revisions at an edge, such as the last deletion. After the faults, clients may
+// keep reading at a leader that is cut off, or at a follower that lags. The history is checked at the end, and before
+// each runbook that may lose writes.
 
 import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.js'
