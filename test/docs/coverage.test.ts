@@ -16,7 +16,7 @@ const PICTURES = [
   example('docs/architecture.md', 'programs '),
   example('docs/architecture.md', 'flags -> keys'),
   example('docs/operating/containers.md', 'FROM quorate'),
-  example('docs/internals/membership.md', '            +---'),
+  example('docs/internals/membership.md', '+--'),
 ]
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
