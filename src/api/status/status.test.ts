@@ -74,3 +74,10 @@ t.test('any JSON can be shown as a journal, and each text is cleaned', async (t)
     [],
   )
 })
+
+t.test('the order of problems does not depend on who speaks for the backup', async (t) => {
+  const backup = { archives: [{ id: 'x', reportAgeSeconds: 400, reasons: [] }] }
+  const speaker = { name: 'a', problems: [memberProblem('backup-silent', 'silent')], backup }
+  const other = { name: 'b', problems: [memberProblem('disk-low', 'full')] }
+  t.same(clusterProblems([speaker, other]), clusterProblems([other, speaker]))
+})

@@ -61,13 +61,13 @@ export function findingsIn(page: unknown, clean: (text: string) => string = Stri
 
 /** Problems of the backup concern the whole cluster, so one member speaks for all. */
 export function clusterProblems(members: readonly (Findings & { readonly name: string })[]): ClusterProblem[] {
-  const speaker = bestInformed(members)
-  const all = members.flatMap((member) =>
-    (member.problems ?? []).flatMap((problem) => {
-      if (!problem.name.startsWith('backup-')) return { ...problem, who: member.name }
-      return member === speaker ? { ...problem, who: '' } : []
-    }),
-  )
+  const isOfBackup = ({ name }: MemberProblem): boolean => name.startsWith('backup-')
+  const own = members.flatMap(({ name, problems = [] }) => problems.map((problem) => ({ ...problem, who: name })))
+  const ofBackup = (bestInformed(members)?.problems ?? []).filter(isOfBackup)
+  const all = [
+    ...own.filter((problem) => !isOfBackup(problem)),
+    ...ofBackup.map((problem) => ({ ...problem, who: '' })),
+  ]
   return groupsOf(all, 'title').map((group) => {
     const { name, title, manual } = group[0]!
     const texts = groupsOf(group, 'text').map((same) =>
