@@ -16,6 +16,26 @@ const WATCHED = { ...SINGLE, features: ['watches'] } as const
 
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
+    bug: 'an overtaken snapshot keeps its store',
+    scenario: { ...TRIAL, interruptions: ['new leader during a snapshot'] },
+    finding: /^second store/,
+  },
+  {
+    bug: 'the commit of a change of members waits in memory',
+    scenario: { ...TRIAL, members: 2, interruptions: ['kill after a change of members'] },
+    finding: /^forgotten change/,
+  },
+  {
+    bug: 'a learner needs only a share of the index',
+    scenario: {
+      ...TRIAL,
+      members: 1,
+      age: { index: 2 ** 31, revision: 2 ** 31, uptimeMs: 0 },
+      interruptions: ['learner falls behind'],
+    },
+    finding: /^early promotion/,
+  },
+  {
     bug: 'a lock key is taken over without a write',
     scenario: { ...SHORT, members: 3, features: ['locks', 'elections', 'partition'] },
     finding: /^two holders/,

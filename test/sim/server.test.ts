@@ -2,7 +2,7 @@
 //
 // Runs: long, computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { BASE_FLAGS, FAULTS, type FixedScenario, LEFT_BEHIND, OUTAGES, RUNBOOKS } from './server/scenario.js'
+import { BASE_FLAGS, FAULTS, type Age, type FixedScenario, LEFT_BEHIND, OUTAGES, RUNBOOKS } from './server/scenario.js'
 import { RARE_PATHS, Sweep, simulate } from './server/simulate.js'
 import { TALLIED, Tally, marksOf } from './server/tally.js'
 
@@ -14,6 +14,8 @@ const TRIES_MAX = 30
 const TRIAL = { members: 3, durationMs: 1000, hasAuth: false, flags: BASE_FLAGS, features: [] }
 /** Few drawn scenarios have five members, so a search adds this one to every fourth seed. */
 const MINORITY: FixedScenario = { ...TRIAL, members: 5, leftBehind: LEFT_BEHIND }
+
+const justBelow = (limit: number): Age => ({ index: limit - 20, revision: limit - 10, uptimeMs: limit - 4000 })
 
 /**
  * Short scenarios, each with the rare paths that it must reach and the faults that it must judge, at any timing. A
@@ -65,6 +67,15 @@ const AIMED: readonly [FixedScenario, readonly string[], number?][] = [
     ],
   ],
   [{ members: 3, durationMs: 15_000, faultGapMs: 3000, features: ['hand-over'] }, ['handed over']],
+  [
+    { ...TRIAL, age: justBelow(2 ** 32), interruptions: ['new leader during a snapshot'] },
+    ['snapshot overtaken', 'revision passed 2^32'],
+  ],
+  [
+    { ...TRIAL, members: 1, age: justBelow(2 ** 31), interruptions: ['learner falls behind'] },
+    ['promoted after a lag', 'revision passed 2^31'],
+  ],
+  [{ ...TRIAL, members: 2, interruptions: ['kill after a change of members'] }, ['kill after a change of members']],
   [{ members: 3, features: ['hung disk'] }, ['handed over from a slow disk']],
   [{ ...TRIAL, roundTripMs: 200, outage: 'many leases are far away' }, ['many leases are far away']],
   ...OUTAGES.map((outage): [FixedScenario, string[]] => [{ ...TRIAL, outage }, [outage]]),

@@ -90,6 +90,8 @@ export class ProcessClock implements Clock {
   timers = 0
   /** Error of the wall clock. */
   skewMs = 0
+  /** Monotonic time at the start of the timeline. */
+  uptimeMs = 0
   /** Time that each look at the clock takes, so that long work ends its slices. */
   lookMs = 0
   /** Receives what the process does not catch. Without it that ends the simulation. */
@@ -147,7 +149,7 @@ export class ProcessClock implements Clock {
   }
 
   monotonicMs(): number {
-    return (this.#timeline.nowMs += this.lookMs)
+    return this.uptimeMs + (this.#timeline.nowMs += this.lookMs)
   }
 
   wallMs(): number {

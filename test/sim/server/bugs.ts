@@ -29,6 +29,7 @@ import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { MemoryBudget, ServerRunner } from '#src/server/index.js'
 import { StoredLog } from '#src/member/consensus/stored-log.js'
 import { EntrySpans } from '#src/storage/wal/entry-spans.js'
+import { Wal } from '#src/storage/wal/wal.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
 import type { World } from './world.js'
@@ -37,6 +38,25 @@ type WatchResponse = etcdserverpb.WatchResponse
 
 /** Faults that the product once had. */
 const PAST_FAULTS = {
+  'an overtaken snapshot keeps its store': () =>
+    patch(
+      RawNode.prototype,
+      'isRestoring',
+      () =>
+        function (this: RawNode, index) {
+          return this.committed >= index
+        },
+    ),
+  'the commit of a change of members waits in memory': () =>
+    patch(
+      Wal.prototype,
+      'append',
+      (append) =>
+        function (this: Wal, hardState, entries) {
+          return append.call(this, hardState, entries)
+        },
+    ),
+  'a learner needs only a share of the index': () => patch(Member.prototype, 'hasCaughtUp', () => async () => true),
   'an empty member votes under its old ID': () => patch(ServedVoters.prototype, 'has', () => () => false),
   'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
   'a removed member gives up its data without proof': () =>

@@ -71,7 +71,7 @@ export class Ledger {
   readonly held = new Map<string, number>()
   changes: Change[] = []
   /** Newest revision that the recorder has seen. */
-  revision = 1
+  revision: number
   /** Highest revision whose compaction was acknowledged. */
   compacted = 0
   /** Revision before the first operation. */
@@ -84,6 +84,7 @@ export class Ledger {
   constructor(world: World, heritage: Heritage = { changes: [], keptRevision: 1 }) {
     this.#world = world
     this.#heritage = heritage
+    this.revision = world.firstRevision
     this.clock = new ProcessClock(world.timeline)
     void this.#record(new Client(world, this.clock, 'recorder'))
   }
@@ -115,7 +116,7 @@ export class Ledger {
       const end = segment.messages.findIndex(({ revision }) => !isKnown(revision))
       return end < 0 ? segment : { ...segment, messages: segment.messages.slice(0, end) }
     })
-    const truth = new Truth(this.changes)
+    const truth = new Truth(this.changes, this.#world.firstRevision)
     const leaseEnds = leaseEndsIn(truth)
     const isExplained = (revision: number): boolean =>
       revision <= this.startRevision ||
@@ -124,7 +125,7 @@ export class Ledger {
     const { placed, violations } = placeOperations(operations, truth, isExplained)
     const found = [
       ...violations,
-      ...checkTruth(this.changes),
+      ...checkTruth(this.changes, truth.firstRevision),
       ...checkRealTime(placed),
       ...checkNotFromTheFuture(placed),
       ...checkMembersGoForward(placed),
@@ -194,7 +195,7 @@ function leaseEndsIn(truth: Truth): Map<number, number> {
   const ends = new Map<number, number>()
   const keyCounts = new Map<number | undefined, number>()
   const count = (lease: number | undefined, more: number) => keyCounts.set(lease, (keyCounts.get(lease) ?? 0) + more)
-  for (let revision = 2; revision <= truth.revision; revision++) {
+  for (let revision = truth.firstRevision + 1; revision <= truth.revision; revision++) {
     const changes = truth.changesAt(revision)
     const before = changes.map(({ kv }) => truth.at(kv.key, revision - 1)?.lease)
     for (const lease of before) count(lease, -1)

@@ -131,6 +131,11 @@ export class Machine {
     return this.#metrics?.render() ?? ''
   }
 
+  /** The newest member that it has opened. */
+  get member(): Member | undefined {
+    return this.#member
+  }
+
   /** Term of its newest process. */
   get term(): number {
     return this.#member?.term ?? 0
@@ -244,6 +249,7 @@ export class Machine {
     this.log = ''
     world.note(this.name, `starts ${this.flags.join(' ')}`)
     const clock = Object.assign(new ProcessClock(world.timeline), { skewMs: this.#skewMs, lookMs: scenario.lookMs })
+    clock.uptimeMs = scenario.age?.uptimeMs ?? 0
     let remedy = ''
     const logger = this.#logger(clock, (text) => (remedy = `; remedy: ${text}`))
     const exit = (cause: string): void => this.#end(process, cause + remedy)

@@ -248,7 +248,7 @@ export class Operator {
     return typeof list === 'string' ? list : list.members
   }
 
-  async listed(machine: Machine): Promise<Outcome<{ id: MemberId; isLearner: boolean } | undefined>> {
+  async listed(machine: Pick<Machine, 'peerUrl'>): Promise<Outcome<{ id: MemberId; isLearner: boolean } | undefined>> {
     const members = await this.#members()
     return typeof members === 'string' ? members : members.find(({ peerUrls }) => peerUrls.includes(machine.peerUrl))
   }

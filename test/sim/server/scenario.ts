@@ -4,6 +4,7 @@
 import type { SeededRandom } from '#support/base.js'
 
 const MIB = 1024 * 1024
+const YEAR_MS = 365 * 24 * 3_600_000
 
 const WORKLOADS = [
   'large values',
@@ -90,6 +91,13 @@ export const OUTAGES = [
 /** Members at which clients keep reading while the others take writes (left-behind.ts). */
 export const LEFT_BEHIND = ['cut-off leader', 'frozen leader', 'lagging follower'] as const
 
+/** Scenes that interrupt a step of the cluster (interruptions.ts). */
+const INTERRUPTIONS = [
+  'kill after a change of members',
+  'learner falls behind',
+  'new leader during a snapshot',
+] as const
+
 /** Limits that a bulk load reaches. */
 const LIMITS = ['full key index', 'full disk'] as const
 
@@ -108,7 +116,16 @@ export type Fault = (typeof FAULTS)[number]
 export type Runbook = (typeof RUNBOOKS)[number]
 export type Outage = (typeof OUTAGES)[number]
 export type LeftBehind = (typeof LEFT_BEHIND)[number]
+export type Interruption = (typeof INTERRUPTIONS)[number]
 type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
+
+/** Counters with which an old cluster begins (age.ts). */
+export interface Age {
+  readonly index: number
+  readonly revision: number
+  /** Monotonic time of the members. */
+  readonly uptimeMs: number
+}
 
 export interface Scenario {
   readonly members: number
@@ -149,6 +166,9 @@ export interface Scenario {
   readonly priorities: readonly number[]
   /** Scenes that follow the outages. */
   readonly leftBehind: readonly LeftBehind[]
+  readonly interruptions: readonly Interruption[]
+  /** Undefined: the cluster is new. */
+  readonly age: Age | undefined
 }
 
 /** Parts of a scenario that a run does not draw. `features` includes the faults. */
@@ -223,6 +243,8 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     redirects: isFree && random.chance(40),
     priorities: isFree && random.chance(30) ? Array.from({ length: 5 }, () => random.below(3)) : [],
     leftBehind: isFree ? some(LEFT_BEHIND, 25) : [],
+    interruptions: isFree ? some(INTERRUPTIONS, 20) : [],
+    age: isFree && random.chance(30) ? drawAge(random) : undefined,
     ...fixed,
     flags: [
       ...(fixed.flags ?? flags),
@@ -232,4 +254,9 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     features,
     faults: FAULTS.filter((fault) => features.has(fault)),
   }
+}
+
+function drawAge(random: SeededRandom): Age {
+  const justBelow = (distanceMax: number): number => random.pick([2 ** 31, 2 ** 32]) - 1 - random.below(distanceMax)
+  return { index: justBelow(100), revision: justBelow(50), uptimeMs: random.chance(30) ? YEAR_MS : justBelow(10_000) }
 }

@@ -130,6 +130,11 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
 /** Paths that the fixed seeds must reach, with the log lines, errors or events that show them. */
 export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'snapshot installed': /^log: applied snapshot/,
+  'snapshot overtaken': /^snapshot overtaken/,
+  'kill after a change of members': /^kill after a change of members/,
+  'promoted after a lag': /^promoted after a lag/,
+  'revision passed 2^31': /^revision passed 2\^31/,
+  'revision passed 2^32': /^revision passed 2\^32/,
   'entries from the disk': /^entries from the disk/,
   'reopened for a snapshot': /^log: reopening the member/,
   'proposal repeated': /^proposal repeated/,

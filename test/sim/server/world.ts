@@ -7,12 +7,15 @@
 
 import { createHash } from 'node:crypto'
 import { type SeededRandom, seededRandom } from '#support/base.js'
-import type { LogFields, Timer } from '#src/env/index.js'
+import { type LogFields, STORE_DIRECTORIES, type Timer } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { type Operation, describeOperation } from '../../stress/chaos/history.js'
 import { ProcessClock, Timeline } from '../client/clock.js'
+import { beginOld } from './age.js'
 import { Client, LEASE, MAINTENANCE } from './client.js'
+import { DATA_DIR } from './disks.js'
 import { injectFaults } from './faults.js'
+import { interrupt } from './interruptions.js'
 import { execute, get } from './kv.js'
 import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
 import { leaveBehind } from './left-behind.js'
@@ -92,6 +95,8 @@ export class World {
   callInBurst: (() => void) | undefined
   /** Highest revision that a client has asked to compact. */
   compacted = 0
+  /** Revision of the cluster before its first key. */
+  firstRevision = 1
   /** Client of the operator and of faults. */
   readonly admin: Client
   /** Leases that were asked for, and must end by themselves. */
@@ -145,6 +150,10 @@ export class World {
     )
     this.note('scenario', `${durationMs / 1000} s with ${[...features].join(', ')}`)
     const operator = new Operator(this)
+    if (scenario.age !== undefined) {
+      this.note('scenario', `an old cluster: ${JSON.stringify(scenario.age)}`)
+      await beginOld(operator, scenario.age)
+    }
     const bootstrapped = operator.bootstrap()
     const drawn = new Set([...features, outage, nextOutage])
     for (const name of TALLIED) if (drawn.has(name)) this.count(`drawn: ${name}`)
@@ -159,14 +168,18 @@ export class World {
     void this.#checkMemory()
     void this.#followSoundness()
     await bootstrapped
-    this.beginLedger(undefined, 1)
+    this.beginLedger(undefined, this.firstRevision)
     await operator.run()
     await tryOutages(operator)
     await leaveBehind(operator)
+    await interrupt(operator)
     operator.task = 'the final checks'
     await Workloads.tour(this)
     await this.#checkSettled()
+    await this.checkStores()
     await this.#checkEnd()
+    for (const bits of [31, 32])
+      if (this.firstRevision < 2 ** bits && this.ledger.revision > 2 ** bits) this.count(`revision passed 2^${bits}`)
     await this.#checkReleased()
     if (this.violations.length === 0) for (const name of this.#effects) this.count(`judged: ${name}`)
   }
@@ -240,6 +253,16 @@ export class World {
       const keys = new Map(this.ledger.changes.map(({ kv }) => [kv.key, kv]))
       const left = [...keys.values()].find(({ lease = 0 }) => this.shortLeases.has(lease))
       return left && `${left.key} outlives lease ${left.lease}`
+    })
+  }
+
+  checkStores(): Promise<void> {
+    return this.#await('second store', async () => {
+      for (const { name, disks } of this.machines) {
+        const names = await disks.data.list(`${DATA_DIR}/member`)
+        if (STORE_DIRECTORIES.every((store) => names.includes(store))) return `${name} keeps two stores`
+      }
+      return undefined
     })
   }
 

@@ -142,6 +142,7 @@ export async function abandon(op: Operator): Promise<void> {
   world.endLedger()
   for (const machine of machines) machine.wipe()
   machines.splice(0, Infinity, ...op.voters)
+  world.firstRevision = 1
   await op.bootstrap()
   await resume(op, { changes: [], keptRevision: 1 })
   if (world.ledger.startRevision > 1) world.violate('two clusters', 'a cluster that starts again has old data')

@@ -133,7 +133,7 @@ class Placing implements Placement {
   /** Assigns the remaining revisions to deletes without a response, or reports them. */
   rest(isExplained: (revision: number) => boolean): void {
     const open = this.#openDeletes.sort((a, b) => a.invokedMs - b.invokedMs)
-    for (let revision = 2; revision <= this.#truth.revision; revision++) {
+    for (let revision = this.#truth.firstRevision + 1; revision <= this.#truth.revision; revision++) {
       if (this.#owners.has(revision) || isExplained(revision)) continue
       const changes = this.#truth.changesAt(revision)
       if (changes.length === 0) continue // a gap, reported by checkTruth

@@ -28,6 +28,8 @@ export interface Outcome {
 }
 
 export class Truth {
+  /** The revision before the first change. */
+  readonly firstRevision: number
   /** The newest revision. */
   readonly revision: number
   readonly #changes = new Map<number, Change[]>()
@@ -37,7 +39,8 @@ export class Truth {
   readonly #revisionsOfValue = new Map<string, number[]>()
 
   /** `changes` are ordered by revision. */
-  constructor(changes: readonly Change[]) {
+  constructor(changes: readonly Change[], firstRevision = FIRST_REVISION) {
+    this.firstRevision = firstRevision
     for (const change of changes) {
       pushTo(this.#changes, change.kv.modRevision, change)
       pushTo(this.#keys, change.kv.key, change)
@@ -48,7 +51,7 @@ export class Truth {
       }
     }
     this.#sortedKeys = [...this.#keys.keys()].sort()
-    this.revision = changes.at(-1)?.kv.modRevision ?? FIRST_REVISION
+    this.revision = changes.at(-1)?.kv.modRevision ?? firstRevision
   }
 
   changesAt(revision: number): readonly Change[] {
@@ -139,10 +142,10 @@ export const tombstone = (key: string, modRevision: number): KeyValue => ({
 })
 
 /** Checks that a store can have produced these events: no gaps, correct versions, no delete of a missing key. */
-export const checkTruth = (changes: readonly Change[]): Violation[] => {
+export const checkTruth = (changes: readonly Change[], firstRevision = FIRST_REVISION): Violation[] => {
   const violations: Violation[] = []
   const alive = new Map<string, KeyValue>()
-  let revision = FIRST_REVISION
+  let revision = firstRevision
   for (const { type, kv } of changes) {
     if (kv.modRevision !== revision && kv.modRevision !== revision + 1)
       violations.push(violation('truth', `the final watch has revision ${kv.modRevision} after ${revision}`))

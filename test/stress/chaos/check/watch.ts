@@ -13,7 +13,7 @@ export const checkWatches = (segments: readonly WatchSegment[], truth: Truth): V
 /** Returns the changes that pass a filter, from a revision on. */
 const matching = (truth: Truth, filter: WatchFilter, from: number): Change[] => {
   const found: Change[] = []
-  for (let revision = Math.max(2, from); revision <= truth.revision; revision++)
+  for (let revision = Math.max(truth.firstRevision + 1, from); revision <= truth.revision; revision++)
     found.push(...truth.changesAt(revision).filter((change) => matches(filter, change.type, change.kv.key)))
   return found
 }
