@@ -75,6 +75,27 @@ const shrinkToOne =
     await stage.put(stays, 'key')
   }
 
+/** The member stops a second after its removal, before its disk has saved the commit. */
+async function removeItself(stage: Stage): Promise<void> {
+  const { world } = stage
+  const machines = await stage.bootstrapOnce(3)
+  await world.timeline.sleep(7000)
+  const leaves = world.leader!
+  const id = idOf(leaves)
+  // The entry is durable here before it commits.
+  world.network.roundTripMs = 40
+  const removal = stage.call(leaves, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
+  await world.timeline.sleep(20)
+  leaves.disks.flushMs = 3000
+  await stage.until('the removal', () => leaves.member!.state.membership.isRemoved(id), 1)
+  markLinks(
+    world,
+    world.network.cut,
+    machines.map((from) => [from, leaves]),
+  )
+  await removal
+}
+
 await playAll({
   "an overtaken snapshot leaves neither its store nor etcd's copy": async (stage) => {
     const c = await overtake(stage, '--quorate-etcd-database=10m')
@@ -86,6 +107,7 @@ await playAll({
   'the last member remembers a removal that it has acknowledged': shrinkToOne(0, 0),
   'it remembers one that the removed member has acknowledged': shrinkToOne(0, 1),
   'it remembers the removal of its leader': shrinkToOne(1, 1),
+  'a member with a slow disk acknowledges its own removal, although nobody confirms it': removeItself,
   'a learner becomes a voter only when it has caught up, and does so under steady writes': async (stage) => {
     const { world } = stage
     const [a] = (await stage.bootstrap(1, 'auto')) as [Machine]

@@ -175,7 +175,11 @@ export class Cluster implements MemberClusterApi {
       driver,
       placement,
     })
-    this.#removal = new Removal({ clock, logger, onRemoved: parts.onRemoved })
+    const onRemoved = (): void => {
+      config.onRemoved(self, membership.members())
+      parts.onRemoved()
+    }
+    this.#removal = new Removal({ clock, logger, onRemoved })
     this.version = new ClusterVersion({
       driver,
       self,
@@ -367,7 +371,6 @@ export class Cluster implements MemberClusterApi {
 
   /** Other members report that this one was removed for good. */
   onRemoved(): void {
-    this.#config.onRemoved(this.#parts.self, this.#parts.membership.members())
     this.#removal.onTold()
   }
 

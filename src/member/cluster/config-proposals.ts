@@ -120,7 +120,7 @@ export class ConfigProposals {
     pending.decided ??= { outcome, isAdvanced: false }
   }
 
-  /** Others report that `self` was removed. It will never apply that change, so the calls that ask for it succeed now. */
+  /** `self` was removed, and stops. It may never apply or save that change, so the calls that ask for it succeed now. */
   onRemoved(self: MemberId, members: readonly MemberRecord[]): void {
     for (const [id, { change, settle }] of this.#pending) {
       if (change.type !== raftpb.ConfChangeType.ConfChangeRemoveNode || change.nodeId !== self) continue
