@@ -66,7 +66,7 @@ const shrinkToOne =
     const [stays, leaves] = machines as [Machine, Machine]
     await lead(stage, machines[leader]!)
     await stage.world.timeline.sleep(7000)
-    stays.disks.flushMs = 50
+    stays.disks.flushMs = 500
     const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: idOf(leaves) })
     await stage.call(machines[asked]!, CLUSTER.memberRemove, request)
     stays.cutPower(0)
