@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { containing } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { type Cluster, type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.js'
 import type { LeaseGrantResponse, PutResponse } from '../../support/messages.js'
 import { missingReference } from '../../support/reference-etcd.js'
@@ -84,7 +84,7 @@ for (const round of ROUNDS) {
   t.test(`restores all members with ${tool} after they lost their data`, { skip }, async (t) => {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
-    const cluster = await startSecureCluster(workbench, lab, { size: 3 })
+    const cluster = await startSecureCluster(workbench, lab, { size: 3, flags: STEADY_LEADER })
     const members = [...cluster.members]
     const [one, two, three] = members as [ClusterMember, ClusterMember, ClusterMember]
     const tls = ['--cacert', lab.path('ca.crt'), '--cert', lab.path('client.crt'), '--key', lab.path('client.key')]
