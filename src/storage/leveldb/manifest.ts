@@ -20,7 +20,7 @@ export interface StoreFiles {
 }
 
 /**
- * Keeps no records: each Raft snapshot adds one, so a long run leaves millions.
+ * Keeps no records: a long run of an earlier release may have left very many.
  * @throws MalformedFile
  */
 export const readManifest = (file: Uint8Array): StoreFiles => {

@@ -2,11 +2,11 @@
 
 import { type Backend, withoutKeyring } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { LevelBackend } from '../leveldb/index.js'
+import { ReopeningBackend } from '../leveldb/index.js'
 import { DiskStore, type DiskStoreOptions } from './disk-store.js'
 
 export const openCatalogue = (directory: string, options: DiskStoreOptions): Promise<Backend> =>
-  options.openCatalogue?.(directory) ?? LevelBackend.open(directory, options)
+  options.openCatalogue?.(directory) ?? ReopeningBackend.open(directory, options)
 
 /**
  * Creates `directory` if it is missing.

@@ -1,0 +1,132 @@
+// Reopens LevelDB now and then. Each `sync` adds about 600 bytes to its MANIFEST and LOG, which only an opening begins
+// anew. At a thousand writes a second they would reach 2 GB in a year, and the next start reads the whole MANIFEST.
+//
+// A crash meanwhile is like one during a start.
+
+import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
+import type { Backend, BackendRow, BackendSlice, BackendView, Bucket, NeededFile } from '../../env/index.js'
+import { LevelBackend, type LevelBackendOptions } from './level-backend.js'
+import { checkStore } from './store-check.js'
+
+const SYNCS_MAX = 1000
+
+export class ReopeningBackend implements Backend {
+  readonly #path: string
+  readonly #options: LevelBackendOptions
+  readonly #syncsMax: number
+  #level: LevelBackend
+  #syncs = 0
+  /** Calls, scans and views that have not ended. LevelDB is reopened only without any. */
+  #uses = 0
+  /** Uses that wait for the reopening, in order; undefined at other times. */
+  #waiting: (() => void)[] | undefined
+  /** Rows of `meta` while LevelDB is closed, since `get` cannot wait. A running member gets from no other bucket. */
+  #meta: BackendSlice | undefined
+
+  private constructor(path: string, options: LevelBackendOptions, syncsMax: number, level: LevelBackend) {
+    this.#path = path
+    this.#options = options
+    this.#syncsMax = syncsMax
+    this.#level = level
+  }
+
+  /** See `LevelBackend.open`. */
+  static async open(path: string, options: LevelBackendOptions, syncsMax = SYNCS_MAX): Promise<ReopeningBackend> {
+    // The caller keeps each meter for good, so all openings share one.
+    let heldBytes: () => number
+    const own: LevelBackendOptions = { ...options, meter: (newest) => void (heldBytes = newest) }
+    const level = await LevelBackend.open(path, own)
+    options.meter?.(() => heldBytes())
+    return new ReopeningBackend(path, own, syncsMax, level)
+  }
+
+  get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
+    if (this.#meta === undefined || bucket !== 'meta') return this.#level.get(bucket, key)
+    return this.#meta.find((row) => equalBytes(row.key, key))?.value
+  }
+
+  scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice> {
+    const slices = this.#begin(() => this.#level.scan(bucket, lo, hi, sliceBytes))
+    return slicesOf(slices, () => this.#uses--)
+  }
+
+  view(): BackendView {
+    const view = this.#begin(() => this.#level.view())
+    let closing: Promise<void> | undefined
+    return {
+      scan: (...range) => {
+        if (closing !== undefined) throw new Error('the view is closed')
+        return slicesOf(view.then((opened) => opened.scan(...range)))
+      },
+      close: () => (closing ??= view.then((opened) => opened.close()).finally(() => this.#uses--)),
+    }
+  }
+
+  write(rows: readonly BackendRow[]): Promise<void> {
+    return this.#call(() => this.#level.write(rows))
+  }
+
+  async sync(): Promise<void> {
+    await this.#call(() => this.#level.sync())
+    if (++this.#syncs < this.#syncsMax || this.#uses > 0 || this.#waiting !== undefined) return
+    const waiting: (() => void)[] = (this.#waiting = [])
+    try {
+      await this.#reopen()
+    } finally {
+      this.#waiting = this.#meta = undefined
+      for (const begin of waiting) begin()
+    }
+  }
+
+  reclaim(): Promise<void> {
+    return this.#call(() => this.#level.reclaim())
+  }
+
+  neededFiles(): Promise<readonly NeededFile[]> {
+    return this.#call(() => this.#level.neededFiles())
+  }
+
+  /** This use never ends, so nothing reopens a closed store. */
+  close(): Promise<void> {
+    return this.#begin(() => this.#level.close())
+  }
+
+  async #reopen(): Promise<void> {
+    // A write may have followed the last sync. With all rows in tables, a journal that is deleted now loses nothing.
+    await this.#level.sync()
+    // A store that has lost a file works only while it stays open. LevelDB's own compaction can fail this check too.
+    const repairs = await checkStore(this.#path).catch(() => undefined)
+    if (repairs?.length !== 0) return
+    const meta: BackendSlice[] = []
+    for await (const slice of this.#level.scan('meta', EMPTY_BYTES, undefined)) meta.push(slice)
+    this.#meta = meta.flat()
+    await this.#level.close()
+    this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseJournal: true })
+    this.#syncs = 0
+  }
+
+  #call<T>(call: () => Promise<T>): Promise<T> {
+    return this.#begin(call).finally(() => this.#uses--)
+  }
+
+  /** Begins a use now, or right after the reopening. The caller counts its end. */
+  #begin<T>(use: () => T | Promise<T>): Promise<T> {
+    this.#uses++
+    const [waiting, begin] = [this.#waiting, async (): Promise<T> => use()]
+    const begun = waiting === undefined ? begin() : new Promise<T>((resolve) => waiting.push(() => resolve(begin())))
+    // A view reports its failure only when it is read.
+    begun.catch(() => undefined)
+    return begun
+  }
+}
+
+function slicesOf(begun: Promise<AsyncIterable<BackendSlice>>, onEnd?: () => void): AsyncIterable<BackendSlice> {
+  begun.catch(() => undefined)
+  return (async function* () {
+    try {
+      yield* await begun
+    } finally {
+      onEnd?.()
+    }
+  })()
+}
