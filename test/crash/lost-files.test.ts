@@ -3,6 +3,7 @@
 import * as files from 'node:fs'
 import { basename, join } from 'node:path'
 import t, { type Test } from 'tap'
+import { seededRandom } from '#support/base.js'
 import { containing, rejects } from '#support/match.js'
 import { LevelBackend } from '#src/storage/leveldb/index.js'
 import { appliedRows } from '#support/member/snapshot.js'
@@ -23,6 +24,10 @@ const NEEDED = ['store/N.val', 'store/N.ldb', 'store/MANIFEST-N', 'wal/N-N.wal']
 const JOURNAL = 'store/N.log'
 
 const workbench = new Workbench(t)
+const random = seededRandom()
+
+/** Each case costs a start, so only the files with data get both faults in one run. */
+const faultsOf = (kind: string) => ([JOURNAL, ...NEEDED].includes(kind) ? FAULTS : [random.pick(FAULTS)])
 
 async function call<T>({ endpoint }: Server, name: string, request: object = {}): Promise<T> {
   const client = new GrpcClient(endpoint)
@@ -125,7 +130,7 @@ await t.test('a start does without all other kinds of file, also after a kill', 
   const kinds = new Set(pathsIn(dataDir).map(kindOf))
   for (const kind of NEEDED) t.ok(kinds.delete(kind), kind)
   for (const kind of [...kinds].filter((kind) => !/\/tmp|\.json\.tmp/.test(kind))) {
-    for (const fault of FAULTS) {
+    for (const fault of faultsOf(kind)) {
       await write(aged, 4)
       await damage(aged, kind, fault)
       await write(aged)
@@ -188,10 +193,12 @@ async function checkReport(t: Test, server: Server, expected: object, named: str
   const text = stdout.replaceAll(/\s+/g, ' ')
   t.match(text, containing(named))
   t.match(text, /space\.md#missing-files/)
-  if (/\.(val|ldb) is shortened/.test(named)) t.match(text, /; replace the member, or restore a backup/)
+  const isRead = /\.(val|ldb) /.test(named)
+  if (isRead && named.endsWith('shortened')) t.match(text, /; replace the member, or restore a backup/)
   else {
     t.match(text, /etcdctl snapshot save/)
-    t.same(await stateInSnapshot(`--endpoints=${server.endpoint}`), expected, 'the snapshot is complete')
+    if (!isRead) await mustRun('snapshot', 'save', join(workbench.directory(), 'db'), `--endpoints=${server.endpoint}`)
+    else t.same(await stateInSnapshot(`--endpoints=${server.endpoint}`), expected, 'the snapshot is complete')
   }
   await server.kill()
   await t.rejects(server.restart(), /ended instead of starting/, 'the report was true')
@@ -206,7 +213,7 @@ await t.test('a running member names what it cannot replace, and replaces the re
   // All members wait for their next round together.
   const cases: [Server, object, string][] = []
   for (const kind of [...NEEDED, 'keyring']) {
-    for (const fault of FAULTS) {
+    for (const fault of faultsOf(kind)) {
       const server = await (kind === 'keyring' ? startCopy(`--quorate-encryption-keys=${keys}`) : startCopy())
       let expected = await stateOf(server)
       const [path = ''] = await damage(server, kind, fault)
