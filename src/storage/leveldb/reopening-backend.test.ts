@@ -2,12 +2,14 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
-import { lacks } from '#support/host/platform.js'
 import { EMPTY_BYTES } from '../../base/index.js'
-import type { BackendSlice } from '../../env/index.js'
-import { LevelBackend } from './level-backend.js'
+import { type BackendSlice, FileLocked } from '../../env/index.js'
+import { nodeFileSystem } from '../../host/index.js'
+import { BackendLocked, LevelBackend } from './level-backend.js'
 import { ReopeningBackend } from './reopening-backend.js'
 
+const fs = nodeFileSystem()
+const onLinux = { skip: process.platform !== 'linux' && 'needs a lock on a directory' }
 const KEY = Buffer.from('k')
 const row = (value: number) => [{ bucket: 'meta' as const, key: KEY, value: Uint8Array.of(value) }]
 const ALL = ['meta', EMPTY_BYTES, undefined] as const
@@ -20,7 +22,7 @@ async function valuesOf(slices: AsyncIterable<BackendSlice>): Promise<number[]> 
 
 async function open(syncsMax: number) {
   const path = temporaryDirectory(t)
-  const backend = await ReopeningBackend.open(path, {}, syncsMax)
+  const backend = await ReopeningBackend.open(path, { fs }, syncsMax)
   await backend.write(row(1))
   const named = (pattern: RegExp): string => readdirSync(path).find((name) => pattern.test(name))!
   /** Syncs, and tells whether a new MANIFEST has begun. LevelDB compacts only after more tables than a test makes. */
@@ -33,16 +35,16 @@ async function open(syncsMax: number) {
 }
 
 /** Calls `action` once, while LevelDB is closed. */
-function whileClosed(action: () => void): void {
+function whileClosed(action: () => unknown): void {
   const original = LevelBackend.open.bind(LevelBackend)
-  LevelBackend.open = (...args) => {
+  LevelBackend.open = async (...args) => {
     LevelBackend.open = original
-    action()
+    await action()
     return original(...args)
   }
 }
 
-t.test('begins a new MANIFEST after so many syncs, but not under a view or a scan', async (t) => {
+t.test('begins a new MANIFEST after so many syncs, but not under a view or a scan', onLinux, async (t) => {
   const { backend, reopens } = await open(2)
   t.same([await reopens(), await reopens(), await reopens()], [false, true, false])
   const view = backend.view()
@@ -55,7 +57,7 @@ t.test('begins a new MANIFEST after so many syncs, but not under a view or a sca
   await backend.close()
 })
 
-t.test('calls during a reopening keep their order, and a deleted journal loses nothing', async (t) => {
+t.test('calls during a reopening keep their order, and a deleted journal loses nothing', onLinux, async (t) => {
   const { backend, remove } = await open(1)
   let seen: unknown[] = []
   whileClosed(() => {
@@ -71,7 +73,7 @@ t.test('calls during a reopening keep their order, and a deleted journal loses n
   await backend.close()
 })
 
-t.test('a close during a reopening leaves the store closed and whole', async (t) => {
+t.test('a close during a reopening leaves the store closed and whole', onLinux, async (t) => {
   const { path, backend } = await open(1)
   const closed = new Promise((resolve) => whileClosed(() => resolve(backend.close())))
   await Promise.all([backend.sync(), closed])
@@ -80,7 +82,7 @@ t.test('a close during a reopening leaves the store closed and whole', async (t)
   await next.close()
 })
 
-t.test('a store that has lost a file stays open', { skip: lacks.unlink }, async (t) => {
+t.test('a store that has lost a file stays open', onLinux, async (t) => {
   for (const lost of [/^MANIFEST/, /\.ldb$/, /^CURRENT/]) {
     const { backend, reopens, remove } = await open(2)
     await backend.sync()
@@ -91,13 +93,29 @@ t.test('a store that has lost a file stays open', { skip: lacks.unlink }, async 
   }
 })
 
-t.test('one meter follows all openings', async (t) => {
+t.test('one meter follows all openings', onLinux, async (t) => {
   const meters: (() => number)[] = []
-  const backend = await ReopeningBackend.open(temporaryDirectory(t), { meter: (meter) => meters.push(meter) }, 1)
+  const backend = await ReopeningBackend.open(temporaryDirectory(t), { fs, meter: (meter) => meters.push(meter) }, 1)
   await backend.sync()
   t.same(
     meters.map((meter) => meter() > 0),
     [true],
   )
   await backend.close()
+})
+
+t.test('others cannot take the store during a reopening, but after a close or a failed opening', onLinux, async (t) => {
+  const { path, backend, reopens, remove } = await open(1)
+  whileClosed(async () => {
+    await t.rejects(fs.lock(path), FileLocked)
+    await t.rejects(ReopeningBackend.open(path, { fs }), /another server of this process/)
+  })
+  t.ok(await reopens())
+  await backend.close()
+  const other = await fs.lock(path)
+  await t.rejects(ReopeningBackend.open(path, { fs }), BackendLocked)
+  await other.release()
+  remove(/\.ldb$/)
+  await t.rejects(ReopeningBackend.open(path, { fs }), /missing/)
+  await (await fs.lock(path)).release()
 })

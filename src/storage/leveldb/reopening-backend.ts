@@ -1,10 +1,21 @@
 // Reopens LevelDB now and then. Each `sync` adds about 600 bytes to its MANIFEST and LOG, which only an opening begins
 // anew. At a thousand writes a second they would reach 2 GB in a year, and the next start reads the whole MANIFEST.
 //
-// A crash meanwhile is like one during a start.
+// A crash meanwhile is like one during a start. A lock on the directory keeps other processes out; without that lock,
+// LevelDB stays open.
 
 import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
-import type { Backend, BackendRow, BackendSlice, BackendView, Bucket, NeededFile } from '../../env/index.js'
+import type {
+  Backend,
+  BackendRow,
+  BackendSlice,
+  BackendView,
+  Bucket,
+  FileLock,
+  FileSystem,
+  NeededFile,
+} from '../../env/index.js'
+import { lockDirectory } from './directory-lock.js'
 import { LevelBackend, type LevelBackendOptions } from './level-backend.js'
 import { checkStore } from './store-check.js'
 
@@ -14,7 +25,9 @@ export class ReopeningBackend implements Backend {
   readonly #path: string
   readonly #options: LevelBackendOptions
   readonly #syncsMax: number
+  readonly #lock: FileLock | undefined
   #level: LevelBackend
+  #closing: Promise<void> | undefined
   #syncs = 0
   /** Calls, scans and views that have not ended. LevelDB is reopened only without any. */
   #uses = 0
@@ -23,21 +36,36 @@ export class ReopeningBackend implements Backend {
   /** Rows of `meta` while LevelDB is closed, since `get` cannot wait. A running member gets from no other bucket. */
   #meta: BackendSlice | undefined
 
-  private constructor(path: string, options: LevelBackendOptions, syncsMax: number, level: LevelBackend) {
+  private constructor(
+    path: string,
+    options: LevelBackendOptions,
+    syncsMax: number,
+    level: LevelBackend,
+    lock?: FileLock,
+  ) {
     this.#path = path
     this.#options = options
     this.#syncsMax = syncsMax
     this.#level = level
+    this.#lock = lock
   }
 
   /** See `LevelBackend.open`. */
-  static async open(path: string, options: LevelBackendOptions, syncsMax = SYNCS_MAX): Promise<ReopeningBackend> {
+  static async open(
+    path: string,
+    options: LevelBackendOptions & { readonly fs: Pick<FileSystem, 'lock'> },
+    syncsMax = SYNCS_MAX,
+  ): Promise<ReopeningBackend> {
     // The caller keeps each meter for good, so all openings share one.
     let heldBytes: () => number
     const own: LevelBackendOptions = { ...options, meter: (newest) => void (heldBytes = newest) }
-    const level = await LevelBackend.open(path, own)
+    const lock = await lockDirectory(options.fs, path)
+    const level = await LevelBackend.open(path, own).catch(async (error: unknown) => {
+      await lock?.release()
+      throw error
+    })
     options.meter?.(() => heldBytes())
-    return new ReopeningBackend(path, own, syncsMax, level)
+    return new ReopeningBackend(path, own, lock === undefined ? Infinity : syncsMax, level, lock)
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
@@ -88,10 +116,12 @@ export class ReopeningBackend implements Backend {
 
   /** This use never ends, so nothing reopens a closed store. */
   close(): Promise<void> {
-    return this.#begin(() => this.#level.close())
+    return (this.#closing ??= this.#begin(() => this.#level.close()).finally(() => this.#lock?.release()))
   }
 
   async #reopen(): Promise<void> {
+    // Also after a failed check, which is too costly for each sync.
+    this.#syncs = 0
     // A write may have followed the last sync. With all rows in tables, a journal that is deleted now loses nothing.
     await this.#level.sync()
     // A store that has lost a file works only while it stays open. LevelDB's own compaction can fail this check too.
@@ -102,7 +132,6 @@ export class ReopeningBackend implements Backend {
     this.#meta = meta.flat()
     await this.#level.close()
     this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseJournal: true })
-    this.#syncs = 0
   }
 
   #call<T>(call: () => Promise<T>): Promise<T> {
