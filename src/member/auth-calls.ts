@@ -30,7 +30,7 @@ import type { LoginParts } from './member-parts.js'
 
 export interface AuthHost {
   readonly authStore: AuthStore
-  /** Tokens and password hashing; undefined disables logins. */
+  /** Tokens and password hashing. */
   readonly login: LoginParts
   readonly clock: Clock
   readonly logger: Logger

@@ -63,7 +63,7 @@ export class Disk implements DiskSizes {
   #isAtQuota = false
   /** Space was freed since the last refill began. Its write may still be under way. */
   #hasReleased = false
-  /** Buffer for the piece of the reserve that is being written. `#inOrder` writes one at a time. */
+  /** Buffer for the piece of the reserve that is being written. `#queue` writes one at a time. */
   #piece: ArrayBuffer | undefined
   /** Steps that measure or change the reserve. */
   readonly #queue = new SerialQueue()

@@ -17,7 +17,7 @@ export class ClientPages {
 
   readonly respond: Respond = (request, response) => (this.#handler ?? this.hold)(request, response)
 
-  /** Leaves a request unread until the next call of `use`. It is dropped if its client leaves. */
+  /** Leaves a request unread until the next call of `use`. It is dropped once its client is seen to leave. */
   readonly hold: Respond = (request, response) => {
     if (this.#isClosed) return void refuse(request, response, errors.stopped)
     this.#held.set(response, request)

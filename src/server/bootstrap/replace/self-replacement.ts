@@ -179,7 +179,10 @@ export class SelfReplacement {
       } else if (known !== undefined && isJoin) {
         const why = await member.cluster.becomeVoter()
         if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
-      } else if (known !== undefined) await member.cluster.promote(member.id)
+      } else if (known !== undefined) {
+        eventHistory.waits(VOTE, undefined)
+        await member.cluster.promote(member.id)
+      }
       // The member's own log will soon tell whether the promotion has succeeded.
       await pause(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal)
     }
