@@ -321,6 +321,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       logger,
       committer,
       backend,
+      isSpaceContested: () => parts.disk?.isContested(clock),
       storedLog,
       describe,
       onFatal,

@@ -19,7 +19,7 @@ const conf = (...voters: bigint[]) => ({
 
 const setup = (everyEntries = 10, lastIndex = 0) => {
   const log = new MemoryLog()
-  const state = { applied: 0, voters: [1n], unlentBytes: Infinity }
+  const state = { applied: 0, voters: [1n], unlentBytes: Infinity, isContested: false, syncCode: '' }
   const storedLog = { keep: (): unknown => undefined }
   const commits: { done: () => void; fail: (error: Error) => void }[] = []
   const fatal: Error[] = []
@@ -32,7 +32,13 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
         return new Promise<void>((done, fail) => commits.push({ done, fail }))
       },
     },
-    backend: { sync: async () => void log.calls.push('sync') },
+    backend: {
+      sync: async () => {
+        if (state.syncCode !== '') throw Object.assign(new Error('no sync'), { code: state.syncCode })
+        log.calls.push('sync')
+      },
+    },
+    isSpaceContested: async () => state.isContested,
     describe: () => ({
       index: index(state.applied),
       term: term(3),
@@ -140,6 +146,28 @@ t.test('a snapshot that cannot be saved is fatal; a failed committer is not repo
   t.same(failed.fatal, [])
   t.same(failed.log.calls, ['commit 11'])
 })
+
+for (const [fault, fatalCount] of [
+  [{ isContested: true }, 0],
+  [{ syncCode: 'ENOENT' }, 0],
+  [{ syncCode: 'EIO' }, 1],
+] as const) {
+  t.test(`keeps the log if the backend is not synced: ${JSON.stringify(fault)}`, async (t) => {
+    const { clock, log, state, commits, fatal, snapshotter, apply } = setup()
+    Object.assign(state, fault)
+    apply(11)
+    commits[0]!.done()
+    await clock.settle()
+    t.same([log.calls.splice(0), snapshotter.lastIndex, fatal.length], [['commit 11'], 0, fatalCount])
+    if (fatalCount > 0) return
+    Object.assign(state, { isContested: false, syncCode: '' })
+    apply(21)
+    apply(22)
+    commits[1]!.done()
+    await clock.settle()
+    t.same(log.calls, ['commit 22', 'sync', 'snapshot 22', 'release 22'])
+  })
+}
 
 t.test('close waits for the running snapshot and starts no other', async (t) => {
   const { clock, log, commits, snapshotter, apply } = setup()

@@ -1,7 +1,7 @@
 // Keeps the log on disk short: after enough entries, records that the backend holds everything up to the applied index,
 // and releases older segments.
 
-import { type Index, type MemberId, index as toIndex, asError, hexId } from '../../base/index.js'
+import { type Index, type MemberId, index as toIndex, asError, errorCode, hexId } from '../../base/index.js'
 import type { Backend, LogSnapshot, LogStorage, Logger } from '../../env/index.js'
 import { type BackendCommitter, CommitFailed } from './backend-committer.js'
 
@@ -21,6 +21,8 @@ export interface LogSnapshotsOptions {
   readonly self: MemberId
   readonly committer: Pick<BackendCommitter, 'commit'>
   readonly backend: Pick<Backend, 'sync'>
+  /** Reports whether another program would take the disk space that a sync of the backend needs. */
+  readonly isSpaceContested?: () => Promise<boolean> | undefined
   readonly log: LogStorage
   /** Returns the applied index with the configuration and membership at that index. */
   readonly describe: () => LogSnapshot
@@ -42,6 +44,8 @@ export interface LogSnapshotsOptions {
 export class LogSnapshots {
   readonly #options: LogSnapshotsOptions
   #lastIndex: Index
+  /** Index of the last snapshot that was skipped. The next one is due as if it had been saved. */
+  #skippedIndex = 0
   #bytesSinceLast: number
   #running: Promise<void> | undefined
   #closed = false
@@ -63,11 +67,12 @@ export class LogSnapshots {
     if (this.#closed || this.#running !== undefined) return
     const { policy, unlentBytes } = this.#options
     const everyBytes = Math.min(policy.everyBytes, unlentBytes?.(this.#bytesSinceLast) ?? Infinity)
-    if (applied - this.#lastIndex <= policy.everyEntries && this.#bytesSinceLast <= everyBytes) return
+    const entries = applied - Math.max(this.#lastIndex, this.#skippedIndex)
+    if (entries <= policy.everyEntries && this.#bytesSinceLast <= everyBytes) return
     void this.#start(false)
   }
 
-  /** Takes a snapshot now, if anything was applied since the last one. Resolves when it is saved or has failed. */
+  /** Takes a snapshot now, if anything was applied since the last one. Resolves when it is saved, skipped or failed. */
   async take(): Promise<void> {
     await this.#running
     if (this.#closed || this.#options.describe().index <= this.#lastIndex) return
@@ -94,7 +99,7 @@ export class LogSnapshots {
   }
 
   async #snapshot(isForced: boolean): Promise<void> {
-    const { backend, committer, describe, log, logger, policy, self, storedLog } = this.#options
+    const { committer, describe, log, logger, policy, self, storedLog } = this.#options
     // Index, configuration and membership are read in one turn, so that they match. The backend may get ahead of them.
     const snapshot = describe()
     const { index } = snapshot
@@ -108,12 +113,31 @@ export class LogSnapshots {
     })
     // After the snapshot record, older entries are no longer in the log, so no repair of the backend may need them.
     await committer.commit()
-    await backend.sync()
+    const reason = await this.#syncBackend()
+    if (reason !== undefined) {
+      this.#skippedIndex = index
+      return logger.warn('skipped a snapshot; the log is kept', { 'snapshot-index': index, reason })
+    }
     await log.saveSnapshot(snapshot)
     this.#lastIndex = toIndex(Math.max(this.#lastIndex, index))
     logger.info('saved snapshot to disk', { 'snapshot-index': index })
     storedLog.keep()
     await log.release(index)
+  }
+
+  /** Returns why the backend was not synced, if the member can serve on without that. */
+  async #syncBackend(): Promise<string | undefined> {
+    const { backend, isSpaceContested } = this.#options
+    // After a sync that has met a full disk, LevelDB takes no more writes.
+    if (await isSpaceContested?.()) return 'another program takes all free disk space'
+    try {
+      await backend.sync()
+      return undefined
+    } catch (error) {
+      if (errorCode(error) !== 'ENOENT') throw error
+      // Only this process can still read them, for the snapshot that rescues the data.
+      return 'files of the store are missing'
+    }
   }
 
   #failed(error: unknown): void {

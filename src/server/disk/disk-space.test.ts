@@ -2,7 +2,7 @@
 
 import { renameSync, statSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { type Backend, type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
+import { type Backend, type Clock, type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
 import { nodeDirectories, nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { matches, rejects } from '#support/match.js'
@@ -22,7 +22,8 @@ async function spaceWith(t: Test, failure: (reserveBytes: number) => string | un
     if (code !== undefined) throw Object.assign(new Error(code), { code, errno: code === QUOTA ? -122 : -1 })
   }
   const fs = Object.assign(Object.create(unsyncedFileSystem(nodeFileSystem())) as FileSystem, { rename })
-  const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: reserveBytes() })
+  const free = { bytes: 40 * MIB }
+  const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: free.bytes, device: 1, fileBytes: reserveBytes() })
   const space = new DiskSpace(
     { memberDir, walDir: `${memberDir}/wal`, encryptionKeys: '' },
     { fs, directories: { disk, hold: async () => undefined }, logger: silentLogger },
@@ -30,7 +31,7 @@ async function spaceWith(t: Test, failure: (reserveBytes: number) => string | un
   await space.open()
   await space.refill(0)
   t.equal(reserveBytes(), MIB)
-  return { space, reserveBytes, rename: () => space.fs.rename('old', 'new') }
+  return { space, free, reserveBytes, rename: () => space.fs.rename('old', 'new') }
 }
 
 t.test('a write is repeated with space from the reserve', async (t) => {
@@ -85,6 +86,34 @@ t.test('a store that meets a quota while it opens gets the reserve', async (t) =
     const open = () => Promise.reject(new Error(reserveBytes() === MIB ? `IO error: 1.log: ${words}` : 'got further'))
     await rejects(t, space.openCatalogue(open), { message: 'got further' })
   }
+})
+
+t.test('space is contested only if another program takes the last of it', async (t) => {
+  const { space, free } = await spaceWith(t, () => undefined)
+  const isContested = (before: number, later: number, ownBytes = 0): Promise<boolean> => {
+    free.bytes = before
+    const after = (_: number, done: () => void): void => {
+      free.bytes = later
+      space.data.noteWritten(ownBytes)
+      done()
+    }
+    return space.isContested({ after } as unknown as Clock)
+  }
+  t.equal(await isContested(MIB / 4, 0), true)
+  t.equal(await isContested(MIB / 4, MIB / 4), false)
+  t.equal(await isContested(MIB / 4, 0, MIB / 4), false, 'its own writes')
+  t.equal(await isContested(MIB, 0), false, 'no wait while the margin is free')
+})
+
+t.test("on a tight disk, a sync does not leave LevelDB's log without a block", async (t) => {
+  const { space, free } = await spaceWith(t, () => undefined)
+  const calls: string[] = []
+  const level = { sync: async () => calls.push('sync'), write: async () => calls.push('write') }
+  const catalogue = await space.openCatalogue(async () => level as unknown as Backend)
+  await catalogue.sync()
+  free.bytes = MIB
+  await catalogue.sync()
+  t.same(calls, ['sync', 'sync', 'write'])
 })
 
 t.test('a stalled disk holds three threads at most, and the log gets the first free one', async (t) => {

@@ -1,9 +1,11 @@
 // The disks of a data directory and of its log, and writes that fall back on their reserves.
 
-import { errorCode, errorText } from '../../base/index.js'
+import { EMPTY_BYTES, errorCode, errorText } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
   type Backend,
+  type BackendRow,
+  type Clock,
   DISK_USES,
   type DiskUse,
   type FileHandle,
@@ -27,6 +29,10 @@ import { WriteSlots } from './write-slots.js'
 const NAME_BYTES = 16 * 1024
 /** Largest table that LevelDB makes of its log, at a start or when its write buffer is full. */
 const TABLE_BYTES = 8 * 1024 * 1024
+/** Free space, in units, that each call of LevelDB gets beyond what it is known to write. */
+const SLACK_UNITS = 1 / 64
+/** Deletes a row that never exists. */
+const NO_CHANGE: BackendRow = { bucket: 'meta', key: EMPTY_BYTES, value: undefined }
 /** A member that ends for lack of space can delete no key, so only the operator can make room. */
 const REMEDY =
   'enlarge the disk or delete other files; of the data directory only *.broken, *.damaged and member/etcd may be deleted'
@@ -122,6 +128,10 @@ export class DiskSpace implements DiskRoom {
     return { path, 'free-bytes': freeBytes, 'reserve-bytes': reserveBytes, 'needed-bytes': neededBytes }
   }
 
+  isContested(clock: Pick<Clock, 'after'>): Promise<boolean> {
+    return this.data.isContested((this.data.unitBytes * SLACK_UNITS) / 2, clock)
+  }
+
   async measure(): Promise<void> {
     for (const disk of this.disks) await disk.measure()
   }
@@ -156,7 +166,7 @@ export class DiskSpace implements DiskRoom {
   async openCatalogue(open: () => Promise<Backend>): Promise<Backend> {
     const { data } = this
     const ensureFree = async (bytes: number): Promise<void> => {
-      if (this.#isOpen) await data.ensureFree(bytes + data.unitBytes / 64)
+      if (this.#isOpen) await data.ensureFree(bytes + data.unitBytes * SLACK_UNITS)
     }
     const tableBytesMax = Math.min(TABLE_BYTES, data.unitBytes / 2)
     await ensureFree(tableBytesMax)
@@ -170,7 +180,11 @@ export class DiskSpace implements DiskRoom {
     const sync = async (): Promise<void> => {
       await ensureFree(loggedBytes)
       loggedBytes = 0
-      await this.#changeCatalogue(() => catalogue.sync())
+      await this.#changeCatalogue(async () => {
+        await catalogue.sync()
+        // The new log takes its first block now. By the next commit, another program may be taking all free ones.
+        if (data.isTight) await catalogue.write([NO_CHANGE])
+      })
     }
     return {
       get: (bucket, key, scratch) => catalogue.get(bucket, key, scratch),

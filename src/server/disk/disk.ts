@@ -10,6 +10,7 @@
 import { dirname } from 'node:path'
 import { SerialQueue } from '../../base/index.js'
 import {
+  type Clock,
   DISK_USES,
   type DiskSizes,
   type DiskUse,
@@ -21,6 +22,7 @@ import {
   marginBytesOf,
   restBytesOf,
   roomFor,
+  sleep,
   workBytesFor,
 } from '../../env/index.js'
 import type { Directories } from '../../host/index.js'
@@ -31,6 +33,8 @@ const MIB = 1024 * KIB
 const PIECE_BYTES = 256 * KIB
 /** Headroom, in units, below which the disk is tight, and above which it no longer is. */
 const TIGHT_UNITS = { from: 4, until: 6 }
+/** Time in which a program that keeps filling the disk is expected to write again. */
+const CONTEST_MS = 100
 
 export interface DiskSpaceParts {
   readonly fs: FileSystem
@@ -150,6 +154,16 @@ export class Disk implements DiskSizes {
       await this.#measure()
       if (this.#freeBytes < bytes) await this.#release(bytes - this.#freeBytes)
     })
+  }
+
+  /** Reports whether a nearly full disk lacks `bytes` a moment later, for another reason than the member's writes. */
+  async isContested(bytes: number, clock: Pick<Clock, 'after'>): Promise<boolean> {
+    const writtenBytes = this.#writtenBytes
+    await this.measure()
+    if (this.#isAtQuota || this.#freeBytes >= marginBytesOf(this) / 2) return false
+    await sleep(clock, CONTEST_MS)
+    await this.measure()
+    return this.#freeBytes + this.#writtenBytes - writtenBytes < bytes
   }
 
   /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */

@@ -126,6 +126,7 @@ t.test('its history yields before the disk is low', async (t) => {
     roomBytes: () => roomBytes,
     reserveTombstones: () => undefined,
     shortage: () => ({ path: '', 'free-bytes': 0, 'reserve-bytes': 0, 'needed-bytes': 0 }),
+    isContested: async () => false,
     measure: async () => undefined,
     refill: async () => undefined,
   }
