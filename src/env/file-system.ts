@@ -70,6 +70,8 @@ export interface NeededFile {
   readonly sizeBytes: number | undefined
   /** The running member reads it too, through a descriptor that outlives its name. */
   readonly isRead?: true
+  /** The member appends to it through a descriptor, so a copy under its name misses later writes. */
+  readonly isAppended?: boolean
   /** Path of a file that can stand in for it. */
   readonly copy?: string
   /** Replaces the file from memory. */

@@ -53,7 +53,7 @@ export interface Directories {
   files(path: string): AsyncIterable<{ readonly path: string; readonly bytes: number }>
   /** Closes the member's files below a directory to other users, as far as this user may. Follows no link below it. */
   closeToOthers(path: string, isOwn: IsOwn): Promise<void>
-  /** Opens a directory to recognise it later. Returns undefined if it is missing, or if the system cannot do that. */
+  /** Opens a directory or file to recognise it later. Undefined if it is missing, or if the system cannot do that. */
   hold(path: string): Promise<HeldDirectory | undefined>
 }
 

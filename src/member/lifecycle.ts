@@ -178,9 +178,11 @@ export class Lifecycle {
   }
 
   /** A failure loses nothing: the log still has all entries since the last sync. */
-  #syncBackend(): Promise<void> {
-    const { backend, logger } = this.#parts
-    return backend.sync().catch((error: unknown) => logger.warn('failed to sync the store', { error }))
+  async #syncBackend(): Promise<void> {
+    const { backend, logger, hasLostFiles } = this.#parts
+    // A backup may have been copied over the store, and a sync would remove its files as obsolete.
+    if ((await hasLostFiles?.()) === true) return
+    await backend.sync().catch((error: unknown) => logger.warn('failed to sync the store', { error }))
   }
 
   /** Whether `close` was called or has to be called. */

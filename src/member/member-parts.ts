@@ -141,6 +141,8 @@ export interface MemberParts extends LoadedState {
   readonly guards: Guards
   /** Free space on the member's disks; undefined without a disk. */
   readonly disk?: DiskRoom | undefined
+  /** Checks now whether a file that the next start needs is lost or replaced. Never rejects. */
+  readonly hasLostFiles?: () => Promise<boolean>
   /** Observers of writes, called in this order. */
   readonly observers: readonly MemberObserver[]
   /** Called after linearizable readers waited long. */

@@ -185,6 +185,20 @@ async function startCopy(...flags: string[]): Promise<Server> {
   return server
 }
 
+await t.test('a stop leaves alone a backup of the same run that was copied over the files', async (t) => {
+  const server = await startCopy()
+  const { dataDir } = server.options
+  const [expected, backup] = [await stateOf(server), copyOf(server)]
+  // Replaces the tables.
+  await call(server, 'Maintenance/Defragment')
+  for (const path of pathsIn(dataDir)) files.rmSync(path, { force: true })
+  files.cpSync(backup, dataDir, { recursive: true })
+  await server.terminate()
+  await server.restart()
+  t.same(await stateOf(server), expected)
+  await server.kill()
+})
+
 async function checkReport(t: Test, server: Server, expected: object, named: string): Promise<void> {
   await waitForLog(server, REPORT)
   t.ok((await missingAt(server)) > 0)

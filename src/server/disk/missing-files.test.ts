@@ -8,7 +8,7 @@ import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
 import { LogLines } from '#support/member.js'
 import { EMPTY_BYTES, clusterId, index, memberId, term } from '../../base/index.js'
-import { type FileOwner, type NeededFile, silentLogger } from '../../env/index.js'
+import { type FileOwner, type NeededFile, neededFilesOf, silentLogger } from '../../env/index.js'
 import { nodeDirectories, nodeFileSystem } from '../../host/index.js'
 import { createWal, openDiskStore } from '../../storage/index.js'
 import { DiskSpace } from './disk-space.js'
@@ -27,7 +27,7 @@ async function setUp(t: Test) {
   const owners: { backend: { current: FileOwner }; log: FileOwner } = { backend: { current: {} }, log: {} }
   const missing = new MissingFiles(
     config,
-    { clock, fs, logger, metrics: { gaugeFrom: () => undefined } },
+    { clock, fs, directories: nodeDirectories, logger, metrics: { gaugeFrom: () => undefined } },
     space,
     owners,
   )
@@ -38,6 +38,17 @@ async function setUp(t: Test) {
   }
   const need = (...needed: NeededFile[]): void => void (owners.backend.current.neededFiles = async () => needed)
   return { ...config, path: `${config.memberDir}/a`, paths, clock, logger, space, owners, check, need }
+}
+
+async function setUpOwners(t: Test) {
+  const parts = await setUp(t)
+  const { memberDir, walDir, clock, owners } = parts
+  const options = { fs, clock, logger: silentLogger, hintOf: () => EMPTY_BYTES, fileBytes: 4096, segmentBytes: 4096 }
+  const ids = { memberId: memberId(1n), clusterId: clusterId(1n) }
+  const store = (owners.backend.current = await openDiskStore(`${memberDir}/store`, options))
+  const log = (owners.log = await createWal(fs, walDir, `${memberDir}/snap`, ids, options))
+  const confState = { voters: [ids.memberId], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+  return { ...parts, store, log, confState }
 }
 
 t.test('reports a file once, until it is back', async (t) => {
@@ -101,24 +112,28 @@ t.test(
   'reports the files of a removed directory, but not of a replaced one',
   { skip: lacks.directoryMoves },
   async (t) => {
-    const { memberDir, path, paths, space, check, need } = await setUp(t)
+    const { memberDir, walDir, path, paths, space, check, need } = await setUp(t)
     await space.hold(paths)
     const renew = async (): Promise<void> => void t.fail('renewed')
     need({ path, sizeBytes: undefined, renew }, ...[1, 2, 3, 4, 5].map((n) => ({ path: `${path}${n}`, sizeBytes: 1 })))
     files.rmdirSync(memberDir)
     t.match(await check(), /^member\/a1 is missing, .*a3 is missing, and the log names 2 more$/)
-    files.mkdirSync(memberDir)
-    t.equal(await check(), undefined)
+    const segment = `${walDir}/0000000000000000-0000000000000000.wal`
+    for (const name of ['snap', 'store']) files.mkdirSync(`${memberDir}/${name}`, { recursive: true })
+    for (const data of [`${memberDir}/snap/db`, `${memberDir}/store/CURRENT`]) {
+      files.writeFileSync(segment, 'x')
+      t.match(await check(), /is missing/, 'only a log')
+      files.writeFileSync(data, 'x')
+      t.equal(await check(), undefined)
+      files.rmSync(segment)
+      t.match(await check(), /is missing/, 'no log')
+      files.rmSync(data)
+    }
   },
 )
 
 t.test('reports nothing while a store and a log replace their files', { skip: lacks.unlink }, async (t) => {
-  const { memberDir, walDir, clock, logger, owners, check } = await setUp(t)
-  const options = { fs, clock, logger: silentLogger, hintOf: () => EMPTY_BYTES, fileBytes: 4096, segmentBytes: 4096 }
-  const ids = { memberId: memberId(1n), clusterId: clusterId(1n) }
-  const store = (owners.backend.current = await openDiskStore(`${memberDir}/store`, options))
-  const log = (owners.log = await createWal(fs, walDir, `${memberDir}/snap`, ids, options))
-  const confState = { voters: [ids.memberId], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+  const { store, log, confState, logger, check } = await setUpOwners(t)
   const random = seededRandom()
   let isOver = false
   const checking = (async () => {
@@ -142,6 +157,48 @@ t.test('reports nothing while a store and a log replace their files', { skip: la
   await checking
   await Promise.all([store.close(), log.close()])
   t.same(logger.lines, [])
+})
+
+t.test('a copy does not stand in for a file that is appended to', { skip: lacks.unlink }, async (t) => {
+  const { path: away, store, log, check } = await setUpOwners(t)
+  await check()
+  for (const owner of [store, log]) {
+    const { path } = (await neededFilesOf(owner))[0]!
+    files.renameSync(path, away)
+    files.copyFileSync(away, path)
+    t.match(await check(), /(MANIFEST-\d+|\.wal) is replaced$/)
+    files.renameSync(away, path)
+    t.equal(await check(), undefined)
+  }
+  await Promise.all([store.close(), log.close()])
+})
+
+t.test('a copy stands in for a file only if the appending had ended', { skip: lacks.unlink }, async (t) => {
+  for (const isAppended of [true, false]) {
+    const { path, check, need } = await setUp(t)
+    for (const each of [path, `${path}.copy`]) files.writeFileSync(each, 'x')
+    need({ path, sizeBytes: 1, isAppended: true })
+    await check()
+    need({ path, sizeBytes: 1, isAppended })
+    await check()
+    files.renameSync(`${path}.copy`, path)
+    need({ path, sizeBytes: 1 })
+    t.equal(await check(), isAppended ? 'member/a is replaced' : undefined)
+  }
+})
+
+t.test('renews a checkpoint, until a snapshot covers it', async (t) => {
+  const { memberDir, store, log, confState, check } = await setUpOwners(t)
+  const entry = { type: 0, term: term(1), index: index(1), data: Buffer.of(1) }
+  const path = `${memberDir}/snap/0000000000000001-0000000000000001.checkpoint`
+  await log.append(undefined, [entry])
+  await log.saveCheckpoint({ ...entry, confState })
+  files.rmSync(path)
+  t.same([await check(), files.existsSync(path)], [undefined, true])
+  await log.saveSnapshot({ ...entry, confState })
+  await log.purge(1, 1)
+  t.same([await check(), files.existsSync(path)], [undefined, false])
+  await Promise.all([store.close(), log.close()])
 })
 
 const lacksFlock = (process.platform !== 'linux' || spawnSync('flock').error !== undefined) && 'needs flock of Linux'

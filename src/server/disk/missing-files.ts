@@ -7,8 +7,16 @@
 import { basename, dirname } from 'node:path'
 import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import { errorCode } from '../../base/index.js'
-import { type FileOwner, type LabelledMetrics, type NeededFile, type Timer, neededFilesOf } from '../../env/index.js'
-import { KEYRING_FILES } from '../../storage/index.js'
+import {
+  type FileOwner,
+  type LabelledMetrics,
+  type NeededFile,
+  STORE_DIRECTORIES,
+  type Timer,
+  neededFilesOf,
+} from '../../env/index.js'
+import type { HeldDirectory } from '../../host/index.js'
+import { KEYRING_FILES, databaseIn, hasWal, snapDirIn } from '../../storage/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { DiskSpace } from './disk-space.js'
@@ -24,7 +32,7 @@ const REMEDIES = {
   unreadable: 'replace the member, or restore a backup if the others have no quorum',
 }
 
-type Fault = 'missing' | 'shortened'
+type Fault = 'missing' | 'shortened' | 'replaced'
 
 interface Finding {
   readonly file: NeededFile
@@ -39,7 +47,7 @@ interface Seen {
 }
 
 type Config = Pick<ServerConfig, 'memberDir' | 'walDir'>
-type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger'> & {
+type Environment = Pick<ServerEnvironment, 'clock' | 'directories' | 'fs' | 'logger'> & {
   readonly metrics: Pick<LabelledMetrics, 'gaugeFrom'>
 }
 type Space = Pick<DiskSpace, 'fs' | 'isReplaced' | 'lockDirectories'>
@@ -55,6 +63,8 @@ export class MissingFiles {
   readonly #space: Space
   readonly #owners: Owners
   readonly #seen = new Map<string, Seen>()
+  /** Files that are appended to, or were replaced during that time. */
+  readonly #held = new Map<string, HeldDirectory>()
   /** Store of the last round. A later one reuses the names of its files. */
   #store: FileOwner | undefined
   #found: readonly Finding[] = []
@@ -91,28 +101,35 @@ export class MissingFiles {
       .finally(() => (this.#round = undefined)))
   }
 
+  /** Runs a round that begins after this call, and tells whether a file is reported. */
+  async hasAny(): Promise<boolean> {
+    await this.#round
+    await this.check()
+    return this.#found.length > 0
+  }
+
   /** Runs a last round, since a stop is the last chance to renew a file. */
   async close(): Promise<void> {
     this.#timer?.cancel()
-    await this.#round
-    await this.check()
+    await this.hasAny()
+    for (const path of this.#held.keys()) await this.#release(path)
   }
 
   async #check(): Promise<void> {
-    const [config, space, { logger }, { backend }] = [this.#config, this.#space, this.#env, this.#owners]
+    const [space, { logger }, { backend }] = [this.#space, this.#env, this.#owners]
     space.lockDirectories()
-    if (this.#store !== backend.current) this.#seen.clear()
-    this.#store = backend.current
+    if (this.#store !== backend.current) {
+      this.#store = backend.current
+      await this.#keepOnly(await neededFilesOf(this.#owners.log))
+    }
     const files = await this.#list()
-    const paths = new Set(files.flatMap(({ path, copy }) => [path, copy]))
-    for (const path of this.#seen.keys()) if (!paths.has(path)) this.#seen.delete(path)
+    await this.#keepOnly(files)
     const suspects = await this.#find(files)
     const found = await this.#find(suspects.map(({ file }) => file))
     const isReplaced = found.length > 0 && (await space.isReplaced())
     if (this.#store !== backend.current) return
     // The next start uses the directories that have taken the place of the member's.
-    if (isReplaced && (await space.fs.exists(config.memberDir)) && (await space.fs.exists(config.walDir)))
-      return this.#report([])
+    if (isReplaced && (await this.#hasData())) return this.#report([])
     this.#report(found.filter(({ file }) => file.renew === undefined))
     // Renewing the journal may make LevelDB read a damaged table.
     if (isReplaced || this.#found.length > 0) return
@@ -121,6 +138,27 @@ export class MissingFiles {
       this.#seen.delete(file.path)
       logger.warn('replaced a lost file; keep clean-ups away from this directory', { path: file.path, reason: fault })
     }
+  }
+
+  /** Tells whether the directories hold a log, and a store or etcd's database. */
+  async #hasData(): Promise<boolean> {
+    const [{ memberDir, walDir }, { fs }] = [this.#config, this.#space]
+    if (!(await hasWal(fs, walDir))) return false
+    for (const name of STORE_DIRECTORIES) if ((await fs.list(`${memberDir}/${name}`)).length > 0) return true
+    return fs.exists(databaseIn(snapDirIn(memberDir)))
+  }
+
+  /** Forgets all other files. */
+  async #keepOnly(files: readonly NeededFile[]): Promise<void> {
+    const paths = new Set(files.flatMap(({ path, copy }) => [path, copy]))
+    for (const path of this.#seen.keys()) if (!paths.has(path)) this.#seen.delete(path)
+    for (const path of this.#held.keys()) if (!paths.has(path)) await this.#release(path)
+  }
+
+  async #release(path: string): Promise<void> {
+    const held = this.#held.get(path)
+    this.#held.delete(path)
+    await held?.close()
   }
 
   async #list(): Promise<NeededFile[]> {
@@ -146,7 +184,7 @@ export class MissingFiles {
   async #find(files: readonly NeededFile[]): Promise<Finding[]> {
     const found: Finding[] = []
     for (const file of files) {
-      const fault = await this.#inspect(file.path, file.sizeBytes)
+      const fault = (await this.#inspect(file.path, file.sizeBytes)) ?? (await this.#identify(file))
       if (fault === undefined) continue
       if (file.copy === undefined || (await this.#inspect(file.copy, file.sizeBytes)) !== undefined)
         found.push({ file, fault })
@@ -155,6 +193,15 @@ export class MissingFiles {
     // The member's own work may have removed or cut a file since it was listed.
     const sizes = new Map((await this.#list()).map(({ path, sizeBytes = 0 }) => [path, sizeBytes]))
     return found.filter(({ file }) => (sizes.get(file.path) ?? -1) >= (file.sizeBytes ?? 0))
+  }
+
+  async #identify({ path, isAppended = false }: NeededFile): Promise<Fault | undefined> {
+    const held = this.#held.get(path) ?? (isAppended ? await this.#env.directories.hold(path) : undefined)
+    if (held === undefined) return undefined
+    this.#held.set(path, held)
+    if (!(await held.isInPlace())) return 'replaced'
+    if (!isAppended) await this.#release(path)
+    return undefined
   }
 
   async #inspect(path: string, neededBytes: number | undefined): Promise<Fault | undefined> {

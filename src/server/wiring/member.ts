@@ -350,6 +350,7 @@ export class MemberWiring {
       versionMark,
       storage: database,
       clusterFacts: known,
+      hasLostFiles: async () => this.#missingFiles?.hasAny() ?? false,
       onDiffers: () => this.#endToRebuild(),
       aroundDefragment: (run) => this.#defragment(run),
       membershipData: (of) =>

@@ -260,7 +260,7 @@ export class LevelBackend implements Backend {
   /** Leaves out CURRENT, which a start writes again. Only releases up to 0.8.0 need the journal, even an empty one. */
   async neededFiles(): Promise<readonly NeededFile[]> {
     const logs = await logsIn(this.#path).catch(() => undefined)
-    const files: NeededFile[] = [{ path: join(this.#path, this.#manifest), sizeBytes: undefined }]
+    const files: NeededFile[] = [{ path: join(this.#path, this.#manifest), sizeBytes: undefined, isAppended: true }]
     if (logs?.length === 0) files.push({ path: join(this.#path, '*.log'), sizeBytes: 0, renew: () => this.sync() })
     // Each table has a line ` NUMBER:SIZE[KEYS]`, with escaped keys.
     for (const [, number, size] of this.#level.getProperty('leveldb.sstables').matchAll(/^ (\d+):(\d+)\[/gm))

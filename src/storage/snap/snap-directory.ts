@@ -4,7 +4,15 @@
 // starts from an older snapshot that its database contains (server/import/kept-database.ts). So do releases
 // that know no checkpoints.
 
-import { type FileSystem, type Logger, type LogSnapshot, isSealed, replaceFile, sealerFor } from '../../env/index.js'
+import {
+  type FileSystem,
+  type Logger,
+  type LogSnapshot,
+  type NeededFile,
+  isSealed,
+  replaceFile,
+  sealerFor,
+} from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { hex16 } from '../format/segment-name.js'
 import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
@@ -84,6 +92,25 @@ export const saveSnapFile = async (
   await fs.makeDirectory(directory)
   const bytes = encodeSnapFile(snapshot)
   await replaceFile(fs, `${directory}/${name}`, fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, temporary)
+}
+
+/** Lists the files of a log's newest snapshot and checkpoint, as far as a start reads them. */
+export const neededSnapFiles = (
+  fs: FileSystem,
+  directory: string,
+  snapshot: LogSnapshot | undefined,
+  checkpoint: LogSnapshot | undefined,
+): NeededFile[] => {
+  const fileOf = (content: LogSnapshot, kind: SnapKind): NeededFile => ({
+    path: `${directory}/${snapFileName(content.term, content.index, kind)}`,
+    sizeBytes: undefined,
+    renew: () => saveSnapFile(fs, directory, content, kind),
+  })
+  // Recovery has done without the file of a snapshot that has no data.
+  const files = snapshot === undefined || snapshot.data.length === 0 ? [] : [fileOf(snapshot, 'snap')]
+  if (checkpoint !== undefined && checkpoint.index > (snapshot?.index ?? 0))
+    files.push(fileOf(checkpoint, 'checkpoint'))
+  return files
 }
 
 /** Removes the checkpoints up to `index`. */

@@ -85,7 +85,7 @@ export const createWal = async (
       hardState: EMPTY_HARD_STATE,
       lastIndex: NO_INDEX,
       snapshot: undefined,
-      checkpointIndex: NO_INDEX,
+      checkpoint: undefined,
       spans: new EntrySpans(),
     }
     return new Wal(state, options)
@@ -138,7 +138,7 @@ export const openWal = async (
       hardState,
       lastIndex,
       snapshot,
-      checkpointIndex: log.isCheckpoint ? log.snapshot!.index : NO_INDEX,
+      checkpoint: log.isCheckpoint ? log.snapshot : undefined,
       spans: recovery.spans,
     }
     const wal = new Wal(state, options)

@@ -14,7 +14,13 @@ import {
   type LogStorage,
   type NeededFile,
 } from '../../env/index.js'
-import { purgeSnapFiles, removeCheckpoints, saveSnapFile, snapFileName } from '../snap/snap-directory.js'
+import {
+  neededSnapFiles,
+  purgeSnapFiles,
+  removeCheckpoints,
+  saveSnapFile,
+  snapFileName,
+} from '../snap/snap-directory.js'
 import type { EntrySpans } from './entry-spans.js'
 import { RecordType } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
@@ -76,7 +82,7 @@ export interface WalState {
   readonly spans: EntrySpans
   /** The snapshot from which recovery started; undefined for a checkpoint. */
   readonly snapshot: LogSnapshot | undefined
-  readonly checkpointIndex: Index
+  readonly checkpoint: LogSnapshot | undefined
 }
 
 /** The content of one call. */
@@ -148,7 +154,7 @@ export class Wal implements LogStorage {
    * a crash cut off.
    */
   #snapshot: LogSnapshot | undefined
-  #checkpointIndex: Index
+  #checkpoint: LogSnapshot | undefined
   /** Index of the last snapshot record that this process has accepted for writing. */
   #acceptedSnapshot = 0
 
@@ -180,7 +186,7 @@ export class Wal implements LogStorage {
     this.#hardState = this.#acceptedState = state.hardState
     this.#lastIndex = this.#acceptedIndex = state.lastIndex
     this.#snapshot = state.snapshot
-    this.#checkpointIndex = state.checkpointIndex
+    this.#checkpoint = state.checkpoint
     this.#next = this.#prepareNext()
   }
 
@@ -225,7 +231,7 @@ export class Wal implements LogStorage {
     // A checkpoint takes effect when the commit index on disk has reached it.
     await this.saveCommit()
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot, 'checkpoint')
-    this.#checkpointIndex = snapshot.index
+    this.#checkpoint = snapshot
     await removeCheckpoints(this.#fs, this.#snapDirectory, snapshot.index - 1)
   }
 
@@ -281,18 +287,12 @@ export class Wal implements LogStorage {
   }
 
   async neededFiles(): Promise<readonly NeededFile[]> {
-    const snapshot = this.#snapshot
-    const files = segmentsFrom(this.#segments, this.#checkpointIndex).map(({ name, sequence, sizeBytes }) => ({
+    const files = segmentsFrom(this.#segments, this.#checkpoint?.index ?? 0).map(({ name, sequence, sizeBytes }) => ({
       path: `${this.#directory}/${name}`,
       sizeBytes: sequence === this.#durable.sequence ? this.#durable.offset : sizeBytes,
+      isAppended: sequence === this.#durable.sequence,
     }))
-    // Recovery has done without the file of a snapshot that has no data.
-    if (snapshot === undefined || snapshot.data.length === 0) return files
-    const path = `${this.#snapDirectory}/${snapFileName(snapshot.term, snapshot.index)}`
-    return [
-      ...files,
-      { path, sizeBytes: undefined, renew: () => saveSnapFile(this.#fs, this.#snapDirectory, snapshot) },
-    ]
+    return [...files, ...neededSnapFiles(this.#fs, this.#snapDirectory, this.#snapshot, this.#checkpoint)]
   }
 
   /** Writes and syncs everything appended, then closes files and locks. */
