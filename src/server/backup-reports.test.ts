@@ -142,6 +142,13 @@ t.test('keeps eight archives, and forgets retired ones', async (t) => {
   // No query is in transit after 13 s.
   await run(13, { at: 0 })
   t.same(ids(), atAll('a'))
+  for (const at of [0, 1, 2]) {
+    await run(15, { at }, { at, archive: 'bbbbbbbb' })
+    skip(0.6 * DAY_MS)
+  }
+  skip(DAY_MS)
+  await run(15, { at: 0 })
+  t.same(ids(), atAll('ab'), 'one of two lasting archives is still missed')
   skip(30 * DAY_MS)
   await run(10)
   t.same(ids(), atAll(''))

@@ -30,7 +30,7 @@ const SILENT_MS = 5 * MINUTE_MS
 const RETRY_MS = 30_000
 /** Time for an archiver that starts to catch up, and to store or verify a snapshot. */
 const START_MS = 10 * MINUTE_MS
-/** A silent archive is forgotten after this time: sooner if another one has reported that much later. */
+/** A silent archive is forgotten after this time: sooner if another one has succeeded it. */
 const FORGET_MS = { alone: 30 * DAY_MS, succeeded: DAY_MS }
 
 const FAILURES: ReadonlyMap<string, string> = new Map([
@@ -57,6 +57,7 @@ interface Heard {
 
 interface HeardReport extends Heard, ArchiverReport {
   readonly troubledMs: number
+  readonly knownMs: number
   silentMs: number
 }
 
@@ -85,7 +86,9 @@ export class BackupReports implements BackupListener {
     // The member keeps this time, because an archiver that crashes in a loop would begin it anew.
     const last = this.#reports.find(({ archive }) => archive === report.archive)
     const isLasting = last !== undefined && !isHealthy(last) && !isHealthy(report)
-    this.#keep({ ...report, ...now, silentMs: 0, troubledMs: isLasting ? last.troubledMs + now.atMs - last.atMs : 0 })
+    const troubledMs = isLasting ? last.troubledMs + now.atMs - last.atMs : 0
+    const knownMs = last === undefined ? 0 : last.knownMs + now.atMs - last.atMs
+    this.#keep({ ...report, ...now, silentMs: 0, troubledMs, knownMs })
   }
 
   onSnapshotSent(): void {
@@ -133,18 +136,18 @@ export class BackupReports implements BackupListener {
 
   #forget(): void {
     this.#reports = this.#reports.filter(
-      (report, i, [newest]) =>
-        i < ARCHIVES_MAX && this.#ageMs(report) < FORGET_MS.alone && newest!.atMs - report.atMs < FORGET_MS.succeeded,
+      (report, i, all) =>
+        i < ARCHIVES_MAX && this.#ageMs(report) < FORGET_MS.alone && !all.some((other) => succeeds(other, report)),
     )
   }
 
   #learn({ archives, snapshotStamp, snapshotAgeMs }: quoratepeer.BackupNews): void {
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const { report: text, stamp, ageMs, silentMs, troubledMs } of archives.slice(0, ARCHIVES_MAX)) {
+    for (const { report: text, stamp, ageMs, silentMs, troubledMs, knownMs } of archives.slice(0, ARCHIVES_MAX)) {
       const report = parseReport(text)
       if (report === undefined) continue
       const isKnown = this.#reports.some((own) => own.archive === report.archive && own.stamp === stamp)
-      if (!isKnown) this.#keep({ ...report, stamp, atMs: nowMs - ageMs, silentMs, troubledMs })
+      if (!isKnown) this.#keep({ ...report, stamp, atMs: nowMs - ageMs, silentMs, troubledMs, knownMs })
     }
     const { stamp, atMs = -Infinity } = this.#snapshot ?? {}
     if (snapshotStamp === 0 || snapshotStamp === stamp || nowMs - snapshotAgeMs < atMs) return
@@ -160,6 +163,7 @@ export class BackupReports implements BackupListener {
         ageMs: this.#ageMs(report),
         silentMs: report.silentMs,
         troubledMs: Math.round(report.troubledMs),
+        knownMs: Math.round(report.knownMs),
       }),
     )
     const snapshot = this.#snapshot && {
@@ -196,6 +200,12 @@ export class BackupReports implements BackupListener {
 }
 
 const isHealthy = ({ lagMs, reasons }: ArchiverReport): boolean => lagMs !== undefined && reasons.length === 0
+
+/** Two archives that were written side by side for a day are both wanted, such as a local and a remote one. */
+function succeeds(next: HeardReport, silent: HeardReport): boolean {
+  const aloneMs = next.atMs - silent.atMs
+  return aloneMs >= FORGET_MS.succeeded && Math.min(silent.knownMs, next.knownMs - aloneMs) < DAY_MS
+}
 
 const rankOf = (report: HeardReport): number => report.atMs + (isHealthy(report) ? HEALTHY_LEAD_MS : 0)
 

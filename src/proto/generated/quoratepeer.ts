@@ -1233,6 +1233,8 @@ export class ArchiveNews {
   silentMs: number = 0
   /** Time before this report in which none was healthy. */
   troubledMs: number = 0
+  /** Time from the archive's first report to this one. */
+  knownMs: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1260,6 +1262,10 @@ export function readArchiveNews(r: Reader, end: number, m: ArchiveNews): void {
         m.troubledMs = r.uint53(end)
         break
       }
+      case 48: {
+        m.knownMs = r.uint53(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1268,6 +1274,10 @@ export function readArchiveNews(r: Reader, end: number, m: ArchiveNews): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeArchiveNews(w: Writer, m: ArchiveNews): void {
+  if (m.knownMs !== 0) {
+    w.int53(m.knownMs)
+    w.varint32(48)
+  }
   if (m.troubledMs !== 0) {
     w.int53(m.troubledMs)
     w.varint32(40)
