@@ -39,6 +39,7 @@ export default {
   ignoreBinaries: [
     'pkg-config',
     'setpriv',
+    'flock',
     'cc',
     'go',
     'ip',
