@@ -55,8 +55,8 @@ export const hasUsualLog = ({ memberDir, walDir }: { readonly memberDir: string;
 type DirectoryKind = 'data' | 'member' | 'wal' | 'snap' | 'store' | 'guard'
 
 /** Labels of the metric of disk space. */
-export const DISK_USES = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
-export type DiskUse = (typeof DISK_USES)[number]
+export const FILE_USES = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
+export type FileUse = (typeof FILE_USES)[number]
 
 /**
  * Whether a file of an encrypted member can hold plain data. With `unmarked`, it can unless its first bytes say that it
@@ -69,7 +69,7 @@ interface Row {
   /** Kind of the directory with this name; undefined for a file. */
   readonly holds?: DirectoryKind
   /** Default: that of its directory. */
-  readonly use?: DiskUse
+  readonly use?: FileUse
   readonly plain?: Plain
   /** Kept for the operator alone, with all that it contains. */
   readonly isKept?: true
@@ -148,7 +148,7 @@ const COMPANION = /\.(?:lock|lock-dir|sealing)$/
 export interface PathFacts {
   /** False for somebody else's path. Its `use` is that of the member's directory in which it lies. */
   readonly isOwn: boolean
-  readonly use: DiskUse
+  readonly use: FileUse
   readonly plain: Plain
   readonly isKept: boolean
   readonly isDisposable: boolean

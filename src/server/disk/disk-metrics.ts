@@ -1,7 +1,7 @@
 // Metrics of the disk space that a member's files take, by kind, and of the space that is left. A timer gathers them in
 // the thread pool, so a collection never waits for the disk.
 
-import { DISK_USES, type DiskUse, factsOfPath } from '../../storage/index.js'
+import { FILE_USES, type FileUse, factsOfPath } from '../../storage/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { DiskSpace } from './disk-space.js'
@@ -14,8 +14,8 @@ const IDLE_PERIODS = 12
 export async function diskUse(
   { memberDir, walDir }: Pick<ServerConfig, 'memberDir' | 'walDir'>,
   { directories }: Pick<ServerEnvironment, 'directories'>,
-): Promise<Map<DiskUse, number>> {
-  const use = new Map(DISK_USES.map((kind) => [kind, 0]))
+): Promise<Map<FileUse, number>> {
+  const use = new Map(FILE_USES.map((kind) => [kind, 0]))
   const add = async (directory: string, prefix: string, skipped?: string): Promise<void> => {
     for await (const { path, bytes } of directories.files(directory)) {
       if (skipped !== undefined && `${directory}/${path}`.startsWith(`${skipped}/`)) continue
