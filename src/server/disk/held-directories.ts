@@ -42,7 +42,10 @@ export class HeldDirectories {
     for (const [path, held] of this.#held) {
       if (await held.isInPlace()) continue
       if (this.#replaced === undefined)
-        this.#logger.warn('a directory of this member was moved or replaced; restart the member', { path })
+        this.#logger.warn(
+          'a directory of this member was moved or replaced; restart the member, unless it reports lost files',
+          { path },
+        )
       this.#replaced = path
       return true
     }
