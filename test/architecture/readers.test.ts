@@ -33,6 +33,7 @@ const OTHER_READERS = {
     ...['telemetry/metrics/process-metrics.ts', 'tools/cli/leave-hook.ts'],
   ],
   'standard input': ['tools/cli/common/input.ts'],
+  "a few bytes of a member's own files, to see that they are whole": ['server/disk/missing-files.ts'],
   'the program itself': ['api/http/status-page.ts', 'tools/launch/'],
 }
 
