@@ -72,6 +72,8 @@ export interface NeededFile {
   readonly isRead?: true
   /** The member appends to it through a descriptor, so a copy under its name misses later writes. */
   readonly isAppended?: boolean
+  /** Its owner knows that it was deleted during the appending. Unlike `isAppended`, this delays no release of space. */
+  readonly isUnlinked?: boolean
   /** Path of a file that can stand in for it. */
   readonly copy?: string
   /** Replaces the file from memory. */

@@ -173,6 +173,23 @@ t.test('a copy does not stand in for a file that is appended to', { skip: lacks.
   await Promise.all([store.close(), log.close()])
 })
 
+t.test('a copy of the newest value file is reported until the store drops it', { skip: lacks.unlink }, async (t) => {
+  const { path: away, store, log, check } = await setUpOwners(t)
+  const put = () => store.write([{ bucket: 'key', key: Buffer.of(1), value: Buffer.alloc(100, 1) }])
+  await put()
+  const { path } = (await neededFilesOf(store)).at(-1)!
+  files.copyFileSync(path, away)
+  files.rmSync(path)
+  t.match(await check(), /\.val is missing$/)
+  files.renameSync(away, path)
+  t.match(await check(), /\.val is replaced$/)
+  await put()
+  t.match(await check(), /\.val is replaced$/, 'not shortened: a snapshot can still read the original')
+  await store.reclaim()
+  t.equal(await check(), undefined)
+  await Promise.all([store.close(), log.close()])
+})
+
 t.test('a copy stands in for a file only if the appending had ended', { skip: lacks.unlink }, async (t) => {
   for (const isAppended of [true, false]) {
     const { path, check, need } = await setUp(t)

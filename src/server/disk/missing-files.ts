@@ -184,7 +184,8 @@ export class MissingFiles {
   async #find(files: readonly NeededFile[]): Promise<Finding[]> {
     const found: Finding[] = []
     for (const file of files) {
-      const fault = (await this.#inspect(file.path, file.sizeBytes)) ?? (await this.#identify(file))
+      let fault = (await this.#inspect(file.path, file.sizeBytes)) ?? (await this.#identify(file))
+      if (file.isUnlinked === true && fault !== 'missing') fault = 'replaced'
       if (fault === undefined) continue
       if (file.copy === undefined || (await this.#inspect(file.copy, file.sizeBytes)) !== undefined)
         found.push({ file, fault })

@@ -212,11 +212,8 @@ export class DiskStore implements Backend {
     await this.#catalogue.reclaim()
   }
 
-  /** Leaves out the indexes, which a start rebuilds, and new files, which have no row yet. */
   async neededFiles(): Promise<readonly NeededFile[]> {
-    const others = await neededFilesOf(this.#catalogue)
-    const files = [...this.#log.locators.files.values()].filter(({ sizeBytes }) => sizeBytes > 0)
-    return [...others, ...files.map(({ path, sizeBytes }): NeededFile => ({ path, sizeBytes, isRead: true }))]
+    return [...(await neededFilesOf(this.#catalogue)), ...(await this.#log.neededFiles())]
   }
 
   /** A disk that cannot be asked counts as low. */

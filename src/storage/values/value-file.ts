@@ -355,6 +355,11 @@ export class ValueFile {
     await this.#parts.fs.syncDirectory(this.#parts.directory)
   }
 
+  /** Tells whether somebody has deleted the file while it is open. */
+  async isUnlinked(): Promise<boolean> {
+    return (await this.#handle.linkCount().catch(() => undefined)) === 0
+  }
+
   /** Tells whether a hard-linked copy shares the file. */
   async isShared(): Promise<boolean> {
     return (await this.#handle.linkCount()) > 1

@@ -14,7 +14,7 @@
 //                      start; without it they would see a store without an applied index, and remove it.
 
 import { EMPTY_BYTES, type Key, SerialQueue, concatBytes, keyOf } from '../../base/index.js'
-import type { Backend, BackendRow, Bucket } from '../../env/index.js'
+import { type Backend, type BackendRow, type Bucket, type NeededFile } from '../../env/index.js'
 import { bufferOf, type Row } from './file-format.js'
 import { Locators } from './locators.js'
 import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
@@ -54,6 +54,8 @@ export class ValueLog {
   readonly #fileBytes: number
   /** The file that takes the next records, unless it is full. */
   #newest: ValueFile | undefined
+  /** Files that were deleted while they were the newest. A copy under their name lacks the later records. */
+  readonly #unlinked = new WeakSet<ValueFile>()
   #lastNumber = 0
   #isTidy = false
   #hasVersion = false
@@ -176,6 +178,20 @@ export class ValueLog {
       for (const file of files) this.locators.files.delete(file.number)
     })
     return files
+  }
+
+  /** Leaves out the indexes, which a start rebuilds, and new files, which have no row yet. */
+  async neededFiles(): Promise<NeededFile[]> {
+    const newest = this.#newest
+    if (newest !== undefined && (await newest.isUnlinked())) this.#unlinked.add(newest)
+    return [...this.locators.files.values()]
+      .filter(({ sizeBytes }) => sizeBytes > 0)
+      .map((file) => ({
+        path: file.path,
+        sizeBytes: file.sizeBytes,
+        isRead: true,
+        isUnlinked: this.#unlinked.has(file),
+      }))
   }
 
   /** Fails all later writes. */
