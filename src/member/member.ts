@@ -413,8 +413,9 @@ export class Member implements MemberApi {
   }
 
   /** Takes a snapshot of the log, so that the next start reads only later entries. */
-  snapshotLog(): Promise<void> {
-    return this.#loop.logSnapshots.take()
+  async snapshotLog(): Promise<void> {
+    // Its sync would remove the files of a backup that was copied over the store.
+    if ((await this.#parts.hasLostFiles?.()) !== true) await this.#loop.logSnapshots.take()
   }
 
   /**

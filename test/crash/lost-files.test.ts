@@ -185,15 +185,36 @@ async function startCopy(...flags: string[]): Promise<Server> {
   return server
 }
 
-await t.test('a stop leaves alone a backup of the same run that was copied over the files', async (t) => {
-  const server = await startCopy()
-  const { dataDir } = server.options
-  const [expected, backup] = [await stateOf(server), copyOf(server)]
-  // Replaces the tables.
+for (const flag of ['--quorate-etcd-database=0s', '--quorate-etcd-database=1h']) {
+  await t.test(`a stop leaves alone a backup of the same run that was copied over the files: ${flag}`, async (t) => {
+    const server = await startCopy(flag)
+    const { dataDir } = server.options
+    const [expected, backup] = [await stateOf(server), copyOf(server)]
+    // Replaces the tables.
+    await call(server, 'Maintenance/Defragment')
+    for (const path of pathsIn(dataDir)) files.rmSync(path, { force: true })
+    files.cpSync(backup, dataDir, { recursive: true })
+    await server.terminate()
+    await server.restart()
+    t.same(await stateOf(server), expected)
+    await server.kill()
+  })
+}
+
+await t.test('without the files of its store, a member keeps its log and serves on', async (t) => {
+  const server = await workbench.start('quorate', { dataDir: copyOf(aged), flags: FLAGS })
+  const store = join(server.options.dataDir, 'member/store')
+  // After these, neither LevelDB nor the next write begins a file.
   await call(server, 'Maintenance/Defragment')
-  for (const path of pathsIn(dataDir)) files.rmSync(path, { force: true })
-  files.cpSync(backup, dataDir, { recursive: true })
-  await server.terminate()
+  await write(server)
+  await call(server, 'Maintenance/Hash')
+  files.renameSync(store, `${store}.away`)
+  while (!server.log.includes('skipped a snapshot')) await write(server)
+  await write(server, 4)
+  const expected = await stateOf(server)
+  await server.kill()
+  files.renameSync(`${store}.away`, store)
+  await damage(server, JOURNAL, 'missing')
   await server.restart()
   t.same(await stateOf(server), expected)
   await server.kill()
