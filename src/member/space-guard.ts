@@ -73,7 +73,7 @@ export interface DiskRoom {
   /** Reports the bytes that the store has yet to write, so that the disk counts as tight before they are written. */
   noteUnflushed(bytes: number): void
   shortage(): DiskShortage
-  /** Reports whether another program takes the space that the store's last commit has left free. Never rejects. */
+  /** Reports whether another program takes the space that the member frees for its store. Never rejects. */
   isContested(clock: Clock): Promise<boolean>
   /** Never rejects. */
   measure(): Promise<void>

@@ -105,6 +105,12 @@ t.test('space is contested only if another program takes the last of it', async 
   t.equal(await isContested(MIB, 0), false, 'no wait while the margin is free')
 })
 
+t.test('a disk that was filled only once is not contested', async (t) => {
+  const { space, free, reserveBytes } = await spaceWith(t, () => undefined)
+  Object.defineProperty(free, 'bytes', { get: () => MIB - reserveBytes() })
+  t.equal(await space.isContested({ after: (_: number, done: () => void) => done() } as unknown as Clock), false)
+})
+
 t.test("on a tight disk, a sync does not leave LevelDB's log without a block", async (t) => {
   const { space, free } = await spaceWith(t, () => undefined)
   const calls: string[] = []

@@ -129,7 +129,7 @@ export class DiskSpace implements DiskRoom {
   }
 
   isContested(clock: Pick<Clock, 'after'>): Promise<boolean> {
-    return this.data.isContested((this.data.unitBytes * SLACK_UNITS) / 2, clock)
+    return this.data.isContested(this.data.unitBytes * SLACK_UNITS, clock)
   }
 
   async measure(): Promise<void> {

@@ -156,14 +156,14 @@ export class Disk implements DiskSizes {
     })
   }
 
-  /** Reports whether a nearly full disk lacks `bytes` a moment later, for another reason than the member's writes. */
+  /** Frees `bytes`, and reports whether another program has taken half of them a moment later. */
   async isContested(bytes: number, clock: Pick<Clock, 'after'>): Promise<boolean> {
     const writtenBytes = this.#writtenBytes
-    await this.measure()
+    await this.ensureFree(bytes)
     if (this.#isAtQuota || this.#freeBytes >= marginBytesOf(this) / 2) return false
     await sleep(clock, CONTEST_MS)
     await this.measure()
-    return this.#freeBytes + this.#writtenBytes - writtenBytes < bytes
+    return this.#freeBytes + this.#writtenBytes - writtenBytes < bytes / 2
   }
 
   /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */
