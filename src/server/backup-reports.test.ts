@@ -127,7 +127,7 @@ t.test('lasting trouble is a warning, unless a second archiver is healthy', asyn
 })
 
 t.test('keeps eight archives, and forgets retired ones', async (t) => {
-  const { clock, members, run } = setUp()
+  const { clock, members, restart, run } = setUp()
   /** Ages the reports without a tick for each period. */
   const skip = (ms: number): void => {
     const before = clock.monotonicMs.bind(clock)
@@ -149,6 +149,11 @@ t.test('keeps eight archives, and forgets retired ones', async (t) => {
   skip(DAY_MS)
   await run(15, { at: 0 })
   t.same(ids(), atAll('ab'), 'one of two lasting archives is still missed')
+  for (const at of [0, 1, 2]) {
+    restart(at)
+    await run(20, { at })
+  }
+  t.same(ids(), atAll('ab'), 'also if each member hears the other one first after a restart')
   skip(30 * DAY_MS)
   await run(10)
   t.same(ids(), atAll(''))

@@ -57,7 +57,7 @@ interface Heard {
 
 interface HeardReport extends Heard, ArchiverReport {
   readonly troubledMs: number
-  readonly knownMs: number
+  knownMs: number
   silentMs: number
 }
 
@@ -87,8 +87,7 @@ export class BackupReports implements BackupListener {
     const last = this.#reports.find(({ archive }) => archive === report.archive)
     const isLasting = last !== undefined && !isHealthy(last) && !isHealthy(report)
     const troubledMs = isLasting ? last.troubledMs + now.atMs - last.atMs : 0
-    const knownMs = last === undefined ? 0 : last.knownMs + now.atMs - last.atMs
-    this.#keep({ ...report, ...now, silentMs: 0, troubledMs, knownMs })
+    this.#keep({ ...report, ...now, silentMs: 0, troubledMs, knownMs: 0 })
   }
 
   onSnapshotSent(): void {
@@ -128,7 +127,12 @@ export class BackupReports implements BackupListener {
 
   #keep(report: HeardReport): void {
     const last = this.#reports.find(({ archive }) => archive === report.archive)
-    if (last !== undefined && rankOf(report) < rankOf(last)) return
+    if (last !== undefined) {
+      // The newer report may come from a member that has restarted, and takes the archive for a new one.
+      const firstMs = Math.min(last.atMs - last.knownMs, report.atMs - report.knownMs)
+      for (const each of [last, report]) each.knownMs = each.atMs - firstMs
+      if (rankOf(report) < rankOf(last)) return
+    }
     this.#reports = [report, ...this.#reports.filter((other) => other !== last)].sort((a, b) => b.atMs - a.atMs)
     this.#forget()
     this.#start()
@@ -146,8 +150,9 @@ export class BackupReports implements BackupListener {
     for (const { report: text, stamp, ageMs, silentMs, troubledMs, knownMs } of archives.slice(0, ARCHIVES_MAX)) {
       const report = parseReport(text)
       if (report === undefined) continue
-      const isKnown = this.#reports.some((own) => own.archive === report.archive && own.stamp === stamp)
-      if (!isKnown) this.#keep({ ...report, stamp, atMs: nowMs - ageMs, silentMs, troubledMs, knownMs })
+      const known = this.#reports.find((own) => own.archive === report.archive && own.stamp === stamp)
+      if (known !== undefined) known.knownMs = Math.max(known.knownMs, knownMs)
+      else this.#keep({ ...report, stamp, atMs: nowMs - ageMs, silentMs, troubledMs, knownMs })
     }
     const { stamp, atMs = -Infinity } = this.#snapshot ?? {}
     if (snapshotStamp === 0 || snapshotStamp === stamp || nowMs - snapshotAgeMs < atMs) return

@@ -36,6 +36,7 @@ t.test('shows a problem once, and believes the newest report of the backup', asy
     'archive x has all changes until 3 s ago',
     'a client was last sent a whole snapshot 2 h ago',
   ])
+  t.match(backupLines(members.slice(0, 3))[0], /has all changes until (\d min) ago, as reported \1 ago$/)
   t.same(backupLines([]), ['no archiver or snapshot has been reported'])
 })
 

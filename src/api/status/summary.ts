@@ -90,7 +90,9 @@ function archiveLine({ id, reportAgeSeconds, lagSeconds, reasons }: ArchiveState
   if (reasons.includes('no_snapshot')) return `archive ${id} has no verified full snapshot yet, ${reported}`
   if (lagSeconds === undefined) return `archive ${id} is catching up, ${reported}`
   const doubt = reasons.length > 0 ? `, but its archiver reports ${reasons.join(', ')}` : ''
-  return `archive ${id} has all changes until ${agoText(lagSeconds)}${doubt}`
+  // The archiver may still be at work, and follow a member that passes on no reports.
+  const age = reportAgeSeconds >= 60 ? `, ${reported}` : ''
+  return `archive ${id} has all changes until ${agoText(lagSeconds)}${doubt}${age}`
 }
 
 /** Returns the member with the newest report of an archiver. Others may be cut off, or have just restarted. */
