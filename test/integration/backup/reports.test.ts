@@ -30,6 +30,24 @@ t.test('a member that the archiver does not follow knows the archive, but not it
   })
 })
 
+t.test('a restarted archiver catches up without waiting for a long --sync-interval', async (t) => {
+  const workbench = new Workbench(t)
+  const server = await workbench.start('quorate')
+  const flags = [`--endpoints=${server.endpoint}`, `--to=${workbench.directory()}`, '--sync-interval=1h']
+  for (const run of ['first', 'second']) {
+    await fetch(`${server.url}/v3/kv/put`, { method: 'POST', body: '{"key":"aw=="}' })
+    const archiver = workbench.spawn(process.execPath, [PROGRAM, 'backup', 'run', ...flags])
+    await waitFor(`the ${run} run to catch up`, async () => {
+      const archive = findingsIn(await journalAt(server.url)).backup?.archives[0]
+      return archive?.reasons.length === 0 && archive.lagSeconds !== undefined
+    })
+    t.equal((await archiver.terminate()).signal, 'SIGTERM')
+    // The member forgets that report.
+    await server.kill()
+    if (run === 'first') await server.restart()
+  }
+})
+
 t.test('with authentication only root may report, and a bad report fails no call', async (t) => {
   const { url } = await new Workbench(t).start('quorate', { flags: ['--bcrypt-cost=4'] })
   const post = (path: string, body: object, headers = {}): Promise<Response> =>

@@ -100,6 +100,7 @@ export class Archiver {
       metrics: this.#metrics,
       writer,
       syncIntervalMs,
+      isCatchingUp: () => !this.#lag.hasCaughtUp,
       signal,
       onDurable,
     })

@@ -14,6 +14,7 @@ const PENDING_BYTES_MAX = 32 * 1024 * 1024
 /** Pending bytes from which the append does not wait for the interval to end. */
 const APPEND_BYTES = 4 * 1024 * 1024
 const RETRY_MS = 1000
+const CATCH_UP_INTERVAL_MS = 5000
 /** Shortest interval between two log lines about the same failure. */
 const COMPLAIN_EVERY_MS = 30_000
 
@@ -25,6 +26,8 @@ export interface LogWriterOptions {
   readonly writer: string
   /** Interval between two appends, each of which makes its records durable. */
   readonly syncIntervalMs: number
+  /** Until the archive has caught up once, members cannot tell a long interval from a lag. So it is shortened. */
+  readonly isCatchingUp?: () => boolean
   /**
    * After the abort nothing waits for the store: changes that cannot be written are requested from the cluster again
    * after the next start.
@@ -165,9 +168,10 @@ export class LogWriter {
   }
 
   async #writePending(): Promise<void> {
-    const { clock, syncIntervalMs, metrics, onDurable, store, signal } = this.#options
-    const pauseMs = Math.max(syncIntervalMs, store.appendPauseMs)
+    const { clock, syncIntervalMs, isCatchingUp, metrics, onDurable, store, signal } = this.#options
     while (this.#pending.length > 0) {
+      const intervalMs = Math.min(syncIntervalMs, isCatchingUp?.() === true ? CATCH_UP_INTERVAL_MS : Infinity)
+      const pauseMs = Math.max(intervalMs, store.appendPauseMs)
       // The start of the first log is written at once, because full snapshots wait for it.
       if (this.#log !== undefined && this.#pendingBytes < APPEND_BYTES) await pause(clock, pauseMs, signal)
       const batch = this.#nextBatch()
