@@ -2,6 +2,7 @@ import t from 'tap'
 import { type MemberId, NO_INDEX, NO_TERM, index, term } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { DEFAULT_LIMITS, RawNode } from '../../core/raft/index.js'
+import type { DiskWatch } from './disk-watch.js'
 import { HeartbeatGaps } from './heartbeat-gaps.js'
 import { RaftDriver } from './raft-driver.js'
 import { LogLines, MemoryLog, SilentNetwork } from '#support/member.js'
@@ -25,7 +26,7 @@ const follower = (compacted = { index: NO_INDEX, term: NO_TERM }) => {
   const applied: number[] = []
   /** Applied entries and sent messages, in order. */
   const order: string[] = []
-  const counts = { late: 0 }
+  const counts = { late: 0, timed: 0 }
   const installs: { readonly at: number; readonly done: () => void }[] = []
   const node = new RawNode(
     {
@@ -58,6 +59,7 @@ const follower = (compacted = { index: NO_INDEX, term: NO_TERM }) => {
     },
     clock,
     logger: new LogLines(),
+    disk: { onLogWrite: () => counts.timed++, onLogWritten: () => counts.timed-- } as unknown as DiskWatch,
     observer: {
       onCommitted: (entries) => {
         for (const entry of entries) {
@@ -152,6 +154,20 @@ t.test('appends complete in order, whenever the installation of a snapshot ends'
   await clock.settle()
   t.same(fatal, [])
   t.equal(acknowledged().at(-1), 30)
+})
+
+t.test('writes are timed again once a snapshot is installed, even if they never pause', async (t) => {
+  const { clock, log, driver, installs, counts } = follower()
+  driver.step([snapshotAt(10)])
+  await clock.settle()
+  log.append = () => new Promise(() => undefined)
+  driver.step([appendAt(10, 10)])
+  installs[0]!.done()
+  await clock.settle()
+  t.equal(counts.timed, 0)
+  driver.step([appendAt(11, 10)])
+  await clock.settle()
+  t.equal(counts.timed, 1)
 })
 
 t.test('a leader counts late heartbeats', async (t) => {

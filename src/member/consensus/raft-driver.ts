@@ -89,6 +89,8 @@ export class RaftDriver {
   #held: Ready | undefined
   /** The last append or installation that waits for a received snapshot to reach the state machine. */
   #installing: Promise<void> | undefined
+  /** Snapshots that are not installed yet. `#installing` outlasts them for as long as later writes overlap. */
+  #uninstalled = 0
   #idle: (() => void) | undefined
 
   constructor(options: {
@@ -344,7 +346,8 @@ export class RaftDriver {
     if (this.#pace !== undefined) this.#pace.writingBytes += bytes
     this.#appendsInFlight++
     // `DiskWatch` does not time a job that waits for a snapshot's installation, which would look like a stalled write.
-    const disk = job.snapshot === undefined && this.#installing === undefined ? this.#disk : undefined
+    if (job.snapshot !== undefined) this.#uninstalled++
+    const disk = this.#uninstalled === 0 ? this.#disk : undefined
     disk?.onLogWrite()
     this.#store(job).then(
       () => {
@@ -380,6 +383,7 @@ export class RaftDriver {
 
   async #installSnapshot(snapshot: raftpb.Snapshot): Promise<void> {
     await this.#observer.installSnapshot(snapshot)
+    this.#uninstalled--
     this.#restsUntilMs = this.#clock.monotonicMs() + CATCHING_UP_MS
   }
 
