@@ -10,7 +10,8 @@ const voters = (count: number): MemberRecord[] => Array.from({ length: count }, 
 
 const setup = (members: readonly MemberRecord[], silent: readonly bigint[], removeAfterMs = AFTER_MS) => {
   const leader = new OneLeader(members, silent)
-  const absences = new Absences({ ...leader.parts, removeAfterMs })
+  const { parts } = leader
+  const absences = new Absences({ ...parts, removeAfterMs })
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
       await leader.clock.advance(1000)
@@ -18,7 +19,7 @@ const setup = (members: readonly MemberRecord[], silent: readonly bigint[], remo
       await new Promise(setImmediate)
     }
   }
-  return { leader, absences, pass, ids: () => leader.membership.members().map(({ id }) => Number(id)) }
+  return { leader, parts, absences, pass, ids: () => leader.membership.members().map(({ id }) => Number(id)) }
 }
 
 t.test('removes a voter after its time, if three healthy ones remain', async (t) => {
@@ -73,6 +74,18 @@ t.test('counts only what this process has seen, without breaks', async (t) => {
   leader.silent.add(4n)
   await pass(30)
   t.same(ids(), [1, 2, 3, 4], 'it was there for a moment')
+})
+
+t.test('the time for which this member was cut off counts against nobody', async (t) => {
+  const { leader, parts, pass, ids } = setup(voters(4), [2n, 3n, 4n])
+  parts.placement.isIsolated = true
+  await pass(100)
+  parts.placement.isIsolated = false
+  for (const id of [2n, 3n]) leader.silent.delete(id)
+  await pass(59)
+  t.same(ids(), [1, 2, 3, 4])
+  await pass(1)
+  t.same(ids(), [1, 2, 3])
 })
 
 t.test('nobody is removed without the flag, or by a follower', async (t) => {

@@ -23,7 +23,7 @@ export interface AbsencesHost {
   /** Absence after which a member is removed; 0 disables removals. */
   readonly removeAfterMs: number
   readonly membership: Pick<Membership, 'members'>
-  readonly placement: Pick<Placement, 'isReached'>
+  readonly placement: Pick<Placement, 'isReached' | 'isIsolated'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
@@ -49,7 +49,9 @@ export class Absences {
   tick(nowMs: number): void {
     if (nowMs - this.#checkedMs < CHECK_MS) return
     const { self, membership, placement, removeAfterMs, leadership } = this.#host
-    const known = nowMs - this.#checkedMs > PAUSE_MAX_MS ? new Map<MemberId, number>() : this.#sinceMs
+    // A member that is cut off cannot tell who else is away.
+    const isBlind = placement.isIsolated || nowMs - this.#checkedMs > PAUSE_MAX_MS
+    const known = isBlind ? new Map<MemberId, number>() : this.#sinceMs
     this.#checkedMs = nowMs
     this.#sinceMs = new Map()
     for (const { id } of membership.members()) {

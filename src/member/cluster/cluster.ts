@@ -78,7 +78,7 @@ export interface ClusterParts {
   readonly ids: RequestIds
   readonly driver: RaftDriver
   readonly leadership: LeaderTracker
-  readonly placement: Pick<Placement, 'isReached' | 'rankOf'>
+  readonly placement: Pick<Placement, 'isIsolated' | 'isReached' | 'rankOf'>
   readonly barrier: ReadBarrier
   readonly proposer: Proposer
   readonly appliedWaits: AppliedWaits

@@ -51,7 +51,7 @@ export class OneLeader {
       clock,
       eventHistory,
       logger: new LogLines(),
-      placement: { isReached: (id: MemberId) => !silent.has(id) },
+      placement: { isReached: (id: MemberId) => !silent.has(id), isIsolated: false },
       links: { activeSinceMs: (id: MemberId) => (silent.has(id) ? undefined : clock.monotonicMs() - 6000) },
       barrier: { passed: async () => undefined },
       config: { submit },
