@@ -113,8 +113,12 @@ export class ClusterVersion {
    * gone before the next `check`.
    */
   tick(): void {
-    const { etcdMembers, held } = this.#options
-    if (etcdMembers.any) void held.hold()
+    if (this.#hasEtcdVersion()) void this.#options.held.hold()
+  }
+
+  /** `LOWEST` is no member's version, so it is not worth holding. */
+  #hasEtcdVersion(): boolean {
+    return this.#options.etcdMembers.any && this.#options.membership.clusterVersion !== LOWEST
   }
 
   /** Reads the storage version again, because the backend is now that of another member's snapshot. */
@@ -225,8 +229,8 @@ export class ClusterVersion {
    * the members that saw etcd have left. A leader learns of a hold from the responses of all others.
    */
   async #learnHold(): Promise<void> {
-    const { etcdMembers, held, leadership, membership, queries } = this.#options
-    if (etcdMembers.any) return held.hold()
+    const { held, leadership, membership, queries } = this.#options
+    if (this.#hasEtcdVersion()) return held.hold()
     const decided = membership.clusterVersion
     if (decided === undefined || held.isHeld || !isLowerVersion(decided, this.#own)) return
     if (leadership.isLeader || leadership.leader === NO_MEMBER) return

@@ -170,6 +170,17 @@ t.test('the leader decides on the lowest minor version of all members, and only 
   }
 })
 
+t.test('beside etcd, the version of a cluster that waits for a member is not held', async (t) => {
+  const { state, proposed, version } = versions({ members: 3, others: ['3.6.1', undefined], decided: '3.0.0' })
+  state.etcd = true
+  version.tick()
+  await version.check()
+  state.others = ['3.6.1', '3.7.1']
+  await version.check()
+  version.tick()
+  t.same([proposed, state.saved], [['3.6.0'], '3.6.0'])
+})
+
 t.test('a refused version is proposed again; a follower only marks its store', async (t) => {
   const { clock, membership, state, proposed, marks, version } = versions()
   state.refuse = true
