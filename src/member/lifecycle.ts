@@ -261,7 +261,9 @@ export class Lifecycle {
   }
 
   /** Returns the space of deleted data to the file system. */
-  reclaim(): Promise<void> {
+  async reclaim(): Promise<void> {
+    // Otherwise only further writes would repeat it, and NOSPACE refuses those.
+    if (this.#loop.logSnapshots.isOverdue) await this.#loop.space?.shortenLog()
     const run = (): Promise<void> => this.#reclaimStore()
     return this.#loop.space?.aroundReclaim(run) ?? run()
   }

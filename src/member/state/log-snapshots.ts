@@ -61,6 +61,11 @@ export class LogSnapshots {
     return this.#lastIndex
   }
 
+  /** Whether the last snapshot was skipped. */
+  get isOverdue(): boolean {
+    return this.#skippedIndex > this.#lastIndex
+  }
+
   /** Called after each applied batch with its last index and the payload bytes of its entries. */
   noteApplied(applied: Index, bytes: number): void {
     this.#bytesSinceLast += bytes
