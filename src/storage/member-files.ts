@@ -107,7 +107,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
     { name: (name) => name.replace(/\.part$/, '') === FIRST_STATE_FILE, plain: 'unmarked', isDisposable: true },
     { name: OTHER_ORIGIN_FILE, plain: 'never' },
     { name: SETTING_ASIDE_FILE, plain: 'unmarked' },
-    { name: /^order\.(?:force|restore|restoring)\..+$/, plain: 'maybe' },
+    { name: /^order\.(?:force|restore|restoring)\..+$/, plain: 'never' },
   ],
   wal: [
     { name: 'wal.damaged', holds: 'wal', ...KEPT },
