@@ -1,5 +1,6 @@
 // The disks of a data directory and of its log, and writes that fall back on their reserves.
 
+import { snapDirIn } from '../../storage/index.js'
 import { EMPTY_BYTES, errorCode, errorText } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
@@ -95,6 +96,13 @@ export class DiskSpace implements DiskRoom {
 
   isReplaced(): Promise<boolean> {
     return this.#held.isReplaced()
+  }
+
+  /** Tells whether the directories were replaced as by a restore, which leaves neither `snap` nor the log. */
+  async isWhollyReplaced(): Promise<boolean> {
+    const [{ memberDir, walDir }, held] = [this.#config, this.#held]
+    if (await held.hasMoved(memberDir)) return true
+    return (await held.hasMoved(snapDirIn(memberDir))) && held.hasMoved(walDir)
   }
 
   get log(): Disk {

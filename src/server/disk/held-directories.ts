@@ -53,6 +53,10 @@ export class HeldDirectories {
     return false
   }
 
+  async hasMoved(path: string): Promise<boolean> {
+    return (await this.#held.get(path)?.isInPlace()) === false
+  }
+
   /** Returns the error for a change of `path`, after `isReplaced` has resolved with true. */
   refusal(path: string): Error {
     return new Error(`cannot change ${path}: ${this.#replaced} was moved or replaced while this member was running`)

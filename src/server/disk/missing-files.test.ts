@@ -132,6 +132,28 @@ t.test(
   },
 )
 
+t.test('replacing only snap, or only the log, hides no loss', { skip: lacks.directoryMoves }, async (t) => {
+  for (const order of [
+    [0, 1],
+    [1, 0],
+  ]) {
+    const { memberDir, walDir, path, space, check, need } = await setUp(t)
+    const directories = [`${memberDir}/snap`, walDir]
+    files.mkdirSync(`${memberDir}/snap`)
+    for (const data of [`${memberDir}/snap/db`, `${walDir}/0000000000000000-0000000000000000.wal`])
+      files.writeFileSync(data, 'x')
+    await space.hold([memberDir, ...directories])
+    need({ path, sizeBytes: 1 })
+    const reports = []
+    for (const directory of order.map((i) => directories[i]!)) {
+      files.renameSync(directory, `${directory}.old`)
+      files.cpSync(`${directory}.old`, directory, { recursive: true })
+      reports.push(await check())
+    }
+    t.same(reports, ['member/a is missing', undefined])
+  }
+})
+
 t.test('reports nothing while a store and a log replace their files', { skip: lacks.unlink }, async (t) => {
   const { store, log, confState, logger, check } = await setUpOwners(t)
   const random = seededRandom()

@@ -50,7 +50,7 @@ type Config = Pick<ServerConfig, 'memberDir' | 'walDir'>
 type Environment = Pick<ServerEnvironment, 'clock' | 'directories' | 'fs' | 'logger'> & {
   readonly metrics: Pick<LabelledMetrics, 'gaugeFrom'>
 }
-type Space = Pick<DiskSpace, 'fs' | 'isReplaced' | 'lockDirectories'>
+type Space = Pick<DiskSpace, 'fs' | 'isReplaced' | 'isWhollyReplaced' | 'lockDirectories'>
 
 interface Owners {
   readonly backend: { readonly current: FileOwner }
@@ -129,7 +129,7 @@ export class MissingFiles {
     const isReplaced = found.length > 0 && (await space.isReplaced())
     if (this.#store !== backend.current) return
     // The next start uses the directories that have taken the place of the member's.
-    if (isReplaced && (await this.#hasData())) return this.#report([])
+    if (isReplaced && (await space.isWhollyReplaced()) && (await this.#hasData())) return this.#report([])
     this.#report(found.filter(({ file }) => file.renew === undefined))
     // Renewing the journal may make LevelDB read a damaged table.
     if (isReplaced || this.#found.length > 0) return
