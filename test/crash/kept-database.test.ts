@@ -39,6 +39,16 @@ for (const [ms, interval] of [
   })
 }
 
+t.test('an idle member writes a deleted file again, at the latest when it stops', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  for (const step of [() => member.wait(1000), () => member.database.close()]) {
+    await disk.fs.remove(DATABASE)
+    await step()
+    t.same([await disk.indexOf(), await disk.etcdProblem()], [3, undefined])
+  }
+})
+
 t.test('a refresh releases no log that a store without its journal needs', async (t) => {
   const disk = new Disk(1)
   const member = await started(disk)

@@ -327,6 +327,7 @@ export class KeptDatabase {
     if (!this.#wish.keep) return this.#remove(this.#wish.reason)
     // The member stopped while it installed a snapshot, whose file is in place.
     if (applied < this.#recorded) return
+    await this.#forgetDeleted()
     if (applied > (this.#file?.index ?? NO_INDEX)) {
       const startedMs = clock.monotonicMs()
       logger.info('writing the database of etcd, which may take over this directory', { reason: this.#wish.reason })
@@ -404,6 +405,7 @@ export class KeptDatabase {
       this.#refresh?.abort()
       return this.#queue.run(() => this.#remove(this.#wish.reason))
     }
+    await this.#forgetDeleted()
     const file = this.#file
     const behindBytes = this.#logBytes - (file?.logBytes ?? this.#refreshLogBytes)
     const dueBytes = Math.max(LOG_BYTES, this.#sizeBytes / 2)
@@ -431,6 +433,13 @@ export class KeptDatabase {
       .run(() => this.#refreshFile(refresh.signal))
       .catch((error: unknown) => this.#parts.logger.warn('failed to refresh the database of etcd', { error }))
       .finally(() => (this.#refresh = undefined))
+  }
+
+  /** An idle member would otherwise take a deleted file for current. */
+  async #forgetDeleted(): Promise<void> {
+    const file = this.#file
+    if (file === undefined || (await this.#parts.fs.exists(this.#path)) || (await this.#isReplaced())) return
+    if (this.#file === file) this.#file = undefined
   }
 
   async #refreshFile(signal: AbortSignal): Promise<void> {
