@@ -103,14 +103,18 @@ function copyOf({ options }: Server): string {
   return dataDir
 }
 
+/** Fills the only segment of the log, but no value file, whose end would write a table too. */
+async function fillSegment(server: Server): Promise<void> {
+  const failure = [{ request_put: { key: Buffer.from('large'), value: Buffer.alloc(1_400_000) } }]
+  while (pathsIn(server.options.dataDir, 'wal/N-N.wal').length < 2) await call(server, 'KV/Txn', { failure })
+}
+
 const aged = await workbench.start('quorate', { flags: FLAGS })
 const { dataDir } = aged.options
 
 await t.test('the journal holds nothing that the log has released', async (t) => {
   await write(aged)
-  // These fill a segment of the log, but no value file, whose end would write a table too.
-  const failure = [{ request_put: { key: Buffer.from('large'), value: Buffer.alloc(1_400_000) } }]
-  while (pathsIn(dataDir, 'wal/N-N.wal').length < 2) await call(aged, 'KV/Txn', { failure })
+  await fillSegment(aged)
   const snapshots = (): number => aged.log.split('saved snapshot to disk').length
   for (const before = snapshots(); snapshots() < before + 3;) await write(aged)
   // The next purge with --max-wals=1 would do the same.
@@ -148,6 +152,20 @@ await t.test('a stop leaves a journal, which earlier releases need', async (t) =
   await write(aged)
   t.equal((await aged.terminate()).signal, 'SIGTERM')
   t.equal(pathsIn(dataDir, JOURNAL).length, 1)
+})
+
+await t.test('a running member does without an index that it has not opened, and its next segment', async (t) => {
+  const server = await workbench.start('quorate', { dataDir: copyOf(aged), flags: FLAGS })
+  await damage(server, 'store/N.idx', 'missing')
+  await damage(server, 'wal/N.tmp', 'missing')
+  await write(server)
+  await fillSegment(server)
+  await write(server)
+  const expected = await stateOf(server)
+  await server.kill()
+  await server.restart()
+  t.same(await stateOf(server), expected)
+  await server.kill()
 })
 
 await t.test('a journal that the log cannot replace is not given up', async (t) => {

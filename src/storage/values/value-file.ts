@@ -421,7 +421,11 @@ export class ValueFile {
     const values = await fs.open(this.#path('val'), 'edit')
     let index: FileHandle | undefined
     try {
-      index = await fs.open(this.#path('idx'), 'edit')
+      index = await fs.open(this.#path('idx'), 'edit').catch<FileHandle>(async (error: unknown) => {
+        if (errorCode(error) !== 'ENOENT') throw error
+        await this.#rebuildIndex()
+        return fs.open(this.#path('idx'), 'edit')
+      })
       await values.truncate(this.#extent.valueBytes)
       await index.truncate(this.#extent.indexBytes)
       this.hasRemains = false

@@ -76,8 +76,8 @@ export class NextSegment {
   async take(): Promise<FileHandle> {
     this.#taken = true
     await this.#work
-    // The disk may have been full hours ago: try again.
-    if (this.#hasFailed) {
+    // The disk may have been full hours ago, or a clean-up may have removed the file: try again.
+    if (this.#hasFailed || !(await this.#fs.exists(this.path))) {
       await this.#file?.close()
       this.#file = undefined
       await this.#create()
