@@ -62,6 +62,16 @@ t.test('a refresh releases no log that a store without its journal needs', async
   t.equal((await KeepingMember.start(disk)).applied.index, 23)
 })
 
+t.test('a refresh without space does not sync the store', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  await member.write(3)
+  member.backend.sync = async () => void t.fail('synced')
+  disk.freeBytes = KEPT_FREE_BYTES - 1
+  await member.wait(3000)
+  t.equal(member.timesGivenUp, 1)
+})
+
 t.test('a restart reads the log from its checkpoint, and keeps what etcd needs', async (t) => {
   const disk = new Disk(1)
   const first = await started(disk)

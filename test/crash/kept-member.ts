@@ -155,7 +155,7 @@ export class KeepingMember {
   captureDelay: Promise<void> = Promise.resolve()
   readonly #disk: Disk
   #store!: OpenStore
-  #backend!: SwitchedBackend
+  backend!: SwitchedBackend
   #last = 0
 
   private constructor(disk: Disk) {
@@ -170,7 +170,7 @@ export class KeepingMember {
   }
 
   get applied(): { index: Index; term: LogSnapshot['term'] } {
-    return { index: appliedIndexOf(this.#backend), term: term(1) }
+    return { index: appliedIndexOf(this.backend), term: term(1) }
   }
 
   get timesGivenUp(): number {
@@ -179,7 +179,7 @@ export class KeepingMember {
 
   async capture(): Promise<Capture> {
     this.captures++
-    const captured = { snapshot: snapshotAt(this.applied.index), view: this.#backend.view() }
+    const captured = { snapshot: snapshotAt(this.applied.index), view: this.backend.view() }
     await this.captureDelay
     return captured
   }
@@ -187,7 +187,7 @@ export class KeepingMember {
   async snapshotLog(): Promise<void> {
     const { log } = this.database
     const { index } = this.applied
-    await this.#backend.sync()
+    await this.backend.sync()
     await log.saveSnapshot(snapshotAt(index))
     await log.release(index)
     await log.purge(1, 1)
@@ -217,7 +217,7 @@ export class KeepingMember {
     await completeStore(directories, store)
     const old = this.#store
     this.#store = store
-    await this.#backend.switchTo(store.backend).idle()
+    await this.backend.switchTo(store.backend).idle()
     await discard(directories, old)
   }
 
@@ -234,7 +234,7 @@ export class KeepingMember {
     await this.database.stop()
     await this.database.log.close()
     await this.database.close()
-    await this.#backend.close()
+    await this.backend.close()
   }
 
   async #start(intervalMs: number | undefined): Promise<void> {
@@ -249,7 +249,7 @@ export class KeepingMember {
     const { wal, recovered } = await openWal(fs, walDir, snapDir, OPTIONS, await logStartMax(directories, opened))
     this.recovered = recovered
     this.#store = await catchUpStore(parts, opened, recovered.snapshot)
-    const backend = (this.#backend = new SwitchedBackend(this.#store.backend))
+    const backend = (this.backend = new SwitchedBackend(this.#store.backend))
     this.#last = recovered.entries.at(-1)?.index ?? recovered.snapshot?.index ?? 0
     if (this.#last < disk.acknowledged) throw new Error(`entry ${disk.acknowledged} is lost`)
     this.database = await KeptDatabase.open(
@@ -274,7 +274,7 @@ export class KeepingMember {
   async #commit(): Promise<void> {
     await this.database.log.append(hardState(this.#last), [])
     const old: BackendRow[] = []
-    for await (const slice of this.#backend.scan('authRoles', EMPTY_BYTES, undefined)) {
+    for await (const slice of this.backend.scan('authRoles', EMPTY_BYTES, undefined)) {
       for (const { key } of slice) old.push({ bucket: 'authRoles', key, value: undefined })
     }
     const { clusterVersion } = this.#disk.membership
@@ -282,6 +282,6 @@ export class KeepingMember {
     if (clusterVersion !== undefined) {
       rows.push({ bucket: 'cluster', key: Buffer.from('clusterVersion'), value: Buffer.from(clusterVersion) })
     }
-    await this.#backend.write(rows)
+    await this.backend.write(rows)
   }
 }

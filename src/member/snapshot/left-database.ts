@@ -33,6 +33,8 @@ export interface DatabaseWrite {
   readonly reserveBytes?: number
   /** Called after each small slice of work while the member runs; a rejection ends the write. */
   readonly pause?: (() => Promise<void>) | undefined
+  /** Called before the first write, once the disk is known to have the space. */
+  readonly prepare?: (() => Promise<void>) | undefined
 }
 
 export interface LeftDatabase {
@@ -45,7 +47,7 @@ export interface LeftDatabase {
  * @throws Error with path and bytes when the space is short. An older file is then unchanged.
  */
 export async function leaveDatabase(
-  { fs, planFile, freeBytes, reserveBytes = 0, pause }: DatabaseWrite,
+  { fs, planFile, freeBytes, reserveBytes = 0, pause, prepare }: DatabaseWrite,
   snapDir: string,
   rows: RowSource,
   name = 'db',
@@ -63,6 +65,7 @@ export async function leaveDatabase(
   await fs.makeDirectory(snapDir)
   await fs.remove(temporary)
   await checkSpace(0)
+  await prepare?.()
   const write = async (file: FileHandle): Promise<void> => {
     try {
       let position = 0

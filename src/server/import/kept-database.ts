@@ -454,10 +454,9 @@ export class KeptDatabase {
       try {
         // The member is installing a snapshot.
         if (index < this.#recorded) return
-        // The log before this state is about to be released.
-        await this.#parts.backend.sync()
         version = await versionOfRows(view)
-        await this.#write(view, 'db', this.#pacer(signal, rest))
+        // The log before this state is about to be released. A sync that meets a full disk would end the member.
+        await this.#write(view, 'db', this.#pacer(signal, rest), () => this.#parts.backend.sync())
       } finally {
         await view.close()
       }
@@ -541,9 +540,21 @@ export class KeptDatabase {
   }
 
   /** A running member, which has a `pause`, needs space for its log. */
-  async #write(rows: RowSource, name: string, pause: (() => Promise<void>) | undefined): Promise<void> {
+  async #write(
+    rows: RowSource,
+    name: string,
+    pause: (() => Promise<void>) | undefined,
+    prepare?: () => Promise<void>,
+  ): Promise<void> {
     const { fs, freeBytes, keptFreeBytes, snapDir } = this.#parts
-    const write = { fs, freeBytes, planFile: planPlainFile, pause, reserveBytes: pause ? keptFreeBytes(snapDir) : 0 }
+    const write = {
+      fs,
+      freeBytes,
+      planFile: planPlainFile,
+      pause,
+      prepare,
+      reserveBytes: pause ? keptFreeBytes(snapDir) : 0,
+    }
     this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 
