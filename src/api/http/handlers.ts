@@ -108,7 +108,7 @@ export const createMetricsHandler = (deps: MonitoringDeps): Respond => route(mon
 
 /**
  * Creates the listener for the client port of a member that does not serve yet. It serves monitoring. Of the other
- * requests, `hold` gets all, or only the calls of the gateway; the rest gets 503.
+ * requests, `hold` gets all but the status page, or only the calls of the gateway; the rest gets 503.
  */
 export const createWaitingHandler = (
   deps: MonitoringDeps,
@@ -119,7 +119,8 @@ export const createWaitingHandler = (
   withAccess(
     access,
     route(monitoringPaths(deps), (request, response) => {
-      if (held === 'all' || /^\/v3(?:beta)?\//.test(targetOf(request)?.path ?? '')) hold(request, response)
+      const path = targetOf(request)?.path ?? ''
+      if (held === 'all' ? !`${path}/`.startsWith('/ui/') : /^\/v3(?:beta)?\//.test(path)) hold(request, response)
       else sendError(response, 503, 'the member is starting')
     }),
   )

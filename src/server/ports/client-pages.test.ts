@@ -3,10 +3,12 @@ import { createServer } from 'node:http'
 import { type AddressInfo, type Socket, connect } from 'node:net'
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
-import { ClientPages, HELD_MAX } from './client-pages.js'
+import { HandClock } from '#support/env.js'
+import { ClientPages, HELD_MAX, UNSEEN_MS_MAX } from './client-pages.js'
 
 async function open(t: Test) {
-  const pages = new ClientPages()
+  const clock = new HandClock()
+  const pages = new ClientPages(clock)
   const arrived: Socket[] = []
   const server = createServer(pages.respond).on('request', ({ socket }) => arrived.push(socket))
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -18,11 +20,11 @@ async function open(t: Test) {
     await until(() => arrived.length === count)
     return socket
   }
-  const ask = async (agent: string): Promise<unknown> => {
-    const response = await fetch(`http://127.0.0.1:${port}`, { headers: { 'user-agent': agent } })
+  const ask = async (agent: string, init = {}): Promise<unknown> => {
+    const response = await fetch(`http://127.0.0.1:${port}`, { ...init, headers: { 'user-agent': agent } })
     return [response.status, await response.json()]
   }
-  return { pages, arrived, pipeline, ask }
+  return { clock, pages, arrived, pipeline, ask }
 }
 
 t.test('passes requests on in their order, except those whose client has left', async (t) => {
@@ -44,6 +46,23 @@ t.test('refuses the oldest request at the limit, in the form that its client rea
   await pipeline(...Array<string>(HELD_MAX).fill('/'))
   const message = 'the member is starting'
   t.same(await oldest, [503, { error: message, code: 14, message }])
+})
+
+t.test('refuses a large request after a long wait, since its client may have left unseen', async (t) => {
+  const { clock, pages, arrived, ask } = await open(t)
+  const post = (bytes: number) => ask('curl', { method: 'POST', body: 'x'.repeat(bytes) })
+  const paused = (): number => arrived.filter((socket) => socket.isPaused()).length
+  const calls = [post(300_000), post(100)]
+  await until(() => arrived.length === 2 && paused() === 1)
+  clock.skip(UNSEEN_MS_MAX + 1)
+  calls.push(post(300_000))
+  await until(() => paused() === 2)
+  pages.use((_, response) => response.end('{}'))
+  t.same(await Promise.all(calls), [
+    [503, { code: 14, message: 'the member is starting' }],
+    [200, {}],
+    [200, {}],
+  ])
 })
 
 t.test('refuses all at a stop', async (t) => {

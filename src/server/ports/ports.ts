@@ -93,7 +93,7 @@ export async function openPorts(
     http: await bind('client', config.flags['listen-client-http-urls'], clientTls.listen),
     metrics: await bind('metrics', config.flags['listen-metrics-urls'], clientTls.metrics),
     // Last, so that it closes before the ports wait for their requests.
-    pages: resources.use(new ClientPages()),
+    pages: resources.use(new ClientPages(env.clock)),
     dial: peerTls.dial,
   }
 }

@@ -30,6 +30,7 @@ for (const state of ['new', 'auto'] as const) {
     const version = fetch(`${one.clientUrl}/version`)
     if (state === 'auto') await version
     matches(t, await (await fetch(`${one.clientUrl}/quorate/journal`)).json(), { name: one.name })
+    t.equal((await fetch(`${one.clientUrl}/ui`)).status, 503)
     await two.start()
     const responses = [...(await calls), await version]
     t.same(
