@@ -1,6 +1,6 @@
 import t from 'tap'
 import { containing } from '#support/match.js'
-import { problemsFrom } from '../../../api/status/index.js'
+import { memberProblem, problemsFrom } from '../../../api/status/index.js'
 import { type ClusterState, type MemberState, statusText } from './status-text.js'
 
 const AT_MS = Date.parse('2026-03-01T12:00:00Z')
@@ -95,6 +95,12 @@ t.test('shows a cluster as a table', async (t) => {
     '  TIME m1: removed a member (id abc)',
     '',
   ])
+})
+
+t.test('a warning leaves the first line as it is', async (t) => {
+  const members = [member('m1', { problems: [memberProblem('backup-silent', 'silent')] })]
+  const text = statusText({ ...STATE, healthy: true, members }, { columns: Infinity, colours: false, nowMs: AT_MS })
+  t.match(text, /^Cluster cafe: healthy\n\nNeeds attention/)
 })
 
 t.test('fits into narrow terminals', async (t) => {

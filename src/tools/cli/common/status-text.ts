@@ -82,9 +82,10 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const { members, alarms } = state
   const verdict = state.problem.startsWith(UNCHECKED) ? paint(YELLOW, 'health unknown') : paint(RED, 'not healthy')
   const problems = clusterProblems(members.map((member) => ({ ...member, name: titleOf(member) })))
-  const healthy = problems.length === 0 ? paint(GREEN, 'healthy') : paint(YELLOW, 'healthy, but needs attention')
-  const title = state.healthy ? healthy : verdict
+  const title = state.healthy ? paint(problems.length === 0 ? GREEN : YELLOW, 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
+  // Scripts match the first line.
+  if (state.healthy && problems.length > 0) parts.push(`${paint(YELLOW, 'Needs attention: see Problems')}\n`)
   if (members.length > 0) parts.push(membersText(members, terminal, paint))
   const section = (heading: string, lines: readonly string[]): void => {
     if (lines.length > 0) parts.push(`${paint(BOLD, heading)}\n${lines.join('')}`)
