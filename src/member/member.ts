@@ -413,9 +413,13 @@ export class Member implements MemberApi {
   }
 
   /** Takes a snapshot of the log, so that the next start reads only later entries. */
-  async snapshotLog(): Promise<void> {
-    // Its sync would remove the files of a backup that was copied over the store.
-    if ((await this.#parts.hasLostFiles?.()) !== true) await this.#loop.logSnapshots.take()
+  snapshotLog(): Promise<void> {
+    return this.#loop.logSnapshots.take()
+  }
+
+  /** Tells whether files are lost. A backup may then have been copied over the store, and a sync would damage it. */
+  async hasLostFiles(): Promise<boolean> {
+    return (await this.#parts.hasLostFiles?.()) === true
   }
 
   /**

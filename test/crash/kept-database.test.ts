@@ -39,14 +39,23 @@ for (const [ms, interval] of [
   })
 }
 
-t.test('an idle member writes a deleted file again, at the latest when it stops', async (t) => {
+t.test('an idle member writes a deleted file again when it stops', async (t) => {
   const disk = new Disk(1)
   const member = await started(disk)
-  for (const step of [() => member.wait(1000), () => member.database.close()]) {
-    await disk.fs.remove(DATABASE)
-    await step()
-    t.same([await disk.indexOf(), await disk.etcdProblem()], [3, undefined])
-  }
+  await disk.fs.remove(DATABASE)
+  await member.database.close()
+  t.same([await disk.indexOf(), await disk.etcdProblem()], [3, undefined])
+})
+
+t.test('after a loss of files, a refresh rescues the data, but leaves the store alone', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  await member.write(3)
+  member.hasLostFiles = async () => true
+  member.backend.sync = async () => void t.fail('synced')
+  await member.wait(INTERVAL_MS)
+  await disk.crash()
+  t.same([await disk.indexOf(), await disk.etcdProblem()], [6, undefined])
 })
 
 t.test('a refresh releases no log that a store without its journal needs', async (t) => {

@@ -184,6 +184,8 @@ export class KeepingMember {
     return captured
   }
 
+  hasLostFiles = async (): Promise<boolean> => false
+
   async snapshotLog(): Promise<void> {
     const { log } = this.database
     const { index } = this.applied

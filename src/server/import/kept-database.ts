@@ -88,7 +88,7 @@ export interface KeptDatabaseParts {
   readonly isReplaced?: () => Promise<boolean>
 }
 
-export type KeptMember = Pick<Member, 'applied' | 'capture' | 'snapshotLog'>
+export type KeptMember = Pick<Member, 'applied' | 'capture' | 'hasLostFiles' | 'snapshotLog'>
 
 interface DatabaseFile {
   readonly index: Index
@@ -271,7 +271,8 @@ export class KeptDatabase {
   async stop(): Promise<void> {
     await this.#endRefreshes()
     await this.#updateWish()
-    if (this.#wish.keep && !(await this.#isReplaced())) await this.#member?.snapshotLog()
+    if (!this.#wish.keep || (await this.#isReplaced()) || (await this.#member?.hasLostFiles())) return
+    await this.#member?.snapshotLog()
   }
 
   /** Brings the file up to date, and closes the log. Idempotent. */
@@ -327,8 +328,8 @@ export class KeptDatabase {
     if (!this.#wish.keep) return this.#remove(this.#wish.reason)
     // The member stopped while it installed a snapshot, whose file is in place.
     if (applied < this.#recorded) return
-    await this.#forgetDeleted()
-    if (applied > (this.#file?.index ?? NO_INDEX)) {
+    const file = (await this.#parts.fs.exists(this.#path)) ? this.#file : undefined
+    if (applied > (file?.index ?? NO_INDEX)) {
       const startedMs = clock.monotonicMs()
       logger.info('writing the database of etcd, which may take over this directory', { reason: this.#wish.reason })
       const view = backend.view()
@@ -405,7 +406,6 @@ export class KeptDatabase {
       this.#refresh?.abort()
       return this.#queue.run(() => this.#remove(this.#wish.reason))
     }
-    await this.#forgetDeleted()
     const file = this.#file
     const behindBytes = this.#logBytes - (file?.logBytes ?? this.#refreshLogBytes)
     const dueBytes = Math.max(LOG_BYTES, this.#sizeBytes / 2)
@@ -435,13 +435,6 @@ export class KeptDatabase {
       .finally(() => (this.#refresh = undefined))
   }
 
-  /** An idle member would otherwise take a deleted file for current. */
-  async #forgetDeleted(): Promise<void> {
-    const file = this.#file
-    if (file === undefined || (await this.#parts.fs.exists(this.#path)) || (await this.#isReplaced())) return
-    if (this.#file === file) this.#file = undefined
-  }
-
   async #refreshFile(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#parts
     if (signal.aborted) return
@@ -456,7 +449,9 @@ export class KeptDatabase {
         if (index < this.#recorded) return
         version = await versionOfRows(view)
         // The log before this state is about to be released. A sync that meets a full disk would end the member.
-        await this.#write(view, 'db', this.#pacer(signal, rest), () => this.#parts.backend.sync())
+        await this.#write(view, 'db', this.#pacer(signal, rest), async () => {
+          if (!(await this.#member!.hasLostFiles())) await this.#parts.backend.sync()
+        })
       } finally {
         await view.close()
       }
