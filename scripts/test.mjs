@@ -16,7 +16,7 @@ import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
 import { pinnedNode } from './test/pinned-node.mjs'
 import { Report } from './test/report.mjs'
-import { Runner } from './test/run-files.mjs'
+import { Runner, endBackground } from './test/run-files.mjs'
 import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
 
 /** More processes than processors, because tests spend much time waiting. */
@@ -131,6 +131,7 @@ function wantedFiles() {
 async function runForeground() {
   await drain(jobsOf(runnable.filter((file) => isAlone(file) && isInGate(file))))
   await Promise.all(Array.from({ length: PROCESSORS + MORE_WORKERS }, () => drain(together)))
+  endBackground()
 }
 
 async function drain(jobs) {

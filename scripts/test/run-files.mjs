@@ -23,10 +23,28 @@ const PRELOADS = ['no-async-hooks.cjs', 'quick-start.cjs'].flatMap((name) => ['-
 const NODE_FLAGS = ['--single-threaded-gc', ...PRELOADS]
 const MANY_FILES = pathOf('many-files.mjs')
 
+/** Children with a low priority; undefined after `endBackground`. */
+let lowered = new Set()
+
 /** Gives a child that has just been spawned a tenth of the weight of other processes. */
 export function putInBackground(child) {
+  if (lowered === undefined) return
+  lowered.add(child)
+  child.once('exit', () => lowered?.delete(child))
   // Only root may raise a priority.
   setPriority(child.pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL))
+}
+
+/** Call it when no other test is left. A low priority would then only yield to the machine's other programs. */
+export function endBackground() {
+  for (const { pid } of lowered) {
+    try {
+      setPriority(pid, getPriority())
+    } catch {
+      // Without root, only later children gain.
+    }
+  }
+  lowered = undefined
 }
 
 /** Runs one file at a time. `close` ends the shared process. */

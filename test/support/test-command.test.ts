@@ -188,6 +188,9 @@ t.test('beside a file that runs alone, the gate starts only its background', asy
   t.equal(lines.at(-1), '3 passed, 0 failed', stdout)
 })
 
+const mayRaisePriority = (): boolean =>
+  spawnSync(process.execPath, ['-e', `os.setPriority(19); os.setPriority(${getPriority()})`]).status === 0
+
 t.test('the gate runs files that only compute at a low priority, and their uncaught errors count', async (t) => {
   // The priority is set right after the start.
   const hasPriority = (priority: number): string => `const { getPriority } = await import('node:os')
@@ -195,8 +198,14 @@ t.test('the gate runs files that only compute at a low priority, and their uncau
     ${PASSES}`
   const waitsFor = (action: string): string => withTap(`${action}; await wait.delay(20); t.pass()`)
   const files = {
-    'crash/kill': hasPriority(getPriority()),
-    'sim/fine': hasPriority(Math.max(getPriority(), 10)),
+    'crash/kill': `const { existsSync } = await import('node:fs')
+      await wait.waitFor('the background', () => existsSync('low'))
+      ${hasPriority(getPriority())}`,
+    // Only root can take the low priority back.
+    'sim/fine': `const [fs, os] = [await import('node:fs'), await import('node:os')]
+      await wait.waitFor('a low priority', () => os.getPriority() === ${Math.max(getPriority(), 10)})
+      fs.writeFileSync('low', '')
+      ${mayRaisePriority() ? hasPriority(getPriority()) : PASSES}`,
     'sim/throws': waitsFor("setImmediate(() => { throw new Error('thrown') })"),
     'sim/rejects': waitsFor("Promise.reject(new Error('rejected'))"),
   }
