@@ -64,6 +64,13 @@ t.test('without a valid report there is no warning and no query', async (t) => {
   t.same([await run(6 * MINUTE), world.queries, members[0]!.state], [[], 0, { archives: [] }])
 })
 
+t.test('a report that arrives during the stop starts no timer', async (t) => {
+  const { clock, members } = setUp()
+  members[0]!.close()
+  members[0]!.onSnapshotSent()
+  t.equal(clock.timers, 0)
+})
+
 t.test('an archiver may start slowly, change members and restart', async (t) => {
   const { run } = setUp()
   t.same(await run(9 * MINUTE, { at: 0, ...STARTING }), [])

@@ -37,7 +37,7 @@ async function setUp(t: Test) {
     return missing.problems[0]?.text.split(';')[0]
   }
   const need = (...needed: NeededFile[]): void => void (owners.backend.current.neededFiles = async () => needed)
-  return { ...config, path: `${config.memberDir}/a`, paths, clock, logger, space, owners, check, need }
+  return { ...config, path: `${config.memberDir}/a`, paths, clock, logger, space, owners, missing, check, need }
 }
 
 async function setUpOwners(t: Test) {
@@ -224,6 +224,22 @@ t.test('a copy stands in for a file only if the appending had ended', { skip: la
     need({ path, sizeBytes: 1 })
     t.equal(await check(), isAppended ? 'member/a is replaced' : undefined)
   }
+})
+
+t.test('closes the files that it holds', { skip: process.platform !== 'linux' && 'needs /proc' }, async (t) => {
+  const { path, missing, check, need } = await setUp(t)
+  files.writeFileSync(path, 'x')
+  const { dev, ino } = files.statSync(path)
+  const isOpen = (): boolean =>
+    files.readdirSync('/proc/self/fd').some((fd) => {
+      const open = files.statSync(`/proc/self/fd/${fd}`, { throwIfNoEntry: false })
+      return open?.dev === dev && open.ino === ino
+    })
+  need({ path, sizeBytes: 1, isAppended: true })
+  await check()
+  t.ok(isOpen())
+  await missing.close()
+  t.notOk(isOpen())
 })
 
 t.test('renews a checkpoint, until a snapshot covers it', async (t) => {
