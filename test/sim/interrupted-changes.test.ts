@@ -96,6 +96,22 @@ async function removeItself(stage: Stage): Promise<void> {
   await removal
 }
 
+/** The leader applies the change before its disk has saved the commit. */
+async function removeAnother(stage: Stage): Promise<void> {
+  const { timeline, network } = stage.world
+  const machines = await stage.bootstrapOnce(3)
+  await timeline.sleep(7000)
+  const leader = stage.world.leader!
+  const id = idOf(machines.find((machine) => machine !== leader)!)
+  network.roundTripMs = 40
+  const startedMs = timeline.nowMs
+  const removal = stage.call(leader, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
+  await timeline.sleep(20)
+  leader.disks.flushMs = 200
+  await removal
+  assert(timeline.nowMs - startedMs < 1000, 'the response is late')
+}
+
 await playAll({
   "an overtaken snapshot leaves neither its store nor etcd's copy": async (stage) => {
     const c = await overtake(stage, '--quorate-etcd-database=10m')
@@ -108,6 +124,7 @@ await playAll({
   'it remembers one that the removed member has acknowledged': shrinkToOne(0, 1),
   'it remembers the removal of its leader': shrinkToOne(1, 1),
   'a member with a slow disk acknowledges its own removal, although nobody confirms it': removeItself,
+  'a change is acknowledged as soon as its commit is saved': removeAnother,
   'a learner becomes a voter only when it has caught up, and does so under steady writes': async (stage) => {
     const { world } = stage
     const [a] = (await stage.bootstrap(1, 'auto')) as [Machine]
