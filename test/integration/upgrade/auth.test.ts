@@ -6,7 +6,7 @@ import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
 import { RELEASES } from './releases.js'
@@ -57,7 +57,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
       await away.terminate()
       t.equal(await addUser(today, 'ann'), 'ok')
       away.launch({ mainPath: released })
-      await waitFor('the refusal', () => away.log.includes('server version incompatibility'))
+      await waitForLog(away, 'server version incompatibility')
       const key = Buffer.from('k')
       await today.client.call('KV/Put', { key })
       t.notOk(away.isReady)
@@ -91,7 +91,6 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
       await member.start({ mainPath: undefined })
     }
     t.equal(await addUser(today, 'ann'), 'ok')
-    t.equal(await enableDowngrade(today), 'ok')
     for (const [i, { client }] of cluster.members.entries()) {
       await client.call('KV/Put', put)
       t.equal(await addUser(cluster.members[i]!, `user${i}`), 'ok')
@@ -105,7 +104,7 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
     const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.directory(), 'store')]
     renameSync(store, kept)
     away.launch({ mainPath: released })
-    await waitFor('the refusal', () => away.log.includes('server version incompatibility'))
+    await waitForLog(away, 'server version incompatibility')
     for (let i = 0; i < 10; i++) await today.client.call('KV/Put', put)
     const read = { ...put, serializable: true }
     t.notOk((await away.client.attempt('KV/Range', read, { timeoutMs: 500 })).ok, 'no client is admitted')
@@ -114,5 +113,8 @@ for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
     rmSync(store, { recursive: true })
     renameSync(kept, store)
     await away.start({ mainPath: undefined })
+
+    // Last, because members then keep etcd's database, beside which the release does not start.
+    t.equal(await enableDowngrade(today), 'ok')
   })
 }
