@@ -100,6 +100,17 @@ t.test('ends streams that require a leader after three checks without one', asyn
   t.equal(gate.watchedCount, 0)
 })
 
+t.test('a snapshot that requires a leader needs one only to begin', async (t) => {
+  const { member, clock, gate } = setUp()
+  const [saving, watching] = [stream(), stream()]
+  gate.openStream(snapshot, metadata(LEADER), saving)
+  gate.openStream(watch, metadata(LEADER), watching)
+  member.loseLeader()
+  t.equal(gate.openStream(snapshot, metadata(LEADER), stream()), errors.noLeader)
+  clock.tick(3000)
+  t.same([saving.status, watching.status], [undefined, errors.noLeader])
+})
+
 t.test('a timer runs only while a stream needs it, and closing leaves none', async (t) => {
   const { clock, gate } = setUp()
   const asking = stream()

@@ -55,7 +55,8 @@ export class RequestGate implements CallGate {
   openStream(method: MethodInfo, metadata: CallMetadata, stream: GatedStream): Status | undefined {
     const refusal = this.#check('stream', metadata, method, undefined)
     if (refusal !== undefined) return refusal
-    if (metadata.get(REQUIRE_LEADER) === 'true') this.#streams.add(stream)
+    // As in etcd, a snapshot needs the leader only to begin: its content does not change afterwards.
+    if (metadata.get(REQUIRE_LEADER) === 'true' && method.method !== 'Snapshot') this.#streams.add(stream)
     if (this.#options.member.isReadReplica && methodKindOf(method.service, method.method).atReplica === 'within lag')
       this.#readers.add(stream)
     if (this.#streams.size + this.#readers.size > 0)
