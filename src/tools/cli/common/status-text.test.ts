@@ -81,9 +81,6 @@ t.test('shows a cluster as a table', async (t) => {
     '  m1: no, too few',
     '  m2: yes',
     '',
-    'Backup',
-    '  no archiver or snapshot has been reported',
-    '',
     'Cluster version',
     '  held at 3.5.0, so that etcd members can rejoin; "etcdctl downgrade cancel" raises it',
     '',
@@ -95,6 +92,14 @@ t.test('shows a cluster as a table', async (t) => {
     '  TIME m1: removed a member (id abc)',
     '',
   ])
+})
+
+t.test('says that no backup is known only if a member could know of one', async (t) => {
+  const textOf = (...members: MemberState[]): string =>
+    statusText({ ...STATE, members }, { columns: Infinity, colours: false, nowMs: AT_MS })
+  const etcd = member('m1', { program: 'etcd' })
+  t.notMatch(textOf(etcd), /Backup/)
+  t.match(textOf(etcd, member('m2', { backup: { archives: [] } })), /^Backup\n {2}no archiver or snapshot has been/m)
 })
 
 t.test('a warning leaves the first line as it is', async (t) => {

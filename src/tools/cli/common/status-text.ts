@@ -103,7 +103,8 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   )
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
-  if (state.clusterId !== '' || members.some(({ backup }) => backup)) section('Backup', lines(backupLines(members)))
+  // etcd and older releases hear of no archiver, so their silence says nothing about the backup.
+  if (members.some(({ backup }) => backup !== undefined)) section('Backup', lines(backupLines(members)))
   section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) =>
     member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })),
