@@ -21,11 +21,12 @@ const startEtcd = (workbench: Workbench, version: ReferenceVersion): Promise<Clu
 for (const version of ['3.7', '3.6', '3.5'] as const) {
   const skip = missingReference(version) || (version === '3.7' && missingOpenssl)
   t.test(`joins a cluster of etcd ${version}, as leader and as follower`, { skip }, async (t) => {
-    const cluster = await startEtcd(new Workbench(t), version)
+    const workbench = new Workbench(t)
+    const cluster = await startEtcd(workbench, version)
     const [one, two] = cluster.members as [ClusterMember, ClusterMember]
     const three = await cluster.add(one, [one, two])
     await three.start({ kind: 'quorate' })
-    const traffic = new Traffic(cluster)
+    const traffic = workbench.own(new Traffic(cluster))
     for (const member of [one, two, three]) {
       await cluster.lead(member)
       await traffic.progress(cluster.members, WRITES_PER_STAGE)

@@ -107,7 +107,7 @@ for (const version of VERSIONS) {
     const cluster = await startSecureCluster(workbench, lab, { kind: 'reference', version, size: 3, flags: FLAGS })
     await enableAuth(cluster.members[0]!)
     const lease = workbench.own(await RenewedLease.grant(cluster))
-    const traffic = new Traffic(cluster)
+    const traffic = workbench.own(new Traffic(cluster))
     await traffic.progress(cluster.members, WRITES_PER_STAGE)
 
     await t.test('forth', (t) => replaceEach(t, cluster, traffic, lease, subjectKind))

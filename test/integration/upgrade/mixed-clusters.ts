@@ -43,7 +43,7 @@ const write = async ({ client }: ClusterMember, count: number): Promise<void> =>
 const replaceOneByOne = async (t: Test, released: string): Promise<void> => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths: [released, released, released] })
-  const traffic = new Traffic(cluster)
+  const traffic = workbench.own(new Traffic(cluster))
   const tracing = [
     ...['--enable-distributed-tracing', '--distributed-tracing-sampling-rate=1000000'],
     `--distributed-tracing-address=127.0.0.1:${await freePort()}`,

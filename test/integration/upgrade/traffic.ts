@@ -47,7 +47,7 @@ export class Traffic {
 
   /** Ends all writes, and all watches once they have returned everything. Returns a description of each error. */
   async finish(): Promise<string[]> {
-    await Promise.all([...this.#writers.values()].map((writer) => writer.close()))
+    await this.#stopWriting()
     const contents = await Promise.all(this.#cluster.members.map(contentsOf))
     const [changes = []] = contents
     const revision = changes.length + 1
@@ -57,6 +57,16 @@ export class Traffic {
       ...contents.flatMap((found, i) => differences(`contents of m${i + 1}`, found, changes)),
       ...this.#watchers.flatMap(({ name, changes: found }) => differences(name, found, changes)),
     ]
+  }
+
+  /** Ends the writes and watches of a failed test, which would keep its process alive. Idempotent. */
+  async close(): Promise<void> {
+    for (const watcher of this.#watchers) watcher.stop()
+    await this.#stopWriting()
+  }
+
+  async #stopWriting(): Promise<void> {
+    await Promise.all([...this.#writers.values()].map((writer) => writer.close()))
   }
 
   async #put(member: ClusterMember, { key, value }: Pair): Promise<number | undefined> {
@@ -119,9 +129,13 @@ class Watcher {
         detail: () => `it is at ${this.#revision}`,
       },
     )
+    this.stop()
+    await this.#done
+  }
+
+  stop(): void {
     this.#finishing = true
     this.#stream?.cancel()
-    await this.#done
   }
 
   async #run(): Promise<void> {
