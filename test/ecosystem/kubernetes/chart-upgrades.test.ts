@@ -207,6 +207,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     '548f22e': 'global.example',
     '73187ea': 'global.example',
     c59803a: 'global.example',
+    '407f43d': 'global.example',
   }
   for (const [commit, registry] of Object.entries(registries)) {
     await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {

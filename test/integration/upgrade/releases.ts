@@ -307,4 +307,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '407f43d',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 3164069178,
+      compactRevision: 100,
+      contents: {
+        180: '04479e4ed5a3b1a0326c24de202ee1ba5a3b76be88ca0da4ab89f5b1e764cc41',
+        217: '47db58d4163e61c69750a17470533301dac12a8ae27b68344c41508d700d3435',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2db066ca1b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 18520434,
+      compactRevision: 100,
+      contents: {
+        180: '678d7ac37ffe7254bcb43142f65fbea0898cbc1d4b3a5fa98facc800407b6363',
+        217: 'bce6fcb14a5a00c72d785b7ffdac5bc5f710b5d0f3ed111a0b033e67ca7c7a17',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2db06bccab1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
