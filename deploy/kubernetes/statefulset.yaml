@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "9cd804d4cbda8a9e36ae7372c07968e2d5a7f436929c91a674a4b520c7859e02"
+    quorate/pod-template: "f203f75503049efbcd7b9e37be99360ac1859eea6684332a841d6ee36343e54b"
 spec:
   serviceName: etcd
   replicas: 3
@@ -175,7 +175,7 @@ spec:
               quorate/cluster: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.9.0
+          image: registry.example/quorate:0.10.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd
