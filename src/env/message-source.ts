@@ -5,6 +5,7 @@
 // producers do not clean up in their own generators: they pass `release` to `sourceOf`.
 
 import { BLOCK_BYTES, type LentBytes } from '../base/index.js'
+import { asFatal } from './edge.js'
 import type { Status } from './status.js'
 
 /**
@@ -40,6 +41,9 @@ function* releasing(blocks: Blocks, release: (() => void) | undefined): Blocks {
   try {
     yield
     return yield* blocks
+  } catch (error) {
+    // A transport runs the generator, but it reads the store.
+    throw asFatal(error)
   } finally {
     release?.()
   }

@@ -20,6 +20,7 @@ import {
   type Status,
   UNKNOWN,
   type Requester,
+  behindEdge,
 } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { MemberAuthApi, MemberApi } from './api.js'
@@ -51,6 +52,10 @@ const GRANT_ATTEMPTS = 3
 const THROUGH_GATEWAY = 'grpcgateway-accept'
 
 export class AuthCalls implements MemberAuthApi {
+  static {
+    behindEdge(this)
+  }
+
   readonly #host: AuthHost
 
   constructor(host: AuthHost) {

@@ -5,7 +5,7 @@ import type { Permissions } from '../core/auth/index.js'
 import type { Lessor } from '../core/lease/index.js'
 import { type KeyInterval, type PinnedView, type Steps, type Store, UsageReport } from '../core/mvcc/index.js'
 import { headerAt } from '../core/apply/index.js'
-import type { Caller, Status } from '../env/index.js'
+import { type Caller, type Status, behindEdge } from '../env/index.js'
 import { errors, type quoratepb } from '../proto/index.js'
 import type { Headed, InspectionApi, ReportActivity, ResultWaiter } from './api.js'
 import { READ_FAILURES } from './response-reader.js'
@@ -30,6 +30,10 @@ interface Walk {
 }
 
 export class Inspection implements InspectionApi {
+  static {
+    behindEdge(this)
+  }
+
   readonly #parts: InspectionParts
   #running = 0
 

@@ -13,6 +13,7 @@ import {
   type Status,
   type TaskQueue,
   schedulerOf,
+  behindEdge,
 } from '../env/index.js'
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
 import type { Steps, WatchSink } from '../core/mvcc/index.js'
@@ -47,6 +48,10 @@ import { CheckedWatches, type WatchPump } from './watch-pump.js'
 const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }
 
 export class Member implements MemberApi {
+  static {
+    behindEdge(this)
+  }
+
   readonly state: StateView
   readonly auth: AuthCalls
   readonly leases: LeaseRequests

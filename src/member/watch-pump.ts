@@ -5,7 +5,7 @@
 // permission that is revoked and granted in one batch (auth-calls.ts).
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
-import { type Caller, type Clock, type Random, type Timer, schedulerOf } from '../env/index.js'
+import { type Caller, type Clock, type Random, type Timer, schedulerOf, behindEdge } from '../env/index.js'
 import {
   type HubStream,
   OPEN_END,
@@ -114,6 +114,10 @@ export class WatchPump {
 
 /** A stream of watchers that checks read permission when a watcher is created, and names its user to the hub. */
 export class CheckedWatches implements WatchRequests {
+  static {
+    behindEdge(this)
+  }
+
   readonly #permissions: Permissions
   readonly #opener: Caller
   readonly #stream: HubStream

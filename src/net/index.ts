@@ -7,6 +7,7 @@ export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
 export { getFromMember, getFromMemberAfterLookup, plainAgent, secureAgent } from './http-client.js'
+export { guardRequests } from './guards.js'
 export { HttpServer } from './http1.js'
 
 export { socketLookup } from './name-lookup.js'

@@ -3,13 +3,14 @@
 // server.
 
 import { constants } from 'node:crypto'
-import type { AddressInfo, Server, Socket } from 'node:net'
+import { type AddressInfo, type Server, Socket } from 'node:net'
 import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
-import { type Clock, type LogFields, type Logger, schedulerOf } from '../env/index.js'
+import { type Clock, type LogFields, type Logger, schedulerOf, type Edge, NO_EDGE } from '../env/index.js'
 import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.js'
 import { type ListenSpec, addressText, bindChoices, isWildcard } from './address.js'
+import { guardEvents, guardSocket } from './guards.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
 import { addressOf } from './remote.js'
@@ -39,6 +40,7 @@ export interface ListenerOptions {
   readonly sockets?: Sockets | undefined
   readonly clock: Clock
   readonly logger: Logger
+  readonly edge?: Edge | undefined
   /** Used in the log: `rejected connection on client endpoint`. */
   readonly endpoint: 'client' | 'peer' | 'metrics'
   /** Maximum of open connections; more are closed without a response. */
@@ -75,6 +77,7 @@ const WAIT_MAX_MS = 30_000
 
 export class Listener {
   readonly #options: ListenerOptions
+  readonly #edge: Edge
   readonly #server: Server
   readonly #setUps: SetUpQueue
   #tlsServer: tls.Server | undefined
@@ -96,6 +99,7 @@ export class Listener {
 
   constructor(options: ListenerOptions) {
     this.#options = options
+    this.#edge = options.edge ?? NO_EDGE
     this.#setUps = new SetUpQueue(options.clock)
     invariant(!options.spec.secure || options.tls !== undefined, 'a secure listener has TLS settings')
     this.#address = addressText(options.spec.address)
@@ -212,6 +216,7 @@ export class Listener {
   }
 
   #claimLater(socket: Socket): void {
+    guardSocket(this.#edge, socket)
     this.#unclaimed.add(socket)
     socket.on('error', nothing) // 'close' follows
     socket.once('close', () => this.#unclaimed.delete(socket))
@@ -326,6 +331,12 @@ export class Listener {
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,
     })
+    // The listeners below parse certificates, which anybody can send.
+    guardEvents(server, (error, _event, args) => {
+      const socket = args.find((arg) => arg instanceof Socket)
+      if (socket === undefined) throw error
+      this.#contain(socket, error)
+    })
     // Node.js ties two things to `rejectUnauthorized`: the alert for a client without a certificate, and closing every
     // connection that OpenSSL has not verified. `refusalOf` replaces the second; no other event has the socket in
     // time. A runtime that ignores this refuses more clients, never fewer.
@@ -360,12 +371,18 @@ export class Listener {
   #sniffUnlessRefused(socket: tls.TLSSocket, cas: TrustedCas, settings: TlsSettings): void {
     const timer = this.#options.clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#reject(socket, 'i/o timeout'))
     socket.once('close', () => timer.cancel())
-    void lateRefusalOf(socket, cas, settings).then((refusal) => {
+    const judged = lateRefusalOf(socket, cas, settings).then((refusal) => {
       timer.cancel()
       if (socket.destroyed) return
       if (refusal === undefined) this.#sniff(socket, true)
       else this.#reject(socket, refusal)
     })
+    judged.catch((error: unknown) => this.#contain(socket, error))
+  }
+
+  #contain(socket: Socket, error: unknown): void {
+    this.#edge.contain(error, addressOf(underneath(socket)))
+    socket.destroy()
   }
 
   #forgetHandshake(name: string, socket: Socket): void {

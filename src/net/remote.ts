@@ -6,7 +6,10 @@ import { joinHostPort } from '../base/index.js'
 const MAPPED_IPV4 = '::ffff:'
 
 /** Returns `address:port` as Go prints it; `@` for unix sockets, which have no name on the client's side. */
-export function addressOf({ remoteAddress, remotePort }: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
+export function addressOf({
+  remoteAddress,
+  remotePort,
+}: Partial<Pick<Socket, 'remoteAddress' | 'remotePort'>>): string {
   if (remoteAddress === undefined) return '@'
   const address = remoteAddress.startsWith(MAPPED_IPV4) ? remoteAddress.slice(MAPPED_IPV4.length) : remoteAddress
   return joinHostPort(address, remotePort ?? 0)

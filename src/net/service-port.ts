@@ -1,8 +1,9 @@
 // All listeners of one kind, for clients, other members or monitoring, with their servers; opened and closed together.
 
-import type { Clock, Logger } from '../env/index.js'
+import { type Clock, type Logger, type Edge, NO_EDGE } from '../env/index.js'
 import type { ListenSpec } from './address.js'
 import type { GrpcServer, RequestListener } from './grpc-server.js'
+import { guardRequests } from './guards.js'
 import { HttpServer } from './http1.js'
 import type { IdleConnections } from './idle-connections.js'
 import { Listener } from './listener.js'
@@ -15,6 +16,7 @@ export interface ServicePortOptions {
   readonly sockets?: Sockets | undefined
   readonly clock: Clock
   readonly logger: Logger
+  readonly edge?: Edge | undefined
   readonly endpoint: 'client' | 'peer' | 'metrics'
   readonly connectionsMax: number
   readonly onDropped?: (() => void) | undefined
@@ -49,6 +51,7 @@ export class ServicePort {
           sockets: options.sockets,
           clock: options.clock,
           logger: options.logger,
+          edge: options.edge,
           endpoint: options.endpoint,
           connectionsMax: options.connectionsMax,
           onDropped: options.onDropped,
@@ -92,11 +95,12 @@ export class ServicePort {
   #replaceHttp(http: RequestListener | undefined): void {
     void this.#http?.close(REPLACED_GRACE_MS)
     this.#httpListener = http
-    const { clock, idle, endpoint } = this.#options
+    const { clock, idle, endpoint, edge = NO_EDGE } = this.#options
     const headerTimeoutMs = this.#headerTimeoutMs
     // As in etcd, only the peer port closes connections for being idle.
     const idleTimeoutMs = endpoint === 'peer' ? headerTimeoutMs : undefined
-    this.#http = http && new HttpServer({ listener: http, clock, headerTimeoutMs, idle, idleTimeoutMs })
+    const listener = http && guardRequests(edge, http)
+    this.#http = listener && new HttpServer({ listener, clock, headerTimeoutMs, idle, idleTimeoutMs })
   }
 
   /** Refuses new connections, lets calls finish for at most `graceMs`, then closes the rest. Idempotent. */

@@ -1,5 +1,5 @@
-// Fails the test file when a member of the current build prints a warning of the runtime, or a line that is not in the
-// log's format. Every `Child` passes its output here, so no test has to ask for it.
+// Fails the test file when a member of the current build prints a warning of the runtime, a contained exception, or a
+// line that is not in the log's format. Every `Child` passes its output here, so no test has to ask for it.
 import { PACKAGE, PROGRAM } from './program.js'
 
 /** Faults that are shown for one process. */
@@ -8,6 +8,7 @@ const MEMBER_FLAG = /^--?(data-dir|config-file|listen-client-urls)(=|$)/
 const CONSOLE_RECORD = /^\d{4}-\d\d-\d\dT\S+\t(debug|info|warn|error|d?panic|fatal)\t/
 const STACK_FRAME = /^ {4}at /
 const WARNING_RECORD = /"msg":"runtime warning"|\truntime warning(\t|$)/
+const CONTAINED_RECORD = /"msg":"contained an exception"|\tcontained an exception\t/
 /** Node.js' own form, from before the log is open. */
 const PLAIN_WARNING = /^\(\w+:\d+\) .*Warning: /
 
@@ -19,7 +20,7 @@ export function expectOutput(t: { teardown(end: () => void): void }, lines: RegE
   t.teardown(() => void expected.delete(lines))
 }
 
-/** Judges the output of one process. Other programs, such as a shell around a member, fail only on a logged warning. */
+/** Judges the output of one process. Other programs, such as a shell around a member, fail only on a logged warning or exception. */
 export class LogCheck {
   readonly #report: (line: string) => void
   readonly #isMember: boolean
@@ -49,6 +50,7 @@ export class LogCheck {
   }
 
   #judge(line: string): void {
+    if (CONTAINED_RECORD.test(line)) return this.#fault(line)
     if (WARNING_RECORD.test(line) || (this.#isMember && PLAIN_WARNING.test(line))) return this.#fault(line)
     if (!this.#isMember) return
     if (isJsonRecord(line)) this.#format = 'json'
@@ -79,7 +81,7 @@ function failTestFile(line: string): void {
   // Benchmarks start members with V8's traces.
   if (!process.argv[1]?.endsWith('.test.js')) return
   console.error(
-    `\nnot ok - a member printed a runtime warning, or a line that is no log record: ${line.slice(0, 2000)}`,
+    `\nnot ok - a member printed a runtime warning, an exception, or a line that is no log record: ${line.slice(0, 2000)}`,
   )
   process.exitCode = 1
 }

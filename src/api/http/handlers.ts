@@ -19,6 +19,7 @@ import {
   sendError,
   sendJson,
   targetOf,
+  failRequest,
 } from './respond.js'
 import type { StatusPageOptions } from './status-page.js'
 
@@ -69,13 +70,15 @@ const lateStatusPage = (options: StatusPageOptions): RespondAt => {
   let loading: Promise<RespondAt> | undefined
   return (request, response, path) => {
     loading ??= import('./status-page.js').then(({ openStatusPage }) => openStatusPage(options))
-    loading.then(
-      (page) => page(request, response, path),
-      (error: unknown) => {
-        options.logger.error('the status page cannot be loaded', { error })
-        sendError(response, 500, 'Internal Server Error')
-      },
-    )
+    loading
+      .then(
+        (page) => page(request, response, path),
+        (error: unknown) => {
+          options.logger.error('the status page cannot be loaded', { error })
+          sendError(response, 500, 'Internal Server Error')
+        },
+      )
+      .catch(failRequest(response))
   }
 }
 

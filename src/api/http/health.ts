@@ -1,10 +1,10 @@
 // /health, /livez and /readyz, for load balancers and orchestrators.
 
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { errorText } from '../../base/index.js'
 import type { Counter, Gauge, Logger } from '../../env/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type Respond, goJson, onlyGet, sendError, sendGuessed, sendText, targetOf } from './respond.js'
+import { type Respond, goJson, onlyGet, sendError, sendGuessed, sendText, targetOf, failRequest } from './respond.js'
 
 /** The member, as seen by the health checks. Failed reads reject; the client gets the error's message. */
 export interface HealthSource {
@@ -75,7 +75,7 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
       logger.warn('/health error', { output: body, 'status-code': 503 })
       sendError(response, 503, body)
     })
-    respondOnFailure(work, response)
+    work.catch(failRequest(response))
   }
 }
 
@@ -121,7 +121,7 @@ class Checks {
         this.#options.logger.debug('Health check OK', { path, reason: details, 'status-code': 200 })
         sendText(response, query?.has('verbose') === true ? `${details}ok\n` : 'ok\n')
       })
-      respondOnFailure(work, response)
+      work.catch(failRequest(response))
     }
   }
 
@@ -187,11 +187,4 @@ export const withTimeout = async <T>(work: Promise<T>, timeoutMs: number, messag
   } finally {
     clearTimeout(timer)
   }
-}
-
-/** Responds even after a bug in a check, so that the client does not wait. */
-const respondOnFailure = (work: Promise<void>, response: ServerResponse): void => {
-  work.catch((error: unknown) => {
-    sendError(response, 500, errorText(error))
-  })
 }

@@ -18,6 +18,7 @@ export {
   onlyGet,
   route,
   send,
+  failRequest,
   sendError,
   sendGuessed,
   sendJson,

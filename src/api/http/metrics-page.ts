@@ -2,7 +2,7 @@ import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { errorText } from '../../base/index.js'
 import { METRICS_CONTENT_TYPE, type MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type Respond, send, sendError } from './respond.js'
+import { type Respond, send, sendError, failRequest } from './respond.js'
 
 const CODES = ['200', '500', '503'] as const
 
@@ -31,5 +31,6 @@ export const metricsPage = (registry: MetricsRegistry): Respond => {
         sendError(response, 500, `An error has occurred while serving metrics:\n\n${text}`)
       })
       .finally(() => inFlight--)
+      .catch(failRequest(response))
   }
 }

@@ -20,6 +20,7 @@ import {
   sendError,
   sendJson,
   targetOf,
+  failRequest,
 } from './respond.js'
 
 export interface PeerHttpDeps {
@@ -56,10 +57,12 @@ export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
   const listHeaders: Headers = { ...clusterHeader, 'X-Quorate-Origin': deps.origin ?? 'unknown' }
   const members: Respond = (_request, response) => sendJson(response, membersJson(deps.members()), listHeaders)
   const downgrade: Respond = (_request, response) => {
-    withTimeout(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded').then(
-      (enabled) => send(response, 200, { ...clusterHeader, 'Content-Type': 'text/plain' }, String(enabled)),
-      ({ message }: Error) => sendError(response, 500, `failed linearized read: ${message}`, clusterHeader),
-    )
+    withTimeout(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded')
+      .then(
+        (enabled) => send(response, 200, { ...clusterHeader, 'Content-Type': 'text/plain' }, String(enabled)),
+        ({ message }: Error) => sendError(response, 500, `failed linearized read: ${message}`, clusterHeader),
+      )
+      .catch(failRequest(response))
   }
   const paths = new Map<string, Respond>([
     ['/version', onlyGet(versionHandler(deps.versions))],
@@ -130,15 +133,18 @@ const sendLeaseError = (response: ServerResponse, code: number, status: Status):
 
 const hashKv = ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): Respond => {
   const respond = withBody(parseHashRequest, (revision, response) => {
-    member.hashKv(revision).then(
-      (outcome) => {
-        if (outcome.kind === 'ok') return sendJson(response, hashJson(outcome), clusterHeader)
-        const error = outcome.status.message.replace(/^etcdserver: /, '')
-        logger.warn('failed to get hashKV', { 'requested-revision': revision, error })
-        sendError(response, 400, error)
-      },
-      (error: unknown) => sendError(response, 500, String(error)),
-    )
+    member
+      .hashKv(revision)
+      .then(
+        (outcome) => {
+          if (outcome.kind === 'ok') return sendJson(response, hashJson(outcome), clusterHeader)
+          const error = outcome.status.message.replace(/^etcdserver: /, '')
+          logger.warn('failed to get hashKV', { 'requested-revision': revision, error })
+          sendError(response, 400, error)
+        },
+        (error: unknown) => sendError(response, 500, String(error)),
+      )
+      .catch(failRequest(response))
   })
   return (request, response) => {
     const cluster = request.headers['x-etcd-cluster-id'] ?? ''
@@ -176,13 +182,15 @@ const promote =
       if (code !== undefined && text !== undefined) return sendError(response, code, text, clusterHeader)
       send(response, 500, { ...clusterHeader, ...JSON_TYPE }, '{"message":"Internal Server Error"}')
     }
-    promoteAs(member, memberId(id), request).then(
-      (outcome) => {
-        if (outcome.kind === 'ok') sendJson(response, membersJson(outcome.members), clusterHeader)
-        else fail(outcome.status.message)
-      },
-      (error: unknown) => fail(String(error)),
-    )
+    promoteAs(member, memberId(id), request)
+      .then(
+        (outcome) => {
+          if (outcome.kind === 'ok') sendJson(response, membersJson(outcome.members), clusterHeader)
+          else fail(outcome.status.message)
+        },
+        (error: unknown) => fail(String(error)),
+      )
+      .catch(failRequest(response))
   }
 
 /** Checks the permissions of the client behind the request, whose token the other member passes on. */

@@ -1,6 +1,7 @@
 // Responses in the form of Go's HTTP library, which etcd's clients know.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { asError } from '../../base/index.js'
 
 export type Respond = (request: IncomingMessage, response: ServerResponse) => void
 
@@ -38,6 +39,15 @@ export const sendGuessed = (response: ServerResponse, text: string): void => {
 export const sendJson = (response: ServerResponse, text: string, headers: Headers = {}): void => {
   send(response, 200, { 'Content-Type': 'application/json', ...headers }, text)
 }
+
+/**
+ * Returns a function for an exception of a handler that runs after the request's own callbacks, as in a promise. It
+ * raises 'error' at the response, where the port contains it like any other (`net/guards.ts`).
+ */
+export const failRequest =
+  (response: ServerResponse) =>
+  (error: unknown): void =>
+    void response.emit('error', asError(error))
 
 export const notFound: Respond = (_request, response) => {
   sendError(response, 404, '404 page not found')

@@ -25,14 +25,25 @@ const setUp = (first?: Caller) => {
       return state.isClosed ? undefined : handler
     },
     fail: ({ message }: Status) => seen.push(message),
+    onException: (error) => seen.push(String(error)),
   })
   const settle = async (caller: Caller): Promise<void> => {
     state.caller = caller
     pending.shift()!.tell(caller)
     await new Promise(setImmediate)
   }
-  return { seen, state, pending, stream, settle }
+  return { seen, state, pending, stream, settle, handler }
 }
+
+t.test('an exception of a request that had to wait is reported, not left to the process', async (t) => {
+  const { seen, stream, settle, handler } = setUp()
+  handler.onMessage = () => {
+    throw new TypeError('bug')
+  }
+  stream.onMessage('a')
+  await settle(ANONYMOUS)
+  t.same(seen, ['open by anonymous', 'TypeError: bug'])
+})
 
 t.test('requests of callers that are known at once are handled in the same turn', async (t) => {
   const { seen, state, stream } = setUp(ANONYMOUS)

@@ -12,6 +12,8 @@ export interface StreamIdentity {
   /** Opens the service's handler. Returns undefined if that ended the call. */
   open(caller: Caller): StreamHandler<unknown> | undefined
   fail(status: Status): void
+  /** Takes an exception of a request that had to wait, since the transport's own call has returned by then. */
+  onException(error: unknown): void
   /** Makes the transport keep further requests, or pass them on again. */
   hold?(isHeld: boolean): void
 }
@@ -84,7 +86,7 @@ export class IdentifiedStream implements StreamHandler<unknown> {
     this.#waiting ??= []
     this.#identity.hold?.(true)
     this.#gaveUp = new AbortController()
-    void this.#identity.callerLater(this.#gaveUp.signal).then((found) => {
+    const identified = this.#identity.callerLater(this.#gaveUp.signal).then((found) => {
       if (this.#isOver) return
       const steps = this.#waiting ?? []
       this.#waiting = undefined
@@ -94,5 +96,6 @@ export class IdentifiedStream implements StreamHandler<unknown> {
       for (const step of steps) this.#inOrder(step)
       if (this.#waiting === undefined) this.#identity.hold?.(false)
     })
+    identified.catch((error: unknown) => this.#identity.onException(error))
   }
 }

@@ -29,6 +29,8 @@ import {
   type WatchedCall,
   type TaskQueue,
   schedulerOf,
+  type Edge,
+  NO_EDGE,
 } from '../../env/index.js'
 import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsOf } from './endpoint.js'
 import { IdentifiedStream } from './identified-stream.js'
@@ -80,6 +82,7 @@ export interface CallRedirector {
 export interface InvokerOptions {
   readonly services: readonly Service[]
   readonly clock: Clock
+  readonly edge?: Edge | undefined
   readonly gate?: CallGate | undefined
   readonly redirector?: CallRedirector | undefined
   readonly observer?: CallObserver | undefined
@@ -99,6 +102,8 @@ export interface InvokerOptions {
 export class Invoker {
   /** Shared by the calls from inside the process, for their large responses. */
   readonly slices: TaskQueue
+  /** Contains the exceptions of services. The adapters use it for their own. */
+  readonly edge: Edge
   readonly #endpoints: ReadonlyMap<string, Endpoint>
   readonly #services: ReadonlySet<string>
   readonly #clock: Clock
@@ -115,6 +120,7 @@ export class Invoker {
     this.#services = new Set(options.services.map(({ name }) => name))
     this.#clock = options.clock
     this.slices = schedulerOf(options.clock).queue('large')
+    this.edge = options.edge ?? NO_EDGE
     this.#gate = options.gate
     this.#redirector = options.redirector
     this.#observer = options.observer
@@ -138,6 +144,14 @@ export class Invoker {
    * encoded request.
    */
   invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
+    try {
+      this.#admit(endpoint, request, sizeBytes, call)
+    } catch (error) {
+      call.fail(this.edge.contain(error, call.peer))
+    }
+  }
+
+  #admit(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
     const refusal = this.#gate?.unary(endpoint.info, request, call.metadata)
     if (refusal !== undefined) {
       call.fail(refusal)
@@ -150,9 +164,11 @@ export class Invoker {
     call.watcher = endpoint.watch?.(request)
     const gaveUp = new AbortController()
     call.onCancel(() => gaveUp.abort())
-    void this.#callerLater(call, gaveUp.signal).then((found) => {
-      if (!call.canceled) this.#handle(endpoint, request, sizeBytes, call, found)
-    })
+    this.#callerLater(call, gaveUp.signal)
+      .then((found) => {
+        if (!call.canceled) this.#handle(endpoint, request, sizeBytes, call, found)
+      })
+      .catch((error: unknown) => call.fail(this.edge.contain(error, call.peer)))
   }
 
   #handle(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary, caller: Caller): void {
@@ -176,6 +192,15 @@ export class Invoker {
 
   /** Opens the service's handler of a stream. Returns undefined if the call was refused and has ended. */
   open(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
+    try {
+      return this.#admitStream(endpoint, call)
+    } catch (error) {
+      call.fail(this.edge.contain(error, call.peer))
+      return undefined
+    }
+  }
+
+  #admitStream(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
     const refusal = this.#gate?.openStream(endpoint.info, call.metadata, call)
     if (refusal !== undefined) {
       call.fail(refusal)
@@ -201,6 +226,7 @@ export class Invoker {
       callerLater: (gaveUp) => this.#callerLater(call, gaveUp),
       open,
       fail: (status) => call.fail(status),
+      onException: (error) => call.abort(this.edge.contain(error, call.peer)),
       hold: (isHeld) => call.holdForCaller?.(isHeld),
     })
     return stream.isOver ? undefined : stream

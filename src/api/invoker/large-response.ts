@@ -23,6 +23,8 @@ export interface LargeReceiver extends PartReceiver {
 export interface LargeOwner {
   /** Whether no slice may run; `resume` follows. */
   readonly isPaused: boolean
+  /** Returns the status for an unexpected exception of the decoder or the receiver. */
+  contain(error: unknown): Status
   /** Called once, unless the response was closed before. Without `failure` the receiver is to be completed. */
   onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void
 }
@@ -112,16 +114,13 @@ export class LargeResponse implements PullListener {
     if (readyBytes < sizeBytes) return reader.pull()
     try {
       this.#decoder.push(sizeBytes, (out, pos) => reader.take(sizeBytes, out, pos))
+      if (reader.leftBytes > 0) this.#receiver.onSliceEnd()
     } catch (error) {
-      if (!(error instanceof Error && error.name === 'MalformedMessage')) throw error
-      this.#end(MALFORMED)
+      this.#end(error instanceof Error && error.name === 'MalformedMessage' ? MALFORMED : this.#owner.contain(error))
       return false
     }
     if (reader.leftBytes === 0) this.#end(this.#decoder.isComplete ? undefined : MALFORMED)
-    else {
-      this.#receiver.onSliceEnd()
-      this.resume()
-    }
+    else this.resume()
     return true
   }
 

@@ -166,6 +166,10 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     this.#waiting.clear()
   }
 
+  contain(error: unknown): Status {
+    return this.#invoker.edge.contain(error, this.peer)
+  }
+
   onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
     if (failure !== undefined) return this.cut('canceled', failure)
     this.#large = undefined

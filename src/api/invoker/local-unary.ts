@@ -86,6 +86,10 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
     this.#large?.resume()
   }
 
+  contain(error: unknown): Status {
+    return this.#invoker.edge.contain(error, this.peer)
+  }
+
   onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
     if (failure !== undefined) this.#finish(failure)
     else if (this.#succeed()) receiver.onComplete()

@@ -85,10 +85,13 @@ export class Gateway {
 
   /** Handles a request; `path` is its decoded path. */
   respond(request: IncomingMessage, response: ServerResponse, path: string): void {
+    const { invoker, peerOf } = this.#options
     this.#inOrder.run(request, response, () => {
-      // If the websocket module fails to load, no response is possible.
-      if (isUpgradeRequest(request)) this.#serveWebsocket(request, response, path).catch(() => request.socket.destroy())
-      else this.#serveHttp(request, response, path)
+      if (!isUpgradeRequest(request)) return this.#serveHttp(request, response, path)
+      this.#serveWebsocket(request, response, path).catch((error: unknown) => {
+        invoker.edge.contain(error, peerOf(request.socket))
+        request.socket.destroy()
+      })
     })
   }
 

@@ -48,9 +48,18 @@ export function startInvocation(setup: InvocationSetup): Invocation {
       call.pause()
       onBlocked()
     }
+    // The member calls this, and the call has ended by then.
+    const sendLast = (json: () => string): void => {
+      try {
+        outlet.respond(json())
+      } catch (error) {
+        const status = call.contain(error)
+        outlet.fail(status, failureJson(status, errorForm))
+      }
+    }
     const call: LocalUnary = new LocalUnary(invoker, endpoint, clock, options, {
-      resolve: (response) => outlet.respond(route.response.toJson(response)),
-      receiveLarge: () => jsonReceiver(route, (json, isLast) => (isLast ? outlet.respond(json) : sendPart(json))),
+      resolve: (response) => sendLast(() => route.response.toJson(response)),
+      receiveLarge: () => jsonReceiver(route, sendPart, sendLast),
       reject: ({ status }) => outlet.fail(status, failureJson(status, errorForm)),
     })
     return {
@@ -61,15 +70,27 @@ export function startInvocation(setup: InvocationSetup): Invocation {
       cut: (cause, status) => call.cut(cause, status),
     }
   }
-  const sendResult = (json: string, isLast: boolean, isFirst: boolean): void => {
+  let isFirst = true
+  const sendResult = (json: string, isLast: boolean): void => {
     const text = (isFirst ? '{"result":' : '') + escapeHtml(json)
+    isFirst = isLast
     if (isLast ? outlet.message(`${text}}`) : outlet.part(text, true)) return
     stream.pause()
     onBlocked()
   }
+  const sendLast = (json: () => string): void => {
+    try {
+      sendResult(json(), true)
+    } catch (error) {
+      const status = stream.contain(error)
+      // `cut` would still deliver the messages that wait, and a watcher would not notice the gap before them.
+      stream.cancel()
+      outlet.fail(status, streamFailureJson(status, errorForm))
+    }
+  }
   const stream: LocalStream = new LocalStream(invoker, endpoint, clock, options, {
-    onMessage: (message) => sendResult(route.response.toJson(message), true, true),
-    receiveLarge: () => jsonReceiver(route, sendResult),
+    onMessage: (message) => sendLast(() => route.response.toJson(message)),
+    receiveLarge: () => jsonReceiver(route, (json) => sendResult(json, false), sendLast),
     onEnd: (status) => {
       if (status.code === Code.ok) outlet.end()
       else outlet.fail(status, streamFailureJson(status, errorForm))
@@ -79,27 +100,26 @@ export function startInvocation(setup: InvocationSetup): Invocation {
   return stream
 }
 
-/** Converts a large response to text, and passes it to `send` after each slice. */
+/** Converts a large response to text, and passes it on after each slice. */
 function jsonReceiver(
   route: GatewayRoute,
-  send: (json: string, isLast: boolean, isFirst: boolean) => void,
+  sendPart: (json: string) => void,
+  sendLast: (json: () => string) => void,
 ): LargeReceiver {
   const writer = route.response.partWriter()
-  let isFirst = true
   return {
     onFields: (fields) => writer.onFields(fields),
     onEnter: (name) => writer.onEnter(name),
     onLeave: () => writer.onLeave(),
     onSliceEnd: () => {
       const json = writer.take()
-      if (json === '') return
-      send(json, false, isFirst)
-      isFirst = false
+      if (json !== '') sendPart(json)
     },
-    onComplete: () => {
-      writer.onLeave()
-      send(writer.take(), true, isFirst)
-    },
+    onComplete: () =>
+      sendLast(() => {
+        writer.onLeave()
+        return writer.take()
+      }),
   }
 }
 

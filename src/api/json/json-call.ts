@@ -126,9 +126,8 @@ export class JsonCall {
         }
       }
     } catch (error) {
-      const status = invalidRequestStatus(error)
-      if (status === undefined) throw error
-      this.refuse(status)
+      const { invoker, options } = this.#setup
+      this.refuse(invalidRequestStatus(error) ?? invoker.edge.contain(error, options.origin.peer))
     }
   }
 

@@ -3,16 +3,17 @@
 
 import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
-import type {
-  Backend,
-  Clock,
-  EventHistory,
-  LabelledMetrics,
-  Logger,
-  PeerNetwork,
-  RecoveredLog,
-  Status,
-  Requester,
+import {
+  type Backend,
+  type Clock,
+  type EventHistory,
+  type LabelledMetrics,
+  type Logger,
+  type PeerNetwork,
+  type RecoveredLog,
+  type Status,
+  type Requester,
+  behindEdge,
 } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
@@ -98,6 +99,10 @@ export interface ClusterParts {
 }
 
 export class Cluster implements MemberClusterApi {
+  static {
+    behindEdge(this)
+  }
+
   readonly leaderCalls: LeaderCalls
   readonly version: ClusterVersion
   readonly corruption: CorruptionChecks

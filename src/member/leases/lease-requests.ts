@@ -11,6 +11,7 @@ import {
   type Status,
   type TaskQueue,
   schedulerOf,
+  behindEdge,
 } from '../../env/index.js'
 import type { Lessor } from '../../core/lease/index.js'
 import type { RawNode } from '../../core/raft/index.js'
@@ -64,6 +65,10 @@ const UNBLOCK_MS = 1000
 const NOT_FOUND = { kind: 'not-found' } as const
 
 export class LeaseRequests implements LeaseApi {
+  static {
+    behindEdge(this)
+  }
+
   readonly backlog: RenewalBacklog
   readonly #host: LeaseHost
   readonly #leader: LeaderLeases

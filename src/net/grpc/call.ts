@@ -3,7 +3,7 @@
 // A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
 
 import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
-import { poison } from '../../base/index.js'
+import { poison, EMPTY_BYTES } from '../../base/index.js'
 import {
   type Allowance,
   ANONYMOUS,
@@ -17,8 +17,10 @@ import {
   type Method,
   type Status,
   type TaskQueue,
+  type MessageSource,
 } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
+import type { Body } from '../http2/stream.js'
 import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, sizeOfBody } from '../http2/index.js'
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
@@ -72,7 +74,6 @@ export interface ReceivedRequest {
 
 const OK: Status = { code: Code.ok, message: '' }
 const RESET: Status = { code: Code.canceled, message: 'context canceled' }
-const MALFORMED: unique symbol = Symbol('malformed')
 
 export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwner {
   readonly #stream: Http2Stream
@@ -238,30 +239,45 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     end: number,
     malformed: Status,
   ): ReceivedRequest | undefined {
-    if (flag !== 0) {
-      const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.receiveBytesMax)
-      if (isStatus(plain)) {
-        this.cut('canceled', plain)
-        return undefined
+    try {
+      if (flag !== 0) {
+        const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.receiveBytesMax)
+        if (isStatus(plain)) {
+          this.cut('canceled', plain)
+          return undefined
+        }
+        bytes = plain
+        start = 0
+        end = plain.length
       }
-      bytes = plain
-      start = 0
-      end = plain.length
+      return { message: method.request.decode(bytes, start, end), bytes, start, end }
+    } catch (error) {
+      if (error instanceof Error && error.name === 'MalformedMessage') this.cut('canceled', malformed)
+      else this.contain(error)
+      return undefined
     }
-    const message = decodeOr(method, bytes, start, end)
-    if (message !== MALFORMED) return { message, bytes, start, end }
-    this.cut('canceled', malformed)
-    return undefined
+  }
+
+  /** Ends the call after an unexpected exception, unless that is fatal. */
+  protected contain(error: unknown): void {
+    this.cut('canceled', this.server.invoker.edge.contain(error, this.peer))
   }
 
   /**
    * Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message.
    */
   protected sendMessage(message: unknown, codec: Codec<unknown>): void {
-    const source = codec.source?.(message)
+    let source: MessageSource | undefined
+    let bytes: Body = EMPTY_BYTES
+    try {
+      source = codec.source?.(message)
+      if (source === undefined && !this.#isEnded) bytes = codec.pieces?.(message) ?? codec.encode(message)
+    } catch (error) {
+      // The member is the caller, so an exception that went further would be fatal.
+      return this.contain(error)
+    }
     if (this.#isEnded) closeSource(source)
     else if (source === undefined) {
-      const bytes = codec.pieces?.(message) ?? codec.encode(message)
       this.#writeHead(sizeOfBody(bytes))
       this.#stream.write(HEAD, bytes)
     } else if (source.sizeBytes > GRPC_LIMITS.sendBytes) {
@@ -338,12 +354,3 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
 
 /** Reused, since streams copy it. The flag stays 0: responses are not compressed. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)
-
-function decodeOr(method: Method, bytes: Uint8Array, start: number, end: number): unknown {
-  try {
-    return method.request.decode(bytes, start, end)
-  } catch (error) {
-    if (error instanceof Error && error.name === 'MalformedMessage') return MALFORMED
-    throw error
-  }
-}

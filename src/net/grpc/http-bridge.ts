@@ -4,10 +4,12 @@
 
 import { type IncomingMessage, type Server, request as httpRequest } from 'node:http'
 import { Duplex } from 'node:stream'
-import { EMPTY_BYTES } from '../../base/index.js'
+import { EMPTY_BYTES, errorCode } from '../../base/index.js'
+import { type Edge, NO_EDGE } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
 import { createAnyMethodServer } from '../any-method.js'
 import type { RequestListener } from '../grpc-server.js'
+import { guardEvents, guardRequests, guardSocket } from '../guards.js'
 import { Http2Error } from '../http2/protocol.js'
 import type { Http2Stream, Http2Request, StreamReader } from '../http2/index.js'
 
@@ -23,21 +25,35 @@ const HEADER_BYTES_MAX = 64 * 1024
 const LINGER_MS = 1000
 /** Fields that belong to an HTTP/1 connection (RFC 9113, 8.2.2). */
 const CONNECTION_FIELDS = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade'])
+/** Fields of a request that would change the framing of its HTTP/1.1 form. Go's server hides `trailer` too. */
+const FRAMING_FIELDS = new Set(['te', 'host', 'trailer'])
+/** Codes with which Node's client refuses a method, path or field that HTTP/1.1 cannot express. */
+const INEXPRESSIBLE = new Set(['ERR_INVALID_HTTP_TOKEN', 'ERR_INVALID_CHAR', 'ERR_UNESCAPED_CHARACTERS'])
 
 export class HttpBridge {
   readonly #listener: RequestListener
+  readonly #edge: Edge
   /** Created with the first request. */
   #server: Server | undefined
 
-  constructor(listener: RequestListener) {
-    this.#listener = listener
+  constructor(listener: RequestListener, edge: Edge = NO_EDGE) {
+    this.#listener = guardRequests(edge, listener)
+    this.#edge = edge
   }
 
   serve(stream: Http2Stream, request: Http2Request): void {
     const [near, far] = pair(stream.owner)
     this.#server ??= createAnyMethodServer({ maxHeaderSize: 2 * HEADER_BYTES_MAX, requestTimeout: 0 }, this.#listener)
-    this.#server.emit('connection', far)
-    stream.reader = new BridgedRequest(stream, request, near)
+    guardSocket(this.#edge, far)
+    try {
+      this.#server.emit('connection', far)
+      stream.reader = new BridgedRequest(stream, request, near, this.#edge)
+    } catch (error) {
+      const isMalformed = INEXPRESSIBLE.has(errorCode(error) ?? '')
+      if (!isMalformed) this.#edge.contain(error, stream.owner.peer)
+      near.destroy()
+      stream.reset(isMalformed ? Http2Error.protocolError : Http2Error.internalError)
+    }
   }
 
   close(): Promise<void> {
@@ -49,18 +65,20 @@ export class HttpBridge {
 class BridgedRequest implements StreamReader {
   readonly #stream: Http2Stream
   readonly #request: ReturnType<typeof httpRequest>
+  readonly #edge: Edge
   readonly #isHead: boolean
   #response: IncomingMessage | undefined
   #isOver = false
   /** Runs from the end of the response to that of the request. */
   #linger: NodeJS.Timeout | undefined
 
-  constructor(stream: Http2Stream, { method, path, authority, fields }: Http2Request, near: Duplex) {
+  constructor(stream: Http2Stream, { method, path, authority, fields }: Http2Request, near: Duplex, edge: Edge) {
     this.#stream = stream
+    this.#edge = edge
     this.#isHead = method === 'HEAD'
     const headers: [string, string][] = [['host', authority]]
     for (const { name, value } of fields) {
-      if (name.startsWith(':') || name === 'te' || name === 'host') continue
+      if (name.startsWith(':') || FRAMING_FIELDS.has(name)) continue
       headers.push([name, value])
     }
     if (!stream.isEndedByPeer && !fields.some(({ name }) => name === 'content-length')) {
@@ -69,11 +87,12 @@ class BridgedRequest implements StreamReader {
     headers.push(['connection', 'close'])
     this.#request = httpRequest({
       method,
-      path,
+      path: requestTarget(path),
       headers: headers.flat(),
       createConnection: () => near,
       maxHeaderSize: 2 * HEADER_BYTES_MAX,
     })
+    guardEvents(this.#request, this.#onException)
     this.#request.on('response', (response) => this.#onResponse(response))
     this.#request.on('error', () => this.#fail())
     this.#request.on('drain', () => this.#stream.release())
@@ -106,6 +125,7 @@ class BridgedRequest implements StreamReader {
 
   #onResponse(response: IncomingMessage): void {
     this.#response = response
+    guardEvents(response, this.#onException)
     const fields = [new PreparedField(':status', String(response.statusCode ?? 500))]
     for (let i = 0; i + 1 < response.rawHeaders.length; i += 2) {
       const name = response.rawHeaders[i]!.toLowerCase()
@@ -130,12 +150,21 @@ class BridgedRequest implements StreamReader {
     response.on('aborted', () => this.#fail())
   }
 
+  readonly #onException = (error: unknown): void => {
+    this.#edge.contain(error, this.#stream.owner.peer)
+    this.#stream.reset(Http2Error.internalError)
+    this.onReset()
+  }
+
   #fail(): void {
     if (this.#isOver) return
     this.#isOver = true
     this.#stream.reset(Http2Error.internalError)
   }
 }
+
+/** Escapes the blanks that HTTP/2 allows in a path, and that Go's client leaves in a query. HTTP/1.1 ends it at one. */
+const requestTarget = (path: string): string => path.replaceAll(' ', '%20')
 
 /** Creates the two ends of a connection in memory. */
 function pair({ peer, commonName }: Http2Stream['owner']): [near: Duplex, far: Duplex] {

@@ -211,8 +211,12 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     const isKept = this.#method.kind === 'server_stream' && !this.isEndless
     if (isKept && !this.keepRequest(decoded.end - decoded.start)) return
     this.#isReceived = true
-    this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.end - decoded.start)
-    this.#handler?.onMessage(decoded.message)
+    try {
+      this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.end - decoded.start)
+      this.#handler?.onMessage(decoded.message)
+    } catch (error) {
+      this.contain(error)
+    }
   }
 
   #endRequests(): void {
@@ -220,7 +224,13 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     this.#isHalfClosed = true
     if (this.#reader.isPartial) this.cut('canceled', grpcText.cutMessage)
     else if (!this.#isReceived && this.#method.kind === 'server_stream') this.cut('canceled', grpcText.missingRequest)
-    else this.#handler?.onHalfClose()
+    else {
+      try {
+        this.#handler?.onHalfClose()
+      } catch (error) {
+        this.contain(error)
+      }
+    }
   }
 
   #leave(): void {

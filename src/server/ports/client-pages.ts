@@ -2,7 +2,7 @@
 // for it, as in etcd: some clients, such as Patroni 3, leave a member after a timeout, but not after an error.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Respond, send } from '../../api/http/index.js'
+import { type Respond, send, failRequest } from '../../api/http/index.js'
 import { type Clock, Code, type Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 
@@ -48,7 +48,13 @@ export class ClientPages {
       // Its connection is not being read, so its client may have given up long ago, and have written a newer value.
       const isPaused = !request.complete && request.readableLength >= request.readableHighWaterMark
       if (isPaused && this.#clock.monotonicMs() - sinceMs > UNSEEN_MS_MAX) void refuse(request, response, STARTING)
-      else handler(request, response)
+      else {
+        try {
+          handler(request, response)
+        } catch (error) {
+          failRequest(response)(error)
+        }
+      }
     }
   }
 
@@ -68,10 +74,12 @@ export class ClientPages {
 
 /** Responds in the form of the gateway, whose code is loaded on demand. */
 const refuse = ({ headers }: IncomingMessage, response: ServerResponse, status: Status): Promise<void> =>
-  import('../../api/json/index.js').then(
-    ({ errorFormFor, failureJson }) => {
-      const body = failureJson(status, errorFormFor(headers['user-agent']))
-      send(response, 503, { 'Content-Type': 'application/json' }, body)
-    },
-    () => void response.destroy(),
-  )
+  import('../../api/json/index.js')
+    .then(
+      ({ errorFormFor, failureJson }) => {
+        const body = failureJson(status, errorFormFor(headers['user-agent']))
+        send(response, 503, { 'Content-Type': 'application/json' }, body)
+      },
+      () => void response.destroy(),
+    )
+    .catch(failRequest(response))

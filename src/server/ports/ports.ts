@@ -3,6 +3,7 @@
 
 import { Invoker } from '../../api/invoker/index.js'
 import { type ListenUrl, type ServerConfig, parseListenUrl } from '../config/index.js'
+import { createEdge } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import {
   type GrpcServerOptions,
@@ -66,6 +67,7 @@ export async function openPorts(
       sockets,
       clock,
       logger,
+      edge: createEdge(env),
       endpoint,
       connectionsMax: connectionsMaxOf(openFilesMax, config.quotaBytes ?? UNLIMITED_STORE_BYTES),
       onDropped,
@@ -107,7 +109,7 @@ export function serveHttp(
 ): void {
   if (port.httpListener === http) return
   const secure = port.listeners.some(({ spec }) => spec.secure)
-  const nobody = new Invoker({ services: [], clock: env.clock })
+  const nobody = new Invoker({ services: [], clock: env.clock, edge: createEdge(env) })
   port.serve({ http, grpc: secure ? createGrpcServer({ ...grpcOptions(nobody, config, env), http }) : undefined })
 }
 

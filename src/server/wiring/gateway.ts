@@ -2,7 +2,7 @@
 
 import type { Logger } from '../../env/index.js'
 import type { Gateway, GatewayOptions } from '../../api/json/index.js'
-import { type RespondAt, sendError } from '../../api/http/index.js'
+import { type RespondAt, sendError, failRequest } from '../../api/http/index.js'
 import { errors } from '../../proto/index.js'
 import { addressOf, commonNameOf } from '../../net/index.js'
 
@@ -37,15 +37,10 @@ export class LateGateway {
   }
 
   readonly respond: RespondAt = (request, response, path) => {
-    const { logger, usesCommonNames } = this.#wiring
+    const { usesCommonNames } = this.#wiring
     if (usesCommonNames() && (commonNameOf(request.socket) ?? '') !== '') sendError(response, 400, NAME_IGNORED)
     else if (this.#gateway !== undefined) this.#gateway.respond(request, response, path)
-    else {
-      this.#respondLater(request, response, path).catch((error: unknown) => {
-        logger.error('the JSON gateway cannot be loaded', { error })
-        sendError(response, 500, 'Internal Server Error')
-      })
-    }
+    else this.#respondLater(request, response, path).catch(failRequest(response))
   }
 
   /** Ends the calls that would last until their clients disconnect. Idempotent. */
@@ -56,8 +51,11 @@ export class LateGateway {
 
   async #respondLater(...[request, response, path]: Parameters<RespondAt>): Promise<void> {
     this.#loading ??= this.#load()
-    const gateway = await this.#loading
-    if (!response.destroyed) gateway.respond(request, response, path)
+    const gateway = await this.#loading.catch((error: unknown) => {
+      this.#wiring.logger.error('the JSON gateway cannot be loaded', { error })
+      sendError(response, 500, 'Internal Server Error')
+    })
+    if (!response.destroyed) gateway?.respond(request, response, path)
   }
 
   async #load(): Promise<Gateway> {

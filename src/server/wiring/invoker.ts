@@ -4,7 +4,14 @@ import { messageOf, quoratepb } from '../../proto/index.js'
 import { CallSamples, activityReporter } from '../../telemetry/activity/index.js'
 import { Invoker, LocalChannel } from '../../api/invoker/index.js'
 import { parsePeerUrls } from '../config/index.js'
-import type { ServerCall, CallObserver, Caller, Counter, Service } from '../../env/index.js'
+import {
+  type ServerCall,
+  type CallObserver,
+  type Caller,
+  type Counter,
+  type Service,
+  createEdge,
+} from '../../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { Redirector, RequestGate, coordinationServices, createServices, inspectService } from '../../api/grpc/index.js'
@@ -52,8 +59,9 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const identify = (call: ServerCall): Caller | undefined => member.auth.callerNow(call)
   const identifyLater = (call: ServerCall, gaveUp: AbortSignal): Promise<Caller> =>
     member.auth.callerLater(call, gaveUp)
+  const edge = createEdge(env)
   // Services that build on others call them like a client, but do not count as clients in the metrics.
-  const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
+  const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock, edge }
   const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
   const channel = new LocalChannel(inner, clock)
   const samples = resources.use(new CallSamples(clock, env.random))
@@ -76,6 +84,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
     identifyLater,
     services,
     clock,
+    edge,
   }
   return audit?.invoker(options, 'clients') ?? new Invoker(options)
 }

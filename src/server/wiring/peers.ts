@@ -5,7 +5,15 @@ import { FIRST_REVISION } from '../../core/auth/index.js'
 import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.js'
 import { Invoker } from '../../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
-import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../../env/index.js'
+import {
+  Code,
+  MEMBER,
+  type PeerReceiver,
+  type Service,
+  type Status,
+  streamMethod,
+  createEdge,
+} from '../../env/index.js'
 import type { LoadedState, Member, Started } from '../../member/index.js'
 import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
 import {
@@ -209,7 +217,7 @@ export function createPeerServers(
     if (!tunnels.respond(request, response)) pages(request, response)
   }
   const grpc = createGrpcServer({
-    invoker: new Invoker({ services, clock, identify: () => MEMBER }),
+    invoker: new Invoker({ services, clock, edge: createEdge(env), identify: () => MEMBER }),
     clock,
     receiveBytesMax: peerFrameBytes(config.maxRequestBytes),
     concurrentStreamsMax: PEER_STREAMS_MAX,

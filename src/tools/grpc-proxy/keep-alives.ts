@@ -13,6 +13,7 @@ import {
   type StreamCall,
   type StreamHandler,
   pause,
+  behindEdge,
 } from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
@@ -89,6 +90,10 @@ export class KeepAlives {
 }
 
 class KeepAliveLane {
+  static {
+    behindEdge(this)
+  }
+
   readonly calls = new Set<object>()
   readonly #upstream: Upstream
   readonly #clock: Clock

@@ -8,7 +8,7 @@
 // Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired
 // (leasing.test.ts).
 
-import { pause } from '../../env/index.js'
+import { pause, behindEdge } from '../../env/index.js'
 import { NO_LEASE, TextMap, concatBytes, keyOf, untilAborted } from '../../base/index.js'
 import { rangeIn } from '../../client/index.js'
 import {
@@ -43,6 +43,10 @@ interface KeyClaim {
 }
 
 export class Leasing {
+  static {
+    behindEdge(this)
+  }
+
   readonly #parts: OwnParts
   readonly #feeds: WatchFeeds
   readonly #prefix: Uint8Array

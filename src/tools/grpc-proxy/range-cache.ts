@@ -7,7 +7,7 @@
 // Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 
 import { OPEN_END, TextMap, keyOf } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
+import { type Clock, behindEdge } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 
@@ -45,6 +45,10 @@ const nameOf = (token: string | undefined, request: etcdserverpb.RangeRequest): 
   `${token === undefined ? '' : `=${token}`}\n${keyOf(etcdserverpb.RangeRequestCodec.encode(request.serializable ? request : { ...request, serializable: true }))}`
 
 export class RangeCache {
+  static {
+    behindEdge(this)
+  }
+
   readonly #clock: Clock
   /** Ordered oldest first. */
   readonly #entries = new TextMap<string, CacheEntry>()

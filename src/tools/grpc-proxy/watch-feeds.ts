@@ -14,7 +14,7 @@
 // authorizes a different request from the one that was made.
 
 import { TextMap } from '../../base/index.js'
-import type { Clock, Counter, Metrics } from '../../env/index.js'
+import { type Clock, type Counter, type Metrics, behindEdge } from '../../env/index.js'
 import { SharedWatchResponse, type etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type Upstream } from './upstream.js'
@@ -29,6 +29,10 @@ export interface FeedParts extends Pick<WatchLaneOwner, 'upstream' | 'clock' | '
 }
 
 export class WatchFeeds implements WatchLaneOwner {
+  static {
+    behindEdge(this)
+  }
+
   readonly upstream: Pick<Upstream, 'stream'>
   readonly clock: Clock
   readonly receiveBytesMax: number

@@ -5,7 +5,16 @@
 // flow control holds the member back. No client can: watchers that are behind leave their feeds.
 
 import { RingQueue, TextMap } from '../../base/index.js'
-import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer, pause } from '../../env/index.js'
+import {
+  type CallHeaders,
+  type Clock,
+  Code,
+  type Codec,
+  type Status,
+  type Timer,
+  pause,
+  behindEdge,
+} from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
@@ -44,6 +53,10 @@ const LINGER_MS = 1
 const PROGRESS_MS = 200
 
 export class WatchLane implements FeedLane {
+  static {
+    behindEdge(this)
+  }
+
   readonly name: string
   readonly headers: CallHeaders
   readonly #owner: WatchLaneOwner

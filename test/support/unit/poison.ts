@@ -1,5 +1,12 @@
-// Has reused memory overwritten when its loan ends, in this process. The common support imports it, so that a test
-// has it, however it is started.
+// Makes hidden faults in this process visible: reused memory is overwritten when its loan ends, and an exception that a
+// server has contained fails the test. The common support imports it, so that a test has it, however it is started.
 import { startPoisoning } from '#src/base/poison.js'
+import { reportContained } from '#src/env/edge.js'
 
 startPoisoning()
+// Thrown in a callback of its own, where the code under test cannot catch it.
+reportContained((error) =>
+  setImmediate(() => {
+    throw error
+  }),
+)

@@ -2,6 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import { Archiver } from '../../../backup/archive/index.js'
 import type { ClientTls, Endpoints } from '../../../client/index.js'
+import { type Edge, createEdge } from '../../../env/index.js'
+import { guardRequests } from '../../../net/index.js'
 import { splitHostPort } from '../../../server/config/index.js'
 import { watchKeyFile } from '../../../storage/encryption/index.js'
 import {
@@ -14,7 +16,7 @@ import {
   systemClock,
   withTcpProbes,
 } from '../../../host/index.js'
-import { metricsPage } from '../../../api/http/index.js'
+import { metricsPage, type Respond } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { CONNECTION_FLAGS, connectionOf, reach, tlsOf } from '../common/connection.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
@@ -79,7 +81,12 @@ export const run: Subcommand = {
       syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),
       leaseIntervalMs: durationAtLeast(flags, 'lease-interval', 200),
     })
-    const metricsServer = await serveMetrics(flags, metrics, archiver)
+    const metricsServer = await serveMetrics(
+      flags,
+      metrics,
+      archiver,
+      createEdge({ clock: systemClock, logger, metrics }),
+    )
     await archiver.open().catch((error: unknown) => {
       metricsServer?.close()
       throw error
@@ -124,6 +131,7 @@ const serveMetrics = async (
   flags: FlagValues,
   metrics: MetricsRegistry,
   archiver: Archiver,
+  edge: Edge,
 ): Promise<Server | undefined> => {
   const address = flags.text('metrics-listen')
   if (address === '') return undefined
@@ -134,7 +142,7 @@ const serveMetrics = async (
     throw badArguments(`--metrics-listen: address ${address}: invalid port`)
   }
   const respond = metricsPage(metrics)
-  const server = createServer((request, response) => {
+  const pages: Respond = (request, response) => {
     const path = request.url?.split('?')[0]
     if (path === '/metrics') respond(request, response)
     else if (path === '/readyz') {
@@ -142,7 +150,8 @@ const serveMetrics = async (
       response.writeHead(problems.length === 0 ? 200 : 503, { 'content-type': 'text/plain; charset=utf-8' })
       response.end(`${problems.join('\n') || 'ok'}\n`)
     } else response.writeHead(404).end('404 page not found\n')
-  })
+  }
+  const server = createServer(guardRequests(edge, pages))
   server.on('connection', (socket) => withTcpProbes(socket))
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)

@@ -4,7 +4,7 @@ import { hostname } from 'node:os'
 import { Invoker } from '../../../api/invoker/index.js'
 import { losesTls } from '../../../base/index.js'
 import { quote } from '../../../server/config/index.js'
-import type { Logger } from '../../../env/index.js'
+import { type Logger, createEdge } from '../../../env/index.js'
 import {
   EARLY_LOGGING,
   boundYoungGeneration,
@@ -88,7 +88,8 @@ async function run(flags: FlagValues): Promise<void> {
   })
   const connectionsMax = Math.floor((openFileLimit() ?? OPEN_FILES_DEFAULT) * CLIENT_SHARE)
   const idle: IdleConnections = new IdleConnections(() => idle.bytes > IDLE_BYTES_MAX && idle.closeOldest())
-  const common = { tls, clock, logger, connectionsMax, idle }
+  const edge = createEdge({ clock, logger, metrics })
+  const common = { tls, clock, logger, edge, connectionsMax, idle }
   const spec: ListenSpec = { address: { kind: 'tcp', ...address }, plain: tls === undefined, secure: tls !== undefined }
   const port = new ServicePort({ ...common, specs: [spec], endpoint: 'client' })
   const metricsPort = new ServicePort({
@@ -113,10 +114,10 @@ async function run(flags: FlagValues): Promise<void> {
     const observer = new GrpcMetrics(metrics, [], false)
     port.serve({
       http,
-      grpc: serverOf(flags, new Invoker({ services: proxy.open(), clock, gate: proxy.gate, observer }), http),
+      grpc: serverOf(flags, new Invoker({ services: proxy.open(), clock, edge, gate: proxy.gate, observer }), http),
     })
     // With TLS, clients may request the HTTP endpoints over HTTP/2.
-    metricsPort.serve({ http, grpc: serverOf(flags, new Invoker({ services: [], clock }), http) })
+    metricsPort.serve({ http, grpc: serverOf(flags, new Invoker({ services: [], clock, edge }), http) })
     addProcessMetrics(metrics, { memoryUsage, openFileCount, openFileLimit }, loopDelay())
     onStopSignal(logger, close)
     logger.info('started gRPC proxy', { address: bound })

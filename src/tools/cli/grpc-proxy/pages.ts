@@ -9,6 +9,7 @@ import {
   send,
   sendError,
   sendGuessed,
+  failRequest,
 } from '../../../api/http/index.js'
 import { type MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { bytesOfText, errors, etcdserverpb } from '../../../proto/index.js'
@@ -41,7 +42,7 @@ export function proxyPages(parts: PageParts): Respond {
   const pages = new Map<string, Respond>([
     ['/health', healthPage(() => readProblem(upstream))],
     ['/proxy/health', healthPage(own)],
-    ['/metrics', (_request, response) => void memberMetrics(parts, response)],
+    ['/metrics', (_request, response) => void memberMetrics(parts, response).catch(failRequest(response))],
     ['/proxy/metrics', metricsPage(metrics)],
   ])
   return route(pages, notFound)
@@ -50,11 +51,12 @@ export function proxyPages(parts: PageParts): Respond {
 /** `problem` resolves with an empty text if the check passes. */
 const healthPage = (problem: () => Promise<string>): Respond =>
   onlyGet((_request, response) => {
-    void problem().then((reason) => {
+    const answered = problem().then((reason) => {
       const text = JSON.stringify({ health: String(reason === ''), reason })
       if (reason === '') sendGuessed(response, text)
       else sendError(response, 503, text)
     })
+    answered.catch(failRequest(response))
   })
 
 async function readProblem(upstream: Upstream): Promise<string> {
