@@ -88,10 +88,38 @@ t.test('a store that meets a quota while it opens gets the reserve', async (t) =
   }
 })
 
+const AT_ONCE = { after: (_: number, done: () => void) => done() } as unknown as Clock
+
+t.test('a sync of the store waits for a program that is about to fill the disk', async (t) => {
+  /** Returns the free MiB after each wait, beside a program that takes `stepMib` in each period. */
+  const waits = async (stepMib: (period: number) => number, ownMib = 0): Promise<number[]> => {
+    const { space, free } = await spaceWith(t, () => undefined)
+    const seen: number[] = []
+    const take = (): void => {
+      free.bytes = Math.max(MIB, free.bytes - stepMib(seen.length) * MIB)
+      space.data.noteWritten(ownMib * MIB)
+    }
+    const after = (_: number, done: () => void): void => {
+      take()
+      seen.push(free.bytes / MIB)
+      done()
+    }
+    take()
+    t.equal(await space.isContested({ after } as unknown as Clock), false)
+    return seen
+  }
+  t.same(await waits(() => 10), [20, 10, 1, 1], 'until it has stopped')
+  t.same(await waits(() => 2), [], 'not for a slow one')
+  t.same(await waits(() => 10, 10), [], 'not for its own writes')
+  t.equal((await waits((period) => 4 * 0.9 ** (period + 1))).length, 17, 'for a limited time')
+})
+
 t.test('space is contested only if another program takes the last of it', async (t) => {
   const { space, free } = await spaceWith(t, () => undefined)
-  const isContested = (before: number, later: number, ownBytes = 0): Promise<boolean> => {
+  const isContested = async (before: number, later: number, ownBytes = 0): Promise<boolean> => {
     free.bytes = before
+    // The disk has been this full for a while.
+    await space.isContested(AT_ONCE)
     const after = (_: number, done: () => void): void => {
       free.bytes = later
       space.data.noteWritten(ownBytes)
@@ -108,7 +136,7 @@ t.test('space is contested only if another program takes the last of it', async 
 t.test('a disk that was filled only once is not contested', async (t) => {
   const { space, free, reserveBytes } = await spaceWith(t, () => undefined)
   Object.defineProperty(free, 'bytes', { get: () => MIB - reserveBytes() })
-  t.equal(await space.isContested({ after: (_: number, done: () => void) => done() } as unknown as Clock), false)
+  t.equal(await space.isContested(AT_ONCE), false)
 })
 
 t.test("on a tight disk, a sync does not leave LevelDB's log without a block", async (t) => {

@@ -35,6 +35,8 @@ const PIECE_BYTES = 256 * KIB
 const TIGHT_UNITS = { from: 4, until: 6 }
 /** Time in which a program that keeps filling the disk is expected to write again. */
 const CONTEST_MS = 100
+/** Another program is about to fill the disk if it would take the rest in this many periods like the last one. */
+const FILLING_PERIODS = 16
 
 export interface DiskSpaceParts {
   readonly fs: FileSystem
@@ -62,6 +64,8 @@ export class Disk implements DiskSizes {
   /** Bytes written so far, and their number at the start of the last measurement. */
   #writtenBytes = 0
   #measuredAtBytes = 0
+  /** Space that other programs have taken since `#outwaitFilling` last looked. */
+  #takenBytes = 0
   #isTight = false
   #isMeasuring = false
   #isAtQuota = false
@@ -156,14 +160,33 @@ export class Disk implements DiskSizes {
     })
   }
 
-  /** Frees `bytes`, and reports whether another program has taken half of them a moment later. */
+  /**
+   * Waits for a program that is about to fill the disk. Then frees `bytes`, and reports whether another program has
+   * taken half of them a moment later.
+   */
   async isContested(bytes: number, clock: Pick<Clock, 'after'>): Promise<boolean> {
+    await this.#outwaitFilling(clock)
     const writtenBytes = this.#writtenBytes
     await this.ensureFree(bytes)
     if (this.#isAtQuota || this.#freeBytes >= marginBytesOf(this) / 2) return false
     await sleep(clock, CONTEST_MS)
     await this.measure()
     return this.#freeBytes + this.#writtenBytes - writtenBytes < bytes / 2
+  }
+
+  /**
+   * Free space proves nothing while it falls fast: the last block could go in the middle of LevelDB's next write, which
+   * cannot be repeated from the reserve. Most programs stop at their first error, and then the reserve is safe to use.
+   * The wait has a limit, since a program that has not filled the disk by then is slower than it seemed.
+   */
+  async #outwaitFilling(clock: Pick<Clock, 'after'>): Promise<void> {
+    for (let left = FILLING_PERIODS; left >= 0; left--) {
+      await this.measure()
+      const takenBytes = this.#takenBytes
+      this.#takenBytes = 0
+      if (takenBytes * FILLING_PERIODS <= this.#freeBytes) return
+      await sleep(clock, CONTEST_MS)
+    }
   }
 
   /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */
@@ -205,6 +228,7 @@ export class Disk implements DiskSizes {
   async #measure(): Promise<void> {
     const { directories } = this.#parts
     const writtenBytes = this.#writtenBytes
+    const expectedBytes = this.availableBytes
     const found = await directories.disk(this.#reservePath).catch(() => undefined)
     // Some network and FUSE file systems report no size. Their writes go on until one fails.
     const isKnown = found !== undefined && found.totalBytes > 0
@@ -212,6 +236,8 @@ export class Disk implements DiskSizes {
     this.#freeBytes = isKnown ? (this.#isAtQuota ? 0 : found.freeBytes) : Infinity
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
+    const missingBytes = expectedBytes - this.#freeBytes - this.#reserveBytes
+    if (Number.isFinite(missingBytes)) this.#takenBytes = Math.max(0, this.#takenBytes + missingBytes)
     this.#resize()
     this.#isTight = this.#comingHeadroomBytes() < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
   }
