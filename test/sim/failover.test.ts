@@ -2,10 +2,11 @@
 //
 // Runs: long, computing
 import assert from 'node:assert/strict'
+import { LeaderTransfer } from '#src/member/cluster/leader-transfer.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { STEADY_LEADER } from '../support/cluster.js'
 import { CHANGE_MS } from './server/bystander.js'
-import { MAINTENANCE } from './server/client.js'
+import { CLUSTER, MAINTENANCE } from './server/client.js'
 import { bothWays, markLinks, starve } from './server/faults.js'
 import type { Machine } from './server/machine.js'
 import { BASE_FLAGS } from './server/scenario.js'
@@ -34,6 +35,30 @@ async function moveLeader(stage: Stage, to: Machine): Promise<void> {
   const request = messageOf(etcdserverpb.MoveLeaderRequest, { targetId: to.process!.server.memberId! })
   await stage.client.call(stage.world.leader!, MAINTENANCE.moveLeader, request)
   assert.equal(stage.world.leader, to)
+}
+
+/** Removes the leader of three or five, through itself or a follower. No call may pause for longer than a transfer. */
+const removingLeader = (count: number, through: 'leader' | 'follower', ...flags: string[]) =>
+  play(
+    async (stage) => {
+      const [leader, a, b] = await cluster(stage, count)
+      const bystander = await stage.bystander(b, 20)
+      const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: leader.process!.server.memberId! })
+      await stage.call(through === 'leader' ? leader : a, CLUSTER.memberRemove, request)
+      await stage.world.timeline.sleep(3000)
+      assert.ifError(await bystander.stop())
+      const slowestMs = Math.max(...bystander.calls.map(({ startMs, endMs }) => endMs - startMs))
+      assert(slowestMs < 200, `a call took ${slowestMs} ms`)
+    },
+    { flags: [...BASE_FLAGS, ...flags] },
+  )
+
+/** Runs `scene` with members that remove a leader as those of etcd do. */
+async function withoutTransfer<T>(scene: () => Promise<T>): Promise<T> {
+  const { prototype } = LeaderTransfer
+  const original = Object.getOwnPropertyDescriptor(prototype, 'beforeRemoval')!
+  prototype.beforeRemoval = () => Promise.resolve()
+  return scene().finally(() => Object.defineProperty(prototype, 'beforeRemoval', original))
 }
 
 /** Ends each of the other two as leader, so that `last` is once the next by its ID. It must never take over. */
@@ -192,6 +217,11 @@ const results = {
     assert(!world.counts.has(BY_LINKS))
     assert.equal(world.leader, leader)
   }),
+  'the leader removes itself without a pause': await removingLeader(3, 'leader', '--quorate-fast-failover=false'),
+  'a follower removes it without a pause': await removingLeader(5, 'follower', '--quorate-fast-failover=false'),
+  'a leader that is removed without a transfer is replaced at once': await withoutTransfer(() =>
+    removingLeader(3, 'follower'),
+  ),
   'one member without fast failover turns it off for all, until it is upgraded': await play(async (stage) => {
     const { world } = stage
     const [leader, a, old] = await cluster(stage, 3)

@@ -326,12 +326,13 @@ export class Cluster implements MemberClusterApi {
 
   /** A committed configuration change was accepted or rejected. The membership already includes it. */
   onDecided(change: raftpb.ConfChange, decision: ConfigDecision): void {
-    const { self, membership, clusterFacts } = this.#parts
+    const { self, membership, clusterFacts, driver } = this.#parts
     this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
     clusterFacts.noteRemoval(decision.member, causeOf(change))
-    if (decision.member !== self) return
+    // A member of etcd or of an earlier release removes a leader without a transfer. Then no heartbeat will come again.
+    if (decision.member !== self) return driver.reportGone(decision.member)
     this.#removal.onApplied()
     this.#transfer.onRemoved()
   }

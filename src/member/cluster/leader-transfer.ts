@@ -70,14 +70,16 @@ export class LeaderTransfer {
   }
 
   /**
-   * Lets the other of two voters lead before the leader is removed. A removed leader stops, and if its last message is
-   * lost, the other one never learns of the commit and waits for its vote for ever. Differs: etcd takes that risk.
+   * Lets another voter lead before the leader is removed. Afterwards it is too late: the others drop the messages of a
+   * removed member, and would wait for their election timeout. If only one other voter remains and misses the last
+   * message, it would even wait for the removed member's vote for ever. Differs: etcd removes the leader as it is.
    */
   async beforeRemoval(id: MemberId): Promise<void> {
-    const { leadership, electionMs } = this.#host
-    const [other, ...more] = this.#voters().filter((voter) => voter !== id)
-    if (leadership.leader !== id || other === undefined || more.length > 0) return
-    await this.#handTo(other, () => leadership.leader === other, electionMs)
+    const { leadership, electionMs, self } = this.#host
+    if (leadership.leader !== id) return
+    const own = this.#voters().includes(self) ? [self] : []
+    const [target] = this.#byRank([...own, ...this.#connected()]).filter((voter) => voter !== id)
+    if (target !== undefined) await this.#handTo(target, () => ![id, NO_MEMBER].includes(leadership.leader), electionMs)
   }
 
   /** A removed member accepts no proposals. If it leads, another member must take over. */
@@ -93,9 +95,14 @@ export class LeaderTransfer {
 
   /** Returns the other connected voters, the best rank first, and among those the longest connection. */
   #connected(): readonly MemberId[] {
-    const { links, self, placement } = this.#host
+    const { links, self } = this.#host
     const others = this.#voters().filter((id) => id !== self)
-    return byConnection(links, others).toSorted((a, b) => compareRanks(placement.rankOf(a), placement.rankOf(b)))
+    return this.#byRank(byConnection(links, others))
+  }
+
+  #byRank(ids: readonly MemberId[]): readonly MemberId[] {
+    const { placement } = this.#host
+    return ids.toSorted((a, b) => compareRanks(placement.rankOf(a), placement.rankOf(b)))
   }
 
   /** Starts a transfer and tells whether `isOver` became true within `limitMs`. */
