@@ -5,12 +5,10 @@ import { HTTP2_LIMITS } from './limits.js'
 export const StreamEnd = {
   /** The stream is not remembered. */
   unknown: 0,
-  /** Both sides ended the stream. */
-  ended: 1,
-  /** The peer reset it. */
-  resetByPeer: 2,
+  /** The peer ended its side or reset the stream, so it has no reason to send more. */
+  byPeer: 1,
   /** We reset it: frames that the peer sent before it knew are ignored. */
-  resetByUs: 3,
+  resetByUs: 2,
 } as const
 export type StreamEnd = (typeof StreamEnd)[keyof typeof StreamEnd]
 

@@ -50,6 +50,12 @@ const IDLE_FLOODS: readonly [name: string, frame: Buffer, first?: Buffer][] = [
   ['empty DATA', frame(0, 0, 1), frame(1, 4, 1, POST)],
   ['DATA of padding alone', frame(0, 8, 1, hex('00')), frame(1, 4, 1, POST)],
   ['DATA on a closed stream', frame(0, 0, 1, hex('01')), frame(1, 5, 1, GET)],
+  ['END_STREAM on a closed stream', frame(0, 1, 1), frame(1, 5, 1, GET)],
+  ['END_STREAM on a stream that is not remembered', frame(0, 1, 1), frame(1, 5, 3, GET)],
+  ['DATA on an idle stream', frame(0, 0, 1, hex('01'))],
+  ['RST_STREAM on an idle stream', frame(3, 0, 1, uint32(8))],
+  ['PUSH_PROMISE', frame(5, 4, 1, uint32(2))],
+  ['GOAWAY', frame(7, 0, 0, uint32(0, 0))],
 ]
 
 t.test('floods of useless frames end with ENHANCE_YOUR_CALM', async (t) => {
@@ -115,6 +121,39 @@ t.test('cancellations are no flood after a response, or after a wait', async (t)
     t.notOk(client.texts.includes(CALM))
     client.close()
   }
+})
+
+t.test('the late frames of a batch of successful calls are no flood', async (t) => {
+  const server = await serveBare(stillClock())
+  t.teardown(() => server.close())
+  const client = new RawClient(server.port)
+  const ids = Array.from({ length: HTTP2_LIMITS.resetBurst + 1000 }, (_, i) => 2 * i + 1)
+  client.start(frame(8, 0, 0, uint32(2 ** 30)))
+  // As in a unary call, the response does not wait for the end of the request.
+  const ask = Buffer.concat([hex('83 86'), literal(':path', '/silent')])
+  for (let i = 0; i < ids.length; i += 100) {
+    client.send(...ids.slice(i, i + 100).map((id) => frame(1, 4, id, ask)))
+    await until(() => server.streams.length === 100)
+    for (const stream of server.streams.splice(0)) stream.respond([], true)
+  }
+  client.send(Buffer.concat(ids.flatMap((id) => [frame(8, 0, id, uint32(1)), frame(0, 1, id)])))
+  await client.settled()
+  t.equal(client.texts.at(-1), 'PING ack')
+  t.equal(client.texts.filter((text) => /^RST \d+ [^0]/.test(text)).length, 0)
+  client.close()
+})
+
+t.test('the rest of requests that the server has reset is no flood', async (t) => {
+  await attack(t, async (server, client) => {
+    client.send(frame(1, 4, 1, POST))
+    await client.settled()
+    server.streams.at(-1)!.reset(Http2Error.cancel)
+    const later = Array.from({ length: HTTP2_LIMITS.closedStreams }, (_, i) => frame(1, 5, 2 * i + 3, GET))
+    const rest = Buffer.concat(new Array<Buffer>(HTTP2_LIMITS.resetBurst + 1000).fill(frame(0, 0, 1, hex('01'))))
+    client.send(rest, ...later, rest)
+    await client.settled()
+    t.equal(client.texts.at(-1), 'PING ack')
+  })
 })
 
 t.test('ends a connection that provokes resets by the server', async (t) => {

@@ -1,6 +1,7 @@
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
+import { HTTP2_PREFACE } from '../sniff.js'
 import { Http2Error } from './protocol.js'
 import { HTTP2_LIMITS } from './limits.js'
 import {
@@ -67,12 +68,10 @@ async function withServer(
 /** Frames sent after preface and SETTINGS, and the error code of the GOAWAY that must follow. */
 const CONNECTION_ERRORS: readonly [rule: string, code: number, ...frames: Buffer[]][] = [
   ['DATA on stream 0', E.protocolError, frame(DATA, 0, 0, Buffer.from('x'))],
-  ['DATA on an idle stream', E.protocolError, frame(DATA, 0, 1, Buffer.from('x'))],
   ['DATA with more padding than bytes', E.protocolError, post(1), frame(DATA, PADDED, 1, hex('05 01 02'))],
   ['DATA with padding and no length of it', E.protocolError, post(1), frame(DATA, PADDED, 1)],
   ['HEADERS on stream 0', E.protocolError, frame(HEADERS, WHOLE | END, 0, GET)],
   ['HEADERS on an even stream', E.protocolError, frame(HEADERS, WHOLE | END, 2, GET)],
-  ['HEADERS with more padding than bytes', E.protocolError, frame(HEADERS, WHOLE | PADDED, 1, hex('09 82 86 84'))],
   ['HEADERS too short for its priority', E.frameSizeError, frame(HEADERS, WHOLE | PRIO, 1, hex('00 00 00'))],
   ['HEADERS on a lower stream than before', E.protocolError, get(5), get(3)],
   ['HEADERS on a stream that both sides ended', E.streamClosed, get(1), get(1)],
@@ -92,24 +91,17 @@ const CONNECTION_ERRORS: readonly [rule: string, code: number, ...frames: Buffer
   ['CONTINUATION without HEADERS', E.protocolError, frame(CONTINUATION, WHOLE, 1, GET)],
   ['PRIORITY on stream 0', E.protocolError, frame(PRIORITY, 0, 0, Buffer.alloc(5))],
   ['RST_STREAM on stream 0', E.protocolError, frame(RST, 0, 0, uint32(8))],
-  ['RST_STREAM on an idle stream', E.protocolError, frame(RST, 0, 1, uint32(8))],
   ['RST_STREAM of wrong size', E.frameSizeError, post(1), frame(RST, 0, 1, hex('00'))],
   ['SETTINGS on a stream', E.protocolError, frame(SETTINGS_TYPE, 0, 1)],
   ['SETTINGS of wrong size', E.frameSizeError, frame(SETTINGS_TYPE, 0, 0, hex('00'))],
   ['an acknowledgement with settings', E.frameSizeError, frame(SETTINGS_TYPE, 1, 0, setting(4, 1))],
-  ['ENABLE_PUSH of 2', E.protocolError, frame(SETTINGS_TYPE, 0, 0, setting(2, 2))],
   ['INITIAL_WINDOW_SIZE of 2^31', E.flowControlError, frame(SETTINGS_TYPE, 0, 0, setting(4, 2 ** 31))],
-  ['MAX_FRAME_SIZE below the minimum', E.protocolError, frame(SETTINGS_TYPE, 0, 0, setting(5, 16_383))],
-  ['MAX_FRAME_SIZE above the maximum', E.protocolError, frame(SETTINGS_TYPE, 0, 0, setting(5, 2 ** 24))],
-  ['PUSH_PROMISE', E.protocolError, frame(PUSH, WHOLE, 1, GET)],
   ['PING on a stream', E.protocolError, frame(PING, 0, 1, Buffer.alloc(8))],
   ['PING of wrong size', E.frameSizeError, frame(PING, 0, 0, Buffer.alloc(7))],
   ['GOAWAY on a stream', E.protocolError, frame(GOAWAY, 0, 1, Buffer.alloc(8))],
   ['GOAWAY of wrong size', E.frameSizeError, frame(GOAWAY, 0, 0, Buffer.alloc(7))],
   ['WINDOW_UPDATE of 0 for the connection', E.protocolError, frame(WINDOW, 0, 0, uint32(0))],
   ['WINDOW_UPDATE of wrong size', E.frameSizeError, frame(WINDOW, 0, 0, hex('00 00 01'))],
-  ['WINDOW_UPDATE on an idle stream', E.protocolError, frame(WINDOW, 0, 1, uint32(1))],
-  ['a connection window above 2^31-1', E.flowControlError, frame(WINDOW, 0, 0, uint32(2 ** 31 - 1))],
   ['a frame larger than we take', E.frameSizeError, post(1), hex('004001 00 00 00000001')],
 ]
 
@@ -187,14 +179,15 @@ const STREAM_ERRORS: readonly [rule: string, code: number, ...frames: Buffer[]][
     E.protocolError,
     request(hex('86 84'), literal(':method', 'CONNECT'), literal(':authority', 'a')),
   ],
+  ['HEADERS with more padding than bytes', E.protocolError, frame(HEADERS, WHOLE | PADDED, 1, hex('09 82 86 84'))],
   [
-    'a stream that depends on itself',
+    'trailers with more padding than bytes',
     E.protocolError,
-    frame(HEADERS, WHOLE | END | PRIO, 1, Buffer.concat([hex('00000001 00'), GET])),
+    post(1),
+    frame(HEADERS, WHOLE | END | PADDED, 1, hex('09')),
   ],
   ['PRIORITY of wrong size', E.frameSizeError, post(1), frame(PRIORITY, 0, 1, hex('00'))],
   ['WINDOW_UPDATE of 0', E.protocolError, post(1), frame(WINDOW, 0, 1, uint32(0))],
-  ['a stream window above 2^31-1', E.flowControlError, post(1), frame(WINDOW, 0, 1, uint32(2 ** 31 - 1))],
 ]
 
 t.test('stream errors end one stream, while the others continue', async (t) => {
@@ -261,6 +254,42 @@ t.test('accepts unusual but valid frames', async (t) => {
       await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
       t.same(client.texts, [...reply(1)], rule)
     }
+  })
+})
+
+/** Violations of RFC 9113 that grpc-go's server ignores. They are sent while stream 1 is open. */
+const IGNORED: readonly [rule: string, ...frames: Buffer[]][] = [
+  ['RST_STREAM of a call that was never sent', frame(RST, 0, 5, uint32(8))],
+  ['DATA on an idle stream', frame(DATA, 0, 5, hex('01'))],
+  ['WINDOW_UPDATE on an idle stream', frame(WINDOW, 0, 5, uint32(1))],
+  ['PUSH_PROMISE', frame(PUSH, WHOLE, 1, Buffer.concat([uint32(2), GET]))],
+  ['PRIORITY that makes a stream depend on itself', frame(PRIORITY, 0, 1, hex('00000001 00'))],
+  ['ENABLE_PUSH of 2', frame(SETTINGS_TYPE, 0, 0, setting(2, 2))],
+  ['MAX_FRAME_SIZE below the minimum', frame(SETTINGS_TYPE, 0, 0, setting(5, 0))],
+  ['MAX_FRAME_SIZE above the maximum', frame(SETTINGS_TYPE, 0, 0, setting(5, 2 ** 24))],
+  ['a connection window above 2^31-1', frame(WINDOW, 0, 0, uint32(2 ** 31 - 1))],
+  ['a stream window above 2^31-1', frame(WINDOW, 0, 1, uint32(2 ** 31 - 1))],
+  [
+    'SETTINGS that raise a window above 2^31-1',
+    frame(WINDOW, 0, 1, uint32(2 ** 30)),
+    frame(SETTINGS_TYPE, 0, 0, setting(4, 2 ** 31 - 1)),
+  ],
+]
+
+t.test('open and later streams are served after a violation that grpc-go ignores', async (t) => {
+  await withServer(t, async (_server, connect) => {
+    const replies = async (...bytes: Buffer[]): Promise<string[]> => {
+      const client = connect()
+      client.send(...bytes, frame(DATA, END, 1), get(3))
+      await client.until(({ texts, isClosed }) => isClosed || texts.includes('DATA 3 0 end'))
+      return client.texts
+    }
+    const both = [...reply(1), ...reply(3)]
+    for (const [rule, ...frames] of IGNORED)
+      t.same(await replies(HTTP2_PREFACE, SETTINGS, post(1), ...frames), both, rule)
+    const dependsOnItself = frame(HEADERS, WHOLE | PRIO, 1, Buffer.concat([hex('00000001 00'), POST]))
+    t.same(await replies(HTTP2_PREFACE, SETTINGS, dependsOnItself), both, 'HEADERS that depend on their own stream')
+    t.same(await replies(HTTP2_PREFACE, frame(SETTINGS_TYPE, 1, 0), post(1)), both, 'an acknowledgement comes first')
   })
 })
 
@@ -371,7 +400,7 @@ t.test('returns credit at once when a held window is released', async (t) => {
   })
 })
 
-t.test('handles late frames on closed streams', async (t) => {
+t.test('ignores late frames on closed streams', async (t) => {
   await withServer(t, async (server, connect) => {
     const client = connect()
     client.start(get(1), post(3), frame(RST, 0, 3, uint32(8)), post(5))
@@ -379,7 +408,7 @@ t.test('handles late frames on closed streams', async (t) => {
     client.send(frame(DATA, 0, 1, hex('01')), frame(DATA, 0, 3, hex('01')))
     client.send(frame(WINDOW, 0, 1, uint32(1)), frame(RST, 0, 1, uint32(8)), frame(PRIORITY, 0, 1, hex('00000000 01')))
     await client.settled()
-    t.same(client.texts.slice(3), [`RST 1 ${E.streamClosed}`, `RST 3 ${E.streamClosed}`, 'PING ack'])
+    t.same(client.texts.slice(3), ['PING ack'])
     server.streams[2]!.reset(E.cancel)
     client.send(
       frame(DATA, 0, 5, hex('01')),
@@ -388,26 +417,10 @@ t.test('handles late frames on closed streams', async (t) => {
     )
     await client.settled()
     t.same(
-      client.texts.slice(6),
+      client.texts.slice(4),
       [`RST 5 ${E.cancel}`, 'PING ack'],
       'after a reset of ours all that is on its way is fine',
     )
-  })
-})
-
-t.test('each late frame gets one reset, even if it arrives in pieces', async (t) => {
-  await withServer(t, async (_server, connect) => {
-    const client = connect()
-    client.start(get(1))
-    await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
-    const late = frame(DATA, 0, 1, Buffer.alloc(16_384))
-    const reset = `RST 1 ${E.streamClosed}`
-    // The first reset shows that the server has read the beginning of the second frame.
-    client.send(Buffer.concat([frame(DATA, 0, 1, Buffer.of(1)), late.subarray(0, 1000)]))
-    await client.until(({ texts }) => texts.includes(reset))
-    client.send(late.subarray(1000))
-    await client.settled()
-    t.same(client.texts.slice(3), [reset, reset, 'PING ack'])
   })
 })
 
@@ -479,12 +492,18 @@ t.test("an idle connection closes without the client's help", async (t) => {
   })
 })
 
-t.test('a leaving client gets its responses, then the connection ends', async (t) => {
-  await withServer(t, async (_server, connect) => {
+t.test('a client that has sent GOAWAY keeps its connection until it closes it', async (t) => {
+  await withServer(t, async (server, connect) => {
     const client = connect()
     client.start(post(1), frame(GOAWAY, 0, 0, uint32(0, 0)), frame(DATA, END, 1, hex('01')))
-    await client.untilClosed()
-    t.same(client.texts, [...reply(1)])
+    await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
+    // On a slow link the response would still be on its way, and the client would go on returning credit.
+    clock.tick(10 * HTTP2_LIMITS.lingerMs)
+    client.send(frame(WINDOW, 0, 0, uint32(44)), get(3))
+    await client.settled()
+    t.same(client.texts, [...reply(1), ...reply(3), 'PING ack'])
+    client.socket.end()
+    await until(() => server.connections.size === 0)
   })
 })
 

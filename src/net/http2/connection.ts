@@ -256,7 +256,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   }
 
   onStreamEnded(stream: Http2Stream): void {
-    if (stream.isEndedByPeer) this.closeStream(stream, StreamEnd.ended)
+    if (stream.isEndedByPeer) this.closeStream(stream, StreamEnd.byPeer)
     else {
       this.#unended.push(stream)
       this.onQueued()
@@ -303,13 +303,6 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#awaitedPong = PingMark.none
     this.#onPong = undefined
     onPong?.()
-  }
-
-  onPeerLeaving(): void {
-    // The client opens no more streams; the connection ends with the last one.
-    this.#isLeaving = true
-    this.#receiver.streamIdLimit = Math.min(this.#receiver.streamIdLimit, this.#receiver.lastStreamId)
-    this.onQueued()
   }
 
   onFailure(code: Http2Error, text: string): void {

@@ -52,3 +52,18 @@ t.test('useful frames reset the count of an idle connection', async (t) => {
   guard.onUse()
   t.equal(allowed(guard, 0, take), idleFrames)
 })
+
+t.test('each useful frame pays for an idle one, up to a limit', async (t) => {
+  const { earnedIdleFrames } = HTTP2_LIMITS
+  for (const [uses, expected] of [
+    [500, idleFrames + 500],
+    [2 * earnedIdleFrames, earnedIdleFrames],
+  ] as const) {
+    const guard = new FloodGuard(0)
+    for (let i = 0; i < uses; i++) guard.onUse()
+    guard.onArrival(1000)
+    let count = 0
+    while (guard.onIdleFrame()) count++
+    t.equal(count, expected)
+  }
+})

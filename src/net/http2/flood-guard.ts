@@ -3,6 +3,9 @@
 //
 // A flood of resets starts work without waiting for any of it. So two kinds of cancellations are free: one for each
 // response, which ends every `KeepAliveOnce` of Go's client, and those of calls that have waited, as at a deadline.
+//
+// Idle frames also belong to calls that succeed: window updates, and the END_STREAM that grpc-js sends after the
+// response. Those of a whole batch of calls can arrive in a row, so each useful frame pays for one idle frame.
 
 import { HTTP2_LIMITS } from './limits.js'
 
@@ -22,13 +25,15 @@ export class FloodGuard {
     const seconds = (nowMs - this.#refilledMs) / 1000
     const { idleFrames, idleFramesPerSecond, resetBurst, resetsPerSecond } = HTTP2_LIMITS
     this.#refilledMs = nowMs
-    this.#idleTokens = Math.min(this.#idleTokens + seconds * idleFramesPerSecond, idleFrames)
+    if (this.#idleTokens < idleFrames) {
+      this.#idleTokens = Math.min(this.#idleTokens + seconds * idleFramesPerSecond, idleFrames)
+    }
     this.#resetTokens = Math.min(this.#resetTokens + seconds * resetsPerSecond, resetBurst)
   }
 
   /** Called when a request, a part of one, or a response is transferred: the connection is useful. */
   onUse(): void {
-    this.#idleTokens = HTTP2_LIMITS.idleFrames
+    this.#idleTokens = Math.min(Math.max(this.#idleTokens + 1, HTTP2_LIMITS.idleFrames), HTTP2_LIMITS.earnedIdleFrames)
   }
 
   /** Counts a useless frame. False when there were too many lately. */

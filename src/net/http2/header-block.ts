@@ -1,7 +1,7 @@
 // A header block split over several frames.
 
 import { HTTP2_LIMITS } from './limits.js'
-import { Http2Error, Flag, readUint31 } from './protocol.js'
+import { Http2Error, Flag } from './protocol.js'
 
 export class HeaderBlock {
   readonly id: number
@@ -31,19 +31,16 @@ export class HeaderBlock {
 }
 
 /**
- * Internal flag beside those of the protocol: the stream depends on itself. The block still has to be decoded before
- * the stream is refused.
+ * Strips padding and priority from a HEADERS frame `bytes[start, end)`. A number is the code of an error:
+ * PROTOCOL_ERROR for more padding than bytes, and FRAME_SIZE_ERROR for a frame that lacks its fixed fields.
  */
-export const SELF_DEPENDENT = 0x100
-
-/** Strips padding and priority from a HEADERS frame `bytes[start, end)`; a number is the code of a connection error. */
 export function headerFragment(
   flags: number,
-  id: number,
+  _id: number,
   bytes: Buffer,
   start: number,
   end: number,
-): { readonly flags: number; readonly start: number; readonly end: number } | Http2Error {
+): { readonly start: number; readonly end: number } | Http2Error {
   let paddingBytes = 0
   if ((flags & Flag.padded) !== 0) {
     if (start === end) return Http2Error.frameSizeError
@@ -52,11 +49,10 @@ export function headerFragment(
   }
   if ((flags & Flag.priority) !== 0) {
     if (end - start < PRIORITY_BYTES) return Http2Error.frameSizeError
-    if (readUint31(bytes, start) === id) flags |= SELF_DEPENDENT
     start += PRIORITY_BYTES
   }
   if (start + paddingBytes > end) return Http2Error.protocolError
-  return { flags, start, end: end - paddingBytes }
+  return { start, end: end - paddingBytes }
 }
 
 /** Size of dependency (4 bytes) and weight. */

@@ -6,7 +6,7 @@ export const HTTP2_LIMITS = {
    * RST_STREAM, FLOW_CONTROL_ERROR.
    */
   streamWindowBytes: 1024 * 1024,
-  /** The same for a whole connection; the most that etcd's grows to. Beyond: GOAWAY, FLOW_CONTROL_ERROR. */
+  /** The same for a whole connection; the most that etcd's grows to. Its credit returns as the bytes are read. */
   connectionWindowBytes: 16 * 1024 * 1024,
   /** Largest frame accepted. Beyond: GOAWAY, FRAME_SIZE_ERROR. */
   frameBytes: 16_384,
@@ -25,11 +25,13 @@ export const HTTP2_LIMITS = {
   openStreams: 250_000,
   /**
    * Burst of useless frames between two useful ones (SETTINGS, PING, PRIORITY, unknown frames, empty DATA,
-   * WINDOW_UPDATE while nothing is sent) ...
+   * WINDOW_UPDATE, and frames of streams that were never opened) ...
    */
   idleFrames: 10_000,
   /** ... and the rate of further ones per second. Beyond: GOAWAY, ENHANCE_YOUR_CALM. */
   idleFramesPerSecond: 100,
+  /** Each useful frame adds one to that burst, up to this size: four for each stream that can be open. */
+  earnedIdleFrames: 1_000_000,
   /** Age up to which the cancellation of an unanswered stream is rapid. */
   rapidResetMs: 100,
   /** Burst of streams that a client may cancel rapidly, or make the server reset ... */
@@ -93,8 +95,9 @@ export const HTTP2_LIMITS = {
   queuedShortBytes: 256 * 1024,
   /**
    * Time after which a connection is closed that has sent its preface but no SETTINGS, or an unfinished header block.
+   * grpc-go waits as long for SETTINGS.
    */
-  settingsTimeoutMs: 30_000,
+  settingsTimeoutMs: 120_000,
   /**
    * Time between the first GOAWAY and the one that fixes the last stream, so that the client sees the first one (RFC
    * 9113, 6.8).

@@ -1,7 +1,8 @@
 // The receiving half of a connection: handles each frame according to the state of the connection and its streams.
 //
 // There are two kinds of errors: a stream error ends one stream (RST_STREAM), a connection error everything (GOAWAY,
-// then the socket).
+// then the socket). Clients were written against etcd, so a violation of RFC 9113 that grpc-go's server ignores is no
+// error here. It only counts as an idle frame. docs/internals/transport.md lists every case.
 
 import type { Clock } from '../../env/index.js'
 import { CompressionError, type HeaderField, HpackDecoder } from '../hpack/index.js'
@@ -10,7 +11,7 @@ import { ClosedStreams, StreamEnd } from './closed-streams.js'
 import type { ControlFrames } from './control-frames.js'
 import { FloodGuard } from './flood-guard.js'
 import { EARLY_PIECE, FrameReader, type FrameSink } from './frame-reader.js'
-import { HeaderBlock, SELF_DEPENDENT, headerFragment } from './header-block.js'
+import { HeaderBlock, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error, Flag, FrameType, STREAM_ID_MAX, readUint31, readUint32 } from './protocol.js'
 import { Http2Request, areTrailersValid } from './request.js'
@@ -32,11 +33,12 @@ export interface ReceiverHost {
   /** Called after a PING was acknowledged. A returned text ends the connection. */
   onPing(): string | undefined
   onPong(mark: number): void
-  /** Called for a GOAWAY of the client. */
-  onPeerLeaving(): void
   /** Tells every stream, writes GOAWAY and stops reading. */
   onFailure(code: Http2Error, text: string): void
 }
+
+/** Internal flag beside those of the protocol: the padding of a HEADERS frame is longer than the frame. */
+const BAD_PADDING = 0x100
 
 export class Receiver implements FrameSink {
   readonly #host: ReceiverHost
@@ -51,7 +53,6 @@ export class Receiver implements FrameSink {
   #hasSettings = false
   /** A header block that waits for a CONTINUATION frame. */
   #block: HeaderBlock | undefined
-  #window: number = HTTP2_LIMITS.connectionWindowBytes
   #owedBytes = 0
   #isStopped = false
   /** The highest stream id used by the client. */
@@ -105,7 +106,7 @@ export class Receiver implements FrameSink {
   onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
     if (this.#block !== undefined && type !== FrameType.continuation) {
       this.#fail(Http2Error.protocolError, 'CONTINUATION expected')
-    } else if (!this.#hasSettings && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
+    } else if (!this.#hasSettings && type !== FrameType.settings) {
       this.#fail(Http2Error.protocolError, 'SETTINGS expected')
     } else {
       switch (type) {
@@ -131,16 +132,13 @@ export class Receiver implements FrameSink {
           this.#onPing(flags, id, bytes, start, end)
           break
         case FrameType.priority:
-          this.#onPriority(id, bytes, start, end)
+          this.#onPriority(id, end - start)
           break
         case FrameType.goAway:
           this.#onGoAway(id, end - start)
           break
-        case FrameType.pushPromise:
-          this.#fail(Http2Error.protocolError, 'PUSH_PROMISE from a client')
-          break
         default:
-          this.#countIdleFrame() // unknown types are ignored (RFC 9113, 4.1)
+          this.#countIdleFrame() // PUSH_PROMISE and unknown types are ignored
       }
     }
     return !this.#isStopped
@@ -154,13 +152,8 @@ export class Receiver implements FrameSink {
 
   #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     const sizeBytes = end - start
-    if (id === 0 || id > this.lastStreamId) {
-      this.#fail(Http2Error.protocolError, 'DATA on an idle stream')
-      return
-    }
-    this.#window -= sizeBytes
-    if (this.#window < 0) {
-      this.#fail(Http2Error.flowControlError, 'connection window exceeded')
+    if (id === 0) {
+      this.#fail(Http2Error.protocolError, 'DATA without a stream')
       return
     }
     if ((flags & Flag.padded) !== 0) {
@@ -176,15 +169,17 @@ export class Receiver implements FrameSink {
     this.#owedBytes += sizeBytes
     if (this.#owedBytes >= HTTP2_LIMITS.connectionWindowBytes / 16) {
       this.#host.control.windowUpdate(0, this.#owedBytes)
-      this.#window += this.#owedBytes
       this.#owedBytes = 0
+    }
+    const stream = this.#host.streams.get(id)
+    if (stream === undefined) {
+      this.#onLateData(id, flags, start === end)
+      return
     }
     const ended = (flags & Flag.endStream) !== 0
     if (start < end) this.#guard.onUse()
     else if (!ended && !this.#countIdleFrame()) return
-    const stream = this.#host.streams.get(id)
-    if (stream === undefined) this.#onLateData(id, flags)
-    else if (stream.isEndedByPeer) this.#streamError(stream, Http2Error.streamClosed)
+    if (stream.isEndedByPeer) this.#streamError(stream, Http2Error.streamClosed)
     else this.#onBody(stream, sizeBytes, bytes, start, end, ended)
   }
 
@@ -213,16 +208,17 @@ export class Receiver implements FrameSink {
   #onEndedByPeer(stream: Http2Stream): void {
     stream.isEndedByPeer = true
     if (!stream.isEnded) stream.reader?.onEnd()
-    else if (!stream.isClosed) this.#host.closeStream(stream, StreamEnd.ended)
+    else if (!stream.isClosed) this.#host.closeStream(stream, StreamEnd.byPeer)
   }
 
-  /** Handles DATA on a stream that has ended. A frame that arrives in pieces gets one reset, and counts once. */
-  #onLateData(id: number, flags: number): void {
+  /**
+   * Drops DATA on a stream that is not open. The rest of a request that we have cut short is no flood, however long it
+   * is. A frame that arrives in pieces counts once.
+   */
+  #onLateData(id: number, flags: number, isEmpty: boolean): void {
     if (flags === EARLY_PIECE) return
-    const end = this.#closedStreams.endOf(id)
-    if (end === StreamEnd.resetByUs || id > this.streamIdLimit) return
-    this.#host.control.rstStream(id, Http2Error.streamClosed)
-    this.#countReset(end === StreamEnd.unknown ? 1 : HTTP2_LIMITS.errorResetCost)
+    if (isEmpty || id > this.lastStreamId || this.#closedStreams.endOf(id) === StreamEnd.byPeer) this.#countIdleFrame()
+    else this.#guard.onUse()
   }
 
   // ---- HEADERS and CONTINUATION
@@ -234,13 +230,13 @@ export class Receiver implements FrameSink {
     }
     if ((flags & (Flag.padded | Flag.priority)) !== 0) {
       const fragment = headerFragment(flags, id, bytes, start, end)
-      if (typeof fragment === 'number') {
+      if (fragment === Http2Error.protocolError) {
+        flags |= BAD_PADDING
+        start = end
+      } else if (typeof fragment === 'number') {
         this.#fail(fragment, 'HEADERS too short')
         return
-      }
-      flags = fragment.flags
-      start = fragment.start
-      end = fragment.end
+      } else ({ start, end } = fragment)
     }
     if ((flags & Flag.endHeaders) !== 0) this.#onBlock(id, flags, bytes, start, end)
     else {
@@ -270,12 +266,13 @@ export class Receiver implements FrameSink {
   /** Handles a complete header block: opens a stream, or ends one with trailers. */
   #onBlock(id: number, flags: number, bytes: Buffer, start: number, end: number): void {
     const ended = (flags & Flag.endStream) !== 0
+    const isMalformed = (flags & BAD_PADDING) !== 0
     if (id > this.lastStreamId) {
       const request =
         this.#requests.get(this.#decoder.generation, bytes, start, end) ?? this.#request(bytes, start, end)
       if (request === undefined) return
       this.lastStreamId = id
-      if (id <= this.streamIdLimit) this.#open(id, ended, request, (flags & SELF_DEPENDENT) !== 0)
+      if (id <= this.streamIdLimit) this.#open(id, ended, isMalformed ? Http2Error.protocolError : request)
       return
     }
     const fields = this.#decode(bytes, start, end)
@@ -283,7 +280,7 @@ export class Receiver implements FrameSink {
     const stream = this.#host.streams.get(id)
     if (stream === undefined) this.#onLateHeaders(id)
     else if (stream.isEndedByPeer) this.#streamError(stream, Http2Error.streamClosed)
-    else if (!ended || !areTrailersValid(fields) || stream.promisedBytes > 0) {
+    else if (isMalformed || !ended || !areTrailersValid(fields) || stream.promisedBytes > 0) {
       this.#streamError(stream, Http2Error.protocolError)
     } else this.#onEndedByPeer(stream)
   }
@@ -311,10 +308,10 @@ export class Receiver implements FrameSink {
     return request
   }
 
-  #open(id: number, ended: boolean, request: Http2Request | Http2Error, dependsOnItself: boolean): void {
+  #open(id: number, ended: boolean, request: Http2Request | Http2Error): void {
     const { streams, sender } = this.#host
     if (typeof request === 'number') this.#refuse(id, request)
-    else if (dependsOnItself || (ended && request.contentLength > 0)) this.#refuse(id, Http2Error.protocolError)
+    else if (ended && request.contentLength > 0) this.#refuse(id, Http2Error.protocolError)
     else if (streams.size >= this.#streamsMax || sender.holdsTooMuch(streams)) {
       this.#refuse(id, Http2Error.refusedStream)
     } else {
@@ -346,35 +343,41 @@ export class Receiver implements FrameSink {
       return
     }
     const increment = readUint31(bytes, start)
-    if (id > this.lastStreamId || (increment === 0 && id === 0)) {
+    if (increment === 0 && id === 0) {
       this.#fail(Http2Error.protocolError, 'bad WINDOW_UPDATE')
       return
     }
     if (!this.#countIdleFrame()) return
     const { sender, streams } = this.#host
     if (id === 0) {
-      if (!sender.onConnectionCredit(increment)) this.#fail(Http2Error.flowControlError, 'connection window too large')
+      sender.onConnectionCredit(increment)
       return
     }
     const stream = streams.get(id)
     if (stream === undefined) return
     if (increment === 0) this.#streamError(stream, Http2Error.protocolError)
-    else if (!sender.onStreamCredit(stream, increment)) this.#streamError(stream, Http2Error.flowControlError)
+    else sender.onStreamCredit(stream, increment)
   }
 
   #onRstStream(id: number, sizeBytes: number): void {
-    if (id === 0 || id > this.lastStreamId) {
-      this.#fail(Http2Error.protocolError, 'RST_STREAM on an idle stream')
+    if (id === 0) {
+      this.#fail(Http2Error.protocolError, 'RST_STREAM without a stream')
       return
     }
     if (sizeBytes !== 4) {
       this.#fail(Http2Error.frameSizeError, 'RST_STREAM of wrong size')
       return
     }
+    // gRPC's C core resets a call that is canceled before its HEADERS were written. `lastStreamId` stays, since calls
+    // with lower ids may still follow.
+    if (id > this.lastStreamId) {
+      this.#countIdleFrame()
+      return
+    }
     const stream = this.#host.streams.get(id)
     if (!this.#countReset(this.#guard.cancelCost(stream?.openedMs)) || stream === undefined) return
     const { reader } = stream
-    this.#host.closeStream(stream, StreamEnd.resetByPeer)
+    this.#host.closeStream(stream, StreamEnd.byPeer)
     reader?.onReset(false)
   }
 
@@ -383,11 +386,12 @@ export class Receiver implements FrameSink {
     if (id !== 0) this.#fail(Http2Error.protocolError, 'SETTINGS on a stream')
     else if ((end - start) % 6 !== 0 || (isAck && start < end)) {
       this.#fail(Http2Error.frameSizeError, 'SETTINGS of wrong size')
-    } else if (this.#countIdleFrame() && !isAck) {
+    } else if (this.#countIdleFrame()) {
       this.#hasSettings = true
+      if (isAck) return
       const problem = applySettings(this.#host.sender, this.#host.streams, bytes, start, end)
-      if (problem === undefined) this.#host.control.settingsAck()
-      else this.#fail(problem, 'bad SETTINGS')
+      if (problem === Http2Error.flowControlError) this.#fail(problem, 'bad SETTINGS')
+      else this.#host.control.settingsAck()
     }
   }
 
@@ -403,17 +407,19 @@ export class Receiver implements FrameSink {
     }
   }
 
-  #onPriority(id: number, bytes: Buffer, start: number, end: number): void {
+  #onPriority(id: number, sizeBytes: number): void {
     if (id === 0) this.#fail(Http2Error.protocolError, 'PRIORITY without a stream')
-    else if (!this.#countIdleFrame()) return
-    else if (end - start !== 5) this.#errorById(id, Http2Error.frameSizeError)
-    else if (readUint31(bytes, start) === id) this.#errorById(id, Http2Error.protocolError)
+    else if (this.#countIdleFrame() && sizeBytes !== 5) this.#errorById(id, Http2Error.frameSizeError)
   }
 
+  /**
+   * A client that leaves closes the connection itself. Only it knows when the last response has arrived: if we closed
+   * the socket, its next frame would cause a TCP reset, which discards the bytes that are still on their way.
+   */
   #onGoAway(id: number, sizeBytes: number): void {
     if (id !== 0) this.#fail(Http2Error.protocolError, 'GOAWAY on a stream')
     else if (sizeBytes < 8) this.#fail(Http2Error.frameSizeError, 'GOAWAY of wrong size')
-    else if (this.#countIdleFrame()) this.#host.onPeerLeaving()
+    else this.#countIdleFrame()
   }
 
   // ---- errors

@@ -119,35 +119,28 @@ export class Sender implements SourceWriter {
     this.#frameBytes = Math.min(sizeBytes, OUR_FRAME_BYTES_MAX)
   }
 
-  /**
-   * Applies the peer's SETTINGS_INITIAL_WINDOW_SIZE to the windows of all open streams. False when one of them became
-   * too large.
-   */
-  onInitialWindow(windowBytes: number, streams: Iterable<Http2Stream>): boolean {
+  /** Applies the peer's SETTINGS_INITIAL_WINDOW_SIZE to the windows of all open streams. */
+  onInitialWindow(windowBytes: number, streams: Iterable<Http2Stream>): void {
     const change = windowBytes - this.#streamWindow
     this.#streamWindow = windowBytes
-    for (const stream of streams) {
-      stream.sendWindow += change
-      if (stream.sendWindow > WINDOW_BYTES_MAX) return false
-      this.#makeReady(stream)
-    }
-    return true
+    for (const stream of streams) this.onStreamCredit(stream, change)
   }
 
-  /** Applies a WINDOW_UPDATE for the connection. False when the window became too large. */
+  /** Applies a WINDOW_UPDATE for the connection. False when credit beyond the largest window was dropped. */
   onConnectionCredit(bytes: number): boolean {
-    this.#window += bytes
+    const windowBytes = this.#window + bytes
+    this.#window = Math.min(windowBytes, WINDOW_BYTES_MAX)
     this.checksWithoutCredit = 0
     if (this.#order.hasSmall || this.#order.hasLarge) this.#owner.onQueued()
-    return this.#window <= WINDOW_BYTES_MAX
+    return windowBytes <= WINDOW_BYTES_MAX
   }
 
-  /** Applies a WINDOW_UPDATE for a stream. False when the window became too large. */
+  /** The same for a stream. */
   onStreamCredit(stream: Http2Stream, bytes: number): boolean {
-    stream.sendWindow += bytes
-    if (stream.sendWindow > WINDOW_BYTES_MAX) return false
+    const windowBytes = stream.sendWindow + bytes
+    stream.sendWindow = Math.min(windowBytes, WINDOW_BYTES_MAX)
     this.#makeReady(stream)
-    return true
+    return windowBytes <= WINDOW_BYTES_MAX
   }
 
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {

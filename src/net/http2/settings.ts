@@ -46,7 +46,10 @@ function frameWith(windowBytes: number, more: readonly Pair[]): Uint8Array {
   return frame
 }
 
-/** Applies the peer's settings in order; unknown ones are ignored. A returned code is that of a connection error. */
+/**
+ * Applies the peer's settings in order; unknown ones are ignored. Returns FLOW_CONTROL_ERROR at an impossible window, and
+ * PROTOCOL_ERROR if it has skipped another invalid value, after which the connection can go on.
+ */
 export function applySettings(
   sender: Sender,
   streams: Iterable<Http2Stream>,
@@ -54,6 +57,7 @@ export function applySettings(
   start: number,
   end: number,
 ): Http2Error | undefined {
+  let problem: Http2Error | undefined
   for (let pos = start; pos < end; pos += 6) {
     const name = (bytes[pos]! << 8) | bytes[pos + 1]!
     const value = readUint32(bytes, pos + 2)
@@ -62,19 +66,18 @@ export function applySettings(
         sender.onHeaderTableSize(value)
         break
       case Setting.enablePush:
-        if (value > 1) return Http2Error.protocolError
+        if (value > 1) problem = Http2Error.protocolError
         break
       case Setting.initialWindowSize:
-        if (value > WINDOW_BYTES_MAX || !sender.onInitialWindow(value, streams)) {
-          return Http2Error.flowControlError
-        }
+        if (value > WINDOW_BYTES_MAX) return Http2Error.flowControlError
+        sender.onInitialWindow(value, streams)
         break
       case Setting.maxFrameSize:
-        if (value < FRAME_BYTES_MIN || value > FRAME_BYTES_MAX) return Http2Error.protocolError
-        sender.onMaxFrameSize(value)
+        if (value >= FRAME_BYTES_MIN && value <= FRAME_BYTES_MAX) sender.onMaxFrameSize(value)
+        else problem = Http2Error.protocolError
         break
       default:
     }
   }
-  return undefined
+  return problem
 }
