@@ -35,6 +35,8 @@ export interface Allowance {
    * count them in the same turn.
    */
   fits(addedBytes: number): boolean
+  /** Like `fits`, for bytes that only save time: no cache has to shrink for them, and nobody has claimed them. */
+  isFree?(addedBytes: number): boolean
   /** Memory of the calls that wait for this buffer. */
   readonly waitingRoom?: WaitingRoom
 }

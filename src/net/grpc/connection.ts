@@ -21,6 +21,7 @@ import { isKnownEncoding } from './framing.js'
 import type { HttpBridge } from './http-bridge.js'
 import { GRPC_LIMITS } from './limits.js'
 import { FieldMetadata } from './metadata.js'
+import type { RaisedWindows } from './raised-windows.js'
 import { StreamRpc } from './stream-call.js'
 import { UnaryRpc } from './unary-call.js'
 
@@ -29,6 +30,7 @@ export interface ConnectionSetup {
   readonly options: GrpcServerOptions
   readonly batcher: IoBatcher
   readonly server: ServerContext
+  readonly raisedWindows: RaisedWindows
   readonly http: HttpBridge | undefined
   /** Called when the connection is closed and all its calls have ended. */
   readonly onClosed: (connection: GrpcConnection) => void
@@ -149,6 +151,10 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     }
   }
 
+  onWidened(stream: Http2Stream, sizeBytes: number): void {
+    this.#setup.raisedWindows.onRequest(this.#http2.windows, sizeBytes, stream.isHeld)
+  }
+
   onPing(connection: Http2Connection): string | undefined {
     const pings = this.#pings
     if (pings === undefined) return undefined
@@ -163,6 +169,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
 
   onClosed(): void {
     this.#keepalive?.cancel()
+    this.#setup.raisedWindows.release(this.#http2.windows)
     this.#setup.onClosed(this)
   }
 

@@ -11,8 +11,13 @@ export const GRPC_LIMITS = {
   largeRequestBytes: 16 * 1024,
   /** While calls keep fewer bytes of such requests, one more is admitted like a stream. Beyond, it is refused sooner. */
   fewKeptBytes: 1024 * 1024,
-  /** First window of a stream on a server with such reservations: the most that a waiting request has sent. */
+  /** First window of a stream on a server with such reservations: the most that a waiting request has sent ... */
   firstWindowBytes: 64 * 1024,
+  /**
+   * ... unless its connection has a raised window (raised-windows.ts). Those may fill the memory for incomplete requests
+   * up to this part. Beyond: a large request takes two round trips.
+   */
+  raisedPart: 1 / 2,
   /** Part of such a server's memory for incomplete requests that large ones may take if they cannot wait. */
   unpacedPart: 3 / 4,
   /** Time after which an incomplete request loses its reservation to those that wait. */

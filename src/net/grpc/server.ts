@@ -10,6 +10,7 @@ import { Deadlines } from './deadlines.js'
 import { HttpBridge } from './http-bridge.js'
 import { LargeRequests } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
+import { RaisedWindows } from './raised-windows.js'
 
 export function createGrpcServer(options: GrpcServerOptions): GrpcServer {
   return new OwnGrpcServer(options)
@@ -19,6 +20,7 @@ class OwnGrpcServer implements GrpcServer {
   readonly #options: GrpcServerOptions
   readonly #batcher: IoBatcher
   readonly #context: ServerContext
+  readonly #raisedWindows: RaisedWindows
   readonly #http: HttpBridge | undefined
   readonly #connections = new Set<GrpcConnection>()
   #check: Timer | undefined
@@ -36,6 +38,7 @@ class OwnGrpcServer implements GrpcServer {
       ),
     )
     this.#http = options.http === undefined ? undefined : new HttpBridge(options.http)
+    const partialRequests = options.memory?.partialRequests
     this.#context = {
       clock: options.clock,
       invoker: options.invoker,
@@ -48,7 +51,10 @@ class OwnGrpcServer implements GrpcServer {
         options.memory?.largeRequests,
       ),
       partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
-      partialAllowance: options.memory?.partialRequests,
+      // The memory of raised windows is kept for these very bytes, so it must not be the reason to refuse them.
+      partialAllowance: {
+        fits: (addedBytes) => partialRequests?.fits(addedBytes - this.#raisedWindows.heldBytes) !== false,
+      },
       partialBytes: 0,
       unpacedBytes: 0,
       unpacedBytesMax:
@@ -60,6 +66,10 @@ class OwnGrpcServer implements GrpcServer {
       hasRoomToKeep: () =>
         options.memory?.hasRoomFor(this.#context.keptBytes < GRPC_LIMITS.fewKeptBytes ? 'stream' : 'request') !== false,
     }
+    this.#raisedWindows = new RaisedWindows(
+      this.#context,
+      options.largeRequestBytes === undefined ? undefined : partialRequests,
+    )
   }
 
   get connectionCount(): number {
@@ -76,7 +86,7 @@ class OwnGrpcServer implements GrpcServer {
   }
 
   get partialBytes(): number {
-    return this.#context.partialBytes
+    return this.#context.partialBytes + this.#raisedWindows.heldBytes
   }
 
   get reservedBytes(): number {
@@ -103,6 +113,7 @@ class OwnGrpcServer implements GrpcServer {
       options: this.#options,
       batcher: this.#batcher,
       server: this.#context,
+      raisedWindows: this.#raisedWindows,
       http: this.#http,
       onClosed: (closed) => this.#onClosed(closed),
     })
@@ -159,6 +170,7 @@ class OwnGrpcServer implements GrpcServer {
   #checkAll(): void {
     const nowMs = this.#options.clock.monotonicMs()
     this.#batcher.output.callWaiting()
+    this.#raisedWindows.check()
     const isShort = this.#batcher.output.isShort
     for (const connection of [...this.#connections]) connection.check(nowMs, isShort)
   }

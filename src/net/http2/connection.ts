@@ -18,6 +18,7 @@ import type { Http2Request } from './request.js'
 import { Sender, type SenderOwner } from './sender.js'
 import { settingsFrame } from './settings.js'
 import { StreamTable } from './stream-table.js'
+import { StreamWindows } from './stream-windows.js'
 import { type Body, Http2Stream, type SourceWriter, type StreamOwner } from './stream.js'
 
 export interface ConnectionOwner {
@@ -28,6 +29,8 @@ export interface ConnectionOwner {
    * (ENHANCE_YOUR_CALM).
    */
   onPing(connection: Http2Connection): string | undefined
+  /** Called when the reader of a stream expects `sizeBytes`, see `Http2Stream.widen`. */
+  onWidened?(stream: Http2Stream, sizeBytes: number): void
   /** Called when the connection ends with ENHANCE_YOUR_CALM. */
   onFlood?(): void
   /** Called after output was written or dropped, so that `isFull` may have become false. */
@@ -58,6 +61,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   readonly streams = new StreamTable()
   readonly sender: Sender
   readonly control: ControlFrames
+  readonly windows: StreamWindows
   /** Time on the clock's monotonic scale. */
   lastReceivedMs: number
   /** Set when HEADERS or DATA were sent since the owner last cleared it. */
@@ -71,7 +75,6 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   readonly #owner: ConnectionOwner
   readonly #output: Output
   readonly #receiver: Receiver
-  readonly #firstWindowBytes: number
   /** Bytes received that wait to be read. */
   #unreadBytes = 0
   #prefaceBytes = 0
@@ -103,8 +106,9 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.sender = new Sender(this.#output, this, options.batcher.output)
     this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
     this.#receiver = new Receiver(this, clock, options.concurrentStreamsMax)
-    this.#firstWindowBytes = options.firstWindowBytes ?? HTTP2_LIMITS.streamWindowBytes
-    this.control.raw(settingsFrame(options.concurrentStreamsMax, this.#firstWindowBytes))
+    const firstWindowBytes = options.firstWindowBytes ?? HTTP2_LIMITS.streamWindowBytes
+    this.windows = new StreamWindows(this.control, this.streams, firstWindowBytes)
+    this.control.raw(settingsFrame(options.concurrentStreamsMax, firstWindowBytes))
     this.control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
   }
 
@@ -241,10 +245,11 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   }
 
   giveCredit(stream: Http2Stream): void {
-    if (stream.isEndedByPeer || stream.owedBytes < HTTP2_LIMITS.streamWindowBytes / 4) return
-    this.control.windowUpdate(stream.id, stream.owedBytes)
-    stream.receiveWindow += stream.owedBytes
-    stream.owedBytes = 0
+    this.windows.giveCredit(stream)
+  }
+
+  onWidened(stream: Http2Stream, sizeBytes: number): void {
+    this.#owner.onWidened?.(stream, sizeBytes)
   }
 
   // ---- calls of the sender
@@ -274,8 +279,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   openStream(id: number, request: Http2Request, ended: boolean): void {
     const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
     stream.openedMs = Math.floor(this.lastReceivedMs)
-    stream.receiveWindow = this.#firstWindowBytes
-    stream.owedBytes = Math.max(0, HTTP2_LIMITS.streamWindowBytes - this.#firstWindowBytes)
+    this.windows.open(stream)
     this.streams.add(stream)
     this.#owner.onRequest(stream, request)
     if (ended) stream.reader?.onEnd()

@@ -18,6 +18,7 @@ import { Http2Request, areTrailersValid } from './request.js'
 import type { Sender } from './sender.js'
 import { applySettings } from './settings.js'
 import type { StreamTable } from './stream-table.js'
+import type { StreamWindows } from './stream-windows.js'
 import type { Http2Stream } from './stream.js'
 
 /** The connection, as seen by its receiving half. */
@@ -25,11 +26,11 @@ export interface ReceiverHost {
   readonly streams: StreamTable
   readonly sender: Sender
   readonly control: ControlFrames
+  readonly windows: StreamWindows
   /** Creates the stream and passes it to the owner. */
   openStream(id: number, request: Http2Request, ended: boolean): void
   /** Removes a stream that has ended. */
   closeStream(stream: Http2Stream, end: StreamEnd): void
-  giveCredit(stream: Http2Stream): void
   /** Called after a PING was acknowledged. A returned text ends the connection. */
   onPing(): string | undefined
   onPong(mark: number): void
@@ -185,7 +186,8 @@ export class Receiver implements FrameSink {
 
   #onBody(stream: Http2Stream, frameBytes: number, bytes: Buffer, start: number, end: number, ended: boolean): void {
     stream.receiveWindow -= frameBytes
-    if (stream.receiveWindow < 0) {
+    // An empty frame needs no window, which a lowered first window can have made negative.
+    if (stream.receiveWindow < 0 && frameBytes > 0) {
       this.#streamError(stream, Http2Error.flowControlError)
       return
     }
@@ -201,7 +203,7 @@ export class Receiver implements FrameSink {
     if (ended) this.#onEndedByPeer(stream)
     else {
       stream.owedBytes += frameBytes
-      if (!stream.isHeld && !stream.isClosed) this.#host.giveCredit(stream)
+      if (!stream.isHeld && !stream.isClosed) this.#host.windows.giveCredit(stream)
     }
   }
 
@@ -388,7 +390,7 @@ export class Receiver implements FrameSink {
       this.#fail(Http2Error.frameSizeError, 'SETTINGS of wrong size')
     } else if (this.#countIdleFrame()) {
       this.#hasSettings = true
-      if (isAck) return
+      if (isAck) return this.#host.windows.onSettingsAck()
       const problem = applySettings(this.#host.sender, this.#host.streams, bytes, start, end)
       if (problem === Http2Error.flowControlError) this.#fail(problem, 'bad SETTINGS')
       else this.#host.control.settingsAck()

@@ -31,12 +31,18 @@ export const settingsFrame = (concurrentStreamsMax: number, windowBytes: number)
 export const clientSettingsFrame = (windowBytes: number): Uint8Array =>
   frameWith(windowBytes, [[Setting.enablePush, 0]])
 
-function frameWith(windowBytes: number, more: readonly Pair[]): Uint8Array {
-  const pairs: Pair[] = [
+/** Encodes a change of the first window of streams. */
+export const windowSettingsFrame = (windowBytes: number): Uint8Array =>
+  frameOf([[Setting.initialWindowSize, windowBytes]])
+
+const frameWith = (windowBytes: number, more: readonly Pair[]): Uint8Array =>
+  frameOf([
     [Setting.initialWindowSize, windowBytes],
     [Setting.maxHeaderListSize, HTTP2_LIMITS.headerListBytes],
     ...more,
-  ]
+  ])
+
+function frameOf(pairs: readonly Pair[]): Uint8Array {
   const frame = new Uint8Array(FRAME_HEAD_BYTES + 6 * pairs.length)
   writeFrameHead(frame, 0, 6 * pairs.length, FrameType.settings, 0, 0)
   for (const [i, [name, value]] of pairs.entries()) {

@@ -37,6 +37,8 @@ export interface StreamOwner {
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
   resetStream(stream: Http2Stream, code: Http2Error): void
   giveCredit(stream: Http2Stream): void
+  /** Called by `widen`. */
+  onWidened?(stream: Http2Stream, sizeBytes: number): void
 }
 
 /** Bytes in one piece or in several, which are framed alike. */
@@ -63,8 +65,9 @@ export class Http2Stream {
   openedMs = 0
   /** May be negative (RFC 9113, 6.9.2). */
   sendWindow: number
+  /** The same. */
   receiveWindow: number = HTTP2_LIMITS.streamWindowBytes
-  /** Received bytes for which the client has not got its credit back. */
+  /** Received bytes for which the client has not got its credit back; negative while a raised window lasts. */
   owedBytes = 0
   /** Set while credit is held back because the reader has enough. */
   isHeld = false
@@ -146,6 +149,7 @@ export class Http2Stream {
   /** Widens the window to at least `sizeBytes` with the next credit, for a reader that has the memory. */
   widen(sizeBytes: number): void {
     this.owedBytes = Math.max(this.owedBytes, sizeBytes - this.receiveWindow)
+    this.owner.onWidened?.(this, sizeBytes)
   }
 
   release(): void {

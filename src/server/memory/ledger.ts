@@ -66,6 +66,11 @@ export class Ledger {
     return this.#leftBytes(Rank.stays) - this.#cacheBytes
   }
 
+  /** Memory that is neither held, a floor nor claimed, with the caches at their ceiling. Can be negative. */
+  get unclaimedBytes(): number {
+    return this.#leftBytes(Rank.waits) - this.#caches.ceilingBytes()
+  }
+
   open(terms: AccountTerms): Account {
     const account = new Account(this, terms)
     this.#accounts.push(account)
@@ -132,6 +137,10 @@ export class Account implements Allowance {
     const sizeBytes = heldBytes() + addedBytes
     if (sizeBytes <= floorBytes) return true
     return sizeBytes <= ceilingBytes() && sizeBytes <= this.#ledger.roomFor(this, sizeBytes)
+  }
+
+  isFree(addedBytes: number): boolean {
+    return addedBytes <= this.#ledger.unclaimedBytes && this.fits(addedBytes)
   }
 
   /** Keeps lower ranks out of `sizeBytes`, which include what the holder has. Replaces the previous claim. */

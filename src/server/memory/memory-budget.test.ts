@@ -65,6 +65,18 @@ void t.test('idle connections give way to a deletion, in steps and as far as it 
   t.same([idle.closableBytes, pauses], [10 * MIB, 2])
 })
 
+void t.test('memory that a cache would have to give up fits, but is not free', async (t) => {
+  const budget = budgetOf({ memoryLimitBytes: 512 * MIB })
+  const account = budget.accounts.partial_requests
+  let indexBytes = 0
+  budget.meter('key_index', () => indexBytes)
+  budget.balance()
+  t.same([account.isFree(16 * MIB), account.isFree(account.terms.ceilingBytes() + 1)], [true, false])
+  indexBytes = budget.freeBytes - 8 * MIB
+  t.same([account.isFree(16 * MIB), budget.cachePart], [false, 1])
+  t.ok(account.fits(16 * MIB) && budget.cachePart < 1)
+})
+
 void t.test('with plenty of memory every buffer has its full size', async (t) => {
   const sizes = { row_cache: 96 * MIB, row_slots: 32 * MIB, unflushed: 64 * MIB, raft_log: 128 * MIB }
   matches(t, budgetOf({}).shares, { ...sizes, proposals: 256 * MIB, page_lists: 16 * MIB, leveldb: 16 * MIB })
