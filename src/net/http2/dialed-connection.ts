@@ -88,6 +88,8 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   #streamsMax = STREAM_ID_MAX
   /** Received bytes for which the server has not got the connection's credit back. */
   #owedBytes = 0
+  /** Bytes of answers to the server's frames since the output was last within its limit. */
+  #answerBytes = 0
   #hasSettings = false
   #isLeaving = false
   #turnDue = false
@@ -138,8 +140,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     return this.#isLeaving || this.#socket.destroyed
   }
 
+  /** HEADERS have no flow control, so calls wait while the socket is behind. Those that give up then cost nothing. */
   get hasRoom(): boolean {
-    return this.#hasSettings && !this.isLeaving && this.#exchanges.size < this.#streamsMax
+    if (!this.#hasSettings || this.isLeaving) return false
+    return this.#exchanges.size < this.#streamsMax && this.#output.heldBytes < HTTP2_LIMITS.outputBytes
   }
 
   get isIdle(): boolean {
@@ -227,6 +231,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       writtenBytes += output.flush()
     } while (sender.canPump && !output.isBlocked && writtenBytes < HTTP2_LIMITS.turnBytes)
     if (this.#isLeaving && this.#exchanges.size === 0) return this.#endSocket()
+    if (this.hasRoom) this.#owner.onChanged()
     if (output.isBlocked) return
     // Writers of large messages go on in the next turn, so that ticks and heartbeats come in between.
     if (writtenBytes >= CHUNK_BYTES) return this.onQueued()
@@ -255,10 +260,21 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
 
   onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
     if (this.#socket.destroyed) return false
-    // Only acknowledgements can pile up in the output: for a server that sends PINGs or SETTINGS, and reads nothing.
-    const isValid = this.#read(type, flags, id, bytes, start, end) && this.#output.heldBytes <= HTTP2_LIMITS.outputBytes
+    const { heldBytes } = this.#output
+    const isValid = this.#read(type, flags, id, bytes, start, end) && !this.#isFlood(type, heldBytes)
     if (!isValid) this.#socket.destroy(new ProtocolError())
     return isValid
+  }
+
+  /**
+   * Detects a server that asks for acknowledgements or credit, and reads nothing. Only the answers count: our own
+   * HEADERS and resets also pile up behind a server that merely pauses.
+   */
+  #isFlood(type: number, heldBytesBefore: number): boolean {
+    if (heldBytesBefore < HTTP2_LIMITS.outputBytes) this.#answerBytes = 0
+    else if (type === FrameType.ping || type === FrameType.settings || type === FrameType.data)
+      this.#answerBytes += this.#output.heldBytes - heldBytesBefore
+    return this.#answerBytes > HTTP2_LIMITS.outputBytes
   }
 
   onOversizeFrame(): void {

@@ -1,0 +1,72 @@
+// A dialled connection whose server reads nothing for a while. net/peer/dialed-call.test.ts covers the frames.
+
+import type { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
+import t from 'tap'
+import { until } from '#support/base.js'
+import { realClock } from '#support/net.js'
+import { SETTINGS, frame, uint32 } from '#support/net/http2.js'
+import { PreparedField } from '../hpack/index.js'
+import { DialedConnection } from './dialed-connection.js'
+import { HTTP2_LIMITS } from './limits.js'
+import { CHUNK_BYTES, IoBatcher } from './output.js'
+
+const { outputBytes } = HTTP2_LIMITS
+const TOKEN_BYTES = 8000
+const FIELDS = [new PreparedField('token', '~'.repeat(TOKEN_BYTES), false)]
+const PING = frame(6, 0, 0, uint32(0, 0))
+const ignore = (): void => undefined
+const READER = { onFields: ignore, onData: ignore, onEnd: ignore, onReset: ignore }
+
+/** Opens a connection to a paused server, and starts as many of `waiting` calls as it has room for. */
+async function paused(waiting: number) {
+  const server = { waiting, isPaused: true, goOn: ignore, error: undefined as Error | undefined }
+  const socket = new Duplex({
+    read: ignore,
+    write: (_bytes, _encoding, done) => (server.isPaused ? (server.goOn = done) : done()),
+  })
+  const connection = new DialedConnection(socket as Socket, realClock, new IoBatcher(realClock), {
+    onChanged: () => {
+      for (; server.waiting > 0 && connection.hasRoom; server.waiting--) connection.request(FIELDS, READER)
+    },
+    onClosed: (error) => (server.error = error),
+  })
+  connection.open()
+  /** Resolves when the connection has read the bytes. */
+  const send = async (bytes: Buffer): Promise<void> => {
+    const { reads } = connection
+    socket.push(bytes)
+    await until(() => connection.reads > reads)
+  }
+  await send(SETTINGS)
+  return { server, socket, send }
+}
+
+t.test('calls wait while the server pauses, and their HEADERS are no flood', async (t) => {
+  const calls = Math.ceil((4 * outputBytes) / TOKEN_BYTES)
+  const { server, socket, send } = await paused(calls)
+  t.ok((calls - server.waiting) * TOKEN_BYTES < outputBytes + CHUNK_BYTES, 'the output is bounded')
+  await send(Buffer.concat([PING, SETTINGS, frame(8, 0, 0, uint32(1))]))
+  t.notOk(socket.destroyed)
+  server.isPaused = false
+  server.goOn()
+  await until(() => server.waiting === 0)
+  t.notOk(socket.destroyed)
+  socket.destroy()
+})
+
+for (const [name, asking] of [
+  ['PINGs', PING],
+  ['SETTINGS', frame(4, 0, 0)],
+] as const) {
+  t.test(`a server that sends ${name} and reads nothing loses the connection`, async (t) => {
+    const { server, socket, send } = await paused(0)
+    const chunk = Buffer.concat(Array.from({ length: 4096 }, () => asking))
+    // Each answer is as long as its frame.
+    for (let sent = 0; sent < 2 * (outputBytes + CHUNK_BYTES) && !socket.destroyed; sent += chunk.length)
+      await send(chunk)
+    t.ok(socket.destroyed)
+    await until(() => server.error !== undefined)
+    t.equal(server.error?.message, 'Protocol error')
+  })
+}
