@@ -21,7 +21,7 @@ export interface HttpOptions extends RequestOptions {
   readonly body?: string | Uint8Array
   /** Limit of the response's body. Default: 8 MiB. */
   readonly bytesMax?: number
-  /** Repeats the request if the server has just closed the connection that `agent` kept. */
+  /** Repeats the request if a connection that `agent` kept breaks. The server may then get the request twice. */
   readonly retriesStale?: boolean
   /** Clock of the timeout. Default: the system's. */
   readonly clock?: Pick<Clock, 'after'>

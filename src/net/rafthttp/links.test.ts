@@ -202,6 +202,29 @@ t.test('drops proposals that are bound to a term, which etcd would propose in an
   )
 })
 
+for (const name of ['MsgProp', 'MsgReadIndex', 'MsgTransferLeader'] as const) {
+  t.test(`posts a ${name} once: a reset does not repeat it, and a stale connection does not lose it`, async (t) => {
+    const [member, etcd] = await startBoth(t)
+    await until(() => member.network.isEtcd(etcd.id))
+    const count = (metric: string): number => member.metrics.of(`etcd_network_peer_${metric}_total`, hexId(etcd.id))
+    const outcomes = (): number => count('sent_bytes') + count('sent_failures')
+    const post = async (type: number): Promise<void> => {
+      const before = outcomes()
+      member.network.send([message(type, member, etcd.id, { term: term(0), entries: entries(0, 1, 3) })])
+      await until(() => outcomes() > before)
+    }
+    const [forwarded, { MsgHeartbeat }] = [MessageType[name], MessageType]
+    await post(MsgHeartbeat)
+    etcd.resets = 1
+    await post(forwarded)
+    t.same([typesOf(etcd.received.splice(0)), count('sent_failures')], [[MsgHeartbeat, forwarded], 1])
+    etcd.hasStaleConnections = true
+    const types = [forwarded, forwarded, MsgHeartbeat]
+    for (const type of types) await post(type)
+    t.same([typesOf(etcd.received), count('sent_failures')], [types, 1])
+  })
+}
+
 t.test('reports lost messages, and the end of the membership', async (t) => {
   const [member, etcd] = await startBoth(t)
   await until(() => etcd.isHeard('message'))

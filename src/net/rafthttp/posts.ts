@@ -1,10 +1,16 @@
 // Single messages to a member that has no stream open: one request each, a few at once, so their order may change.
+//
+// A kept connection may break before or after the member has read a post, and both look the same here. Raft ignores the
+// repeat of a message with a term, so such a post is sent again. Forwarded requests have no term: etcd would apply a
+// proposal twice, and could confirm a repeated read index with the heartbeats of the first. They are posted only once,
+// each on a new connection, so that a stale one loses none.
 
 import type { ClientRequest } from 'node:http'
 import { type MemberId, RingQueue, piecesOf } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { requestFailure } from '../peer/dial-failure.js'
+import { isForwarded } from '../peer/messages.js'
 import type { Dialer } from './dialer.js'
 import { speaksEtcd } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
@@ -50,16 +56,18 @@ export class Posts {
 
   #next(): void {
     while (!this.#isStopped && this.#waiting.length > 0 && this.#inFlight.size < ETCD_LINK_LIMITS.postsAtOnce) {
-      this.#post(raftpb.MessageCodec.encode(this.#waiting.shift()!), true)
+      const message = this.#waiting.shift()!
+      this.#post(raftpb.MessageCodec.encode(message), !isForwarded(message.type))
     }
   }
 
+  /** Only a post that may be repeated takes a kept connection. */
   #post(bytes: Uint8Array, mayRepeat: boolean): void {
     const { id, urls } = this.#owner
     const url = urls.current
     let request: ClientRequest
     try {
-      request = this.#dialer.request(url, '/raft', 'POST', id, false)
+      request = this.#dialer.request(url, '/raft', 'POST', id, !mayRepeat)
     } catch (error) {
       this.#lose(url, String(error))
       return
@@ -75,7 +83,7 @@ export class Posts {
     request.on('error', (error: NodeJS.ErrnoException) => {
       if (!settle()) return
       // The member closed an idle connection just then.
-      if (mayRepeat && request.reusedSocket && error.code === 'ECONNRESET') this.#post(bytes, false)
+      if (request.reusedSocket && error.code === 'ECONNRESET') this.#post(bytes, false)
       else this.#lose(url, requestFailure(error))
       this.#next()
     })

@@ -45,12 +45,17 @@ export class FakeEtcd {
   heardBytes = 0
   /** Response to all streams; undefined accepts them. */
   refusal: { readonly status: number; readonly text: string } | undefined
+  /** Number of the next posts whose connection is reset once they are read. */
+  resets = 0
+  /** Resets a connection that brings a second post, without reading it, as if it had just been closed. */
+  hasStaleConnections = false
   /** Common names of the clients of all requests, over TLS. */
   readonly clientNames: string[] = []
   readonly #server: Server | SecureServer
   readonly #scheme: string
   readonly #streams = new Map<StreamKind, Outgoing>()
   readonly #heard: IncomingMessage[] = []
+  readonly #used = new WeakSet<object>()
   readonly #requests = new Set<ClientRequest>()
 
   private constructor(id: number, server: Server | SecureServer, scheme: string) {
@@ -194,6 +199,8 @@ export class FakeEtcd {
       response.on('close', () => this.#streams.get(kind)?.response === response && this.#streams.delete(kind))
       return
     }
+    if (this.hasStaleConnections && this.#used.has(request.socket)) return void request.socket.resetAndDestroy()
+    this.#used.add(request.socket)
     const parts: Buffer[] = []
     for await (const part of request) parts.push(part as Buffer)
     const body = Buffer.concat(parts)
@@ -203,7 +210,9 @@ export class FakeEtcd {
       this.received.push(raftpb.MessageCodec.decode(body, 8, 8 + size))
       this.databases.push(body.subarray(8 + size))
     }
-    response.writeHead(204).end()
+    if (this.resets === 0) return void response.writeHead(204).end()
+    this.resets--
+    request.socket.resetAndDestroy()
   }
 }
 
