@@ -3,9 +3,10 @@ import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { until } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
 import { throws } from '#support/match.js'
-import { readOperatorFile, readOperatorFileNow } from './operator-file.js'
+import { fileStamp, readOperatorFile, readOperatorFileNow } from './operator-file.js'
 
 /** Runs `change` just before the next call of a function of Node.js. */
 function before(t: Test, module: object, name: string, change: () => void): void {
@@ -44,4 +45,18 @@ t.test('a file that grows while it is open is read to its end, within the limit'
   }
   t.equal(read(12), 'old and more')
   throws(t, () => read(20), { code: 'EFBIG' })
+})
+
+t.test('the stamp changes with a copy that keeps the size and the time of a file', async (t) => {
+  const path = join(temporaryDirectory(t), 'file')
+  const copy = (text: string): number => {
+    fs.writeFileSync(path, text)
+    fs.utimesSync(path, 1, 1)
+    return fs.statSync(path).ctimeMs
+  }
+  const copiedMs = copy('old')
+  const stamp = fileStamp(path)
+  // The clock of a file system may be coarse.
+  await until(() => copy('new') !== copiedMs)
+  t.not(fileStamp(path), stamp)
 })

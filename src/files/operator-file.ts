@@ -53,13 +53,14 @@ export function readOperatorFileNow(path: string, bytesMax = FILE_BYTES_MAX): Bu
 }
 
 /**
- * Returns a text that differs after each change of the file.
+ * Returns a text that differs after each change of the file, also of its owner or permissions, and after a copy that
+ * keeps its size and time. A failure to read the file may pass without any change, so do not remember it by this text.
  * @throws like `readOperatorFile`
  */
 export function fileStamp(path: string): string {
   try {
     const found = statSync(path)
-    return found.isFile() ? `${found.mtimeMs}/${found.size}/${found.ino}` : String(found.ino)
+    return found.isFile() ? `${found.mtimeMs}/${found.ctimeMs}/${found.size}/${found.ino}` : String(found.ino)
   } catch (error) {
     throw inGoWords(error, path)
   }

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { seededRandom, until } from '#support/base.js'
 import { TestNameServer, type Zone } from '#support/host/dns.js'
 import { matches, rejects } from '#support/match.js'
+import { whileUnreadable } from '#support/host/unreadable.js'
 import { NameResolver } from './name-resolver.js'
 import { candidatesOf, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
 
@@ -25,7 +26,7 @@ const open = async (t: Test, zone: Partial<Zone>, settings = '', before: readonl
   const resolver = new NameResolver({ directory, servers: [...before, address], hostName: 'm1', lookupWithLibc })
   const outcome = (name: string): Promise<string> =>
     resolver.addresses(name).then(String, ({ code, message }: NodeJS.ErrnoException) => `${code} ${message}`)
-  return { server, address, resolver, write, outcome, lookup: (name: string) => resolver.services(name) }
+  return { server, address, directory, resolver, write, outcome, lookup: (name: string) => resolver.services(name) }
 }
 
 const IMPATIENT = 'options timeout:1 attempts:1\n'
@@ -55,6 +56,13 @@ t.test("reads the hosts file by Go's rules, again after each change", async (t) 
   t.same(resolver.listedNames('192.0.2.1'), ['A.test', 'short', 'dotted.test.'])
   write('hosts', '')
   t.equal(await outcome('a.test'), '192.0.2.9')
+})
+
+t.test('a hosts file that could not be read is read as soon as it can be', async (t) => {
+  const { directory, resolver, write } = await open(t, {})
+  write('hosts', '192.0.2.1 a.test\n')
+  const names = (): readonly string[] => resolver.listedNames('192.0.2.1')
+  t.same([whileUnreadable(join(directory, 'hosts'), names), names()], [[], ['a.test']])
 })
 
 t.test('follows nsswitch.conf, and leaves its other sources to the C library', async (t) => {

@@ -181,13 +181,19 @@ export const lookupHost = async (name: string): Promise<string> => (await system
 const failureIn = (answers: readonly SearchAnswer<unknown>[]): Answer<unknown> =>
   answers.find(({ isOwn, reason }) => isOwn || (reason !== NO_SUCH_HOST && reason !== TIMEOUT))!
 
+const MISSING = 'missing'
+
 /** Returns a reader that parses the file again when it has changed. A file that cannot be read counts as empty. */
 function parsedFile<T>(path: string, parse: (text: string) => T): () => T {
   let last: { readonly version: string; readonly value: T } | undefined
   return () => {
     const version = versionOf(path)
-    if (last?.version !== version) last = { version, value: parse(readText(path)) }
-    return last.value
+    if (last?.version === version) return last.value
+    const text = readText(path)
+    const value = parse(text)
+    // A failed read is not remembered: its cause, such as a lack of descriptors, may pass without a change of the file.
+    if (text !== '' || version === MISSING) last = { version, value }
+    return value
   }
 }
 
@@ -196,6 +202,6 @@ function versionOf(path: string): string {
     const { ino, size, ctimeMs } = statSync(path)
     return `${ino} ${size} ${ctimeMs}`
   } catch {
-    return 'missing'
+    return MISSING
   }
 }

@@ -2,6 +2,7 @@ import { generateKeyPairSync } from 'node:crypto'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { throws } from '#support/match.js'
+import { whileUnreadable } from '#support/host/unreadable.js'
 import { errorText } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
@@ -153,6 +154,31 @@ t.test('the last good files stay in use until others can be used', async (t) => 
   put(trusted, both)
   t.equal(cas().length, 2)
   t.same(said, ['used'])
+})
+
+t.test('renewed files that could not be read are loaded as soon as they can be', async (t) => {
+  const lab = new CertificateLab()
+  t.teardown(() => lab.close())
+  for (const name of ['ca', 'ca2']) lab.createCa(name)
+  const [crt, key, trusted] = [lab.path('a.crt'), lab.path('a.key'), lab.path('trusted')]
+  for (const name of ['a', 'b']) lab.certificate('ca', name)
+  writeFileSync(trusted, lab.text('ca.crt'))
+  const said: string[] = []
+  const logger = {
+    info: (): void => void said.push('used'),
+    warn: (_message: string, fields?: LogFields): void => void said.push(errorText(fields?.['error'])),
+  }
+  const [pair, cas] = [tlsFiles(crt, key, logger), trustedCas(trusted, logger)]
+  const [first, renewed] = [pair(), lab.read('b.crt')]
+  renameSync(lab.path('b.crt'), crt)
+  renameSync(lab.path('b.key'), key)
+  writeFileSync(trusted, lab.text('ca.crt') + lab.text('ca2.crt'))
+  for (let i = 0; i < 2; i++) {
+    t.equal(whileUnreadable(key, pair), first)
+    t.equal(whileUnreadable(trusted, cas).length, 1)
+  }
+  t.same(said.splice(0), [`open ${key}: permission denied`, `open ${trusted}: permission denied`], 'told once')
+  t.same([Buffer.from(pair().cert), cas().length, said], [renewed, 2, ['used', 'used']])
 })
 
 t.test("converts Go's names of cipher suites", async (t) => {

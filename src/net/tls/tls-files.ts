@@ -34,14 +34,13 @@ export function logReplaced(logger: TlsLogger, files: readonly string[], error?:
 }
 
 /**
- * Returns a function for the current certificate and key. It reads them again when size, time or inode of a file has
- * changed. While they do not match, for example between the replacement of one and the other, it returns the last valid
- * pair.
+ * Returns a function for the current certificate and key. It reads them again after a change. While they cannot
+ * be read or do not match, for example between the replacement of one and the other, it returns the last valid pair.
  * @throws with Go's text when they are invalid at the start
  */
 export const tlsFiles = (certFile: string, keyFile: string, logger: TlsLogger = silentLogger): (() => TlsMaterial) =>
-  lastGood([certFile, keyFile], logger, (isReload) =>
-    pairOf(readPemFile(certFile, logger, isReload), readPemFile(keyFile, logger)),
+  lastGood([certFile, keyFile], logger, ([cert, key], isReload) =>
+    pairOf(pemFileOf(certFile, cert!, logger, isReload), pemFileOf(keyFile, key!, logger)),
   )
 
 /**
@@ -50,8 +49,8 @@ export const tlsFiles = (certFile: string, keyFile: string, logger: TlsLogger = 
  * @throws with Go's text
  */
 export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() => readonly string[]) =>
-  lastGood([path], logger, (isReload) => {
-    const file = readPemFile(path, logger, isReload)
+  lastGood([path], logger, ([bytes], isReload) => {
+    const file = pemFileOf(path, bytes!, logger, isReload)
     for (const { line, type } of file.blocks.filter((block) => !isCertificate(block)))
       logger.warn('skipped a PEM block', { file: path, cause: `line ${line}: its type is ${type}, not CERTIFICATE` })
     const cas = file.blocks.filter(isCertificate).map((block) => parseCertificate(block, path).certificate.toString())
@@ -63,25 +62,32 @@ export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() 
     return cas
   })
 
-function lastGood<T>(paths: readonly string[], logger: TlsLogger, read: (isReload: boolean) => T): () => T {
-  const look = (): string => {
-    try {
-      return paths.map(fileStamp).join(' ')
-    } catch (error) {
-      return String(error)
-    }
-  }
-  let seen = look()
-  let value = read(false)
+/**
+ * Invalid content is parsed once. Files that cannot be read are tried at each call, because the cause may pass without
+ * a change of the file, as a lack of descriptors does. Each failure is logged once.
+ */
+function lastGood<T>(
+  paths: readonly string[],
+  logger: TlsLogger,
+  parse: (contents: readonly Buffer[], isReload: boolean) => T,
+): () => T {
+  const look = (): string => paths.map(fileStamp).join(' ')
+  const read = (): Buffer[] => paths.map((path) => readOperatorFileNow(path))
+  let parsedStamp = look()
+  let value = parse(read(), false)
+  let failure = ''
   return () => {
-    const now = look()
-    if (now === seen) return value
-    seen = now
     try {
-      value = read(true)
+      const stamp = look()
+      const contents = stamp === parsedStamp ? undefined : read()
+      failure = ''
+      if (contents === undefined) return value
+      parsedStamp = stamp
+      value = parse(contents, true)
       logReplaced(logger, paths)
     } catch (error) {
-      logReplaced(logger, paths, asError(error))
+      if (String(error) !== failure) logReplaced(logger, paths, asError(error))
+      failure = String(error)
     }
     return value
   }
@@ -91,8 +97,7 @@ interface PemFile extends Pem {
   readonly path: string
 }
 
-function readPemFile(path: string, logger: TlsLogger, mustBeWhole = false): PemFile {
-  const bytes = readOperatorFileNow(path)
+function pemFileOf(path: string, bytes: Buffer, logger: TlsLogger, mustBeWhole = false): PemFile {
   if (mustBeWhole && endsWithinBlock(fileText(bytes))) throw new Error('the file ends within a certificate')
   const pem = readPem(bytes)
   warnOfPem(logger, path, bytes, pem)
