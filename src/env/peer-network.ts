@@ -56,6 +56,11 @@ export interface PeerNetwork<Message> {
    * Frozen.
    */
   send(messages: readonly Message[]): void
+  /**
+   * False if a member is known to refuse an entry with that much data. Such an entry must stay out of the
+   * log: it would be sent for ever, and hold up all later ones. Missing in networks without such a limit.
+   */
+  carries?(entryBytes: number): boolean
   /** Sets the members to connect to, and those that were removed for good. Links to others are closed. Idempotent. */
   setPeers(peers: readonly PeerEndpoint[], removed: readonly MemberId[]): void
   /**

@@ -290,6 +290,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       causes,
       timeoutMs: options.requestTimeoutMs,
       requestBytesMax: options.maxRequestBytes,
+      network,
       bytesMax: options.memory.proposalBytes,
       overflow: options.proposalOverflow,
       backlog: () => node.committed - machine.appliedIndex,

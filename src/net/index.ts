@@ -27,7 +27,7 @@ export {
   queryPeer,
   isRemovalReport,
   guardedQueries,
-  peerFrameBytes,
+  PEER_LIMITS,
 } from './peer/index.js'
 export { opensslCiphers, suitesFit } from './tls/cipher-suites.js'
 export { systemNames } from './tls/client-names.js'

@@ -10,6 +10,7 @@ import { HandClock } from '#support/env.js'
 
 const SELF = 1n as MemberId
 const LEADER = 2n as MemberId
+const CARRIED_BYTES = 1 << 24
 const { MessageType } = raftpb
 
 const confState = (): raftpb.ConfState => {
@@ -52,6 +53,7 @@ const follower = (compacted = { index: NO_INDEX, term: NO_TERM }) => {
     node,
     log,
     peers: {
+      carries: (entryBytes) => entryBytes <= CARRIED_BYTES,
       send: (messages) => {
         for (const { type, entries } of messages) order.push(`send ${type} ${entries.length}`)
         network.send(messages)
@@ -302,4 +304,17 @@ t.test('a tenure ends with its term, even if the same member leads the next one'
   t.ok(first.canceled)
   await elect(setup)
   t.same([first.canceled, driver.tenure().canceled], [true, false])
+})
+
+t.test('a forwarded proposal that another member would refuse stays out of the log', async (t) => {
+  const setup = follower()
+  await elect(setup)
+  const { driver } = setup
+  const added = [CARRIED_BYTES + 1, CARRIED_BYTES].map((sizeBytes) => {
+    const before = driver.node.lastIndex
+    const entry = Object.assign(new raftpb.Entry(), { data: new Uint8Array(sizeBytes) })
+    driver.step([fromLeader(MessageType.MsgProp, { term: NO_TERM, entries: [entry] })])
+    return driver.node.lastIndex - before
+  })
+  t.same(added, [0, 1])
 })

@@ -48,7 +48,7 @@ interface FollowerPace {
   release(): raftpb.Message | undefined
 }
 
-type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send'>
+type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send' | 'carries'>
 
 /**
  * Period after installing a snapshot in which the member rests between turns, each time as long as the last turn took.
@@ -158,6 +158,7 @@ export class RaftDriver {
       for (const message of messages) {
         const { type } = message
         const isOfLeader = type === raftpb.MessageType.MsgApp || type === raftpb.MessageType.MsgHeartbeat
+        if (type === raftpb.MessageType.MsgProp && !this.#isCarried(message)) continue
         if (type === raftpb.MessageType.MsgProp && this.#pace?.holds(message) === true) continue
         if (isOfLeader && this.#followerPace?.holds(message) === true) continue
         if (type === raftpb.MessageType.MsgApp && this.#appendsInFlight >= WRITES_MAX) continue
@@ -168,6 +169,12 @@ export class RaftDriver {
       return
     }
     this.pump()
+  }
+
+  /** The member that forwards a proposal may not know the limits of the others, as etcd and earlier releases do not. */
+  #isCarried({ entries }: raftpb.Message): boolean {
+    for (let i = 0; i < entries.length; i++) if (this.#peers.carries?.(entries[i]!.data.length) === false) return false
+    return true
   }
 
   /** A message to `id` was lost. */

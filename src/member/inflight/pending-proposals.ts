@@ -37,6 +37,8 @@ const SMALL_PART = 1 / 8
 const BATCH_PROPOSALS = 2048
 const BATCH_BYTES = 4 * 1024 * 1024
 
+const anySize = (): boolean => true
+
 /** Returns a waiter that reports a failure as a refusal. Without a requester the proposal is always wanted. */
 export const waiterFor = (requester: Requester | undefined, done: (outcome: ApplyOutcome) => void): ProposalWaiter => ({
   reason: requester?.reason,
@@ -170,9 +172,12 @@ export class PendingProposals {
   /**
    * Passes the next batch of waiting proposals to `propose`, in order of arrival. `propose` returns the term to which
    * consensus bound the batch, NO_TERM when that is unknown, or undefined when it refused; then all of them keep
-   * waiting, and the result is false.
+   * waiting, and the result is false. A proposal whose size `carries` rejects fails as too large.
    */
-  handOver(propose: (batch: readonly Uint8Array[]) => Term | undefined): boolean {
+  handOver(
+    propose: (batch: readonly Uint8Array[]) => Term | undefined,
+    carries: (sizeBytes: number) => boolean = anySize,
+  ): boolean {
     const batch: Pending[] = []
     for (let left = BATCH_PROPOSALS, bytes = 0; left > 0 && bytes < BATCH_BYTES && this.hasUnsent; left--) {
       const pending = this.#unsent.shift()!
@@ -180,6 +185,7 @@ export class PendingProposals {
       if (waiter === undefined) continue
       bytes += pending.sizeBytes
       if (waiter.canceled === true) this.fail(pending.id, waiter.reason ?? errors.contextCanceled)
+      else if (!carries(pending.sizeBytes)) this.fail(pending.id, errors.requestTooLarge)
       else batch.push(pending)
     }
     if (batch.length === 0) return true

@@ -58,6 +58,7 @@ class Follower {
   readonly proposer: Proposer
   term = 1 as Term
   roomBytes = Infinity
+  carriedBytes = Infinity
   readonly #clock = new HandClock()
 
   constructor(bytesMax?: number) {
@@ -74,6 +75,7 @@ class Follower {
       requestBytesMax: 100_000,
       bytesMax,
       admission: { throttles: [['disk', disk]], count: () => undefined },
+      network: { carries: (bytes) => bytes <= this.carriedBytes },
       driver: { propose },
       leadership: { leader: 2n as MemberId },
       committer: { overloaded: () => false },
@@ -339,3 +341,18 @@ for (const [name, crowd] of Object.entries(CROWDS)) {
     },
   )
 }
+
+t.test(
+  'a write that another member would refuse is not proposed, even if that shows only while it waits',
+  async (t) => {
+    const follower = new Follower()
+    const calls = [put(), put(2000), put()].map((fields) => follower.submit(fields))
+    follower.carriedBytes = 1000
+    await follower.run(200)
+    t.same(
+      calls.map(({ result }) => result),
+      ['applied', errors.requestTooLarge.message, 'applied'],
+    )
+    t.same([putsIn(follower.log), follower.proposer.pendingBytes], [2, 0])
+  },
+)

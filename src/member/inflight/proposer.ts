@@ -4,7 +4,15 @@
 import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
-import { type Allowance, type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
+import {
+  type Allowance,
+  type Caller,
+  type Clock,
+  MEMBER,
+  type PeerNetwork,
+  type Status,
+  type Requester,
+} from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { Admission, Reason, Throttle } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
@@ -49,6 +57,7 @@ export interface ProposerOptions {
   /** Returns the number of committed entries that are not applied. */
   readonly backlog?: () => number
   readonly admission?: Pick<Admission, 'throttles' | 'count'>
+  readonly network?: Pick<PeerNetwork<unknown>, 'carries'>
   readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
@@ -218,10 +227,12 @@ export class Proposer {
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
-    if (this.#pending.handOver(this.#send)) this.#flushRest()
+    if (this.#pending.handOver(this.#send, this.#carries)) this.#flushRest()
   }
 
   readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)
+  /** Asked when there is a leader, not in `submit`: until then the limits of the other members may be unknown. */
+  readonly #carries = (sizeBytes: number): boolean => this.#options.network?.carries?.(sizeBytes) !== false
   readonly #resume = (): void => this.flush()
 
   /** Entries were applied: consensus may now accept requests that it refused because too much was uncommitted. */

@@ -44,7 +44,6 @@ t.test(`survives mutated streams, SEED=${SEED}`, async (t) => {
     minClusterVersion: '3.0.0',
     // A changed address must not lead to another machine.
     peerUrls: ['unix://nowhere:1'],
-    maxRequestBytes: 1,
   }
   const batches = new BatchWriter()
   const laneFrame = (): Uint8Array => {

@@ -30,6 +30,8 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #repliedMs = 0
   /** Bytes received and not decoded yet. */
   #heldBytes = 0
+  /** Size of the largest batch so far. */
+  #largestBytes = 0
   /** Bytes decoded whose credit is not returned yet. */
   #owedBytes = 0
   from: MemberId = NO_MEMBER
@@ -152,11 +154,12 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #onBatch(batch: ReceivedBatch, instruments: PeerInstruments): void {
     instruments.receivedBytes.inc(batch.sizeBytes)
     // A sender exceeds its credit by at most one frame and the urgent messages.
-    const boundBytes = this.#creditBytes + this.#context.frameBytesMax + PEER_LIMITS.urgentBytes
+    const boundBytes = this.#creditBytes + this.#largestBytes + PEER_LIMITS.urgentBytes
     if (this.#heldBytes > boundBytes) {
       this.#leave(() => this.#call.fail(STREAM_OVERFLOW))
       return
     }
+    this.#largestBytes = Math.max(this.#largestBytes, batch.sizeBytes)
     this.#heldBytes += creditOf(batch.sizeBytes)
     this.#inbox.push(this, batch, this.#isControl)
     this.onArriving()

@@ -15,7 +15,7 @@ import {
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, ReceivedBatch, type ReceivedFrame, creditOf, helloFrame, receivedFrameCodec } from './frames.js'
 import { helloOf } from './handshake.js'
-import { PEER_LIMITS, peerFrameBytes } from './limits.js'
+import { PEER_LIMITS } from './limits.js'
 import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions } from './options.js'
 import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from '#support/net/peer.js'
@@ -51,6 +51,7 @@ class MemoryCall<Res> implements StreamCall<Res> {
 function setup() {
   const clock = new HandClock({ turns: 'process' })
   const metrics = new TestMetrics()
+  const log = new TestLog()
   const options: PeerNetworkOptions = {
     memberId: SELF,
     clusterId: CLUSTER,
@@ -58,10 +59,9 @@ function setup() {
     minClusterVersion: '3.0.0',
     peerUrls: ['http://127.0.0.1:1'],
     dialTimeoutMs: 2000,
-    maxRequestBytes: 1_572_864,
     clock,
     random: seededRandom(1),
-    logger: new TestLog(),
+    logger: log,
     metrics,
   }
   const network = createPeerNetwork(options)
@@ -72,14 +72,14 @@ function setup() {
   const open = <Req, Res>(name: string, call: StreamCall<Res>): StreamHandler<Req> =>
     (methods.find((method: Method) => method.name === name) as unknown as StreamMethod<Req, Res>).open(call, MEMBER)
   const hello = (lane: number) => helloOf({ ...options, memberId: OTHER }, lane, SELF, 5n)
-  const lane = (name: 'Control' | 'Append') => {
+  const lane = (name: 'Control' | 'Append', fields: Partial<quoratepeer.Hello> = {}) => {
     const call = new MemoryCall<quoratepeer.LaneReply>()
     const handler = open<ReceivedFrame, quoratepeer.LaneReply>(name, call)
     const send = (bytes: Uint8Array): void => handler.onMessage(receivedFrameCodec.decode(bytes, 0, bytes.length))
-    send(helloFrame(hello(name === 'Control' ? 1 : 2)))
+    send(helloFrame(Object.assign(hello(name === 'Control' ? 1 : 2), fields)))
     return { call, handler, send }
   }
-  return { clock, metrics, network, receiver, open, hello, lane }
+  return { clock, log, metrics, network, receiver, open, hello, lane }
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -111,7 +111,7 @@ t.test('disconnects a sender that exceeds its credit by more than a frame', asyn
   const { network, receiver, lane } = setup()
   const { call, send } = lane('Append')
   const frame = append(1024 * 1024)
-  const bound = PEER_LIMITS.appendCreditBytes + peerFrameBytes(0) + PEER_LIMITS.urgentBytes
+  const bound = PEER_LIMITS.appendCreditBytes + frame.length + PEER_LIMITS.urgentBytes
   let sent = 0
   for (; call.end_ === 'open' && sent < 100; sent++) send(frame)
   t.ok(sent * frame.length <= bound + 2 * frame.length, `${sent} frames`)
@@ -120,6 +120,27 @@ t.test('disconnects a sender that exceeds its credit by more than a frame', asyn
   t.equal(receiver.messages.length, 0, 'what it sent is dropped')
   await network.close()
 })
+
+t.test(
+  'carries no entry that a member of an earlier release would refuse, until it is upgraded or removed',
+  async (t) => {
+    const { log, network, lane } = setup()
+    const { commonFrameBytes, frameBytes, frameOverheadBytes } = PEER_LIMITS
+    const fitting = commonFrameBytes - frameOverheadBytes
+    const carried = () => [fitting, fitting + 1, 2 * commonFrameBytes, frameBytes].map((size) => network.carries!(size))
+    t.ok(append(fitting).length <= commonFrameBytes)
+    lane('Control', { maxFrameBytes: commonFrameBytes }).handler.onHalfClose()
+    t.same(carried(), [true, false, false, false], 'also while it is down')
+    t.equal(log.count('refused a write that is too large for another member'), 1)
+    lane('Control', { maxFrameBytes: 2 * commonFrameBytes })
+    t.same(carried(), [true, true, false, false], 'with a raised flag')
+    lane('Control')
+    t.same(carried(), [true, true, true, false], 'upgraded')
+    network.setPeers([], [OTHER])
+    t.same(carried(), [true, true, true, true], 'alone')
+    await network.close()
+  },
+)
 
 t.test('empty frames cost credit too', async (t) => {
   const { network, lane } = setup()

@@ -10,7 +10,7 @@ import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
 import { type History, helloOf } from './handshake.js'
 import { dialTunnel } from './http-tunnel.js'
-import { PEER_LIMITS, peerFrameBytes } from './limits.js'
+import { PEER_LIMITS } from './limits.js'
 import { messageName } from './messages.js'
 import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.js'
 import { PeerMetrics } from './peer-metrics.js'
@@ -38,7 +38,6 @@ export class PeerContext {
   readonly batches = new BatchWriter()
   /** Distinguishes this process from another one with the same member id. */
   readonly incarnationId: bigint
-  readonly frameBytesMax: number
   readonly readTimeoutMs: number
   readonly writeTimeoutMs: number
   /** Limit of one lane's queue, and the bytes in all of them. */
@@ -60,7 +59,6 @@ export class PeerContext {
     this.metrics = new PeerMetrics(options.metrics, options.memberId)
     this.redials = new Redials(options.clock)
     this.incarnationId = options.random.uint64()
-    this.frameBytesMax = peerFrameBytes(options.maxRequestBytes)
     this.queueBytesMax = Math.min(options.queueBytes ?? Infinity, PEER_LIMITS.appendQueueBytes)
     this.readTimeoutMs = options.readTimeoutMs ?? PEER_LIMITS.silenceMs
     this.writeTimeoutMs = options.writeTimeoutMs ?? PEER_LIMITS.silenceMs

@@ -24,7 +24,6 @@ t.test('each check comes before those below it', (t) => {
     serverVersion: '3.7.1',
     minClusterVersion: '3.4.0',
     peerUrls: ['http://a:1'],
-    maxRequestBytes: 1,
   }
   const self = options as unknown as PeerNetworkOptions
   const other = { ...options, memberId: 2n } as unknown as PeerNetworkOptions

@@ -3,7 +3,7 @@
 import { hexId, originsDiffer, parseOrigin } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
-import { PEER_LIMITS, peerFrameBytes } from './limits.js'
+import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
 
 export const { PeerCode, Lane, Past } = quoratepeer
@@ -43,7 +43,7 @@ export function helloOf(
   hello.minClusterVersion = options.minClusterVersion
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
-  hello.maxFrameBytes = peerFrameBytes(options.maxRequestBytes)
+  hello.maxFrameBytes = PEER_LIMITS.frameBytes
   return Object.assign(hello, failoverOf(options), historyOf(options, to))
 }
 

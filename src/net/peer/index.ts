@@ -1,5 +1,5 @@
 export { AcceptedTunnels } from './http-tunnel.js'
-export { peerFrameBytes } from './limits.js'
+export { PEER_LIMITS } from './limits.js'
 
 export type { KnownEntries, LinkReport, LinkSurvey, Occupant, PeerNetworkOptions, RaftNetwork } from './options.js'
 export { queryPeer, guardedQueries, isRemovalReport } from './queries.js'

@@ -149,7 +149,7 @@ t.test('the handshake identifies the dialer', async (t) => {
     toId: 2n,
     serverVersion: '3.7.0',
     peerUrls: [a.url],
-    maxFrameBytes: 16 * 1024 * 1024,
+    maxFrameBytes: 255 * 1024 * 1024,
   })
   t.equal(streams.length, 1, 'the append lane waits for the first')
   t.equal(a.network.activeSinceMs(b), undefined)

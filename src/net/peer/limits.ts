@@ -16,6 +16,16 @@ export const PEER_LIMITS = {
   /** Bytes of messages in one batch. A larger message is sent alone. */
   batchBytes: 256 * KIB,
   /**
+   * Size of a frame, which the gRPC server of the peer port must accept; just below its limit for one connection. It
+   * does not follow `--max-request-bytes`, because the log holds entries that were accepted under other members' flags.
+   * Beyond: the write is refused before it is proposed.
+   */
+  frameBytes: 255 * MIB,
+  /** Size of a frame that every release accepts. Up to 0.9.0, only a raised `--max-request-bytes` allows more. */
+  commonFrameBytes: 16 * MIB,
+  /** Upper bound of the bytes that a frame adds to the data of a single entry. */
+  frameOverheadBytes: KIB,
+  /**
    * Bytes of batches sent and not yet decoded by the receiver, on the control lane. Beyond: only heartbeats and votes
    * are sent.
    */
@@ -93,6 +103,3 @@ export const PEER_LIMITS = {
   /** Time without progress after which a snapshot transfer is aborted. */
   snapshotStallMs: 30_000,
 } as const
-
-/** Returns the size of the largest frame between members, which their gRPC server must accept. */
-export const peerFrameBytes = (maxRequestBytes: number): number => Math.max(16 * MIB, 2 * maxRequestBytes)

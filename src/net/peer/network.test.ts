@@ -73,20 +73,20 @@ t.test('traced requests are announced ahead of their messages, and listening is 
   t.same(seen, [`1 of ${'01'.repeat(16)}, 1 messages`, `2 of ${'02'.repeat(16)}, 1 messages`])
 })
 
-t.test('members with requests of 16 MiB can send them', async (t) => {
-  const maxRequestBytes = 16 * 1024 * 1024
-  const members = [await startMember(1, { maxRequestBytes }), await startMember(2, { maxRequestBytes })] as const
+t.test('members accept frames above 16 MiB, whatever their own limit of requests', async (t) => {
+  const entryBytes = 16 * 1024 * 1024
+  const members = [await startMember(1), await startMember(2)] as const
   const [a, b] = members
   t.teardown(() => Promise.all(members.map((member) => member.close())))
   join(a, b)
   await connected(a, b)
   for (let i = 0; i < 3; i++) {
-    a.network.send([message(MessageType.MsgApp, a, b, { entries: entries(i, 1, maxRequestBytes) })])
+    a.network.send([message(MessageType.MsgApp, a, b, { entries: entries(i, 1, entryBytes) })])
   }
   await until(() => b.receiver.messages.length === 3)
   t.same(
     b.receiver.messages.map((m) => m.entries[0]!.data.length),
-    [maxRequestBytes, maxRequestBytes, maxRequestBytes],
+    [entryBytes, entryBytes, entryBytes],
   )
 })
 

@@ -92,6 +92,23 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     this.#driver.schedule()
   }
 
+  carries(entryBytes: number): boolean {
+    const frameBytes = entryBytes + PEER_LIMITS.frameOverheadBytes
+    if (frameBytes <= PEER_LIMITS.commonFrameBytes) return true
+    for (const peer of this.#peers.values()) {
+      if (!peer.refuses(frameBytes)) continue
+      const isOld = peer.frameBytesMax < PEER_LIMITS.frameBytes
+      this.#complaints.warn(`${peer.id} frame`, 'refused a write that is too large for another member', {
+        'remote-peer-id': hexId(peer.id),
+        'request-bytes': entryBytes,
+        'limit-bytes': peer.frameBytesMax - PEER_LIMITS.frameOverheadBytes,
+        remedy: isOld ? 'upgrade that member, or raise its --max-request-bytes' : 'split the request',
+      })
+      return false
+    }
+    return true
+  }
+
   sendTraced(request: quoratepeer.TracedRequest): void {
     if (this.#isClosed) return
     for (const peer of this.#peers.values()) peer.tell(request)
@@ -255,8 +272,10 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     const peer = this.#peers.get(hello.fromId)
     if (hello.toPast !== Past.PAST_UNTOLD)
       this.#receiver?.onHandshake?.(hello.fromId, hello.toPast === Past.PAST_SERVED)
-    peer?.presence.onMet(hello)
-    peer?.start()
+    if (peer === undefined) return
+    peer.frameBytesMax = Math.min(hello.maxFrameBytes, PEER_LIMITS.frameBytes)
+    peer.presence.onMet(hello)
+    peer.start()
   }
 
   listedIncarnationOf(id: MemberId): bigint {

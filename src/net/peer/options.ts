@@ -91,8 +91,6 @@ export interface PeerNetworkOptions {
   /** Whether this member takes part in fast failover. */
   readonly failsOverFast?: boolean
   readonly rank?: Rank
-  /** Limits the size of frames, see `peerFrameBytes`; must be the same on all members. */
-  readonly maxRequestBytes: number
   /** Lowers `PEER_LIMITS.appendQueueBytes`. */
   readonly queueBytes?: number
   readonly sockets?: Sockets | undefined
@@ -121,7 +119,7 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
    */
   sendTraced(request: quoratepeer.TracedRequest): void
   /**
-   * Services for other members, for the gRPC server of the peer port, whose `receiveBytesMax` must be `peerFrameBytes`.
+   * Services for other members, for the gRPC server of the peer port, which must accept `PEER_LIMITS.frameBytes`.
    * They respond `not-ready` until `open`.
    */
   readonly services: readonly Service[]

@@ -30,6 +30,8 @@ export class Peer implements LaneOwner, RoutesOwner {
   isStranger: boolean
   /** See `LinkReport.otherOrigin`. */
   otherOrigin: Origin | undefined
+  /** Largest frame that the member accepts, from its last hello. It stays known while the member is down. */
+  frameBytesMax: number = PEER_LIMITS.frameBytes
   readonly queries: QueryLane
   readonly presence: Presence
   readonly #context: PeerContext
@@ -108,6 +110,11 @@ export class Peer implements LaneOwner, RoutesOwner {
   get snapshotRoute(): Route | undefined {
     if (this.#control.isOpen) return this.#control.route
     return this.#context.isEnough({ hasAccounts: false, hasDowngrades: false }) ? this.routes[0] : undefined
+  }
+
+  /** Tells whether the lanes would have to bring the member a frame of this size, and it would refuse that. */
+  refuses(frameBytes: number): boolean {
+    return !this.isStranger && !this.#isResting && frameBytes > this.frameBytesMax
   }
 
   /** Dials; lanes that wait for a retry dial at once. */

@@ -170,7 +170,7 @@ export class QueryLane {
     const routes = this.#routes()
     const route = routes[this.#routePos % Math.max(1, routes.length)]
     if (route === undefined) throw new Error('no address')
-    this.#connection = new QueryConnection(this.#context.dial(route, this.#context.frameBytesMax, this.#metadata))
+    this.#connection = new QueryConnection(this.#context.dial(route, PEER_LIMITS.frameBytes, this.#metadata))
     return this.#connection
   }
 

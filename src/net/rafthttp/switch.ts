@@ -59,6 +59,10 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     for (const message of messages) if (this.#etcdMembers.has(message.to)) this.#etcd.send(message)
   }
 
+  carries(entryBytes: number): boolean {
+    return this.#own.carries(entryBytes)
+  }
+
   sendTraced(request: quoratepeer.TracedRequest): void {
     this.#own.sendTraced(request)
   }

@@ -1327,7 +1327,7 @@ export class Hello {
   incarnationId: bigint = 0n
   /** URLs at which the dialer can be reached. */
   peerUrls: string[] = []
-  /** The largest frame that the dialer sends. */
+  /** The largest frame that the dialer accepts. */
   maxFrameBytes: number = 0
   /** The URL that was dialled; empty inside a callback, and from releases that dial only listed URLs. */
   dialedUrl: string = ''

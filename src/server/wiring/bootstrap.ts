@@ -112,7 +112,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   if (formation !== undefined) {
     // The other members probe this one while it looks for its cluster.
     const http = route(pages.set(PROBE_PATH, formation.page), notFound)
-    ports.peer.serve(createWaitingServers(config, env, http))
+    ports.peer.serve(createWaitingServers(env, http))
   }
   // Only members of its own origin can make this one give up its data. A blank member has none to lose.
   const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)

@@ -203,12 +203,7 @@ export class MemberWiring {
     )
     const queries = peerQueryService(member, resources.use(this.backups))
     env.peers?.answer(member.id, queries)
-    const servers = createPeerServers(
-      config,
-      env,
-      [...network.services, queriesOf(member, queries, dataDir.origin)],
-      http,
-    )
+    const servers = createPeerServers(env, [...network.services, queriesOf(member, queries, dataDir.origin)], http)
     ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())

@@ -29,7 +29,7 @@ import {
   createPeerNetwork,
   getFromMemberAfterLookup,
   guardedQueries,
-  peerFrameBytes,
+  PEER_LIMITS,
   peerRequestOptions,
   plainAgent,
 } from '../../net/index.js'
@@ -94,7 +94,6 @@ export function networkOptions(
     localAddress: config.peerLocalAddress,
     failsOverFast: config.failsOverFast,
     rank: { priority: config.flags['quorate-leader-priority'], electionMs: config.electionTicks * config.heartbeatMs },
-    maxRequestBytes: config.maxRequestBytes,
     // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
     queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
     tls,
@@ -207,7 +206,6 @@ interface PeerServers {
 
 /** Returns the servers of the peer port. `pages` handles requests other than gRPC and its tunnels. */
 export function createPeerServers(
-  config: ServerConfig,
   env: ServerEnvironment,
   services: readonly Service[],
   pages: RequestListener,
@@ -219,7 +217,7 @@ export function createPeerServers(
   const grpc = createGrpcServer({
     invoker: new Invoker({ services, clock, edge: createEdge(env), identify: () => MEMBER }),
     clock,
-    receiveBytesMax: peerFrameBytes(config.maxRequestBytes),
+    receiveBytesMax: PEER_LIMITS.frameBytes,
     concurrentStreamsMax: PEER_STREAMS_MAX,
     windowBytes: PEER_WINDOW_BYTES,
     keepaliveTimeMs: 0,
@@ -239,11 +237,7 @@ const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has no
  * take a closed connection for a refusal of their certificate; an unanswered one would hold up those that ask all
  * members.
  */
-export function createWaitingServers(
-  config: ServerConfig,
-  env: ServerEnvironment,
-  pages: RequestListener,
-): PeerServers {
+export function createWaitingServers(env: ServerEnvironment, pages: RequestListener): PeerServers {
   const ignore = (): void => undefined
   const unused = quoratepeer.VersionRequestCodec
   // Queries are streams here too, so that no request is read.
@@ -262,5 +256,5 @@ export function createWaitingServers(
     name,
     methods: Object.values(methods).map(refusing),
   }))
-  return createPeerServers(config, env, services, pages)
+  return createPeerServers(env, services, pages)
 }

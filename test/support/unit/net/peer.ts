@@ -17,7 +17,7 @@ import { listenSpecs } from '#src/net/address.js'
 import { ServicePort } from '#src/net/service-port.js'
 import { createGrpcServer } from '#src/net/grpc/index.js'
 import { grpcOptions, realClock } from '../net.js'
-import { peerFrameBytes } from '#src/net/peer/limits.js'
+import { PEER_LIMITS } from '#src/net/peer/limits.js'
 import { createPeerNetwork } from '#src/net/peer/network.js'
 import type { PeerNetworkOptions, RaftNetwork } from '#src/net/peer/options.js'
 
@@ -134,7 +134,6 @@ export async function startMember(
   const url = `http://127.0.0.1:${port}`
   const metrics = new TestMetrics()
   const log = new TestLog()
-  const maxRequestBytes = overrides.maxRequestBytes ?? 1_572_864
   const network = (overrides.create ?? createPeerNetwork)({
     memberId: memberId(BigInt(id)),
     clusterId: CLUSTER,
@@ -143,7 +142,6 @@ export async function startMember(
     peerUrls: [url],
     // Timeouts end only on a clock that the test moves.
     ...(clock === realClock ? FAR_TIMEOUTS : { dialTimeoutMs: 2000 }),
-    maxRequestBytes,
     clock,
     random: seededRandom(id),
     logger: log,
@@ -152,7 +150,7 @@ export async function startMember(
   })
   const grpc = createGrpcServer({
     ...grpcOptions([...network.services, ...(overrides.services?.(network) ?? [])]),
-    receiveBytesMax: peerFrameBytes(maxRequestBytes),
+    receiveBytesMax: PEER_LIMITS.frameBytes,
   })
   peerPort.serve({
     grpc,
