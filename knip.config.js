@@ -15,6 +15,7 @@ export default {
     'scripts/executable/start.cjs',
     'scripts/mutants/{switch,trial}.mjs',
     'scripts/test/{current-tap.mjs,executable.mjs,no-async-hooks.cjs,quick-start.cjs}',
+    'test/compat/clients/endurance/client.ts',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/support/own-etcdctl-thread.ts',
     'test/stress/floods/attacker.ts',

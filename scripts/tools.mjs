@@ -54,6 +54,9 @@ const PACKAGES = {
   wine: 'wine wine64',
 }
 
+/** Client libraries. Each is installed in .reference/, under its name with a hyphen for the blank. */
+const LIBRARIES = ['grpcio 1.70', 'grpcio newest', 'grpc-js 1.8', 'grpc-js 1.13', 'clientv3 3.5', 'clientv3 3.7']
+
 /** Checks for requirements that are more than one program. */
 const COMPOSITE = {
   /** Namespaces for a root file system that has only the executable. */
@@ -75,6 +78,11 @@ const COMPOSITE = {
   /** etcd's client for Java. */
   jetcd: () =>
     existsSync(join(referenceRoot, 'jetcd')) ? missingTool('java') : 'jetcd is missing (scripts/install/jetcd.sh)',
+  ...Object.fromEntries(LIBRARIES.map((library) => [library, () => missingLibrary(library)])),
+  "Debian's grpcio": () =>
+    works('/usr/bin/python3', ['-c', 'import grpc'])
+      ? undefined
+      : "Debian's grpcio is missing (apt-get install python3-grpcio)",
   patroni: missingPatroni,
   /** Runs Node.js for Windows. */
   'wine for node': () =>
@@ -133,6 +141,12 @@ function missingEmulator() {
   return findTool(`qemu-${machine}-static`) !== undefined && existsSync(`/usr/${machine}-linux-gnu/lib/libstdc++.so.6`)
     ? undefined
     : `qemu or its libraries are missing (apt-get install qemu-user-static libstdc++6-${debian}-cross)`
+}
+
+function missingLibrary(library) {
+  if (!existsSync(join(referenceRoot, library.replace(' ', '-'), 'release')))
+    return `${library} is missing (scripts/install/grpc-clients.sh gets it)`
+  return library.startsWith('clientv3') ? missingTool('go') : undefined
 }
 
 /** Checks the unpacked package, and the libraries that it needs. */
