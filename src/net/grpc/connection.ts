@@ -163,6 +163,10 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     return pings.onPing(this.server.clock.monotonicMs(), connection.streams.size) ? TOO_MANY_PINGS : undefined
   }
 
+  onException(error: unknown): void {
+    this.server.invoker.edge.contain(error, this.#http2.peer)
+  }
+
   onFlood(): void {
     this.#setup.options.onFlood?.()
   }

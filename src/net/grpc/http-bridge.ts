@@ -5,7 +5,7 @@
 import { type IncomingMessage, type Server, request as httpRequest } from 'node:http'
 import { Duplex } from 'node:stream'
 import { EMPTY_BYTES, errorCode } from '../../base/index.js'
-import { type Edge, NO_EDGE } from '../../env/index.js'
+import type { Edge } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
 import { createAnyMethodServer } from '../any-method.js'
 import type { RequestListener } from '../grpc-server.js'
@@ -36,7 +36,7 @@ export class HttpBridge {
   /** Created with the first request. */
   #server: Server | undefined
 
-  constructor(listener: RequestListener, edge: Edge = NO_EDGE) {
+  constructor(listener: RequestListener, edge: Edge) {
     this.#listener = guardRequests(edge, listener)
     this.#edge = edge
   }

@@ -37,12 +37,13 @@ class OwnGrpcServer implements GrpcServer {
         options.memory?.outputFloorBytes,
       ),
     )
-    this.#http = options.http === undefined ? undefined : new HttpBridge(options.http)
+    this.#http = options.http === undefined ? undefined : new HttpBridge(options.http, options.invoker.edge)
     const partialRequests = options.memory?.partialRequests
     this.#context = {
       clock: options.clock,
       invoker: options.invoker,
       receiveBytesMax: options.receiveBytesMax,
+      inflatedBytesMax: options.inflatedBytesMax ?? options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
       slices: this.#batcher.slices,
       largeRequests: new LargeRequests(

@@ -31,6 +31,11 @@ export interface ConnectionOwner {
   onPing(connection: Http2Connection): string | undefined
   /** Called when the reader of a stream expects `sizeBytes`, see `Http2Stream.widen`. */
   onWidened?(stream: Http2Stream, sizeBytes: number): void
+  /**
+   * Called for an unexpected exception while frames are read or written; the connection is then closed.
+   * @throws the exception if it is fatal, as does an owner without this method
+   */
+  onException?(error: unknown): void
   /** Called when the connection ends with ENHANCE_YOUR_CALM. */
   onFlood?(): void
   /** Called after output was written or dropped, so that `isFull` may have become false. */
@@ -324,25 +329,33 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (this.control.isHoldingProbe && !this.#isEnding) this.control.releaseProbe(this.#clock.monotonicMs())
     this.#turnDue = false
     if (this.#isClosed) return
-    this.#resetUnended()
-    this.sender.endTurn()
-    this.sender.pullSmall()
-    this.#flush(false, HTTP2_LIMITS.turnBytes)
-    this.#afterWriting()
+    try {
+      this.#resetUnended()
+      this.sender.endTurn()
+      this.sender.pullSmall()
+      this.#flush(false, HTTP2_LIMITS.turnBytes)
+      this.#afterWriting()
+    } catch (error) {
+      this.#abandon(error)
+    }
   }
 
   /** Each step pulls one source and writes a part of the large messages. */
   *#largeSteps(): Steps<void> {
     const { sender } = this
-    while (!this.#isClosed) {
-      const hasPulled = sender.pull()
-      // Behind a blocked socket the buffer stays free for small messages.
-      const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
-      const goesOn = (hasPulled || writtenBytes > 0) && this.#hasLargeWork()
-      this.#sliceDue = goesOn
-      this.#afterWriting()
-      if (!goesOn) return
-      yield
+    try {
+      while (!this.#isClosed) {
+        const hasPulled = sender.pull()
+        // Behind a blocked socket the buffer stays free for small messages.
+        const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
+        const goesOn = (hasPulled || writtenBytes > 0) && this.#hasLargeWork()
+        this.#sliceDue = goesOn
+        this.#afterWriting()
+        if (!goesOn) return
+        yield
+      }
+    } catch (error) {
+      this.#abandon(error)
     }
   }
 
@@ -440,7 +453,25 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       this.onFailure(Http2Error.protocolError, 'bad preface')
       return
     }
-    this.#receiver.read(chunk, pos, this.lastReceivedMs)
+    try {
+      this.#receiver.read(chunk, pos, this.lastReceivedMs)
+    } catch (error) {
+      this.#abandon(error)
+    }
+  }
+
+  /**
+   * Closes the connection after an exception, without another frame. HPACK's table may be wrong by now, and a frame
+   * that was begun but not filled holds the bytes of another connection, since buffers are reused. The streams are
+   * told when the socket has closed, and then give back their memory.
+   */
+  #abandon(error: unknown): void {
+    if (this.#owner.onException === undefined) throw error
+    this.#owner.onException(error)
+    this.#isEnding = true
+    this.#receiver.stop()
+    this.#output.close()
+    this.#socket.destroy()
   }
 
   #onSocketClosed(): void {

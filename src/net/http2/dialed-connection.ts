@@ -296,7 +296,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       case FrameType.data:
         return isOurs && this.#onData(flags, id, bytes, start, end)
       case FrameType.headers: {
-        const part = headerFragment(flags, id, bytes, start, end)
+        const part = headerFragment(flags, bytes, start, end)
         if (!isOurs || typeof part === 'number') return false
         if ((flags & Flag.endHeaders) !== 0) return this.#onBlock(id, flags, bytes, part.start, part.end)
         const begun = new HeaderBlock(id, flags, this.#clock.monotonicMs())

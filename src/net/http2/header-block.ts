@@ -36,7 +36,6 @@ export class HeaderBlock {
  */
 export function headerFragment(
   flags: number,
-  _id: number,
   bytes: Buffer,
   start: number,
   end: number,

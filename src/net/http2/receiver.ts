@@ -231,7 +231,7 @@ export class Receiver implements FrameSink {
       return
     }
     if ((flags & (Flag.padded | Flag.priority)) !== 0) {
-      const fragment = headerFragment(flags, id, bytes, start, end)
+      const fragment = headerFragment(flags, bytes, start, end)
       if (fragment === Http2Error.protocolError) {
         flags |= BAD_PADDING
         start = end

@@ -95,6 +95,13 @@ t.test('a member, its proxy and its archiver outlive bugs at the edge', async (t
   await counted('a unary call', () => rejects(t, client.call('KV/Range', { key: KEY }, { metadata }), internal))
   await counted('a stream', () => rejects(t, client.stream('Watch/Watch', { metadata }).next(), internal))
 
+  await counted('routing, which costs the connection', async () => {
+    const session = connect(server.url).on('error', () => undefined)
+    const closed = new Promise((resolve) => session.on('close', resolve))
+    await overHttp2(session, { ':method': 'POST', ':path': '/buggy/Route', 'content-type': 'application/grpc' })
+    await closed
+  })
+
   const post = async (path: string, body: string): Promise<void> => {
     const response = await fetch(server.url + path, { method: 'POST', body })
     matches(t, [response.status, await response.json()], [500, { code: status.INTERNAL, message: CONTAINED }])
@@ -129,6 +136,7 @@ t.test('HTTP/2 requests that are not gRPC', async (t) => {
   t.equal(await overHttp2(session, { ':path': '/hea lth' }), '404', 'a blank in the path')
   const trailer = { ':path': '/version', ':method': 'POST', 'content-length': 0, trailer: 'x' }
   t.equal(await overHttp2(session, trailer), '405', 'a trailer field beside a length')
+  t.equal(await overHttp2(session, { ':path': '/version', 'x-bug': 1 }), 'reset 2', 'a bug costs one stream')
   t.equal(await overHttp2(session, { ':path': '/version' }), '200')
 })
 
