@@ -273,3 +273,40 @@ t.test('accepts requests in pieces of any size, and responds to any input', asyn
     client.socket.destroy()
   }
 })
+
+/** A line in place of a chunk's size. */
+const BROKEN_END = 'x\r\n'
+/** Returns a request up to the end of its first chunk. */
+const chunked = (path: string, json: string): string =>
+  `${requestHead(path, ['Transfer-Encoding: chunked'])}${json.length.toString(16)}\r\n${json}\r\n`
+
+t.test('a request that was refused for a broken body starts no call', async (t) => {
+  const harness = await GatewayHarness.open(t, shell)
+  const client = harness.connect()
+  client.write(chunked(PUT, put('a')) + BROKEN_END)
+  t.match(await client.closed(), /^HTTP\/1\.1 400 /)
+  t.same(harness.puts, [])
+})
+
+t.test('a call that responds after the refusal of its broken body is ignored', async (t) => {
+  const cases: [path: string, json: string, respond: (harness: GatewayHarness) => unknown][] = [
+    [PUT, put('a'), ({ puts }) => puts[0]!.call.respond(new etcdserverpb.PutResponse())],
+    [WATCH, create('a'), ({ watches }) => watches[0]!.call.send(answer(1))],
+  ]
+  for (const [path, json, respond] of cases) {
+    const harness: GatewayHarness = await GatewayHarness.open(t, {
+      ...shell,
+      serve: (listener) =>
+        shell.serve((request, response) => {
+          listener(request, response)
+          // The refusal has ended the response, which is not closed yet.
+          response.once('prefinish', () => respond(harness))
+        }),
+    })
+    const client = harness.connect()
+    client.write(chunked(path, json))
+    await harness.until(() => harness.puts.length > 0 || harness.watches[0]?.events[0] === 'a')
+    client.write(BROKEN_END)
+    t.match(await client.closed(), /^HTTP\/1\.1 400 .*\r\n\r\n400 Bad Request$/s, path)
+  }
+})

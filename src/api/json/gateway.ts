@@ -109,7 +109,8 @@ export class Gateway {
     const call = this.#open(head, outlet, request)
     let ignoredBytes = 0
     request.on('data', (chunk: Buffer) => {
-      if (call !== undefined && !call.isFull) call.push(chunk)
+      // A client whose request was refused for a broken body must not find that it has taken effect.
+      if (call !== undefined && !call.isFull && !response.writableEnded) call.push(chunk)
       else {
         ignoredBytes += chunk.length
         if (ignoredBytes > GATEWAY_LIMITS.trailingBytes) socket.destroy()

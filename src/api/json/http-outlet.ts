@@ -42,13 +42,18 @@ export class HttpOutlet implements Outlet {
     return this.#response.writableLength
   }
 
+  /** The HTTP server ends the response itself when the rest of the request is broken, while the call may still run. */
+  #isOver(): boolean {
+    return this.#response.destroyed || this.#response.writableEnded
+  }
+
   part(json: string, isOfStream: boolean): boolean {
     this.#isMidMessage = true
     return isOfStream ? this.#sendOfStream(json, false) : this.#send(json)
   }
 
   respond(json: string): void {
-    if (this.#response.destroyed) return
+    if (this.#isOver()) return
     if (!this.#isMidMessage) return this.#sendWhole(200, MESSAGE_FIELDS, json)
     this.#isMidMessage = false
     this.#isEnding = true
@@ -62,7 +67,7 @@ export class HttpOutlet implements Outlet {
 
   fail(status: Status, json: string): void {
     const response = this.#response
-    if (response.destroyed || response.writableEnded || this.#isEnding) return
+    if (this.#isOver() || this.#isEnding) return
     if (this.#isMidMessage) {
       response.destroy()
       return
@@ -78,7 +83,7 @@ export class HttpOutlet implements Outlet {
 
   end(): void {
     const response = this.#response
-    if (response.destroyed) return
+    if (this.#isOver()) return
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
     this.#isEnding = true
     this.#write([])
@@ -86,7 +91,7 @@ export class HttpOutlet implements Outlet {
 
   #sendOfStream(text: string, isLast: boolean): boolean {
     const response = this.#response
-    if (response.destroyed) return true
+    if (this.#isOver()) return true
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
     // HTTP/1.0 and HTTP/2 have no chunks.
     if (!this.#isFraming && response.chunkedEncoding !== true) return this.#send(text)
@@ -98,7 +103,7 @@ export class HttpOutlet implements Outlet {
 
   #send(text: string): boolean {
     const response = this.#response
-    if (response.destroyed) return true
+    if (this.#isOver()) return true
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
     return this.#write([Buffer.from(text)])
   }
