@@ -1,5 +1,6 @@
+import type { ServerResponse } from 'node:http'
 import t from 'tap'
-import { runSeed, seededRandom } from '#support/base.js'
+import { runSeed, seededRandom, until } from '#support/base.js'
 import { Code } from '../../env/index.js'
 import { FAR_MS, HandClock } from '#support/env.js'
 import { systemClock } from '../../host/index.js'
@@ -309,4 +310,30 @@ t.test('a call that responds after the refusal of its broken body is ignored', a
     client.write(BROKEN_END)
     t.match(await client.closed(), /^HTTP\/1\.1 400 .*\r\n\r\n400 Bad Request$/s, path)
   }
+})
+
+t.test('a call waits for the response of another handler, and never starts if its client leaves', async (t) => {
+  const pages: ServerResponse[] = []
+  let arrived = 0
+  const harness = await GatewayHarness.open(t, {
+    ...shell,
+    serve: (listener) =>
+      shell.serve((request, response) => {
+        if (request.url === '/page') pages.push(response)
+        else listener(request, response)
+        arrived++
+      }),
+  })
+  const [leaving, staying] = [harness.connect(), harness.connect()]
+  for (const [i, client] of [leaving, staying].entries()) {
+    client.post('/page', '')
+    client.post(WATCH, create(String(i)))
+    await until(() => arrived === 2 * (i + 1))
+  }
+  leaving.socket.destroy()
+  await until(() => pages[0]!.destroyed)
+  t.equal(harness.watches.length, 0, 'nothing would cancel a call whose response has no connection yet')
+  for (const page of pages) page.end()
+  await harness.until(() => harness.watches.some(({ events }) => events[0] === '1'))
+  t.equal(harness.watches.length, 1)
 })

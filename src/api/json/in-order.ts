@@ -3,42 +3,26 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { GATEWAY_LIMITS } from './limits.js'
 
-interface Pipeline {
-  /** The most recent response. */
-  last: ServerResponse
-  waiting: number
-}
-
 export class InOrder {
-  readonly #pipelines = new WeakMap<IncomingMessage['socket'], Pipeline>()
+  /** Number of requests that wait, by connection. */
+  readonly #waiting = new WeakMap<IncomingMessage['socket'], number>()
 
   /**
    * Calls `serve` once the responses before `response` are complete, unless the connection closes first. A connection
    * with too many waiting requests is closed.
+   *
+   * Node.js gives a response its socket when its turn comes. Until then the response does not report the end of the
+   * connection, so a call that began earlier would never be canceled.
    */
   run({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
-    // A response holds its request, which an idle connection must not keep.
-    response.on('close', () => {
-      if (this.#pipelines.get(socket)?.last === response) this.#pipelines.delete(socket)
-    })
-    const pipeline = this.#pipelines.get(socket)
-    if (pipeline === undefined || isComplete(pipeline.last)) {
-      this.#pipelines.set(socket, { last: response, waiting: 0 })
-      serve()
-      return
-    }
-    const before = pipeline.last
-    pipeline.last = response
-    pipeline.waiting++
-    if (pipeline.waiting > GATEWAY_LIMITS.pipelinedRequests) {
-      socket.destroy()
-      return
-    }
-    before.once('close', () => {
-      pipeline.waiting--
+    if (socket.destroyed) return
+    if (response.socket !== null) return serve()
+    const waiting = (this.#waiting.get(socket) ?? 0) + 1
+    if (waiting > GATEWAY_LIMITS.pipelinedRequests) return void socket.destroy()
+    this.#waiting.set(socket, waiting)
+    response.once('socket', () => {
+      this.#waiting.set(socket, this.#waiting.get(socket)! - 1)
       if (!socket.destroyed) serve()
     })
   }
 }
-
-const isComplete = (response: ServerResponse): boolean => response.writableFinished || response.destroyed
