@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
+import { text as readText } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
 import { HttpServer } from './http1.js'
 import { FAR_MS, HandClock } from '#support/env.js'
@@ -143,4 +144,21 @@ t.test('a head has a bound', async (t) => {
   const port = await serve(t)
   const long = `GET /a HTTP/1.1\nHost: h\na: ${'b'.repeat(70_000)}\n\n`
   t.match(await exchange(port, piecesOf(long, 65_536)), /^(?:HTTP\/1.1 431 |$)/)
+})
+
+t.test('a connection ends after the same request as in Go', async (t) => {
+  const port = await serve(t)
+  const cases = [
+    ['1.0', 'Proxy-Connection: keep-alive', 1],
+    ['1.1', 'Proxy-Connection: close', 2],
+    ['1.0', 'Connection: keep-alive, close', 2],
+    ['1.1', 'Connection: keep-alive, close', 1],
+    ['1.1', 'Connection: close\t, te', 1],
+  ] as const
+  for (const [version, field, count] of cases) {
+    const socket = connect(port, '127.0.0.1')
+    socket.write(`GET /a HTTP/${version}\r\nHost: h\r\n${field}\r\n\r\nGET /b HTTP/1.0\r\n\r\n`)
+    const received = await readText(socket)
+    t.equal(responsesIn(received).length, count, `${version} ${field}`)
+  }
 })

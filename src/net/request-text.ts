@@ -196,18 +196,21 @@ export class RequestText {
     const authority = target.startsWith('/') ? undefined : URL_AUTHORITY.exec(target)?.[1]
     let text = `${method} ${target} HTTP/1.${minor === 0 ? 0 : 1}\r\n`
     if (authority !== undefined) text += `Host: ${authority}\r\n`
+    const connection = values.get('connection')
+    this.#isLast = minor === 0 ? !hasToken(connection, 'keep-alive') : hasToken(connection, 'close')
+    if (takesOver) text += 'Connection: Upgrade\r\n'
+    else if (this.#isLast) text += 'Connection: close\r\n'
+    else if (minor === 0) text += 'Connection: keep-alive\r\n'
     for (const { name, known, value } of fields) {
+      if (FRAMING.has(known) || PERSISTENCE.has(known)) continue
       // Upgrades to other protocols are ignored.
-      if (FRAMING.has(known) || (known === 'upgrade' && !takesOver) || (known === 'host' && authority !== undefined))
-        continue
+      if ((known === 'upgrade' && !takesOver) || (known === 'host' && authority !== undefined)) continue
       text += `${name}: ${value}\r\n`
     }
     if (isChunked) text += 'Transfer-Encoding: chunked\r\n'
     else if (length !== undefined) text += `Content-Length: ${length}\r\n`
     this.#write(`${text}\r\n`)
     this.#breaksAllowed = method === 'POST' ? BREAKS_AFTER_POST : 0
-    const connection = values.get('connection')
-    this.#isLast = hasToken(connection, 'close') || (minor === 0 && !hasToken(connection, 'keep-alive'))
     this.#chunkExcess = 0
     this.#bytesLeft = Number(length ?? 0)
     if (takesOver) this.#state = 'handed'
@@ -278,6 +281,11 @@ const URL_AUTHORITY = /^[a-zA-Z][a-zA-Z0-9+\-.]*:\/\/(?:[^/?@]*@)?([^/?]+)/
 
 /** Fields that determine the length of a body. */
 const FRAMING = new Set(['content-length', 'transfer-encoding', 'trailer'])
+/**
+ * Fields by which node's parser decides whether a connection goes on. If it disagreed with this reader, it would keep a
+ * connection whose further requests are ignored here.
+ */
+const PERSISTENCE = new Set(['connection', 'proxy-connection'])
 
 const requestLine = (line: string): Head => {
   const [first, second] = [line.indexOf(' '), line.indexOf(' ', line.indexOf(' ') + 1)]
