@@ -26,7 +26,8 @@ async function open(t: Test, method: string, http: RequestListener): Promise<Cli
     session.destroy()
     await Promise.all([grpc.close(1000), once(server.close(), 'close')])
   })
-  return session.request({ ':method': method, ':path': '/' })
+  const target = method === 'CONNECT' ? { ':authority': 'h' } : { ':path': '/' }
+  return session.request({ ':method': method, ...target })
 }
 
 t.test('passes a request body, and a response that exceeds the queue of its stream', async (t) => {
@@ -82,4 +83,18 @@ t.test('sends headers that exceed a frame', async (t) => {
     t.ok(headers['x-long'] === long, method)
     t.equal(String(await buffer(stream)), method === 'GET' ? 'body' : '')
   }
+})
+
+t.test('the handler sees the method as it was sent', async (t) => {
+  for (const method of ['connect', 'get', 'head', 'G(T', 'BREW']) {
+    const stream = await open(t, method, (request, response) => {
+      void buffer(request).then((body) => response.end(`${request.method} ${body.toString()}`))
+    })
+    t.equal((await buffer(stream.end('body'))).toString(), `${method} body`)
+  }
+})
+
+t.test('CONNECT gets the response of the handler', async (t) => {
+  const stream = await open(t, 'CONNECT', (request, response) => response.writeHead(404).end(request.method))
+  t.equal((await buffer(stream.end())).toString(), 'CONNECT')
 })

@@ -27,23 +27,32 @@ const LINGER_MS = 1000
 const CONNECTION_FIELDS = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade'])
 /** Fields of a request that would change the framing of its HTTP/1.1 form. Go's server hides `trailer` too. */
 const FRAMING_FIELDS = new Set(['te', 'host', 'trailer'])
-/** Codes with which Node's client refuses a method, path or field that HTTP/1.1 cannot express. */
+/** Codes with which Node's client refuses a path or field that HTTP/1.1 cannot express. */
 const INEXPRESSIBLE = new Set(['ERR_INVALID_HTTP_TOKEN', 'ERR_INVALID_CHAR', 'ERR_UNESCAPED_CHARACTERS'])
 
 export class HttpBridge {
   readonly #listener: RequestListener
   readonly #edge: Edge
+  /**
+   * The method of each connection's request, which does not travel with it. Node's client would change it to upper case,
+   * refuse some, and take the response to CONNECT for the start of a tunnel, so that the stream would get none.
+   */
+  readonly #methods = new WeakMap<Duplex, string>()
   /** Created with the first request. */
   #server: Server | undefined
 
   constructor(listener: RequestListener, edge: Edge) {
-    this.#listener = guardRequests(edge, listener)
+    this.#listener = guardRequests(edge, (request, response) => {
+      request.method = this.#methods.get(request.socket)
+      listener(request, response)
+    })
     this.#edge = edge
   }
 
   serve(stream: Http2Stream, request: Http2Request): void {
     const [near, far] = pair(stream.owner)
     this.#server ??= createAnyMethodServer({ maxHeaderSize: 2 * HEADER_BYTES_MAX, requestTimeout: 0 }, this.#listener)
+    this.#methods.set(far, request.method)
     guardSocket(this.#edge, far)
     try {
       this.#server.emit('connection', far)
@@ -86,7 +95,7 @@ class BridgedRequest implements StreamReader {
     }
     headers.push(['connection', 'close'])
     this.#request = httpRequest({
-      method,
+      method: this.#isHead ? 'HEAD' : 'POST',
       path: requestTarget(path),
       headers: headers.flat(),
       createConnection: () => near,
