@@ -38,7 +38,7 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
         log.calls.push('sync')
       },
     },
-    isSpaceContested: async () => state.isContested,
+    isSpaceContested: () => (state.isContested ? Promise.resolve(true) : undefined),
     describe: () => ({
       index: index(state.applied),
       term: term(3),
@@ -156,14 +156,16 @@ for (const [fault, fatalCount] of [
     const { clock, log, state, commits, fatal, snapshotter, apply } = setup()
     Object.assign(state, fault)
     apply(11)
-    commits[0]!.done()
     await clock.settle()
-    t.same([log.calls.splice(0), snapshotter.lastIndex, fatal.length], [['commit 11'], 0, fatalCount])
+    commits.shift()?.done()
+    await clock.settle()
+    const calls = state.isContested ? [] : ['commit 11']
+    t.same([log.calls.splice(0), snapshotter.lastIndex, fatal.length], [calls, 0, fatalCount])
     if (fatalCount > 0) return
     Object.assign(state, { isContested: false, syncCode: '' })
     apply(21)
     apply(22)
-    commits[1]!.done()
+    commits[0]!.done()
     await clock.settle()
     t.same(log.calls, ['commit 22', 'sync', 'snapshot 22', 'release 22'])
   })

@@ -104,7 +104,7 @@ export class LogSnapshots {
   }
 
   async #snapshot(isForced: boolean): Promise<void> {
-    const { committer, describe, log, logger, policy, self, storedLog } = this.#options
+    const { describe, log, logger, policy, self, storedLog } = this.#options
     // Index, configuration and membership are read in one turn, so that they match. The backend may get ahead of them.
     const snapshot = describe()
     const { index } = snapshot
@@ -116,8 +116,6 @@ export class LogSnapshots {
       'local-member-snapshot-count': policy.everyEntries,
       'snapshot-forced': isForced,
     })
-    // After the snapshot record, older entries are no longer in the log, so no repair of the backend may need them.
-    await committer.commit()
     const reason = await this.#syncBackend()
     if (reason !== undefined) {
       this.#skippedIndex = index
@@ -132,9 +130,12 @@ export class LogSnapshots {
 
   /** Returns why the backend was not synced, if the member can serve on without that. */
   async #syncBackend(): Promise<string | undefined> {
-    const { backend, isSpaceContested } = this.#options
-    // After a sync that has met a full disk, LevelDB takes no more writes.
-    if (await isSpaceContested?.()) return 'another program takes all free disk space'
+    const { backend, committer, isSpaceContested } = this.#options
+    // After a commit or a sync that has met a full disk, LevelDB takes no more writes.
+    const contested = isSpaceContested?.()
+    if (contested !== undefined && (await contested)) return 'another program takes all free disk space'
+    // After the snapshot record, older entries are no longer in the log, so no repair of the backend may need them.
+    await committer.commit()
     try {
       await backend.sync()
       return undefined
