@@ -1,4 +1,6 @@
 // The npm client `etcd3`, unmodified, on our server: typical uses in Node.js programs.
+import { once } from 'node:events'
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import { Etcd3, type IOptions } from 'etcd3'
 import t, { type Test } from 'tap'
 import { waitFor } from '../../support/wait.js'
@@ -104,6 +106,37 @@ t.test('a watcher continues through a restart of the server and misses nothing',
   await client.delete().key('w/1')
   await waitFor('the events after the restart', () => seen.includes('-w/1'))
   t.same([...new Set(seen)], ['one', 'two', '-w/1'])
+  await watcher.cancel()
+})
+
+t.test('a watcher that loses its connection while it reads the history misses nothing', async (t) => {
+  const { workbench, server, client } = await open(t)
+  const keys = Array.from({ length: 30 }, (_, i) => `h/${i}`)
+  for (const key of keys) await client.put(key).value(Buffer.alloc(100_000))
+  // The first connection carries the first response, which has up to 2 MiB, and not all of the second.
+  const sockets: Socket[] = []
+  const relay = createServer((near) => {
+    const far = connect(Number(server.endpoint.split(':').at(-1)), '127.0.0.1')
+    let leftBytes = sockets.push(near, far) === 2 ? 2_500_000 : Infinity
+    for (const socket of [near, far]) socket.on('error', () => undefined)
+    near.pipe(far).on('data', (chunk: Buffer) => (leftBytes -= chunk.length) > 0 && near.write(chunk))
+  })
+  const cut = (): void => sockets.forEach((socket) => socket.destroy())
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => {
+    relay.close()
+    cut()
+  })
+  const reader = workbench.own(new Etcd3({ hosts: `127.0.0.1:${(relay.address() as AddressInfo).port}` }))
+  const seen: string[] = []
+  let connections = 0
+  const watcher = reader.watch().prefix('h/').startRevision('1').watcher()
+  watcher.on('put', ({ key }) => seen.push(key.toString())).on('connected', () => connections++)
+  watcher.once('data', cut)
+  await waitFor('the second connection', () => connections === 2)
+  await client.put('h/end').value('')
+  await waitFor('the last event', () => seen.includes('h/end'))
+  t.same(seen, [...keys, 'h/end'])
   await watcher.cancel()
 })
 

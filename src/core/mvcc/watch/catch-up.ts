@@ -220,13 +220,16 @@ class Pass {
   /**
    * Sends a watcher's batch, and returns the watcher to the registry. If its stream is full, the batch is dropped, and
    * a later pass reads those events again. Returns the cost.
+   *
+   * The header names the last revision that the watcher has in full, because some clients resume after it. Differs:
+   * etcd names the store's revision, and such a client skips the batches that it has not received.
    */
   #deliver(watcher: Watcher): number {
     const { batch, stream } = watcher
     this.delete(watcher)
     if (batch !== undefined) {
       if (stream.full) watcher.nextRevision = batch.firstRevision
-      else stream.sendEvents(watcher, this.#host.headerAt(this.#host.revision), batch.events)
+      else stream.sendEvents(watcher, this.#host.headerAt(watcher.nextRevision - 1), batch.events)
     }
     // Sending an event may have closed the watcher.
     if (watcher.state === WatcherState.passing) this.#host.place(watcher)

@@ -92,7 +92,7 @@ t.test('a compaction during a pass delivers complete revisions, then cancels the
   bench.source.compactRevision = 7
   bench.catchUp()
   t.same(client.read().slice(2), [
-    'id=0 rev=11, put a@2, put b@2, put c@2',
+    'id=0 rev=2, put a@2, put b@2, put c@2',
     'id=0 rev=0 canceled compacted=7',
     'id=1 rev=11, put a@8, put a@9, put a@10, put a@11',
   ])
@@ -114,12 +114,25 @@ t.test('limits the revisions in a catch-up batch and cuts between revisions', as
   const client = bench.open().watch({ on: 'a', end: 'c', startRevision: 2 })
   bench.catchUp()
   t.same(client.read().slice(1), [
-    'id=0 rev=9, put a@2, put b@2, put a@3, put b@3, put a@4, put b@4',
-    'id=0 rev=9, put a@5, put b@5, put a@6, put b@6, put a@7, put b@7',
+    'id=0 rev=4, put a@2, put b@2, put a@3, put b@3, put a@4, put b@4',
+    'id=0 rev=7, put a@5, put b@5, put a@6, put b@6, put a@7, put b@7',
     'id=0 rev=9, put a@8, put b@8, put a@9, put b@9',
   ])
   t.equal(DEFAULT_WATCH_LIMITS.batchRevisions, 1000)
 })
+
+t.test(
+  "a large revision from the history has its own revision in the header, and the last batch the store's",
+  async (t) => {
+    const bench = new Bench({ revisionEvents: 2 })
+    bench.commit(put('a'), put('b'), put('c'))
+    bench.commit(put('a'))
+    bench.commit(put('x'))
+    const client = bench.open().watch({ on: 'a', end: 'd', startRevision: 2 })
+    bench.catchUp()
+    t.same(client.read(), ['id=0 rev=4 created', 'id=0 rev=2, put a@2, put b@2, put c@2', 'id=0 rev=4, put a@3'])
+  },
+)
 
 t.test('cuts catch-up batches by size between revisions', async (t) => {
   const bench = new Bench({ batchBytes: 100 })
@@ -132,7 +145,7 @@ t.test('cuts catch-up batches by size between revisions', async (t) => {
   bench.catchUp()
   t.same(
     client.read().slice(1),
-    [2, 3, 4, 5].map((revision) => `id=0 rev=5, put a@${revision}, put b@${revision}`),
+    [2, 3, 4, 5].map((revision) => `id=0 rev=${revision}, put a@${revision}, put b@${revision}`),
   )
 })
 
@@ -146,9 +159,9 @@ t.test('joins no revision that would make a response too large, whichever of its
   const client = bench.open().watch({ on: 'a', end: 'c', startRevision: 2 })
   bench.catchUp()
   t.same(client.read().slice(1), [
-    'id=0 rev=6, put a@2',
-    'id=0 rev=6, put a@3, put b@3',
-    'id=0 rev=6, put a@4, put a@5',
+    'id=0 rev=2, put a@2',
+    'id=0 rev=3, put a@3, put b@3',
+    'id=0 rev=5, put a@4, put a@5',
     'id=0 rev=6, put a@6',
   ])
 })

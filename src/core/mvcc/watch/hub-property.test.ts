@@ -87,6 +87,8 @@ interface Expected {
    */
   immune: boolean
   pieces: Uint8Array[]
+  /** Revision in the header of the first of `pieces`. */
+  firstHeaderRevision?: number
 }
 
 class Run {
@@ -539,6 +541,8 @@ class ModelClient {
   #events(watcher: Expected, response: etcdserverpb.WatchResponse, revision: number): void {
     const { run } = this
     check(!watcher.compacted, 'events after the cancel')
+    if (watcher.pieces.length === 0) watcher.firstHeaderRevision = revision
+    check(revision === watcher.firstHeaderRevision, 'fragments have different headers')
     watcher.pieces.push(...response.events)
     if (response.fragment) {
       check(watcher.fragment && response.events.length > 0, 'an unwanted fragment')
@@ -550,6 +554,7 @@ class ModelClient {
     const last = events.at(-1)!.revision
     check(last <= revision, 'the header is behind the events')
     const wanted = this.missing(watcher, last)
+    check(this.missing(watcher, revision).length === wanted.length, 'the header is ahead of the events')
     check(events.length === wanted.length, `got ${events.length} events up to ${last}, expected ${wanted.length}`)
     events.forEach((event, i) => {
       this.#compare(watcher, event, wanted[i]!)

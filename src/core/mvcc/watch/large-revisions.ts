@@ -75,7 +75,9 @@ export class LargeRevisions {
     const { history } = this.#host
     for (let revision = this.#nextDue(); revision !== undefined; revision = this.#nextDue()) {
       const hold = history.hold(revision - 1)
-      const header = this.#host.headerAt(this.#host.revision)
+      // A client that resumes after a newer revision would skip the events between. All fragments share this header,
+      // because etcd's Go client keeps the first one's.
+      const header = this.#host.headerAt(revision)
       const group = new WatcherGroup<Cohort>()
       const cohorts = yield* this.#group(revision, header, group)
       const isWhole = yield* new HistoryScan(this.#host, group, revision, revision).run({ take: measure })
