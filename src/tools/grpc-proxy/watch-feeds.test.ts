@@ -215,7 +215,8 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
       const kvs = events.map((event) => mvccpb.EventCodec.decode(event, 0, event.length).kv!)
       assert.equal(keyOfKeyValue(kvs[0]!), watcher!.key)
       watcher!.got.push(...kvs.map((kv) => modRevisionOf(kv)))
-      if (!fragment) this.check(watchId, watcher!.got.at(-1))
+      // Some clients resume after the header. Members name their newest revision there, as etcd does.
+      if (!fragment) this.check(watchId, header!.revision)
     } else {
       this.check(watchId, header!.revision)
       this.reports.push(`${watchId} at ${header!.revision}`)
@@ -284,7 +285,7 @@ async function run(seed: number): Promise<void> {
   assert.deepEqual([members.streams.size, members.feeds.watcherCount, members.clock.timers], [0, 0, 0])
 }
 
-t.test('every watcher gets exactly its events, and progress never passes one', async (t) => {
+t.test('every watcher gets exactly its events, and no header or progress passes one', async (t) => {
   for (const seed of seedsToRun(8)) await t.resolves(run(seed), `seed ${seed}`)
 })
 

@@ -19,7 +19,7 @@ import { SharedWatchResponse, type etcdserverpb, messageOf } from '../../proto/i
 import { PROXY_LIMITS } from './limits.js'
 import { type Upstream } from './upstream.js'
 import { WatchLane, type WatchLaneOwner, type LaneSteps } from './watch-lane.js'
-import { piecesFrom, revisionOf, split } from './watch-pieces.js'
+import { lowerHeaders, piecesFrom, revisionOf, split } from './watch-pieces.js'
 import type { Feed, ProxyWatcher } from './watcher.js'
 
 type WatchResponse = etcdserverpb.WatchResponse
@@ -177,6 +177,7 @@ export class WatchFeeds implements WatchLaneOwner {
     if (response.fragment) return
     feed.fragments = undefined
     const [first, last] = [revisionOf(pieces[0]!.events[0]!), revisionOf(response.events.at(-1)!)]
+    lowerHeaders(pieces, last)
     feed.from = last + 1
     feed.isLive ||= last >= feed.createdAt
     if (!feed.name.startsWith('+')) this.#hide(feed)

@@ -1,9 +1,9 @@
 import t from 'tap'
 import { type Key, NO_LEASE } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
+import { encodeDeletion, encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { revisionOf, split } from './watch-pieces.js'
+import { lowerHeaders, revisionOf, split } from './watch-pieces.js'
 
 t.test('pieces have whole revisions in order, and only a single revision exceeds the limit', async (t) => {
   for (const seed of seedsToRun(10)) {
@@ -27,4 +27,19 @@ t.test('pieces have whole revisions in order, and only a single revision exceeds
       last = revisions.at(-1)!
     }
   }
+})
+
+t.test('each piece names the revision of its last event, and fragments that of their whole response', async (t) => {
+  const header = messageOf(etcdserverpb.ResponseHeader, { revision: 99, raftTerm: 7 })
+  const piece = (fragment: boolean, ...revisions: number[]) => {
+    const kvs = revisions.map((revision) => encodeDeletion('k' as Key, revision))
+    const events = kvs.map((kv) => mvccpb.EventCodec.encode({ type: 1, kv, prevKv: undefined }))
+    return messageOf(etcdserverpb.WatchResponse, { header, fragment, events })
+  }
+  const headersOf = (...pieces: etcdserverpb.WatchResponse[]): string[] => {
+    lowerHeaders(pieces, 8)
+    return pieces.map(({ header }) => `${header!.revision} in ${header!.raftTerm}`)
+  }
+  t.same(headersOf(piece(false, 2, 3), piece(false, 5), piece(false, 6, 8)), ['3 in 7', '5 in 7', '8 in 7'])
+  t.same(headersOf(piece(true, 2, 3), piece(true, 3), piece(false, 3, 8)), ['8 in 7', '8 in 7', '8 in 7'])
 })

@@ -1,6 +1,6 @@
-// Cuts the watch responses of a member between revisions.
+// Cuts the watch responses of a member between revisions, and gives each a header that fits its events.
 
-import { SharedWatchResponse, type etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.js'
+import { SharedWatchResponse, etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { LaneSteps } from './watch-lane.js'
 
@@ -31,6 +31,21 @@ export function* split(response: WatchResponse, pieces: WatchResponse[]): LaneSt
     yield 1
   }
   cut(pieceAt, events.length)
+}
+
+/**
+ * Lowers the header of each whole response among `pieces` to the revision of its last event, which is `last` for the
+ * final one. Some clients resume after the header, and would skip the later pieces, or the later batches of a member
+ * that names its newest revision, as etcd does. Fragments get the header of the piece that completes them.
+ */
+export function lowerHeaders(pieces: readonly WatchResponse[], last: number): void {
+  let revision = last
+  for (let i = pieces.length - 1; i >= 0; i--) {
+    const piece = pieces[i]!
+    if (i < pieces.length - 1 && !piece.fragment) revision = revisionOf(piece.events.at(-1)!)
+    if (piece.header !== undefined && piece.header.revision > revision)
+      piece.header = messageOf(etcdserverpb.ResponseHeader, { ...piece.header, revision })
+  }
 }
 
 export const piecesFrom = (pieces: readonly WatchResponse[], revision: number): WatchResponse[] =>
