@@ -103,6 +103,11 @@ export interface MemberApi {
    * share a read index.
    */
   readBarrier(waiter: ReadWaiter): void
+  /**
+   * Like `readBarrier`, for a serializable read of a revision that this member lacks. It never fails: it also calls back
+   * after a short time, and at once without a leader. The read then finds out whether its revision has arrived.
+   */
+  tryCatchUp(waiter: Pick<ReadWaiter, 'onReady'>): void
 
   /**
    * Reads the current local state, without a barrier. The request must be validated. The response's header holds the

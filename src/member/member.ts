@@ -32,6 +32,7 @@ import type {
 } from './api.js'
 import type { Cluster } from './cluster/cluster.js'
 import { memberMessage } from './cluster/member-changes.js'
+import { BriefWait } from './inflight/brief-wait.js'
 import { ResponseCompletion, mayRead } from './inflight/response-completion.js'
 import { TxnRanges, hasInvertedRange } from './inflight/txn-ranges.js'
 import { Inspection } from './inspection.js'
@@ -328,6 +329,11 @@ export class Member implements MemberApi {
 
   readBarrier(waiter: ReadWaiter): void {
     this.#loop.barrier.wait(waiter)
+  }
+
+  tryCatchUp(waiter: Pick<ReadWaiter, 'onReady'>): void {
+    if (this.leader === NO_MEMBER) waiter.onReady()
+    else this.#loop.barrier.wait(new BriefWait(this.#parts.clock, waiter).open())
   }
 
   range(

@@ -3,9 +3,11 @@
 // Runs: long, computing
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.js'
+import { ATTEMPT_MS } from '#src/client/failover/probes.js'
 import { runSeed, seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
 import { raftpb } from '#src/proto/index.js'
+import type { ClusterNode } from './cluster/cluster.js'
 import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.js'
 
 t.setTimeout(0)
@@ -76,6 +78,41 @@ t.test(
     }
   },
 )
+
+t.test('followers and learners catch up for a serializable read, briefly, and only with a leader', async (t) => {
+  for (const isPlain of [false, true]) {
+    const { cluster, leader, followers, replicas } = await startWorld(1, isPlain)
+    const { clock } = cluster
+    /** Resolves with the revisions at which the read has continued, and its wait. */
+    const catchUp = ({ member }: ClusterNode) =>
+      new Promise<{ revisions: number[]; ms: number }>((resolve) => {
+        const [startedMs, revisions] = [clock.monotonicMs(), [] as number[]]
+        const onReady = (): void => {
+          revisions.push(member.revision)
+          resolve({ revisions, ms: clock.monotonicMs() - startedMs })
+        }
+        member.tryCatchUp({ onReady })
+      })
+    const [follower, learner] = [followers[0]!, replicas[0]!]
+    for (const node of [follower, learner]) {
+      const readOwnWrite = async () => {
+        await put(leader)
+        t.ok(node.member.revision < leader.member.revision, `${node.name} is behind`)
+        return catchUp(node)
+      }
+      const { revisions, ms } = await cluster.drive(readOwnWrite())
+      await clock.advance(1000)
+      t.same([revisions, ms < 5], [[leader.member.revision], true], `${node.name} catches up in ${ms} ms`)
+    }
+
+    cluster.cut(follower, leader, followers[1]!, learner)
+    const cutOff = await cluster.drive(catchUp(follower))
+    t.ok(cutOff.ms > 0 && cutOff.ms < ATTEMPT_MS, `a member that is cut off gives up after ${cutOff.ms} ms`)
+    await clock.advance(20_000)
+    t.equal(cutOff.revisions.length, 1, 'the timeout of the barrier does not repeat the read')
+    t.same([follower.member.leader, (await cluster.drive(catchUp(follower))).ms], [NO_MEMBER, 0])
+  }
+})
 
 t.test('the lag is never less than the age of a missing write', async (t) => {
   const seed = runSeed()

@@ -59,7 +59,7 @@ function range(
 ): void {
   const refusal = checkRange(request)
   if (refusal !== undefined) return call.fail(refusal)
-  new RangeCall(member, request, call, caller).start(request.serializable)
+  new RangeCall(member, request, call, caller).start(request.serializable, request.revision)
 }
 
 class RangeCall extends ReadCall<etcdserverpb.RangeRequest, etcdserverpb.RangeResponse> {
@@ -108,9 +108,15 @@ function txn(
   const refusal = checkTxn(request, txnOpsMax)
   if (refusal !== undefined) return call.fail(refusal)
   if (!isReadOnly(request)) return member.propose(proposal, caller, new ProposalResponder(member, call))
-  // Compares need no read barrier: such a transaction runs on local, possibly stale state (as in etcd).
-  new ReadTxnCall(member, request, call, caller).start(isSerializable(request))
+  new ReadTxnCall(member, request, call, caller).start(isSerializable(request), highestRevisionOf(request))
 }
+
+/** Returns the highest revision that a range of a read-only transaction names, in either branch. */
+const highestRevisionOf = ({ success, failure }: etcdserverpb.TxnRequest): number =>
+  failure.reduce(higherRevision, success.reduce(higherRevision, 0))
+
+const higherRevision = (revision: number, op: etcdserverpb.RequestOp): number =>
+  Math.max(revision, op.requestRange!.revision)
 
 class ReadTxnCall extends ReadCall<etcdserverpb.TxnRequest, etcdserverpb.TxnResponse> {
   protected override read(): void {

@@ -150,6 +150,15 @@ t.test('refuses a revision that is compacted or in the future', async (t) => {
   t.equal(start(member, all({ revision: 7 })).call.status, errors.futureRevision)
 })
 
+t.test('a serializable stream lets the member catch up with its revision', async (t) => {
+  const member = filled(5)
+  member.barriers = []
+  const { call } = start(member, all({ revision: 7, serializable: true }))
+  member.put('z', 'v')
+  member.barriers.shift()?.onReady()
+  t.same([call.sent.length, call.sent[0]?.rangeResponse?.count], [1, 6])
+})
+
 t.test('stops reading while the client does not accept messages', async (t) => {
   const { call, clock, member, stream } = start(filled(200), all(), 1)
   await clock.settle()

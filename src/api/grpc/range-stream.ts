@@ -28,7 +28,7 @@ import {
   lazyPairsOf,
   pairCount,
 } from '../../proto/index.js'
-import { completeResponse } from './responses.js'
+import { completeResponse, whenReadable } from './responses.js'
 import { checkRangeStream } from './validate.js'
 
 export interface RangeStreamOptions {
@@ -90,8 +90,8 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
       if (isInKeyOrder) this.#next()
       else this.#readAll(request)
     }
-    if (request.serializable) start()
-    else this.#options.member.readBarrier({ onReady: start, onFailed: (status) => this.#fail(status) })
+    const waiter = { onReady: start, onFailed: (status: Status) => this.#fail(status) }
+    whenReadable(this.#options.member, request.serializable, request.revision, waiter)
   }
 
   hasMoreToSend(): boolean {

@@ -74,10 +74,11 @@ t.test('of the calls that wait, only those are redirected that may be executed t
     unary('Put', new PutRequest()),
     unary('LeaseGrant', new LeaseGrantRequest()),
     unary('Range', new RangeRequest(), new Call({})),
+    unary('Txn', make(etcdserverpb.TxnRequest, { compare: [new etcdserverpb.Compare()] })),
   ]
   t.ok(calls.every(({ isExecuted }) => isExecuted))
   await isolate()
-  t.same(areRedirected(calls), [true, true, false, false, false])
+  t.same(areRedirected(calls), [true, true, false, false, false, true])
 })
 
 t.test('a new call is refused after a pause, and none once the quorum is back', async (t) => {
@@ -104,6 +105,7 @@ t.test('calls that need no quorum, and those of other clients, are left alone', 
   ]
   const calls = [
     unary('Range', make(RangeRequest, { serializable: true })),
+    unary('Txn', new etcdserverpb.TxnRequest()),
     unary('Status', new StatusRequest()),
     unary('grpc.health.v1.Health/Check', new healthpb.HealthCheckRequest()),
     stream('Maintenance'),

@@ -64,6 +64,13 @@ export function failForSpace(member: MemberApi, call: Pick<UnaryCall<never>, 'fa
   member.raiseNoSpace(() => call.fail(errors.noSpace))
 }
 
+/** Calls back when a read may use the local state. `revision` is the highest one that the read names, or 0. */
+export function whenReadable(member: MemberApi, serializable: boolean, revision: number, waiter: ReadWaiter): void {
+  if (!serializable) member.readBarrier(waiter)
+  else if (revision > member.revision) member.tryCatchUp(waiter)
+  else waiter.onReady()
+}
+
 /** A call that reads local state, at once or when it has caught up with the read barrier. */
 export abstract class ReadCall<Req, Res extends Headed> implements ReadWaiter, ResultWaiter<Res> {
   protected readonly member: MemberApi
@@ -81,9 +88,8 @@ export abstract class ReadCall<Req, Res extends Headed> implements ReadWaiter, R
   /** Reads local state and passes the result to `this`. */
   protected abstract read(): void
 
-  start(serializable: boolean): void {
-    if (serializable) this.read()
-    else this.member.readBarrier(this)
+  start(serializable: boolean, revision = 0): void {
+    whenReadable(this.member, serializable, revision, this)
   }
 
   onReady(): void {

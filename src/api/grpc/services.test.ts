@@ -191,7 +191,7 @@ t.test('KV.Txn proposes only transactions that write', async (t) => {
   const put = make(RequestOp, { requestPut: make(PutRequest, { key }) })
   member.barriers = []
 
-  matches(t, txn([]).answer, { header: header(1) }, 'compares alone run on local state')
+  matches(t, txn([]).answer, { header: header(1) }, 'an empty transaction runs on local state')
   matches(t, txn([get(true)]).answer, { succeeded: true })
   const waiting = txn([get(false), get(true)])
   t.equal(waiting.answer, undefined)
@@ -212,6 +212,39 @@ t.test('KV.Txn proposes only transactions that write', async (t) => {
   t.equal(txn([get(true), get(true), get(true), get(true), get(true)]).status, errors.tooManyOps)
   member.hasRoom = false
   t.equal(txn([put, put]).status, errors.noSpace)
+})
+
+t.test('KV.Txn with only comparisons waits for the read barrier', async (t) => {
+  const { member, unary } = setUp()
+  const compare = [make(etcdserverpb.Compare, { key })]
+  const txn = (fields: Partial<etcdserverpb.TxnRequest>) =>
+    unary<etcdserverpb.TxnResponse>('etcdserverpb.KV/Txn', make(TxnRequest, { compare, ...fields }))
+  matches(t, txn({}).answer, { succeeded: true })
+  member.barrierFailure = errors.timeout
+  t.equal(txn({}).status, errors.timeout)
+  const get = make(RequestOp, { requestRange: make(RangeRequest, { key, serializable: true }) })
+  for (const branch of ['success', 'failure'])
+    matches(t, txn({ [branch]: [get] }).answer, { succeeded: true }, `a serializable read in ${branch} stays local`)
+})
+
+t.test('a serializable read lets the member catch up only if it names a revision that the member lacks', async (t) => {
+  const { member, unary } = setUp()
+  const at = (revision: number) => make(RangeRequest, { key, revision, serializable: true })
+  const ops = (...revisions: number[]) => revisions.map((revision) => make(RequestOp, { requestRange: at(revision) }))
+  const txn = (fields: Partial<etcdserverpb.TxnRequest>) => unary('etcdserverpb.KV/Txn', make(TxnRequest, fields))
+  const read = (revision: number) => [
+    unary('etcdserverpb.KV/Range', at(revision)),
+    txn({ success: ops(revision, 0) }),
+    txn({ success: ops(1), failure: ops(0, revision) }),
+  ]
+  member.barriers = []
+  t.ok([-1, 0, 1].flatMap(read).every(({ answer }) => answer !== undefined))
+  const [soon, never] = [read(2), read(3)]
+  t.ok([...soon, ...never].every(({ answer, status }) => answer === undefined && status === undefined))
+  member.put('k', 'v')
+  for (const waiter of member.barriers.splice(0)) waiter.onReady()
+  for (const { answer } of soon) matches(t, answer, { header: header(2) })
+  t.same([never[0]!.status, member.barriers], [errors.futureRevision, []], 'it catches up once')
 })
 
 t.test('KV.Compact with `physical` waits for the removal, refused or not', async (t) => {

@@ -29,9 +29,14 @@ const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== und
 export const isReadOnly = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
   success.every(isRange) && failure.every(isRange)
 
-/** Whether no operation needs the newest state of the cluster, also without any operation. */
-export const isSerializable = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
-  success.every(isSerializableRange) && failure.every(isSerializableRange)
+/**
+ * Reports whether a transaction may read a member's local state: all its operations ask for that, or it is wholly empty.
+ * Differs: etcd also evaluates comparisons without operations locally, and so confirms a lock that its holder has lost.
+ */
+export const isSerializable = ({ compare, success, failure }: etcdserverpb.TxnRequest): boolean =>
+  success.length + failure.length === 0
+    ? compare.length === 0
+    : success.every(isSerializableRange) && failure.every(isSerializableRange)
 
 const isSerializableRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange?.serializable === true
 

@@ -216,6 +216,11 @@ export class FakeMember implements MemberApi {
     else this.barriers.push(waiter)
   }
 
+  tryCatchUp(waiter: Pick<ReadWaiter, 'onReady'>): void {
+    const onReady = (): void => waiter.onReady()
+    this.readBarrier({ onReady, onFailed: onReady })
+  }
+
   put(key: string, value: string): void {
     const revision = ++this.revision
     const kv = make(mvccpb.KeyValue, { key: bytes(key), value: bytes(value), modRevision: revision, version: 1 })
