@@ -100,6 +100,16 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     finding: /^leak/,
   },
   {
+    bug: 'a batch of events has the newest revision in its header',
+    scenario: { ...SINGLE, features: ['watches', 'small watch passes'] },
+    finding: /^watch reliable: resuming watcher/,
+  },
+  {
+    bug: 'a transaction with only comparisons reads local state',
+    scenario: { ...TRIAL, leftBehind: ['cut-off leader'] },
+    finding: /^stale read/,
+  },
+  {
     bug: 'a refused write is proposed again',
     scenario: { ...SINGLE, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['transactions'] },
     finding: /^refused write/,

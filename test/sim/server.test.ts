@@ -52,6 +52,7 @@ const AIMED: readonly [FixedScenario, readonly string[], number?][] = [
     [
       'key changed its lease',
       'nested transaction',
+      'only comparisons',
       'cold row',
       'range streamed',
       'renewed in a sound cluster',
@@ -64,6 +65,7 @@ const AIMED: readonly [FixedScenario, readonly string[], number?][] = [
       'watch: fragment',
       'watch: progress on request',
       'watch: permission lost',
+      'watch: resumed behind the store',
     ],
   ],
   [{ members: 3, durationMs: 15_000, faultGapMs: 3000, features: ['hand-over'] }, ['handed over']],

@@ -131,6 +131,29 @@ const PAST_FAULTS = {
       }
     }),
   'entries are sent only from memory': () => patch(StoredLog.prototype, 'reaches', () => () => false),
+  'a batch of events has the newest revision in its header': () =>
+    patch(
+      WatchHub.prototype,
+      'openStream',
+      (open) =>
+        function (this: WatchHub, ...args) {
+          const stream = open.apply(this, args)
+          const send = stream.sendEvents.bind(stream)
+          stream.sendEvents = (watcher, header, events) => send(watcher, { ...header, revision: this.revision }, events)
+          return stream
+        },
+    ),
+  'a transaction with only comparisons reads local state': () =>
+    patch(
+      Member.prototype,
+      'readBarrier',
+      (readBarrier) =>
+        function (this: Member, waiter) {
+          const txn = 'request' in waiter ? waiter.request : undefined
+          if (txn instanceof etcdserverpb.TxnRequest && txn.success.length + txn.failure.length === 0) waiter.onReady()
+          else readBarrier.call(this, waiter)
+        },
+    ),
   // Only the repair looks at the head of the unsent proposals, the last queue that `add` pushes to.
   'failed proposals stay queued': () =>
     patch(

@@ -59,7 +59,9 @@ async function play({ world, voters }: Operator, name: LeftBehind): Promise<void
   }
   const read = async (to: Machine): Promise<void> => {
     const { revision } = written
-    const outcome = await execute(world, client, to, { steps: [get({ key: KEY })] })
+    // The holder of a lock checks it with a transaction that only compares.
+    const check = { steps: [], compare: { key: KEY, modRevision: revision } }
+    const outcome = await execute(world, client, to, random.chance(25) ? check : { steps: [get({ key: KEY })] })
     // The ledger would find this too, but only at the end of the run.
     if (typeof outcome !== 'string' && outcome.revision < revision)
       world.violate('stale read', `${to.name} reads at revision ${outcome.revision}, after the write of ${revision}`)

@@ -144,6 +144,8 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'lease expired': /^lease expired/,
   'key changed its lease': /^key changed its lease/,
   'nested transaction': /^nested transaction/,
+  'only comparisons': /^only comparisons/,
+  'watch: resumed behind the store': /^watch: resumed behind the store/,
   'cold row': /^cold row/,
   'segment cut': /^log: created a new WAL segment/,
   'handed over': /^log: leadership transfer finished/,

@@ -1,11 +1,13 @@
 // One watch stream of a client: watchers come and go on it, and it asks for progress. Each watcher is a segment of the
 // ledger. The stream ends only when every watcher has caught up, so one that falls silent is noticed.
+//
+// Another kind of watcher keeps losing its stream, and resumes after the revision in the header.
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import type { WatchSegment } from '../../stress/chaos/history.js'
+import type { WatchEvent, WatchSegment } from '../../stress/chaos/history.js'
 import type { CallOptions, Client } from './client.js'
 import { prefix } from './kv.js'
-import { ALL_KEYS, WATCH, bytes, eventOf } from './ledger.js'
+import { ALL_KEYS, WATCH, bytes, bytesOf, eventOf } from './ledger.js'
 import type { Machine } from './machine.js'
 import type { World } from './world.js'
 
@@ -142,5 +144,43 @@ export class WatchStream {
     else segment.messages.push({ ...message, compacted: world.compacted })
     if (fragment) world.count('watch: fragment')
     return true
+  }
+}
+
+/**
+ * Hangs up after each whole response with events, and resumes at any member after the revision in its header, as npm's
+ * etcd3 does. All its streams form one segment, so an event that it skips is a gap there.
+ */
+export async function resumeAfterHeaders(world: World, client: Client): Promise<void> {
+  const { random, ledger, timeline } = world
+  const [range, fragment] = [random.pick(RANGES), random.chance(30)]
+  const segment: WatchSegment = {
+    watcher: client.name,
+    member: 'any member',
+    filter: { ...range, noPut: false, noDelete: false, previous: false },
+    startRevision: ledger.drawRevision(),
+    createdRevision: undefined,
+    messages: [],
+    ended: undefined,
+  }
+  ledger.segments.push(segment)
+  let { startRevision } = segment
+  for (let left = 1 + random.below(8); left > 0 && segment.ended === undefined && world.hasFaults; left--) {
+    const createRequest = messageOf(WatchCreateRequest, { ...bytesOf(range), startRevision, fragment })
+    const request = messageOf(WatchRequest, { createRequest })
+    // The fragments of a response that breaks off are dropped.
+    const events: WatchEvent[] = []
+    await client.stream(random.pick(world.machines), WATCH.watch, request, { patienceMs: 2000 }, (response) => {
+      if (/auth/.test(response.cancelReason)) client.forgetToken()
+      if (response.compactRevision > 0) segment.ended = 'compacted'
+      events.push(...response.events.map(eventOf))
+      if (events.length === 0 || response.fragment || response.canceled) return !response.canceled
+      const { revision } = response.header!
+      segment.messages.push({ revision, events, fragment: false, atMs: timeline.nowMs })
+      startRevision = revision + 1
+      if (revision < ledger.revision) world.count('watch: resumed behind the store')
+      return false
+    })
+    await client.sleep(random.below(500))
   }
 }

@@ -14,7 +14,7 @@ import type { Machine } from './machine.js'
 import { query } from './queries.js'
 import { Sessions } from './sessions.js'
 import { Guest } from './users.js'
-import { WatchStream } from './watchers.js'
+import { WatchStream, resumeAfterHeaders } from './watchers.js'
 import type { World } from './world.js'
 
 const LOCK = rpcsOf(v3lockpb.LockService)
@@ -51,6 +51,7 @@ export class Workloads {
     run('patient client', world.scenario.hasAuth ? 0 : 2, (client) => loads.#awaitAnswer(client))
     if (features.has('watches'))
       run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember()).run(loads.#options()))
+    if (features.has('watches')) run('resuming watcher', 1, (client) => resumeAfterHeaders(world, client))
     if (features.has('queries'))
       run('reader', 2, (client) => query(world, client, loads.#anyMember(), loads.#options()))
     if (features.has('bursts')) run('uploader', 1, (client) => loads.#burst(client))
@@ -129,7 +130,7 @@ export class Workloads {
       const readOnly = { steps: [get({ key: at }), get(prefix('k/many/'))], serializable: random.chance(30) }
       return {
         ...plain,
-        ...(random.chance(30) && readOnly),
+        ...(random.chance(40) && (random.chance(70) ? readOnly : { steps: [], otherwise: [] })),
         spelling: random.chance(50) ? spell(random, at, found) : undefined,
         nesting: random.pick([undefined, 'same', 'negated'] as const),
       }
@@ -144,7 +145,9 @@ export class Workloads {
       [2, () => ({ steps: [get(list, random.chance(30) ? ledger.drawRevision() : 0)] })],
     ])()
     const outcome = await execute(world, client, to, plan, this.#options())
-    if (typeof outcome !== 'string' && plan.nesting !== undefined) world.count('nested transaction')
+    if (typeof outcome === 'string') return
+    if (plan.nesting !== undefined) world.count('nested transaction')
+    else if (plan.steps.length === 0) world.count('only comparisons')
   }
 
   /** A member that runs answers within its request timeout, also without a quorum. A read may wait for two. */
