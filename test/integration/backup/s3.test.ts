@@ -31,6 +31,7 @@ import { ModelTraffic } from './traffic.js'
 const SEED = runSeed()
 const PART_BYTES = 5 * 1024 * 1024
 const REVISIONS = 10
+const LAST_PAGE = '<IsTruncated>false</IsTruncated>'
 const SLOW_DOWN = { status: 503, code: 'SlowDown' }
 const FULL = 'full-1-1000-0000000a.db'
 const LOG = 'log-2-1000-0000000a-0000000b.events'
@@ -178,7 +179,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.equal(await uploads(), 1)
     // moto reports the same old time for all uploads.
     const upload = `<Upload><Key>full/${FULL}</Key><UploadId>x</UploadId><Initiated>${new Date().toISOString()}</Initiated></Upload>`
-    const body = `<ListMultipartUploadsResult>${upload}</ListMultipartUploadsResult>`
+    const body = `<ListMultipartUploadsResult>${LAST_PAGE}${upload}</ListMultipartUploadsResult>`
     storage.fault = (line) => (/^GET .*uploads/.test(line) ? { status: 200, body } : undefined)
     storage.requests.length = 0
     await store.prepare(Date.now())
@@ -264,7 +265,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     storage.fault = (line) => {
       const isSecond = line.includes('continuation-token=second')
       const next = '<IsTruncated>true</IsTruncated><NextContinuationToken>second</NextContinuationToken>'
-      return { status: 200, body: isSecond ? page(1000, 1500, '') : page(0, 1000, next) }
+      return { status: 200, body: isSecond ? page(1000, 1500, LAST_PAGE) : page(0, 1000, next) }
     }
     const files = await (await open('many')).list()
     t.equal(new Set(files.map(({ name }) => name)).size, 1500)
@@ -275,7 +276,9 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       if (!line.includes('uploads')) return undefined
       const next =
         '<IsTruncated>true</IsTruncated><NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>u</NextUploadIdMarker>'
-      const page = /key-marker=k.*upload-id-marker=u/.test(line) ? '<Upload><Key>paged/last</Key></Upload>' : next
+      const page = /key-marker=k.*upload-id-marker=u/.test(line)
+        ? `${LAST_PAGE}<Upload><Key>paged/last</Key></Upload>`
+        : next
       return { status: 200, body: `<ListMultipartUploadsResult>${page}</ListMultipartUploadsResult>` }
     }
     t.same(await (await open('paged')).listOthers(), ['last (unfinished upload)'])
@@ -432,7 +435,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     lab.createCa('ca')
     lab.certificate('ca', 'server')
     const server = createServer({ key: lab.read('server.key'), cert: lab.read('server.crt') }, (_, response) =>
-      response.end('<ListBucketResult></ListBucketResult>'),
+      response.end(`<ListBucketResult>${LAST_PAGE}</ListBucketResult>`),
     )
     workbench.own(server)
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))

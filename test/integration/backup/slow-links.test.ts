@@ -116,7 +116,7 @@ t.test("each attempt of an upload is written in pieces, whose progress the socke
   const store = createServer((request, response) => {
     void buffer(request).then((body) => {
       if (request.method === 'PUT') bodies.push(body)
-      response.writeHead(request.method === 'PUT' && bodies.length === 1 ? 500 : 200).end()
+      response.writeHead(request.method === 'PUT' && bodies.length === 1 ? 500 : 200, { etag: '"tag"' }).end()
     })
   })
   await once(store.listen(0, '127.0.0.1'), 'listening')

@@ -17,6 +17,7 @@ type Response = readonly [status: number, body?: Uint8Array | string]
 
 export const FATES = ['lost', 'unanswered', 'late', 'twice'] as const
 export const PART_BYTES = 5 * 1024 * 1024
+const LAST_PAGE = '<IsTruncated>false</IsTruncated>'
 
 export class UnrulyStore {
   readonly objects = new Map<string, Buffer>()
@@ -79,7 +80,7 @@ export class UnrulyStore {
     const { uploadId, partNumber } = query
     if ('uploads' in query) {
       if (method === 'POST') this.#uploads.set(String(++this.#uploadCount), [])
-      return [200, `<Result><UploadId>${this.#uploadCount}</UploadId></Result>`]
+      return [200, `<Result>${LAST_PAGE}<UploadId>${this.#uploadCount}</UploadId></Result>`]
     }
     if (uploadId !== undefined) {
       const parts = this.#uploads.get(uploadId)
@@ -87,17 +88,17 @@ export class UnrulyStore {
       if (method === 'PUT') parts[Number(partNumber) - 1] = body as Uint8Array
       else this.#uploads.delete(uploadId)
       if (method === 'POST') this.objects.set(name, Buffer.concat(parts))
-      return [200, '<Result></Result>']
+      return [200, '<Result><ETag>tag</ETag></Result>']
     }
     if (name === '') {
       const rows = [...this.objects].map(
         ([key, { length }]) => `<Contents><Key>${key}</Key><Size>${length}</Size></Contents>`,
       )
-      return [200, `<Result>${rows.sort().join('')}</Result>`]
+      return [200, `<Result>${LAST_PAGE}${rows.sort().join('')}</Result>`]
     }
     if (method === 'PUT') this.objects.set(name, Buffer.from(body))
     else if (method === 'DELETE') this.objects.delete(name)
     else return this.objects.has(name) ? [200, method === 'GET' ? this.objects.get(name)! : ''] : [404]
-    return [200]
+    return [method === 'DELETE' ? 204 : 200]
   }
 }

@@ -1,5 +1,6 @@
 // Objects below one prefix of a bucket. The client repeats requests that failed for a temporary reason (throttling,
-// timeouts, 5xx) three times with growing pauses.
+// timeouts, 5xx) three times with growing pauses. A call succeeds only on evidence in its response, never on the
+// status 200 alone.
 
 import { Readable } from 'node:stream'
 import {
@@ -7,8 +8,6 @@ import {
   DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
-  ListMultipartUploadsCommand,
-  ListObjectsV2Command,
   type MultipartUpload,
   PutObjectCommand,
   type S3Client,
@@ -17,6 +16,8 @@ import { Upload } from '@aws-sdk/lib-storage'
 import type { ByteSource } from '../../../storage/index.js'
 import type { ArchiveFile } from '../store.js'
 import { hasStatus, plainError } from './errors.js'
+import { listObjects, listUploads } from './listing.js'
+import { demandReceipts } from './receipts.js'
 
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */
@@ -42,9 +43,12 @@ export class S3Bucket {
   readonly #bucket: string
   readonly #prefix: string
   readonly #partBytes: number
+  /** Sizes in the last listing, by key. Reads are checked against them. */
+  #listed = new Map<string, number>()
 
   constructor({ client, bucket, prefix, partBytes = PART_BYTES }: BucketOptions) {
     this.#client = client
+    demandReceipts(client)
     this.#bucket = bucket
     this.#prefix = prefix === '' ? '' : `${prefix}/`
     this.#partBytes = partBytes
@@ -53,28 +57,9 @@ export class S3Bucket {
 
   /** Lists objects directly below the prefix, and further prefixes with a slash at their end. */
   async list(): Promise<ArchiveFile[]> {
-    const files: ArchiveFile[] = []
-    let from: string | undefined
-    do {
-      const page = await this.#send('list the bucket', () =>
-        this.#client.send(
-          new ListObjectsV2Command({
-            Bucket: this.#bucket,
-            Prefix: this.#prefix,
-            Delimiter: '/',
-            ContinuationToken: from,
-          }),
-        ),
-      )
-      for (const { Key = '', Size = 0 } of page.Contents ?? []) {
-        files.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size })
-      }
-      for (const { Prefix = '' } of page.CommonPrefixes ?? []) {
-        files.push({ name: Prefix.slice(this.#prefix.length), sizeBytes: 0 })
-      }
-      from = page.IsTruncated === true ? page.NextContinuationToken : undefined
-    } while (from !== undefined)
-    return files
+    const sizes = await this.#send('list the bucket', () => listObjects(this.#client, this.#place()))
+    this.#listed = sizes
+    return [...sizes].map(([key, sizeBytes]) => ({ name: key.slice(this.#prefix.length), sizeBytes }))
   }
 
   async has(name: string): Promise<boolean> {
@@ -104,6 +89,7 @@ export class S3Bucket {
 
   /** Stores the object as a whole or not at all. */
   async put(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void> {
+    this.#listed.delete(this.#prefix + name)
     const command = new PutObjectCommand({ ...this.#keyOf(name), Body: bytes })
     await this.#send('write objects', () => this.#client.send(command, abortedBy(signal)))
   }
@@ -114,6 +100,7 @@ export class S3Bucket {
     if (sizeBytes <= this.#partBytes) return this.put(name, await content.read(0, sizeBytes), signal)
     signal?.throwIfAborted()
     const key = this.#keyOf(name)
+    this.#listed.delete(key.Key)
     const upload = new Upload({
       client: this.#client,
       params: { ...key, Body: Readable.from(blocksOf(content), { highWaterMark: 1 }) },
@@ -161,18 +148,9 @@ export class S3Bucket {
   }
 
   async #uploads(): Promise<MultipartUpload[]> {
-    const uploads: MultipartUpload[] = []
     try {
-      for (let from = {}; ;) {
-        const command = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: this.#prefix, ...from })
-        const { Uploads = [], IsTruncated, NextKeyMarker, NextUploadIdMarker } = await this.#client.send(command)
-        uploads.push(...Uploads)
-        if (IsTruncated !== true || !NextKeyMarker) return uploads
-        from = { KeyMarker: NextKeyMarker, UploadIdMarker: NextUploadIdMarker }
-      }
+      return await listUploads(this.#client, this.#place())
     } catch (error) {
-      // Not every store implements this, and not every user is allowed to do it. rclone says 404 for no uploads.
-      if (hasStatus(error, 400, 403, 404, 405, 501)) return []
       throw plainError(this.url, 'list uploads', error)
     }
   }
@@ -180,32 +158,37 @@ export class S3Bucket {
   /** Succeeds if the object does not exist. */
   async remove(name: string): Promise<void> {
     try {
-      await this.#client.send(new DeleteObjectCommand(this.#keyOf(name)))
+      const { $metadata } = await this.#client.send(new DeleteObjectCommand(this.#keyOf(name)))
+      if ($metadata.httpStatusCode === 204) return
     } catch (error) {
       // Google Cloud Storage reports a missing object, unlike Amazon S3. A missing bucket has the same status, 404.
-      if ((error as Error).name !== 'NoSuchKey') throw plainError(this.url, 'delete objects', error)
+      if ((error as Error).name === 'NoSuchKey') return
+      throw plainError(this.url, 'delete objects', error)
     }
+    // Some stores confirm with 200, but so does a proxy that responds with a page of its own.
+    if (await this.has(name)) throw new Error(`${this.url}/${name}: the store has not confirmed the deletion`)
   }
 
   close(): void {
     this.#client.destroy()
   }
 
-  async #readBlock(name: string, position: number): Promise<{ bytes: Uint8Array; sizeBytes: number }> {
+  async #readBlock(name: string, position: number): Promise<Block> {
+    const key = this.#keyOf(name)
+    const listedBytes = this.#listed.get(key.Key)
     const Range = `bytes=${position}-${position + READ_BYTES - 1}`
     for (let attempt = 1; ; attempt++) {
       let hasResponded = false
       try {
-        const { Body, ContentRange } = await this.#client.send(new GetObjectCommand({ ...this.#keyOf(name), Range }))
+        const { Body, ContentRange, $metadata } = await this.#client.send(new GetObjectCommand({ ...key, Range }))
         hasResponded = true
         const bytes = (await Body?.transformToByteArray()) ?? new Uint8Array(0)
-        // A response without a range holds the whole object.
-        const sizeBytes = ContentRange === undefined ? bytes.length : Number(ContentRange.split('/')[1])
-        if (bytes.length === 0 && sizeBytes > 0) throw new Error('an empty response')
-        return { bytes, sizeBytes }
+        if (ContentRange === undefined && $metadata.httpStatusCode === 200)
+          return wholeBlock(bytes, position, listedBytes)
+        return rangeBlock(bytes, position, ContentRange, listedBytes)
       } catch (error) {
         // An empty object has no valid range.
-        if (position === 0 && hasStatus(error, 416)) return { bytes: new Uint8Array(0), sizeBytes: 0 }
+        if (position === 0 && !listedBytes && hasStatus(error, 416)) return { bytes: new Uint8Array(0), sizeBytes: 0 }
         // The client does not repeat a request whose response breaks off after the headers.
         if (!hasResponded || attempt === READ_ATTEMPTS) throw plainError(`${this.url}/${name}`, 'read objects', error)
       }
@@ -220,6 +203,10 @@ export class S3Bucket {
     }
   }
 
+  #place(): { Bucket: string; Prefix: string } {
+    return { Bucket: this.#bucket, Prefix: this.#prefix }
+  }
+
   #keyOf(name: string): { Bucket: string; Key: string } {
     return { Bucket: this.#bucket, Key: this.#prefix + name }
   }
@@ -232,6 +219,29 @@ export class S3Bucket {
       throw plainError(this.url, permission, error, permission === 'write objects' && checksums === 'WHEN_SUPPORTED')
     }
   }
+}
+
+/** Bytes from the requested position on, and the size of their object. */
+interface Block {
+  readonly bytes: Uint8Array
+  readonly sizeBytes: number
+}
+
+/**
+ * Checks the response of a store that ignores ranges. Only the size tells it from an empty body or a proxy's page,
+ * which would be read as a log that ends early.
+ */
+function wholeBlock(bytes: Uint8Array, position: number, listedBytes: number | undefined): Block {
+  if (bytes.length === listedBytes || (listedBytes === undefined && position === 0 && bytes.length > 0))
+    return { bytes: bytes.subarray(position), sizeBytes: bytes.length }
+  throw new Error(`the response of ${bytes.length} bytes is not the object`)
+}
+
+function rangeBlock(bytes: Uint8Array, position: number, range = '', listedBytes = 0): Block {
+  const [, first, last = NaN, sizeBytes = NaN] = /(\d+)-(\d+)\/(\d+)$/.exec(range)?.map(Number) ?? []
+  const isAsked = first === position && bytes.length > 0 && last === position + bytes.length - 1
+  if (isAsked && sizeBytes > last && sizeBytes >= listedBytes) return { bytes, sizeBytes }
+  throw new Error(`the response of ${bytes.length} bytes with the range "${range}" is not the requested part`)
 }
 
 async function* blocksOf(content: ByteSource): AsyncGenerator<Uint8Array, void, undefined> {

@@ -13,7 +13,8 @@ export const hasStatus = (error: unknown, ...statuses: readonly number[]): boole
 /** `permission`: the operation that was tried. `hasChecksum`: the request held one that the store did not ask for. */
 export const plainError = (url: string, permission: string, cause: unknown, hasChecksum = false): Error => {
   const error = cause as ServiceError
-  const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 501) || error.name === 'SignatureDoesNotMatch')
+  // Google Cloud Storage refuses checksums with 412.
+  const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 412, 501) || error.name === 'SignatureDoesNotMatch')
   const advice = isUnknown ? CHECKSUM_ADVICE : isUnreached(error) ? PROXY_ADVICE : ''
   return new Error(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
 }

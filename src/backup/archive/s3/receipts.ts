@@ -1,0 +1,27 @@
+// Makes a write fail unless its response has the store's receipt. The status 200 proves nothing: a store sends it
+// before it completes an upload, and a proxy sends it with a page of its own. The client notices an error in such a
+// response only if the body ends exactly with `</Error>`.
+
+import type { S3Client } from '@aws-sdk/client-s3'
+
+const RECEIPTS: Readonly<Record<string, 'ETag' | 'UploadId'>> = {
+  PutObjectCommand: 'ETag',
+  // Without it, the uploader would send each part as a plain write to the name of the whole object.
+  CreateMultipartUploadCommand: 'UploadId',
+  UploadPartCommand: 'ETag',
+  CompleteMultipartUploadCommand: 'ETag',
+}
+
+/** The check is a step of the client, because the uploader makes its requests itself. */
+export function demandReceipts(client: S3Client): void {
+  client.middlewareStack.add(
+    (next, { commandName = '' }) =>
+      async (args) => {
+        const result = await next(args)
+        const field = RECEIPTS[commandName]
+        if (field === undefined || (result.output as { ETag?: string; UploadId?: string })[field]) return result
+        throw new Error(`the store has not confirmed a write: its response has no ${field}`)
+      },
+    { step: 'initialize', name: 'demandReceipts', override: true },
+  )
+}
