@@ -106,14 +106,16 @@ groups:
       - alert: etcdDatabaseQuotaLowSpace
         expr: |
           last_over_time(etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*", job!~".*-backup"}[5m])
-            > 0.95 * last_over_time(etcd_server_quota_backend_bytes{job=~".*etcd.*", job!~".*-backup"}[5m])
+            > 0.95 * (last_over_time(etcd_server_quota_backend_bytes{job=~".*etcd.*", job!~".*-backup"}[5m]) > 0)
         for: 10m
         labels:
           severity: critical
         annotations:
           summary: "The store of {{ $labels.instance }} is nearly full: writes are refused beyond the quota."
       - alert: etcdExcessiveDatabaseGrowth
-        expr: predict_linear(etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*", job!~".*-backup"}[4h], 14400) > etcd_server_quota_backend_bytes{job=~".*etcd.*", job!~".*-backup"}
+        expr: |
+          predict_linear(etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*", job!~".*-backup"}[4h], 14400)
+            > (etcd_server_quota_backend_bytes{job=~".*etcd.*", job!~".*-backup"} > 0)
         for: 10m
         labels:
           severity: warning

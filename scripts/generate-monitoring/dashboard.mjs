@@ -90,7 +90,7 @@ const ROWS = {
     chart(
       'Quota used',
       'Writes are refused at 100 %. See docs/operating/space.md#out-of-space.',
-      { unit: 'percentunit' },
+      { unit: 'percentunit', noValue: 'No quota' },
       { [EACH]: `${of('etcd_mvcc_db_total_size_in_bytes')} / (${of('etcd_server_quota_backend_bytes')} > 0)` },
     ),
     chart(

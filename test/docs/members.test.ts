@@ -68,7 +68,7 @@ t.test(
 
     const prometheus = findTool('prometheus')
     await t.test('Prometheus scrapes all members', { skip: missing('prometheus') }, async (t) => {
-      m1.write(`${HOME}/prometheus.yml`, `global: { scrape_interval: 1s }\n${scraping}`)
+      m1.write(`${HOME}/prometheus.yml`, scraping.replaceAll('scrape_interval: 15s', 'scrape_interval: 1s'))
       const end = await m1.begin(`${prometheus} --config.file=prometheus.yml --web.listen-address=127.0.0.1:9090`)
       const query = `curl -sf '${PROMETHEUS}/api/v1/query' --data-urlencode 'query=sum(up{job="etcd",cluster="main"})'`
       await m1.run(`until ${query} | grep '"3"'; do sleep 0.2; done`)

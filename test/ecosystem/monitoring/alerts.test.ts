@@ -6,12 +6,13 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { parseAllDocuments } from 'yaml'
+import { parse, parseAllDocuments } from 'yaml'
 import { matches } from '#support/match.js'
+import { example } from '../../docs/examples.js'
 import { CHART, helm } from '../deploy/helm.js'
 import { mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-import { BACKUP_ALERTS, DASHBOARD, MEMBER_ALERTS, rulesOf } from './files.js'
+import { BACKUP_ALERTS, DASHBOARD, MEMBER_ALERTS, PANEL_QUERIES, forJob, rulesOf } from './files.js'
 import type { AlertRule } from './mixin.js'
 
 /** Values by series, one sample a minute, in promtool's notation: `0+60x40` starts at 0 and grows by 1 a second. */
@@ -39,6 +40,7 @@ const takes = (name: string, seconds: number, labels = ''): Series => {
 }
 const UP = [0, 1, 2].map((i) => member('up', '', i)) as [string, string, string]
 const SIZE = member('etcd_mvcc_db_total_size_in_bytes')
+const QUOTA = member('etcd_server_quota_backend_bytes')
 const IN_USE = member('etcd_mvcc_db_total_size_in_use_in_bytes')
 const REACHED = member('quorate_limit_reached', 'rule="events", resource="bytes"')
 const INDEX = member('quorate_memory_key_index_ratio')
@@ -52,7 +54,7 @@ const HEALTHY: Series = {
   ...calls('OK', 1000),
   [SIZE]: constant(5e8),
   [IN_USE]: constant(4e8),
-  [member('etcd_server_quota_backend_bytes')]: constant(1e9),
+  [QUOTA]: constant(1e9),
   [member('quorate_root_password_mismatch')]: constant(0),
   [member('quorate_certificate_expiry_timestamp_seconds')]: constant(15 * 86_400),
   [archiver('quorate_backup_lag_seconds')]: constant(1),
@@ -121,6 +123,7 @@ const CASES: Readonly<Record<string, Case>> = {
     fire: ['etcdDatabaseQuotaLowSpace critical'],
   },
   'a growing store': { series: { [SIZE]: '500000000+3000000x40' }, fire: ['etcdExcessiveDatabaseGrowth warning'] },
+  'a growing store without a quota': { series: { [SIZE]: '500000000+3000000x40', [QUOTA]: constant(-1) }, fire: [] },
   'a fragmented store': { series: { [IN_USE]: constant(2e8) }, fire: ['etcdDatabaseHighFragmentationRatio warning'] },
   'a small fragmented store': { series: { [IN_USE]: constant(1e6) }, fire: [] },
   'refused writes': {
@@ -224,6 +227,34 @@ t.test('in the chart, each fault fires its alerts and no other', async (t) =>
 t.test('in the rule files, each fault fires its alerts and no other', async (t) =>
   checkCases(t, rulesOf(MEMBER_ALERTS, BACKUP_ALERTS), ''),
 )
+
+t.test("with the manual's scrape jobs, no panel stays empty", async (t) => {
+  const directory = new Workbench(t).directory()
+  const printed = example('docs/operating/monitoring.md', 'scrape_configs:')
+  const jobs = (parse(printed) as { scrape_configs: { job_name: string; scrape_interval?: string }[] }).scrape_configs
+  const tests = PANEL_QUERIES.map(({ title, expr }) => {
+    // One minute is the window of Grafana's rates by default, and also Prometheus' default interval.
+    const query = forJob(jobs[0]!.job_name, expr, '1m')
+    const job = jobs.find(({ job_name }) => query.includes(`job="${job_name}"`))
+    const names = [...new Set(query.match(/\w+(?={)/g))]
+    const labels = `job="${job?.job_name}", grpc_type="unary"`
+    const series = names.flatMap((name) =>
+      name.endsWith('_bucket') ? ['1', '+Inf'].map((le) => `${name}{${labels}, le="${le}"}`) : `${name}{${labels}}`,
+    )
+    return {
+      name: title,
+      interval: job?.scrape_interval ?? '1m',
+      input_series: series.map((series) => ({ series, values: '1+1x40' })),
+      promql_expr_test: [{ expr: `group(${query})`, eval_time: '5m1s', exp_samples: [{ labels: '{}', value: 1 }] }],
+    }
+  })
+  writeFileSync(join(directory, 'prometheus.yml'), printed)
+  writeFileSync(join(directory, 'tests.json'), JSON.stringify({ tests }))
+  for (const command of ['check config prometheus.yml', 'test rules tests.json']) {
+    const run = spawnSync(mustFindTool('promtool'), command.split(' '), { cwd: directory, encoding: 'utf8' })
+    t.equal(run.status, 0, run.stdout + run.stderr)
+  }
+})
 
 t.test('the chart installs the dashboard on request', async (t) => {
   const render = (dashboard: object | null) =>

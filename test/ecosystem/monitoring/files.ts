@@ -17,8 +17,8 @@ export const DASHBOARD = JSON.parse(readFileSync(join(repositoryRoot, 'deploy/mo
 }
 
 /** Replaces the dashboard's variables, as Grafana does. */
-export const forJob = (job: string, query: string): string =>
-  query.replaceAll('${job}', job).replaceAll('$namespace', '.*').replaceAll('$__rate_interval', '5m')
+export const forJob = (job: string, query: string, rateInterval = '5m'): string =>
+  query.replaceAll('${job}', job).replaceAll('$namespace', '.*').replaceAll('$__rate_interval', rateInterval)
 
 export const PANEL_QUERIES = DASHBOARD.panels.flatMap(({ title, targets = [] }) =>
   targets.map((target) => ({ title, ...target })),

@@ -77,15 +77,18 @@
   for: 10m
   labels: { severity: warning }
   annotations: { summary: 'A commit to the store takes {{ $value }} s on {{ $labels.instance }}.' }
+# A member without a quota reports a negative one, which every size exceeds.
 - alert: etcdDatabaseQuotaLowSpace
   expr: |
     last_over_time(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[5m])
-      > 0.95 * last_over_time(etcd_server_quota_backend_bytes{$MEMBERS}[5m])
+      > 0.95 * (last_over_time(etcd_server_quota_backend_bytes{$MEMBERS}[5m]) > 0)
   for: 10m
   labels: { severity: critical }
   annotations: { summary: 'The store of {{ $labels.instance }} is nearly full: writes are refused beyond the quota.' }
 - alert: etcdExcessiveDatabaseGrowth
-  expr: predict_linear(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[4h], 14400) > etcd_server_quota_backend_bytes{$MEMBERS}
+  expr: |
+    predict_linear(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[4h], 14400)
+      > (etcd_server_quota_backend_bytes{$MEMBERS} > 0)
   for: 10m
   labels: { severity: warning }
   annotations: { summary: 'The store of {{ $labels.instance }} will reach its quota within four hours.' }
