@@ -1,7 +1,7 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
-import { type ArchiverReport, reportText } from '../api/status/index.js'
+import { type ArchiverReport, dismissalText, reportText } from '../api/status/index.js'
 import type { MemberId } from '../base/index.js'
 import { Code, PeerUnavailable, pause } from '../env/index.js'
 import { quoratepeer } from '../proto/index.js'
@@ -17,7 +17,13 @@ type Archiver = Partial<ArchiverReport> & { readonly at: number }
 /** Three members, whose queries take a second to arrive. */
 function setUp() {
   const clock = new HandClock()
-  const world = { hasLeader: true, queries: 0, isLastLearner: false, refusalOfLast: undefined as number | undefined }
+  const world = {
+    hasLeader: true,
+    isCutOff: false,
+    queries: 0,
+    isLastLearner: false,
+    refusalOfLast: undefined as number | undefined,
+  }
   const { encode, decode } = quoratepeer.BackupNewsCodec
   const start = (self: number): BackupReports =>
     new BackupReports({
@@ -29,6 +35,7 @@ function setUp() {
           .map((i) => ({ id: BigInt(i) as MemberId, isLearner: i === 2 && world.isLastLearner })),
       ask: async (id, news) => {
         world.queries++
+        if (world.isCutOff) throw new PeerUnavailable('no link')
         const code = id === 2n ? world.refusalOfLast : undefined
         if (code !== undefined) throw new PeerUnavailable('refused', { cause: { code } })
         await pause(clock, 1000, new AbortController().signal)
@@ -131,6 +138,39 @@ t.test('lasting trouble is a warning, unless a second archiver is healthy', asyn
     await run(10, { at: 2 })
     t.same(await run(2 * seconds, { at: 2 }, { at: 1, ...report }), [])
   }
+})
+
+t.test('a dismissal ends the warning at all members, until the archiver returns', async (t) => {
+  const { members, restart, names, run } = setUp()
+  await run(5, { at: 0 })
+  await run(6 * MINUTE)
+  members[1]!.onReport(dismissalText('bbbbbbbb'))
+  t.same(names(), atAll('backup-silent'))
+  members[1]!.onReport(dismissalText('aaaaaaaa'))
+  await run(10)
+  for (const i of [0, 1, 2]) {
+    restart(i)
+    t.same(await run(4 * MINUTE), [])
+  }
+  t.same(await run(MINUTE, { at: 2, ...STARTING }), [], 'it has the usual time to start')
+  await run(6 * MINUTE)
+  t.same(names(), atAll('backup-silent'))
+})
+
+t.test('a dismissal does not silence an archiver that runs, or has run unheard', async (t) => {
+  const { world, members, names, run } = setUp()
+  await run(MINUTE, { at: 0, reasons: ['log_failed'] })
+  for (const member of members) member.onReport(dismissalText('aaaaaaaa'))
+  t.same(names(), atAll('backup-failing'))
+
+  await run(2 * MINUTE)
+  world.isCutOff = true
+  await run(10, { at: 0 })
+  await run(6 * MINUTE)
+  members[2]!.onReport(dismissalText('aaaaaaaa'))
+  world.isCutOff = false
+  await run(10)
+  t.same(names(), atAll('backup-silent'))
 })
 
 t.test('keeps eight archives, and forgets retired ones', async (t) => {

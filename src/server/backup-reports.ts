@@ -3,14 +3,21 @@
 // An archiver reports to the one member that it follows. Members that know anything exchange it with all others.
 // Otherwise the member that an archiver has left would warn for ever, and a rolling restart would forget a dead one.
 // A cluster without backups has no timer and no queries for this.
+//
+// A dismissal replaces an archive's last report by a marker, which spreads like a report. Merely deleting the report
+// would not do: the next exchange would bring it back.
 
 import type { BackupListener } from '../api/grpc/index.js'
 import {
   type ArchiverReport,
   type BackupState,
+  DISMISSED,
   type MemberProblem,
+  RUNNING_MS,
   durationText,
+  isDismissed,
   memberProblem,
+  parseDismissal,
   parseReport,
   reportText,
 } from '../api/status/index.js'
@@ -80,12 +87,14 @@ export class BackupReports implements BackupListener {
   }
 
   onReport(text: string): void {
+    const dismissed = parseDismissal(text)
+    if (dismissed !== undefined) return this.#dismiss(dismissed)
     const report = parseReport(text)
     if (report === undefined) return
     const now = this.#now()
     // The member keeps this time, because an archiver that crashes in a loop would begin it anew.
     const last = this.#reports.find(({ archive }) => archive === report.archive)
-    const isLasting = last !== undefined && !isHealthy(last) && !isHealthy(report)
+    const isLasting = last !== undefined && !isHealthy(last) && !isDismissed(last) && !isHealthy(report)
     const troubledMs = isLasting ? last.troubledMs + now.atMs - last.atMs : 0
     this.#keep({ ...report, ...now, silentMs: 0, troubledMs, knownMs: 0 })
   }
@@ -114,6 +123,15 @@ export class BackupReports implements BackupListener {
 
   get problems(): MemberProblem[] {
     return this.#reports.flatMap((report) => problemOf(report, this.#ageMs(report)) ?? [])
+  }
+
+  #dismiss(archive: string): void {
+    const last = this.#reports.find((report) => report.archive === archive)
+    if (last === undefined || isDismissed(last) || this.#ageMs(last) < RUNNING_MS) return
+    // The marker is dated just late enough to outrank the last report. With the present time, a member that was cut
+    // off would also dismiss the later reports that it has missed.
+    const heard = { stamp: this.#now().stamp, atMs: last.atMs + RUNNING_MS }
+    this.#keep({ archive, lagMs: undefined, reasons: [DISMISSED], ...heard, silentMs: 0, troubledMs: 0, knownMs: 0 })
   }
 
   #now(): Heard {
@@ -208,6 +226,7 @@ const isHealthy = ({ lagMs, reasons }: ArchiverReport): boolean => lagMs !== und
 
 /** Two archives that were written side by side for a day are both wanted, such as a local and a remote one. */
 function succeeds(next: HeardReport, silent: HeardReport): boolean {
+  if (isDismissed(next)) return false
   const aloneMs = next.atMs - silent.atMs
   return aloneMs >= FORGET_MS.succeeded && Math.min(silent.knownMs, next.knownMs - aloneMs) < DAY_MS
 }
@@ -218,11 +237,13 @@ function problemOf(
   { archive, lagMs, reasons, silentMs, troubledMs }: HeardReport,
   ageMs: number,
 ): MemberProblem | undefined {
+  if (isDismissed({ reasons })) return undefined
   const who = `the archiver of archive ${archive}`
   if (silentMs >= SILENT_MS)
     return memberProblem(
       'backup-silent',
-      `${who} has not reported for ${durationText(ageMs)}; start it, or read its log`,
+      `${who} has not reported for ${durationText(ageMs)}; start it or read its log, ` +
+        `or run "quorate backup dismiss ${archive}" if it is retired`,
     )
   // It may have recovered unheard.
   if (ageMs - silentMs > SILENT_MS) return undefined

@@ -2,7 +2,7 @@ import type { quoratepeer } from '../../proto/index.js'
 
 /** Receives what the services learn of backups. */
 export interface BackupListener {
-  /** Called with an archiver's header, which may be malformed. */
+  /** Called with the header of an archiver or of `backup dismiss`, which may be malformed. */
   onReport(text: string): void
   /** Called when a client has been sent the last byte of a snapshot. */
   onSnapshotSent(): void

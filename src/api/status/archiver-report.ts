@@ -2,6 +2,10 @@
 // without a login, so it holds no path and no error text; and it has ages, since clocks differ.
 //
 //   quorate-backup: archive=1f2e3d4c lag-ms=1200 reasons=log_failed,behind
+//
+// `quorate backup dismiss` uses the same header, and so needs the same permission. Releases before 0.10.0 ignore it.
+//
+//   quorate-backup: dismiss=1f2e3d4c
 
 export const REPORT_HEADER = 'quorate-backup'
 
@@ -13,6 +17,18 @@ export interface ArchiverReport {
   /** Codes of what does not work: `behind`, or a `reason` of quorate_backup_failing. */
   readonly reasons: readonly string[]
 }
+
+/** The only reason in the report that stands for a dismissed archive. As a reason, it passes through 0.9.0 intact. */
+export const DISMISSED = 'dismissed'
+/** An archiver that has reported within this time counts as running, and cannot be dismissed. */
+export const RUNNING_MS = 60_000
+
+export const isDismissed = ({ reasons }: Pick<ArchiverReport, 'reasons'>): boolean => reasons.includes(DISMISSED)
+
+export const dismissalText = (archive: string): string => `dismiss=${archive}`
+
+/** Returns the archive; undefined for any other text. */
+export const parseDismissal = (text: string): string | undefined => /^dismiss=([0-9a-f]{8})$/.exec(text)?.[1]
 
 /** Later releases may append fields. */
 const REPORT = /^archive=([0-9a-f]{8}) lag-ms=(\d{0,15}) reasons=([a-z_,]{0,128})(?: |$)/

@@ -1,6 +1,16 @@
 // The rules and words that members, `quorate status` and the status page share. Runs in browsers too.
 
-export { type ArchiverReport, REPORT_HEADER, parseReport, reportText } from './archiver-report.js'
+export {
+  type ArchiverReport,
+  DISMISSED,
+  REPORT_HEADER,
+  RUNNING_MS,
+  dismissalText,
+  isDismissed,
+  parseDismissal,
+  parseReport,
+  reportText,
+} from './archiver-report.js'
 export { type MemberProblem, QUOTA_SHARE, memberProblem, problemsFrom, refusesWrites } from './problems.js'
 export { type BackupState, type Findings, backupLines, clusterProblems, findingsIn } from './summary.js'
 export { type Release, bytesText, durationText, versionText } from './words.js'

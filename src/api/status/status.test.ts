@@ -32,12 +32,33 @@ t.test('shows a problem once, and believes the newest report of the backup', asy
   ]
   const textsOf = (count: number) => clusterProblems(members.slice(0, count)).flatMap(({ texts }) => texts)
   t.same([textsOf(3), textsOf(4)], [['a, b: full', 'silent'], ['a, b: full']])
-  t.same(backupLines(members), [
-    'archive x has all changes until 3 s ago',
-    'a client was last sent a whole snapshot 2 h ago',
-  ])
-  t.match(backupLines(members.slice(0, 3))[0], /has all changes until (\d min) ago, as reported \1 ago$/)
+  t.same(backupLines(members), ['Last backup: 3 s ago', 'Last snapshot: 2 h ago'])
+  t.equal(backupLines(members.slice(0, 3))[0], 'Last backup: 6 min ago')
   t.same(backupLines([]), ['no archiver or snapshot has been reported'])
+})
+
+t.test('names archives only if there are several, and claims no backup that cannot be restored', async (t) => {
+  const archives = [
+    { id: 'a', reportAgeSeconds: 65, lagSeconds: 66, reasons: ['log_failed'] },
+    { id: 'b', reportAgeSeconds: 1, lagSeconds: 1, reasons: ['no_snapshot'] },
+    { id: 'c', reportAgeSeconds: 1, reasons: [] },
+  ]
+  t.same(backupLines([{ backup: { archives } }]), [
+    'Last backup to archive a: 66 s ago, but its archiver reports log_failed',
+    'Last backup to archive b: no verified full snapshot yet, as reported 1 s ago',
+    'Last backup to archive c: catching up, as reported 1 s ago',
+  ])
+})
+
+t.test('hides a dismissed archive, also if a member of 0.9.0 warns of it', async (t) => {
+  const problems = ['a', 'b'].map((id) => memberProblem('backup-silent', `the archiver of archive ${id} is silent`))
+  const archives = [
+    { id: 'a', reportAgeSeconds: 400, reasons: ['dismissed'] },
+    { id: 'b', reportAgeSeconds: 400, lagSeconds: 400, reasons: [] },
+  ]
+  const members = [{ name: 'old', problems, backup: { archives } }]
+  t.same(clusterProblems(members)[0]!.texts, [problems[1]!.text])
+  t.same(backupLines(members), ['Last backup: 6 min ago'])
 })
 
 t.test('a damaged report is ignored, or is short and plain', async (t) => {

@@ -1,5 +1,6 @@
 // Reads what each member says of its problems and of the backup, and combines that for a viewer.
 
+import { isDismissed } from './archiver-report.js'
 import type { MemberProblem } from './problems.js'
 import { durationText } from './words.js'
 
@@ -63,7 +64,10 @@ export function findingsIn(page: unknown, clean: (text: string) => string = Stri
 export function clusterProblems(members: readonly (Findings & { readonly name: string })[]): ClusterProblem[] {
   const isOfBackup = ({ name }: MemberProblem): boolean => name.startsWith('backup-')
   const own = members.flatMap(({ name, problems = [] }) => problems.map((problem) => ({ ...problem, who: name })))
-  const ofBackup = (bestInformed(members)?.problems ?? []).filter(isOfBackup)
+  const { problems = [], backup } = bestInformed(members) ?? {}
+  // A member of 0.9.0 passes a dismissal on, but takes it for one more report, and warns when no other follows.
+  const dismissed = (backup?.archives ?? []).filter(isDismissed).map(({ id }) => `archive ${id} `)
+  const ofBackup = problems.filter(isOfBackup).filter(({ text }) => !dismissed.some((words) => text.includes(words)))
   const all = [
     ...own.filter((problem) => !isOfBackup(problem)),
     ...ofBackup.map((problem) => ({ ...problem, who: '' })),
@@ -79,20 +83,20 @@ export function clusterProblems(members: readonly (Findings & { readonly name: s
 
 /** Returns one line for each archive, and one for the last snapshot; at least one line. */
 export function backupLines(members: readonly Findings[]): string[] {
-  const lines = (bestInformed(members)?.backup?.archives ?? []).map(archiveLine)
+  const archives = (bestInformed(members)?.backup?.archives ?? []).filter((archive) => !isDismissed(archive))
+  const lines = archives.map(
+    (one) => `Last backup${archives.length > 1 ? ` to archive ${one.id}` : ''}: ${lagText(one)}`,
+  )
   const seconds = Math.min(...members.map(({ backup }) => backup?.snapshotAgeSeconds ?? Infinity))
-  if (seconds < Infinity) lines.push(`a client was last sent a whole snapshot ${agoText(seconds)}`)
+  if (seconds < Infinity) lines.push(`Last snapshot: ${agoText(seconds)}`)
   return lines.length > 0 ? lines : ['no archiver or snapshot has been reported']
 }
 
-function archiveLine({ id, reportAgeSeconds, lagSeconds, reasons }: ArchiveState): string {
+function lagText({ reportAgeSeconds, lagSeconds, reasons }: ArchiveState): string {
   const reported = `as reported ${agoText(reportAgeSeconds)}`
-  if (reasons.includes('no_snapshot')) return `archive ${id} has no verified full snapshot yet, ${reported}`
-  if (lagSeconds === undefined) return `archive ${id} is catching up, ${reported}`
-  const doubt = reasons.length > 0 ? `, but its archiver reports ${reasons.join(', ')}` : ''
-  // The archiver may still be at work, and follow a member that passes on no reports.
-  const age = reportAgeSeconds >= 60 ? `, ${reported}` : ''
-  return `archive ${id} has all changes until ${agoText(lagSeconds)}${doubt}${age}`
+  if (reasons.includes('no_snapshot')) return `no verified full snapshot yet, ${reported}`
+  if (lagSeconds === undefined) return `catching up, ${reported}`
+  return `${agoText(lagSeconds)}${reasons.length > 0 ? `, but its archiver reports ${reasons.join(', ')}` : ''}`
 }
 
 /** Returns the member with the newest report of an archiver. Others may be cut off, or have just restarted. */

@@ -4,7 +4,7 @@ import { backupLines } from '../status/index.js'
 import { DomRows, element, part, setText } from './dom.js'
 import { type Problem, isDown, leaderOf, nameOf, problemsOf } from './problems.js'
 import type { Picture } from './picture.js'
-import { clockText } from './words.js'
+import { capitalized, clockText } from './words.js'
 
 /** Time that a state must last before screen readers announce it. */
 const ANNOUNCED_AFTER_MS = 3000
@@ -42,7 +42,7 @@ export class VerdictView {
     this.#clusterId = eventHistories[0]?.clusterId || this.#clusterId
     setText(part('summary'), `${this.#clusterId && `Cluster ${this.#clusterId}: `}${summaryOf(picture)}`)
     const isHeard = eventHistories.some(({ backup }) => backup !== undefined)
-    setText(part('backup'), isHeard ? `Backup: ${backupLines(eventHistories).join('; ')}.` : '')
+    setText(part('backup'), isHeard ? `${capitalized(backupLines(eventHistories).join('. '))}.` : '')
     this.#problems.show(problems, (problem) => problem.title)
     part('problems').hidden = problems.length === 0
     const self = picture.members.find(({ isSelf }) => isSelf)

@@ -2,10 +2,13 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { REPORT_HEADER, findingsIn, reportText } from '#src/api/status/index.js'
+import { systemClock } from '#src/host/index.js'
+import { messageOf, quoratepeer } from '#src/proto/index.js'
+import { askAt } from '#src/tools/cli/common/members.js'
 import { containing, matches } from '#support/match.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { PROGRAM } from './archivers.js'
 
@@ -26,8 +29,52 @@ t.test('a member that the archiver does not follow knows the archive, but not it
   const status = ['status', '--dial-timeout=10s', '--command-timeout=60s', `--endpoints=${m2!.endpoint}`]
   matches(t, await quorateCommand(workbench, status), {
     code: 0,
-    stdout: /^Backup\n {2}archive \w{8} has all changes until .* ago\n {2}a client was last sent a whole snapshot /m,
+    stdout: /^Backup\n {2}Last backup: .* ago\n {2}Last snapshot: .* ago$/m,
   })
+})
+
+t.test('the command in the warning about a silent archiver dismisses it, for root and at all members', async (t) => {
+  const workbench = new Workbench(t)
+  const { members } = await workbench.startCluster({ size: 2, flags: [...STEADY_LEADER, '--bcrypt-cost=4'] })
+  const [m1, m2] = [members[0]!, members[1]!]
+  // Stands in for a peer that has heard the reports, which saves the test five minutes of silence.
+  const { id, clusterId } = (await journalAt(m1.clientUrl)) as { id: string; clusterId: string }
+  const headers = { 'quorate-cluster-id': clusterId, 'quorate-from-id': '1', 'quorate-to-id': id }
+  const tell = async (archive: string, ageMs: number): Promise<void> => {
+    const report = reportText({ archive, lagMs: 0, reasons: [] })
+    const archives = [messageOf(quoratepeer.ArchiveNews, { report, stamp: 1, ageMs, silentMs: ageMs })]
+    const { QueryService, BackupNews } = quoratepeer
+    const told = await askAt([m1.peerUrl], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS, (peer) =>
+      peer.unary(QueryService, QueryService.methods.backups, messageOf(BackupNews, { archives }), { headers }),
+    )
+    matches(t, told, { kind: 'ok' })
+  }
+  const problemsAt = async ({ clientUrl }: typeof m1) =>
+    findingsIn(await journalAt(clientUrl)).problems!.filter(({ name }) => name.startsWith('backup-'))
+  await tell('0123abcd', 3_600_000)
+  for (const name of ['root', 'app']) await m1.client.call('Auth/UserAdd', { name, password: 'pass' })
+  await m1.client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+  await m1.client.call('Auth/AuthEnable', {})
+  const { text } = await waitFor('the warning', async () => (await problemsAt(m2))[0])
+  const named = /"quorate (.*)"/.exec(text)![1]!
+  const run = (user: string, command: string) =>
+    frequentCommand(workbench, [
+      ...command.split(' '),
+      ...[`--endpoints=${m1.endpoint}`, `--user=${user}:pass`, '--dial-timeout=10s', '--command-timeout=60s'],
+    ])
+
+  matches(t, await run('app', named), { code: 1, stderr: /needs a user with the role root/ })
+  t.equal((await problemsAt(m1)).length, 1)
+  matches(t, await run('root', named), { code: 0, stdout: 'Archive 0123abcd is dismissed\n' })
+  await waitFor('the end of the warning', async () => (await problemsAt(m2)).length === 0)
+  const status = await run('root', 'status')
+  t.equal(status.code, 0)
+  t.notMatch(status.stdout, /0123abcd|Last backup/)
+
+  matches(t, await run('root', 'backup dismiss aaaaaaaa'), { code: 1, stderr: /knows no archive aaaaaaaa/ })
+  await tell('aaaaaaaa', 0)
+  matches(t, await run('root', 'backup dismiss aaaaaaaa'), { code: 1, stderr: /has reported \d+ s ago; stop it/ })
+  matches(t, await run('root', 'backup dismiss /var/backup'), { stderr: /eight hexadecimal digits/ })
 })
 
 t.test('a restarted archiver catches up without waiting for a long --sync-interval', async (t) => {

@@ -24,7 +24,7 @@ const EVENT_HISTORY = {
   name: ODD,
   clusterId: 'cafe',
   problems: [{ name: 'later', title: 'Odd', text: ODD, manual: 'docs/operating/space.md#compaction' }],
-  backup: { archives: [{ id: 'abcd', reportAgeSeconds: 1, lagSeconds: 2, reasons: [] }] },
+  backup: { archives: [{ id: 'abcd', reportAgeSeconds: 1, lagSeconds: 2, reasons: [] }], snapshotAgeSeconds: 98 },
   steps: [{ time: new Date().toISOString(), step: 'removed a member', fields: { id: 'abc', name: ODD } }],
   waits: [{ since: new Date(Date.now() - 9_000_000).toISOString(), task: 'replace m3', why: 'm2 does not answer' }],
 }
@@ -110,7 +110,7 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     await browser.read(`document.querySelectorAll('#steps summary').forEach((summary) => summary.click())`)
     const text = await browser.text()
     t.match(text, containing(`${ODD}: removed a member\nid abc, name ${ODD}`))
-    t.match(text, /Needs attention\s+Cluster cafe: .*\s+Backup: archive abcd has all changes until 2 s ago/)
+    t.match(text, /Needs attention\s+Cluster cafe: .*\s+Last backup: 2 s ago\. Last snapshot: 98 s ago\./)
     t.match(text, containing(`Odd. ${ODD}: ${ODD}.`))
     t.equal(await browser.read(`document.querySelectorAll('[href="ui/manual/space#compaction"]').length`), 1)
     t.match(text, containing(third.clientUrl))

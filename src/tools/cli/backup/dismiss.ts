@@ -1,0 +1,61 @@
+// Ends the warning about a retired archiver. The request travels like an archiver's report, which a member never
+// refuses aloud, so the member's journal has to show that it took effect.
+
+import {
+  type BackupState,
+  REPORT_HEADER,
+  RUNNING_MS,
+  dismissalText,
+  durationText,
+  isDismissed,
+  parseDismissal,
+} from '../../../api/status/index.js'
+import { etcdserverpb } from '../../../proto/index.js'
+import { CLUSTER_FLAGS, connectionOf, reach, timeoutOf } from '../common/connection.js'
+import { eventHistoryAt } from '../common/journal-page.js'
+import { reasonOf } from '../common/members.js'
+import { chosenServers } from '../common/own-server.js'
+import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
+
+const { ClusterService, MemberListRequest } = etcdserverpb
+
+export const dismiss: Subcommand = {
+  usage: '{archive ID} [flags]',
+  summary: 'Ends the warning about an archiver that is retired',
+  details: 'The warning names the ID. The files of the archive stay, and an archiver that starts again counts again.',
+  environment: 'ETCDCTL',
+  flags: CLUSTER_FLAGS,
+  run: async (flags, args) => {
+    const text = dismissalText(args.join(' '))
+    const id = parseDismissal(text)
+    if (id === undefined) throw badArguments('name one archive by the eight hexadecimal digits in its warning')
+    const { endpoints: urls, options } = chosenServers(await connectionOf(flags), flags)
+    const timeoutMs = timeoutOf(flags)
+    const endpoints = reach(urls, options, timeoutMs)
+    const outcomes = await endpoints.each(async (member) => {
+      const headers = { [REPORT_HEADER]: text }
+      await member.unary(ClusterService, ClusterService.methods.memberList, new MemberListRequest(), { headers })
+      checkDismissed(id, (await eventHistoryAt(member.url, options.tls, timeoutMs))?.backup)
+    })
+    endpoints.close()
+    // One member is enough: it tells the others.
+    const failures = outcomes.flatMap((one) => (one.kind === 'ok' ? [] : `${one.url}: ${reasonOf(one.error)}`))
+    if (failures.length === outcomes.length) throw new CommandFailed(failures.join('\n'))
+    process.stdout.write(`Archive ${id} is dismissed\n`)
+  },
+}
+
+/** @throws Error with the reason, unless `backup` shows the archive as dismissed */
+function checkDismissed(id: string, backup: BackupState | undefined): void {
+  if (backup === undefined)
+    throw new Error('no state of the backup at /quorate/journal; name a member of quorate 0.10.0 or later')
+  const archive = backup.archives.find((one) => one.id === id)
+  if (archive === undefined) throw new Error(`the member knows no archive ${id}`)
+  if (isDismissed(archive)) return
+  const ageMs = archive.reportAgeSeconds * 1000
+  throw new Error(
+    ageMs <= RUNNING_MS
+      ? `the archiver of ${id} has reported ${durationText(ageMs)} ago; stop it, and try again after a minute`
+      : 'the member ignores the request: it needs a user with the role root, and quorate 0.10.0 or later',
+  )
+}
