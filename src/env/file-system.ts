@@ -88,6 +88,8 @@ export interface FileOwner {
 export const neededFilesOf = async (owner: FileOwner): Promise<readonly NeededFile[]> => owner.neededFiles?.() ?? []
 
 export interface FileLock {
+  /** Other hosts may use the same files, and do not see this lock. */
+  readonly missesOtherHosts?: boolean
   release(): Promise<void>
 }
 

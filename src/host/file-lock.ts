@@ -19,6 +19,8 @@ type Release = () => Promise<void>
 
 /** Types of file system that Linux reports for SMB 1, and for later versions. */
 const SMB_TYPES = [0xff534d42n, 0xfe534d42n]
+/** Types that several hosts may share, while Linux keeps the lock of a directory to itself: also NFS, FUSE and 9P. */
+const SHARED_TYPES = [...SMB_TYPES, 0x6969n, 0x65735546n, 0x01021997n]
 
 /**
  * Locks a file.
@@ -33,11 +35,17 @@ const hasAbstractSockets = ((): boolean => {
   return process.platform === 'linux' && (major > 1 || (major === 1 && minor >= 46))
 })()
 
-async function lockInKernel(path: string): Promise<FileLock> {
-  const isSmb = await statfs(path, { bigint: true }).then(
-    ({ type }) => SMB_TYPES.includes(BigInt.asUintN(32, type)),
-    () => false,
+const typeOfFileSystem = (path: string): Promise<bigint> =>
+  statfs(path, { bigint: true }).then(
+    ({ type }) => BigInt.asUintN(32, type),
+    () => 0n,
   )
+
+/** Exported for its test, which passes `typeOf`. */
+export async function lockInKernel(path: string, typeOf = typeOfFileSystem): Promise<FileLock> {
+  const type = await typeOf(path)
+  const isSmb = SMB_TYPES.includes(type)
+  const missesOtherHosts = SHARED_TYPES.includes(type) && (await stat(path)).isDirectory()
   const isWritable =
     isSmb &&
     (await access(path, constants.W_OK).then(
@@ -53,10 +61,11 @@ async function lockInKernel(path: string): Promise<FileLock> {
       // A sandbox may forbid Unix sockets.
       if (error instanceof FileLocked || outcome !== 'locked') throw error
     })
-    return onceReleased(async () => {
+    const lock = onceReleased(async () => {
       await releaseName?.()
       await promisify(close)(fd)
     })
+    return { ...lock, missesOtherHosts }
   } catch (error) {
     await promisify(close)(fd)
     throw error

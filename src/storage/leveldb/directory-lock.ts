@@ -20,7 +20,7 @@ export async function lockDirectory(fs: Pick<FileSystem, 'lock'>, path: string):
   LOCKED_HERE.add(directory)
   try {
     const lock = await fs.lock(directory)
-    return { release: () => lock.release().finally(() => LOCKED_HERE.delete(directory)) }
+    return { ...lock, release: () => lock.release().finally(() => LOCKED_HERE.delete(directory)) }
   } catch (error) {
     LOCKED_HERE.delete(directory)
     if (error instanceof FileLocked) throw new BackendLocked(path, error)

@@ -4,6 +4,7 @@ import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
 import { EMPTY_BYTES } from '../../base/index.js'
 import { type BackendSlice, FileLocked } from '../../env/index.js'
+import { lockInKernel } from '../../host/file-lock.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { BackendLocked, LevelBackend } from './level-backend.js'
 import { ReopeningBackend } from './reopening-backend.js'
@@ -20,9 +21,9 @@ async function valuesOf(slices: AsyncIterable<BackendSlice>): Promise<number[]> 
   return values
 }
 
-async function open(syncsMax: number) {
+async function open(syncsMax: number, lock = (path: string) => fs.lock(path)) {
   const path = temporaryDirectory(t)
-  const backend = await ReopeningBackend.open(path, { fs }, syncsMax)
+  const backend = await ReopeningBackend.open(path, { fs: { lock } }, syncsMax)
   await backend.write(row(1))
   const named = (pattern: RegExp): string => readdirSync(path).find((name) => pattern.test(name))!
   /** Syncs, and tells whether a new MANIFEST has begun. LevelDB compacts only after more tables than a test makes. */
@@ -91,6 +92,17 @@ t.test('a store that has lost a file stays open', onLinux, async (t) => {
     t.equal(backend.get('meta', KEY)?.[0], 1)
     await backend.close()
   }
+})
+
+t.test('stays open on a file system where other hosts do not see the lock of a directory', onLinux, async (t) => {
+  const reopened: string[] = []
+  for (const [name, type] of Object.entries({ ext4: 0xef53n, nfs: 0x6969n, fuse: 0x65735546n })) {
+    const { path, backend, reopens } = await open(1, (path) => lockInKernel(path, async () => type))
+    if (await reopens()) reopened.push(name)
+    await t.rejects(fs.lock(path), FileLocked, 'this host is still kept out')
+    await backend.close()
+  }
+  t.same(reopened, ['ext4'])
 })
 
 t.test('one meter follows all openings', onLinux, async (t) => {

@@ -2,7 +2,7 @@
 // anew. At a thousand writes a second they would reach 2 GB in a year, and the next start reads the whole MANIFEST.
 //
 // A crash meanwhile is like one during a start. A lock on the directory keeps other processes out; without that lock,
-// LevelDB stays open.
+// LevelDB stays open. So it does on NFS, where only LevelDB's own lock keeps other hosts out.
 
 import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type {
@@ -65,7 +65,8 @@ export class ReopeningBackend implements Backend {
       throw error
     })
     options.meter?.(() => heldBytes())
-    return new ReopeningBackend(path, own, lock === undefined ? Infinity : syncsMax, level, lock)
+    const mayReopen = lock !== undefined && lock.missesOtherHosts !== true
+    return new ReopeningBackend(path, own, mayReopen ? syncsMax : Infinity, level, lock)
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
