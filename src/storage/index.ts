@@ -1,5 +1,5 @@
 // The store on disk.
-export { BackendLocked, JournalMissing, levelDirectories, openLevelCopy } from './leveldb/index.js'
+export { BackendLocked, JournalMissing, levelDirectories, NoRoomForCopy, openLevelCopy } from './leveldb/index.js'
 export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.js'
 export { type FoundRow, SalvagedStore } from './values/salvage-store.js'
 export { openCatalogue, openDiskStore } from './values/open-store.js'

@@ -7,7 +7,7 @@ import { resolve } from 'node:path'
 import { type FileSystem, LOG_RESERVE_FILE, RESERVE_FILE } from '../env/index.js'
 import { ENCRYPTION_GUARD, KEYRING_FILES } from './encrypted-directory.js'
 import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-name.js'
-import { isLevelFile } from './leveldb/index.js'
+import { COPY_DIRECTORY, isLevelFile } from './leveldb/index.js'
 import { isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.js'
 import { fileNumberOf } from './values/value-file.js'
 import { parseMark } from './store-mark.js'
@@ -133,6 +133,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
     { name: isSnapDirectoryFile, plain: 'unmarked' },
   ],
   store: [
+    { name: COPY_DIRECTORY, holds: 'store' },
     { name: some(isLevelFile, /\.broken$/), use: 'kept', plain: 'never' },
     {
       name: (name) => isLevelFile(name) || fileNumberOf(name) !== undefined || parseMark(name) !== undefined,

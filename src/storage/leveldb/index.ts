@@ -1,6 +1,7 @@
 export { BackendLocked, BackendNotOpened, LevelBackend, type LevelBackendOptions } from './level-backend.js'
 export { levelDirectories } from './level-directories.js'
 export { openLevelCopy } from './level-copy.js'
+export { COPY_DIRECTORY, NoRoomForCopy } from './split-rows.js'
 export { JournalMissing } from './store-check.js'
 export { isLevelFile } from './private-files.js'
 export { ReopeningBackend } from './reopening-backend.js'

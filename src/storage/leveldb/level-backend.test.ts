@@ -8,6 +8,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { spawn } from 'node:child_process'
@@ -255,6 +256,53 @@ t.test('a view shows the rows as of its creation, in slices, until it is closed'
   await view.close()
   await view.close()
   t.throws(() => view.scan('key', bytes(''), undefined))
+  await backend.close()
+})
+
+t.test('scans of a view may take turns, begin anywhere, and follow a compaction', async (t) => {
+  const backend = await LevelBackend.open(directory())
+  const keys = Array.from({ length: 2500 }, (_, i) => String(1000 + i))
+  await backend.write(keys.map((key) => put('lease', key, '')))
+  const view = backend.view()
+  await backend.write(keys.map((key) => ({ ...put('lease', key, ''), value: undefined })))
+  await backend.reclaim()
+  const read = async (bucket: Bucket, lo = '', hi?: string): Promise<unknown[]> => {
+    const found: unknown[] = []
+    for await (const slice of view.scan(bucket, bytes(lo), hi === undefined ? hi : bytes(hi), 1)) {
+      found.push(...slice.map(({ key }) => text(key)))
+      for (const { key } of slice) key.fill(0)
+    }
+    return found
+  }
+  for (let round = 0; round < 2; round++) {
+    const found = await Promise.all([read('lease'), read('lease', '2100', '3200'), read('lease', '9'), read('meta')])
+    t.same(found, [keys, keys.slice(1100, 2200), [], []])
+  }
+  const unfinished = view.scan('lease', bytes(''), undefined, 100_000)[Symbol.asyncIterator]().next()
+  await Promise.all([rejects(t, unfinished, { code: 'LEVEL_ITERATOR_NOT_OPEN' }), view.close()])
+  await backend.close()
+})
+
+t.test('the meter counts the write buffer that views keep, once', async (t) => {
+  let heldBytes = (): number => 0
+  const backend = await LevelBackend.open(directory(), { meter: (meter) => void (heldBytes = meter) })
+  await backend.write([put('lease', 'k', 'v'.repeat(1e6))])
+  const views = [backend.view(), backend.view()]
+  await backend.sync()
+  t.equal(Math.round(heldBytes() / 1e6), 1)
+  for (const view of views) await view.close()
+  t.equal(Math.round(heldBytes() / 1e6), 0)
+  await backend.close()
+})
+
+t.test('a store opens after a power cut has emptied its first MANIFEST', async (t) => {
+  const path = directory()
+  mkdirSync(path, { recursive: true })
+  writeFileSync(join(path, 'CURRENT'), 'MANIFEST-000001\n')
+  writeFileSync(join(path, 'MANIFEST-000001'), '')
+  const backend = await LevelBackend.open(path)
+  await backend.write([put('meta', 'k', 'v')])
+  t.same(await scanned(backend, 'meta'), ['k=v'])
   await backend.close()
 })
 

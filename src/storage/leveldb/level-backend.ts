@@ -1,9 +1,10 @@
 // Buckets in one LevelDB: the catalogue of a store (../values/disk-store.ts). A row's key is one byte for its bucket,
 // then the row key, so buckets are adjacent and rows keep their order.
 
-import { mkdir, readdir, readFile, realpath, rename } from 'node:fs/promises'
+import { mkdir, readdir, realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
+import { EMPTY_BYTES } from '../../base/index.js'
 import {
   type Backend,
   type BackendRow,
@@ -13,8 +14,19 @@ import {
   BUCKETS,
   type NeededFile,
 } from '../../env/index.js'
+import { fileStem, manifestIn } from './level-files.js'
+import {
+  BucketView,
+  type KeyRange,
+  type Level,
+  openIterators,
+  type RowIterator,
+  slicesOf,
+  STEP_BYTES,
+} from './level-reads.js'
 import { PrivateFiles } from './private-files.js'
-import { checkStore, fileStem, type StoreRepair } from './store-check.js'
+import { removeCopy } from './split-rows.js'
+import { checkStore, type StoreRepair } from './store-check.js'
 
 /**
  * Thrown when another process, or another instance in this one, has the store open. The caller may wait and try again.
@@ -52,13 +64,18 @@ export interface LevelBackendOptions {
   readonly meter?: (heldBytes: () => number) => void
   /** Opens a store whose journal is missing, with the state of its tables. The journal cannot be put back afterwards. */
   readonly mayLoseJournal?: boolean
-  /** Called when corrupt batches at the end were dropped; the store then has the state before them. */
+  /** Called before a repair. If it drops corrupt batches at the end, the store then has the state before them. */
   readonly onRepair?: (repair: Pick<StoreRepair, 'path' | 'reason'>) => void
 }
 
-type Level = ClassicLevel<Uint8Array, Uint8Array>
-type Snapshot = ReturnType<Level['snapshot']>
+/** The size of one of LevelDB's write buffers, estimated from the rows that it was given. */
+interface WriteBuffer {
+  bytes: number
+}
 
+const MEMORY_BYTES = 16 * 1024 * 1024
+/** Memory that a row takes in a write buffer, on top of its size. */
+const BUFFERED_ROW_BYTES = 32
 /** Default size of the slices that iterators fetch. */
 const SLICE_BYTES = 256 * 1024
 /**
@@ -67,8 +84,6 @@ const SLICE_BYTES = 256 * 1024
  */
 const PIECE_BYTES = 256 * 1024
 const ROW_BYTES = 1024
-/** More rows than any slice holds, so that only the byte limit applies. */
-const SLICE_ROWS_MAX = 100_000
 /** Somebody may delete a new log before it is seen, so one attempt proves no failure. */
 const FLUSH_ATTEMPTS = 3
 
@@ -93,14 +108,19 @@ export class LevelBackend implements Backend {
   readonly #files: PrivateFiles
   /** LevelDB appends to one MANIFEST until it is closed. */
   readonly #manifest: string
+  readonly #bufferBytesMax: number
+  #buffer: WriteBuffer = { bytes: 0 }
+  /** The write buffer that each open view keeps in memory. */
+  readonly #views = new Map<BackendView, WriteBuffer>()
   /** The last write; later ones wait for it, since LevelDB does not order overlapping writes. */
   #lastWrite: Promise<void> = Promise.resolve()
   #closing: Promise<void> | undefined
 
-  private constructor(path: string, level: Level, syncWrites: boolean, files: PrivateFiles, manifest: string) {
+  private constructor(path: string, level: Level, options: LevelBackendOptions, files: PrivateFiles, manifest: string) {
     this.#path = path
     this.#level = level
-    this.#syncWrites = syncWrites
+    this.#syncWrites = options.syncWrites ?? true
+    this.#bufferBytesMax = bufferBytesOf(options.memoryBytes)
     this.#files = files
     this.#manifest = manifest
   }
@@ -108,7 +128,7 @@ export class LevelBackend implements Backend {
   /**
    * Opens the store, and creates the directory when it is missing. Checks all files first, and drops all batches from
    * the first corrupt one on.
-   * @throws BackendLocked, BackendNotOpened, StoreFileCorrupt
+   * @throws BackendLocked, BackendNotOpened, NoRoomForCopy, StoreFileCorrupt
    */
   static async open(path: string, options: LevelBackendOptions = {}): Promise<LevelBackend> {
     await mkdir(path, { recursive: true, mode: 0o700 })
@@ -117,6 +137,7 @@ export class LevelBackend implements Backend {
     OPEN_HERE.add(directory)
     try {
       await mustBeFree(directory)
+      await removeCopy(directory)
       for (const repair of await checkStore(directory, options.mayLoseJournal)) {
         options.onRepair?.(repair)
         await repair.apply()
@@ -128,10 +149,9 @@ export class LevelBackend implements Backend {
       })
       const files = new PrivateFiles(directory)
       await files.open()
-      options.meter?.(() =>
-        level.status === 'open' ? Number(level.getProperty('leveldb.approximate-memory-usage')) : 0,
-      )
-      return new LevelBackend(directory, level, options.syncWrites ?? true, files, manifest)
+      const backend = new LevelBackend(directory, level, options, files, manifest)
+      options.meter?.(() => backend.#heldBytes())
+      return backend
     } catch (error) {
       OPEN_HERE.delete(directory)
       if (isLocked(error)) throw new BackendLocked(path, error)
@@ -149,33 +169,50 @@ export class LevelBackend implements Backend {
     hi: Uint8Array | undefined,
     sliceBytes = SLICE_BYTES,
   ): AsyncIterable<BackendSlice> {
-    return this.#scan(bucket, lo, hi, sliceBytes)
+    const opened = this.#openIterators([rangeOf(bucket, lo, hi)], sliceBytes).then(([iterator]) => iterator!)
+    // A scan reports its failure only when it is read.
+    opened.catch(() => undefined)
+    return slicesOf(opened)
   }
 
   view(): BackendView {
-    const snapshot = this.#level.snapshot()
-    let closed = false
-    return {
-      scan: (bucket, lo, hi, sliceBytes = SLICE_BYTES) => {
-        if (closed) throw new Error('the view is closed')
-        return this.#scan(bucket, lo, hi, sliceBytes, snapshot)
-      },
-      close: () => {
-        closed = true
-        return snapshot.close()
-      },
+    const ranges = BUCKETS.map((bucket) => rangeOf(bucket, EMPTY_BYTES, undefined))
+    const opened = this.#openIterators(ranges, STEP_BYTES).then((iterators) => {
+      this.#views.set(view, this.#buffer)
+      return iterators.map((iterator) => new BucketView(iterator))
+    })
+    const closable = opened.catch(() => [])
+    let closing: Promise<void> | undefined
+    const close = async (): Promise<void> => {
+      await Promise.all((await closable).map((bucket) => bucket.close()))
+      this.#views.delete(view)
     }
+    async function* scan(bucket: Bucket, range: KeyRange, sliceBytes: number): AsyncGenerator<BackendSlice> {
+      yield* (await opened)[BUCKETS.indexOf(bucket)]!.scan(range, sliceBytes)
+    }
+    const view: BackendView = {
+      scan: (bucket, lo, hi, sliceBytes = SLICE_BYTES) => {
+        if (closing !== undefined) throw new Error('the view is closed')
+        return scan(bucket, rangeOf(bucket, lo, hi), sliceBytes)
+      },
+      close: () => (closing ??= close()),
+    }
+    return view
   }
 
-  /** Creates the iterator at once and not at the first step, since it sees the rows as of its creation. */
-  #scan(
-    bucket: Bucket,
-    lo: Uint8Array,
-    hi: Uint8Array | undefined,
-    sliceBytes: number,
-    snapshot?: Snapshot,
-  ): AsyncIterable<BackendSlice> {
-    return this.#slices(this.#level.iterator({ ...rangeOf(bucket, lo, hi, sliceBytes), snapshot }))
+  /** Opens iterators after the writes that were called before, and before all later ones. */
+  #openIterators(ranges: readonly KeyRange[], stepBytes: number): Promise<RowIterator[]> {
+    const open = (): RowIterator[] => openIterators(this.#level, ranges, stepBytes)
+    // The next write waits for the same promise, and its callback runs after this one.
+    return this.#lastWrite.then(open, open)
+  }
+
+  /** LevelDB no longer counts a write buffer that has become a table, even if a view keeps it. */
+  #heldBytes(): number {
+    if (this.#level.status !== 'open') return 0
+    let bytes = Number(this.#level.getProperty('leveldb.approximate-memory-usage'))
+    for (const buffer of new Set(this.#views.values())) if (buffer !== this.#buffer) bytes += buffer.bytes
+    return bytes
   }
 
   write(rows: readonly BackendRow[]): Promise<void> {
@@ -190,6 +227,7 @@ export class LevelBackend implements Backend {
    */
   async #writeBatch(rows: readonly BackendRow[]): Promise<void> {
     const batch = this.#level.batch()
+    if (this.#buffer.bytes > this.#bufferBytesMax) this.#buffer = { bytes: 0 }
     let pieceBytes = 0
     for (const { bucket, key, value } of rows) {
       if (pieceBytes > PIECE_BYTES) {
@@ -198,25 +236,11 @@ export class LevelBackend implements Backend {
       }
       if (value === undefined) batch.del(rowKey(bucket, key))
       else batch.put(rowKey(bucket, key), value)
-      pieceBytes += ROW_BYTES + key.length + (value?.length ?? 0)
+      const bytes = key.length + (value?.length ?? 0)
+      pieceBytes += ROW_BYTES + bytes
+      this.#buffer.bytes += BUFFERED_ROW_BYTES + bytes
     }
     await batch.write({ sync: this.#syncWrites })
-  }
-
-  async *#slices(iterator: RowIterator): AsyncGenerator<BackendSlice> {
-    try {
-      let next = iterator.nextv(SLICE_ROWS_MAX)
-      for (;;) {
-        const entries = await next
-        if (entries.length === 0) return
-        // Let LevelDB read the next slice while the caller works on this one.
-        next = iterator.nextv(SLICE_ROWS_MAX)
-        next.catch(() => undefined)
-        yield entries.map(([key, value]) => ({ key: key.subarray(1), value }))
-      }
-    } finally {
-      await iterator.close()
-    }
   }
 
   async sync(): Promise<void> {
@@ -236,6 +260,7 @@ export class LevelBackend implements Backend {
     // A range after all rows rewrites none. Writes wait: LevelDB drops a request that it happens to group with one.
     this.#lastWrite = this.#lastWrite.then(() => this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET))
     await this.#lastWrite
+    this.#buffer = { bytes: 0 }
     const logs = await logsIn(this.#path)
     // LevelDB removes the old log once its table is durable. Without that proof, a write fails if the table has failed.
     if (old === undefined || logs.includes(old)) await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
@@ -287,14 +312,6 @@ export class LevelBackend implements Backend {
   }
 }
 
-/** Returns the name in CURRENT. */
-const manifestIn = async (directory: string): Promise<string> => {
-  const path = join(directory, 'CURRENT')
-  const name = /^(MANIFEST-\d+)\n$/.exec(await readFile(path, 'latin1'))?.[1]
-  if (name === undefined) throw new Error(`${path}: names no MANIFEST`)
-  return name
-}
-
 /** Returns the numbers of LevelDB's logs, oldest first. */
 const logsIn = async (path: string): Promise<number[]> =>
   (await readdir(path, { withFileTypes: true }))
@@ -321,28 +338,23 @@ const mustBeFree = async (path: string): Promise<void> => {
   if (names.includes('LOG')) await rename(join(path, 'LOG.old'), join(path, 'LOG'))
 }
 
-const openLevel = async (path: string, memoryBytes = 16 * 1024 * 1024): Promise<Level> => {
+const bufferBytesOf = (memoryBytes = MEMORY_BYTES): number => Math.floor(memoryBytes / 4)
+
+const openLevel = async (path: string, memoryBytes = MEMORY_BYTES): Promise<Level> => {
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     cacheSize: Math.floor(memoryBytes / 2),
-    writeBufferSize: Math.floor(memoryBytes / 4),
+    writeBufferSize: bufferBytesOf(memoryBytes),
   })
   await level.open()
   return level
 }
 
-const rangeOf = (bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes: number) => ({
+const rangeOf = (bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined): KeyRange => ({
   gte: rowKey(bucket, lo),
   lt: hi === undefined ? Uint8Array.of(BUCKET_BYTES[bucket] + 1) : rowKey(bucket, hi),
-  highWaterMarkBytes: sliceBytes,
-  fillCache: false,
 })
-
-interface RowIterator {
-  nextv(size: number): Promise<[Uint8Array, Uint8Array][]>
-  close(): Promise<void>
-}
 
 const rowKey = (bucket: Bucket, key: Uint8Array): Uint8Array => {
   const bytes = new Uint8Array(1 + key.length)

@@ -1,11 +1,12 @@
 // Reads a LevelDB without changing it. LevelDB rewrites its log and its manifest when it opens a directory, so it gets
 // a temporary one with copies of those, and links to the tables, which it never changes.
 
-import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Backend } from '../../env/index.js'
 import { LevelBackend } from './level-backend.js'
+import { copyWhole, lendTable } from './level-files.js'
 
 const TABLE = /^\d+\.(?:ldb|sst)$/
 const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
@@ -28,8 +29,7 @@ export async function openLevelCopy(path: string, { at, mayLoseJournal = true }:
     if (at !== undefined) await remove().then(() => mkdir(at, 0o700))
     for (const name of await readdir(path)) {
       const [from, to] = [resolve(path, name), join(copy, name)]
-      // Windows allows links only to privileged users.
-      if (TABLE.test(name)) await symlink(from, to).catch(() => copyWhole(from, to))
+      if (TABLE.test(name)) await lendTable(from, to)
       else if (REWRITTEN.test(name)) await copyWhole(from, to)
     }
     const level = await LevelBackend.open(copy, { syncWrites: false, mayLoseJournal })
@@ -49,6 +49,3 @@ export async function openLevelCopy(path: string, { at, mayLoseJournal = true }:
     throw error
   }
 }
-
-/** Node.js' copyFile calls fchown, which a sandbox may forbid. */
-const copyWhole = async (from: string, to: string): Promise<void> => writeFile(to, await readFile(from))

@@ -8,15 +8,26 @@
 
 import { concatBytes } from '../../base/index.js'
 import { ByteReader, MalformedFile } from './byte-reader.js'
-import { visitRecords } from './record-log.js'
+import { fileOfRecord, visitRecords } from './record-log.js'
+
+export interface Table {
+  readonly level: number
+  readonly number: number
+  readonly sizeBytes: number
+  /** The first and the last key, each followed by its version. */
+  readonly smallest: Uint8Array
+  readonly largest: Uint8Array
+}
 
 export interface StoreFiles {
   /** Logs from this number on hold rows that are in no table; 0 before the first one. */
   readonly logNumber: number
   /** An older log that is still in use; 0 for none. */
   readonly previousLogNumber: number
-  /** Number and size of each table. */
-  readonly tables: readonly { readonly number: number; readonly sizeBytes: number }[]
+  readonly nextFileNumber: number
+  /** Sequence number of the newest row in the tables, or a later one. */
+  readonly lastSequence: number
+  readonly tables: readonly Table[]
 }
 
 /**
@@ -26,36 +37,55 @@ export interface StoreFiles {
 export const readManifest = (file: Uint8Array): StoreFiles => {
   let logNumber = 0
   let previousLogNumber = 0
-  const tables = new Map<string, { number: number; sizeBytes: number }>()
+  let nextFileNumber = 0
+  let lastSequence = 0
+  const tables = new Map<string, Table>()
   let end = 0
   const rest = visitRecords(file, ({ parts, endOffset }) => {
     end = endOffset
     const change = new ByteReader(concatBytes(parts))
     const text = (): Uint8Array => change.take(change.varint())
-    const added: [string, { number: number; sizeBytes: number }][] = []
+    const added: Table[] = []
     while (!change.isAtEnd) {
       const tag = change.varint()
       if (tag === 1) text()
       else if (tag === 2) logNumber = change.varint()
-      else if (tag === 3 || tag === 4) change.varint()
+      else if (tag === 3) nextFileNumber = change.varint()
+      else if (tag === 4) lastSequence = change.varint()
       else if (tag === 5) {
         change.varint()
         text()
       } else if (tag === 6) tables.delete(`${change.varint()}/${change.varint()}`)
       else if (tag === 7) {
-        const level = change.varint()
-        const table = { number: change.varint(), sizeBytes: change.varint() }
-        text()
-        text()
-        added.push([`${level}/${table.number}`, table])
+        const [level, number, sizeBytes] = [change.varint(), change.varint(), change.varint()]
+        added.push({ level, number, sizeBytes, smallest: text(), largest: text() })
       } else if (tag === 9) previousLogNumber = change.varint()
       else throw new MalformedFile(`unknown field ${tag}`)
     }
     // Within one change additions win over removals, in any order.
-    for (const [key, table] of added) tables.set(key, table)
+    for (const table of added) tables.set(`${table.level}/${table.number}`, table)
   })
   // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
   // missing.
   if (rest === 'corrupt' || end === 0) throw new MalformedFile(`corrupt at offset ${end}`)
-  return { logNumber, previousLogNumber, tables: [...tables.values()] }
+  return { logNumber, previousLogNumber, nextFileNumber, lastSequence, tables: [...tables.values()] }
+}
+
+/** Returns a MANIFEST that lists the same files, with all tables in level 0. */
+export const manifestWithOneLevel = (files: StoreFiles): Uint8Array => {
+  const fields = [
+    varints(2, files.logNumber, 9, files.previousLogNumber, 3, files.nextFileNumber, 4, files.lastSequence),
+  ]
+  for (const { number, sizeBytes, smallest, largest } of files.tables)
+    fields.push(varints(7, 0, number, sizeBytes, smallest.length), smallest, varints(largest.length), largest)
+  return fileOfRecord(concatBytes(fields))
+}
+
+const varints = (...numbers: number[]): Uint8Array => {
+  const bytes: number[] = []
+  for (let rest of numbers) {
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push(0x80 + (rest % 0x80))
+    bytes.push(rest)
+  }
+  return Uint8Array.from(bytes)
 }

@@ -1,4 +1,4 @@
-// Reads LevelDB's record files, its logs and its MANIFEST, as far as needed to check them.
+// Reads and writes LevelDB's record files: its logs and its MANIFEST.
 //
 //   A file is blocks of 32 KiB, the last one cut short. A block holds fragments; fewer than 7 bytes at its end
 //   are filler.
@@ -68,6 +68,24 @@ export const visitRecords = (file: Uint8Array, visit: (record: LogRecord) => voi
     open = undefined
   }
   return open === undefined ? 'nothing' : 'torn'
+}
+
+/** Returns a file with one record, which must not be empty. */
+export const fileOfRecord = (record: Uint8Array): Uint8Array => {
+  const dataBytes = BLOCK_BYTES - HEAD_BYTES
+  const count = Math.ceil(record.length / dataBytes)
+  const file = Buffer.alloc(record.length + count * HEAD_BYTES)
+  const { whole, first, middle, last } = FragmentType
+  for (let i = 0; i < count; i++) {
+    const data = record.subarray(i * dataBytes, (i + 1) * dataBytes)
+    const block = file.subarray(i * BLOCK_BYTES, (i + 1) * BLOCK_BYTES)
+    block.writeUint16LE(data.length, 4)
+    block[6] = count === 1 ? whole : i === 0 ? first : i === count - 1 ? last : middle
+    block.set(data, HEAD_BYTES)
+    const sum = crc32c(block.subarray(6))
+    block.writeUint32LE((((sum >>> 15) | (sum << 17)) + MASK_DELTA) >>> 0)
+  }
+  return file
 }
 
 const MASK_DELTA = 0xa282ead8

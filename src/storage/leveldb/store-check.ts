@@ -7,16 +7,18 @@
 //   *.ldb        tables: rows up to that log
 //   *.log        the journal: batches since, in order. Up to the first gap they are a state that the store once had.
 
-import { open, readdir, readFile, rename } from 'node:fs/promises'
+import { open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { concatBytes, errorCode, poison } from '../../base/index.js'
 import { StoreFileCorrupt } from '../../env/index.js'
 import { MalformedFile } from './byte-reader.js'
+import { fileStem, syncDirectory, writeDurably } from './level-files.js'
 import { readManifest, type StoreFiles } from './manifest.js'
 import { type LogRecord, readRecordLog } from './record-log.js'
+import { hasSplitRow, rejoinRows } from './split-rows.js'
 import { checkTable } from './table-file.js'
 
-/** Repairs the files of a store by returning to an earlier batch. */
+/** Repairs the files of a store. That of a log returns to an earlier batch. */
 export interface StoreRepair {
   /** Path of the corrupt file. */
   readonly path: string
@@ -30,6 +32,7 @@ export class JournalMissing extends StoreFileCorrupt {}
 
 const BROKEN = '.broken'
 const CURRENT = 'CURRENT'
+const FIRST_MANIFEST = 'MANIFEST-000001'
 
 /**
  * Reads every file in use once; changes nothing. `directory` must exist.
@@ -40,11 +43,26 @@ export const checkStore = async (directory: string, mayLoseJournal = false): Pro
   const names = (await readdir(directory)).sort()
   const hasRows = names.some((name) => /^\d+\.(ldb|sst|log)$/.test(name))
   // The first start was interrupted, or there was none.
-  if (!hasRows) return []
+  if (!hasRows) return checkCreation(directory, names)
   const { manifest, repairs } = await findManifest(directory, names)
   const files = await manifestOf(join(directory, manifest))
   await checkTables(directory, names, files)
-  return [...repairs, ...(await checkLogs(directory, names, files, mayLoseJournal))]
+  repairs.push(...(await checkLogs(directory, names, files, mayLoseJournal)))
+  if (hasSplitRow(files.tables)) {
+    const reason = 'two tables share a key, so a deleted row could return; copying the tables'
+    repairs.push({ path: join(directory, manifest), reason, apply: () => rejoinRows(directory, files) })
+  }
+  return repairs
+}
+
+/**
+ * LevelDB 1.20 names its first MANIFEST in CURRENT without syncing it, and could never open the store after a power cut
+ * at that moment. It replaces that MANIFEST before it takes a row, so the store can be created again.
+ */
+const checkCreation = async (directory: string, names: readonly string[]): Promise<StoreRepair[]> => {
+  const path = join(directory, CURRENT)
+  if (!names.includes(CURRENT) || (await readFile(path, 'latin1')) !== `${FIRST_MANIFEST}\n`) return []
+  return [{ path, reason: 'the creation of the store was interrupted', apply: () => rm(path) }]
 }
 
 /** LevelDB removes older ones at each start: if CURRENT is corrupt and there is a single one, that is it. */
@@ -201,8 +219,6 @@ const cutLogs = async (
   }
 }
 
-export const fileStem = (number: number): string => String(number).padStart(6, '0')
-
 /** Turns MalformedFile errors of `work` into corruption of the file at `path`. */
 const naming = <T>(path: string, work: () => T): T => {
   try {
@@ -219,25 +235,5 @@ const readable = async <T>(path: string, reading: Promise<T>): Promise<T> => {
   } catch (error) {
     if (errorCode(error) === 'EIO') throw new StoreFileCorrupt(path, 'input/output error')
     throw error
-  }
-}
-
-const writeDurably = async (path: string, bytes: Uint8Array): Promise<void> => {
-  const file = await open(path, 'w', 0o600)
-  try {
-    await file.writeFile(bytes)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-}
-
-const syncDirectory = async (directory: string): Promise<void> => {
-  if (process.platform === 'win32') return
-  const handle = await open(directory, 'r')
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
   }
 }

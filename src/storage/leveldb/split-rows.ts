@@ -1,0 +1,129 @@
+// Finds and rejoins a row whose versions LevelDB has parted (level-reads.ts), as it could up to release 0.9.0. The next
+// compaction may bring the older version back, and LevelDB begins to compact as soon as it is opened.
+//
+// So another LevelDB copies the tables first, in the directory `COPY_DIRECTORY`:
+//
+//   lend      It gets links to the tables, copies of the logs, and a MANIFEST that has all tables in level 0. Only there
+//             does a compaction take every table that has a version of its keys.
+//   compact   It merges them into new tables, with one version of each key.
+//   move      Its files move into the store. They have new numbers, so the old MANIFEST names none of them.
+//   switch    Its CURRENT replaces that of the store. LevelDB removes the old files when it is opened.
+//
+// Invariant: the store has the same rows after a crash at any step, also for an earlier release
+// (test/crash/split-rows-crash.test.ts). Before the switch, the next start begins again.
+
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import { errorText, keyOf } from '../../base/index.js'
+import { isDiskFull } from '../../env/index.js'
+import { copyWhole, fileStem, lendTable, manifestIn, syncDirectory } from './level-files.js'
+import { manifestWithOneLevel, readManifest, type StoreFiles, type Table } from './manifest.js'
+
+export const COPY_DIRECTORY = 'copy'
+/** LevelDB ends each key with a byte for put or deletion, and seven for its sequence number; little-endian. */
+const VERSION_BYTES = 8
+/** Size of a table. LevelDB may begin to move one to the next level before it is closed. */
+const SPARE_BYTES = 2 * 1024 * 1024
+const [BEFORE_ALL_KEYS, AFTER_ALL_KEYS] = ['', '\x7f']
+const LOG = /^\d+\.log$/
+
+/** Thrown when the copy does not fit on the disk. The store keeps its state. */
+export class NoRoomForCopy extends Error {
+  override readonly name = 'NoRoomForCopy'
+  readonly neededBytes: number
+  constructor(directory: string, neededBytes: number, cause: unknown) {
+    const task = `${directory}: LevelDB's tables must be copied once, or deleted rows could return`
+    super(`${task}; free ${neededBytes} bytes for the copy: ${errorText(rootOf(cause))}`, { cause })
+    this.neededBytes = neededBytes
+  }
+}
+
+/**
+ * Tells whether a table begins with an older version of the key that ends another table, of the same level or a deeper
+ * one. In a sound store, the older version lies deeper. Tables of level 0 may share any keys.
+ */
+export function hasSplitRow(tables: readonly Table[]): boolean {
+  const sorted = tables.filter(({ level }) => level > 0)
+  const rowOf = (key: Uint8Array): string => keyOf(key.subarray(0, -VERSION_BYTES))
+  const versionOf = (key: Uint8Array): bigint => Buffer.from(key.subarray(-VERSION_BYTES)).readBigUint64LE()
+  const ending = new Map<string, Table[]>()
+  for (const table of sorted) ending.set(rowOf(table.largest), [...(ending.get(rowOf(table.largest)) ?? []), table])
+  return sorted.some(({ level, smallest }) =>
+    ending
+      .get(rowOf(smallest))
+      ?.some((other) => other.level >= level && versionOf(other.largest) > versionOf(smallest)),
+  )
+}
+
+/** Removes what an interrupted copy has left. */
+export const removeCopy = (directory: string): Promise<void> =>
+  rm(join(directory, COPY_DIRECTORY), { recursive: true, force: true })
+
+/**
+ * Replaces the tables and logs of a closed store, whose MANIFEST lists `files`.
+ * @throws NoRoomForCopy
+ */
+export async function rejoinRows(directory: string, files: StoreFiles): Promise<void> {
+  const copy = join(directory, COPY_DIRECTORY)
+  const current = await manifestIn(directory)
+  const neededBytes = await bytesForCopy(directory, files)
+  try {
+    await mkdir(copy, 0o700)
+    for (const name of await readdir(directory)) {
+      const [from, to] = [resolve(directory, name), join(copy, name)]
+      // Other tables are left from a crash. LevelDB may use their numbers again, and would write through the link.
+      if (files.tables.some(({ number }) => isTable(name, number))) await lendTable(from, to)
+      else if (LOG.test(name)) await copyWhole(from, to)
+    }
+    await writeFile(join(copy, current), manifestWithOneLevel(files))
+    await writeFile(join(copy, 'CURRENT'), `${current}\n`)
+    await compact(copy)
+    // LevelDB's lock was free meanwhile, and each opening begins a new MANIFEST.
+    if ((await manifestIn(directory)) !== current) throw new Error(`${directory}: opened by another process`)
+    await moveInto(directory, copy, files)
+  } catch (error) {
+    throw isDiskFull(error) ? new NoRoomForCopy(directory, neededBytes, error) : error
+  } finally {
+    await removeCopy(directory)
+  }
+}
+
+/** A log is copied, and then becomes a table, which is merged like the others. */
+async function bytesForCopy(directory: string, { tables }: StoreFiles): Promise<number> {
+  let bytes = tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, SPARE_BYTES)
+  for (const name of await readdir(directory)) if (LOG.test(name)) bytes += 2 * (await stat(join(directory, name))).size
+  return bytes
+}
+
+async function compact(copy: string): Promise<void> {
+  const level = new ClassicLevel(copy, { createIfMissing: false })
+  await level.open()
+  try {
+    await level.compactRange(BEFORE_ALL_KEYS, AFTER_ALL_KEYS)
+    if (level.getProperty('leveldb.num-files-at-level0') === '0') return
+    // Only a write tells why a compaction has failed.
+    await level.del(BEFORE_ALL_KEYS)
+    throw new Error(`${copy}: cannot create a file; check the free space, the permissions and the limit of open files`)
+  } finally {
+    await level.close()
+  }
+}
+
+/** LevelDB has synced the tables, the MANIFEST and CURRENT. The new log is empty. */
+async function moveInto(directory: string, copy: string, old: StoreFiles): Promise<void> {
+  const manifest = await manifestIn(copy)
+  const { tables, logNumber } = readManifest(await readFile(join(copy, manifest)))
+  // A table that overlaps no other one may only have changed its level.
+  const written = tables.filter(({ number }) => !old.tables.some((table) => table.number === number))
+  const names = [...written.map(({ number }) => `${fileStem(number)}.ldb`), `${fileStem(logNumber)}.log`, manifest]
+  for (const name of names) await rename(join(copy, name), join(directory, name))
+  await syncDirectory(directory)
+  await rename(join(copy, 'CURRENT'), join(directory, 'CURRENT'))
+  await syncDirectory(directory)
+}
+
+const rootOf = (error: unknown): unknown => (error instanceof Error && error.cause ? rootOf(error.cause) : error)
+
+const isTable = (name: string, number: number): boolean =>
+  name === `${fileStem(number)}.ldb` || name === `${fileStem(number)}.sst`
