@@ -6,6 +6,7 @@ import { type Backend, type Clock, type FileSystem, RESERVE_FILE, silentLogger }
 import { nodeDirectories, nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { matches, rejects } from '#support/match.js'
+import { NoRoomForCopy } from '../../storage/index.js'
 import { DiskSpace } from './disk-space.js'
 import { changedOf, plant } from '#support/storage/foreign-files.js'
 import { lacks } from '#support/host/platform.js'
@@ -38,6 +39,15 @@ t.test('a write is repeated with space from the reserve', async (t) => {
   const { rename, reserveBytes } = await spaceWith(t, (bytes) => (bytes === MIB ? 'ENOSPC' : undefined))
   await rename()
   t.ok(reserveBytes() < MIB)
+})
+
+t.test("the copy of LevelDB's tables gets space from the reserve", async (t) => {
+  const { space, reserveBytes } = await spaceWith(t, () => undefined)
+  const opening = space.openCatalogue(async () => {
+    if (reserveBytes() > MIB / 2) throw new NoRoomForCopy('store', MIB / 2, new Error('ENOSPC'))
+    return {} as Backend
+  })
+  await t.resolves(opening)
 })
 
 t.test('the error says so when the whole reserve does not suffice, and keeps its code', async (t) => {

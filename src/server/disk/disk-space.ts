@@ -1,6 +1,6 @@
 // The disks of a data directory and of its log, and writes that fall back on their reserves.
 
-import { snapDirIn } from '../../storage/index.js'
+import { NoRoomForCopy, snapDirIn } from '../../storage/index.js'
 import { EMPTY_BYTES, errorCode, errorText } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
@@ -179,6 +179,7 @@ export class DiskSpace implements DiskRoom {
     const tableBytesMax = Math.min(TABLE_BYTES, data.unitBytes / 2)
     await ensureFree(tableBytesMax)
     const catalogue = await open().catch((error: unknown) => {
+      if (error instanceof NoRoomForCopy) return this.#repeat(error, data.path, error.neededBytes, open)
       // No measurement has shown this lack of space.
       if (!isOverQuota(error)) throw error
       return this.#repeat(error, data.path, tableBytesMax, open)
