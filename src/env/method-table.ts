@@ -88,6 +88,8 @@ export interface StreamCall<Res> extends ServerCall {
 
 /** A service's handler of one open stream. */
 export interface StreamHandler<Req> {
+  /** Replaces the server's limit for the size of the next message, unless that is compressed. */
+  readonly receiveBytesMax?: number
   /**
    * Called for each message, one at a time, in order. `caller` is the current identity of the client, which may have
    * changed since the stream was opened.

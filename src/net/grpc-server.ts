@@ -25,8 +25,6 @@ export interface GrpcServerOptions {
   readonly clock: Clock
   /** Largest request message in bytes, after decompression. */
   readonly receiveBytesMax: number
-  /** A lower limit for compressed requests, each of which is inflated in one step. */
-  readonly inflatedBytesMax?: number | undefined
   /** Bytes of incomplete requests on all connections together. Beyond: as for the limit of one connection. */
   readonly partialRequestBytes?: number | undefined
   /** Pulled bytes of large responses on all connections together. Beyond: only connections that hold none may pull. */
@@ -71,8 +69,10 @@ export interface GrpcServer {
   readonly outputBytes: number
   /** Bytes that large requests have reserved. */
   readonly reservedBytes: number
-  /** Bytes of requests that are incomplete or wait to start, and the memory that is kept for raised windows. */
+  /** Bytes of requests that are incomplete, or wait to start. */
   readonly partialBytes: number
+  /** Memory that is kept for the connections with a raised window. */
+  readonly raisedBytes: number
   /**
    * Sends GOAWAY to all clients, ends endless streams at once, lets other calls finish for at most `graceMs`, then
    * closes the connections. Resolves when every connection is closed. Idempotent: the first call's limit applies.

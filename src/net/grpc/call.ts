@@ -33,7 +33,6 @@ export interface ServerContext {
   readonly clock: Clock
   readonly invoker: Invoker
   readonly receiveBytesMax: number
-  readonly inflatedBytesMax: number
   readonly deadlines: Deadlines
   readonly slices: TaskQueue
   readonly largeRequests: LargeRequests
@@ -242,7 +241,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   ): ReceivedRequest | undefined {
     try {
       if (flag !== 0) {
-        const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.inflatedBytesMax)
+        const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.receiveBytesMax)
         if (isStatus(plain)) {
           this.cut('canceled', plain)
           return undefined

@@ -1,4 +1,3 @@
-import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import { throws } from '#support/match.js'
 import { Bench, type Message } from '#support/net/grpc.js'
@@ -80,17 +79,4 @@ t.test('an exception of the state passes every guard', async (t) => {
     const client = scene().bench.connect()
     throws(t, () => client.call(method, {}, [framed(Buffer.of(BAD_STATE))]), { message: 'state' })
   }
-})
-
-t.test('a compressed request has a limit of its own', async (t) => {
-  const bench = new Bench({ inflatedBytesMax: 100 })
-  const client = bench.connect()
-  const calls = [framed(Buffer.alloc(101)), framed(gzipSync(Buffer.alloc(101)), 1)].map((message) =>
-    client.call('Put', { 'grpc-encoding': 'gzip' }, [message]),
-  )
-  await bench.clock.settle()
-  t.same(
-    calls.map(({ end }) => end),
-    ['status 0', 'status 8'],
-  )
 })

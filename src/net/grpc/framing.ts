@@ -13,7 +13,8 @@ const HUGE_BYTES = 4 * 1024 * 1024
 
 /** Finds the messages in a stream of bytes; complete ones are not copied. */
 export class MessageReader {
-  readonly #bytesMax: number
+  /** Maximum size of the next message as transferred. */
+  bytesMax: number
   /** The current message: `bytes[start, end)` with its flag. */
   bytes: Uint8Array = EMPTY_BYTES
   start = 0
@@ -31,9 +32,8 @@ export class MessageReader {
   /** Size of the largest message that has arrived in pieces. Messages up to twice that size need one allocation. */
   #largestBytes = 0
 
-  /** `bytesMax` is the maximum size of a message as transferred. */
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
+    this.bytesMax = bytesMax
   }
 
   /** Bytes held of an incomplete message. */
@@ -119,8 +119,8 @@ export class MessageReader {
   }
 
   #allows(sizeBytes: number): boolean {
-    if (sizeBytes <= this.#bytesMax) return true
-    this.problem = grpcText.tooLarge(sizeBytes, this.#bytesMax)
+    if (sizeBytes <= this.bytesMax) return true
+    this.problem = grpcText.tooLarge(sizeBytes, this.bytesMax)
     return false
   }
 }

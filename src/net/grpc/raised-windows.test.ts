@@ -12,6 +12,8 @@ const RAISED_BYTES = MIB + 5
 const requestOf = (sizeBytes: number): Buffer => framed(Buffer.alloc(sizeBytes))
 const [MEDIUM, LARGE] = [requestOf(100_000), requestOf(MIB)]
 
+const heldBy = ({ server }: Bench): number => server.partialBytes + server.raisedBytes
+
 /** A client that obeys flow control, and reads the server's frames only in `roundTrip`. */
 class DistantClient extends MemoryClient {
   firstWindow = 0
@@ -67,11 +69,12 @@ class DistantClient extends MemoryClient {
 function setup() {
   const limit = { bytes: 4 * LOAN_BYTES + MIB }
   const fits = (addedBytes: number): boolean => bench.server.partialBytes + addedBytes <= limit.bytes
+  const isFree = (addedBytes: number): boolean => heldBy(bench) + addedBytes <= limit.bytes
   const bench: Bench = new Bench({
     receiveBytesMax: MIB,
     largeRequestBytes: 2 * MIB,
     partialRequestBytes: limit.bytes,
-    memory: { outputBytesMax: () => Infinity, hasRoomFor: () => true, partialRequests: { fits, isFree: fits } },
+    memory: { outputBytesMax: () => Infinity, hasRoomFor: () => true, partialRequests: { fits, isFree } },
   })
   const roundTrip = async (...clients: DistantClient[]): Promise<void> => {
     await bench.clock.settle()
@@ -102,23 +105,35 @@ function setup() {
 t.test('only the first large request of a connection takes two round trips', async (t) => {
   const { bench, put, connect } = setup()
   const [client, other] = [await connect(requestOf(60_000)), await connect(requestOf(1))]
-  t.equal(bench.server.partialBytes, 0, 'a request that fits into the first window raises nothing')
+  t.equal(heldBy(bench), 0, 'a request that fits into the first window raises nothing')
   t.same([await put(client), await put(client), await put(client, LARGE)], [2, 1, 1])
-  t.same([client.firstWindow, other.firstWindow, bench.server.partialBytes], [RAISED_BYTES, USUAL_BYTES, LOAN_BYTES])
+  t.same([client.firstWindow, other.firstWindow, heldBy(bench)], [RAISED_BYTES, USUAL_BYTES, LOAN_BYTES])
 })
 
 t.test('beyond the memory for raised windows requests take two round trips, until a connection ends', async (t) => {
   const { bench, put, connect } = setup()
   const [first, second, third] = [await connect(), await connect(), await connect()]
   t.same([await put(first), await put(second), await put(third)], [1, 1, 2])
-  t.equal(bench.server.partialBytes, 2 * LOAN_BYTES)
+  t.equal(heldBy(bench), 2 * LOAN_BYTES)
   first.destroy()
   await bench.clock.settle()
-  t.equal(bench.server.partialBytes, LOAN_BYTES)
+  t.equal(heldBy(bench), LOAN_BYTES)
   t.same([await put(third), await put(third)], [2, 1])
 })
 
-t.test('an unused window is lowered only for another connection', async (t) => {
+t.test(
+  "an idle raised connection takes nothing of the memory for others' requests, and is lowered after a minute",
+  async (t) => {
+    const { bench, roundTrip, connect, check } = setup()
+    const idle = await connect()
+    t.same([bench.server.partialBytes, bench.server.raisedBytes], [0, LOAN_BYTES])
+    for (let i = 0; i < 13; i++) await check()
+    await roundTrip(idle)
+    t.same([idle.firstWindow, bench.server.raisedBytes], [USUAL_BYTES, 0])
+  },
+)
+
+t.test('before that, an unused window is lowered only for another connection', async (t) => {
   const { roundTrip, put, connect, check } = setup()
   const [idle, busy] = [await connect(), await connect()]
   for (let i = 0; i < 3; i++) await check()
@@ -138,9 +153,9 @@ t.test('while memory is short no window is raised, and raised ones count until t
   const late = await connect()
   t.same([late.firstWindow, await put(late, LARGE)], [USUAL_BYTES, 2])
   await check()
-  t.equal(bench.server.partialBytes, LOAN_BYTES)
+  t.equal(heldBy(bench), LOAN_BYTES)
   t.equal(await put(early, LARGE), 1, 'the client had not read the lowering')
-  t.same([early.firstWindow, bench.server.partialBytes], [USUAL_BYTES, 0])
+  t.same([early.firstWindow, heldBy(bench)], [USUAL_BYTES, 0])
 })
 
 t.test('a burst on a raised connection waits, within the memory that was kept for it', async (t) => {
@@ -150,14 +165,14 @@ t.test('a burst on a raised connection waits, within the memory that was kept fo
   const calls = Array.from({ length: 40 }, () => client.upload('List', LARGE))
   for (let i = 0; i < 3; i++) await roundTrip(client)
   t.equal(client.firstWindow, USUAL_BYTES)
-  const { partialBytes } = bench.server
+  const partialBytes = heldBy(bench)
   t.ok(partialBytes > LOAN_BYTES / 2 && partialBytes < LOAN_BYTES + calls.length * 2 * USUAL_BYTES, `${partialBytes}`)
   for (let i = 0; i < calls.length; i++) {
     for (const list of bench.lists.splice(0)) list.respond(Buffer.of(1))
     await roundTrip(client)
   }
   t.same(new Set(calls.map(({ end }) => end)), new Set(['status 0']))
-  t.same([await put(client), bench.server.partialBytes], [2, 0], 'no raise follows at once')
+  t.same([await put(client), heldBy(bench)], [2, 0], 'no raise follows at once')
   await check()
   t.same([await put(client), await put(client)], [2, 1])
 })

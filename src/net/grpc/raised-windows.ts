@@ -4,7 +4,7 @@
 //
 // Credit cannot be taken back: once a request has to wait, the window is lowered, but the client may have used it for
 // any number of calls by then. Only the connection's own window bounds those bytes, since its further credit follows
-// the lowering. So each raised connection counts as that many bytes of incomplete requests, until its client has
+// the lowering. So each raised connection counts as that many bytes in the ledger, until its client has
 // acknowledged the lowering.
 //
 // Rejected: counting one request for each connection. A burst would then be refused, where it waits without a raise.
@@ -16,8 +16,11 @@ import { GRPC_LIMITS } from './limits.js'
 
 const LOAN_BYTES = HTTP2_LIMITS.connectionWindowBytes
 
-/** A raised connection is `used` if it has brought a large request since the last check. */
-type State = 'used' | 'unused' | 'lowering'
+/** Checks after which an unused window is lowered, although no other connection wants its memory. */
+const UNUSED_CHECKS_MAX = 60_000 / HTTP2_LIMITS.checkPeriodMs
+
+/** The number of checks since the connection's last large request, until its window is being lowered. */
+type State = number | 'lowering'
 
 /** The server's incomplete requests. */
 interface PartialRequests {
@@ -53,16 +56,17 @@ export class RaisedWindows {
     if (waits) {
       this.#isBusy = true
       if (state !== undefined) this.#lower(windows)
-    } else if (state === 'unused') this.#raised.set(windows, 'used')
+    } else if (typeof state === 'number') this.#raised.set(windows, 0)
     else if (state === undefined && !this.#isBusy) this.#raise(windows)
   }
 
-  /** Lowers all windows if memory has become short, and unused ones if other connections want their memory. */
+  /** Lowers all windows if memory has become short, and unused ones after a minute, or for another connection. */
   check(): void {
     const isShort = this.#raised.size > 0 && !this.#hasRoomFor(0)
     for (const [windows, state] of this.#raised) {
-      if (isShort || (state === 'unused' && this.#isWanted)) this.#lower(windows)
-      else if (state === 'used') this.#raised.set(windows, 'unused')
+      if (state === 'lowering') continue
+      if (isShort || state >= (this.#isWanted ? 1 : UNUSED_CHECKS_MAX)) this.#lower(windows)
+      else this.#raised.set(windows, state + 1)
     }
     this.#isBusy = this.#isWanted = false
   }
@@ -77,7 +81,7 @@ export class RaisedWindows {
       this.#isWanted = true
       return
     }
-    this.#raised.set(windows, 'used')
+    this.#raised.set(windows, 0)
     windows.raise(Math.min(MESSAGE_HEAD_BYTES + this.#requests.receiveBytesMax, LOAN_BYTES))
   }
 

@@ -43,7 +43,6 @@ class OwnGrpcServer implements GrpcServer {
       clock: options.clock,
       invoker: options.invoker,
       receiveBytesMax: options.receiveBytesMax,
-      inflatedBytesMax: options.inflatedBytesMax ?? options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
       slices: this.#batcher.slices,
       largeRequests: new LargeRequests(
@@ -52,10 +51,7 @@ class OwnGrpcServer implements GrpcServer {
         options.memory?.largeRequests,
       ),
       partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
-      // The memory of raised windows is kept for these very bytes, so it must not be the reason to refuse them.
-      partialAllowance: {
-        fits: (addedBytes) => partialRequests?.fits(addedBytes - this.#raisedWindows.heldBytes) !== false,
-      },
+      partialAllowance: partialRequests,
       partialBytes: 0,
       unpacedBytes: 0,
       unpacedBytesMax:
@@ -87,7 +83,11 @@ class OwnGrpcServer implements GrpcServer {
   }
 
   get partialBytes(): number {
-    return this.#context.partialBytes + this.#raisedWindows.heldBytes
+    return this.#context.partialBytes
+  }
+
+  get raisedBytes(): number {
+    return this.#raisedWindows.heldBytes
   }
 
   get reservedBytes(): number {

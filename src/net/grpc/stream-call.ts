@@ -158,6 +158,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
         this.#keepFirst(bytes.subarray(start, end))
         break
       }
+      reader.bytesMax = this.#handler?.receiveBytesMax ?? this.server.receiveBytesMax
       if (!reader.next(bytes, start, end)) break
       start = reader.pos
       this.#isInflating = reader.flag !== 0

@@ -55,6 +55,10 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     this.#heardMs = context.nowMs()
   }
 
+  get receiveBytesMax(): number {
+    return this.#instruments === undefined ? PEER_LIMITS.helloBytes : PEER_LIMITS.frameBytes
+  }
+
   get isOpen(): boolean {
     return !this.#isOver
   }

@@ -20,7 +20,7 @@ import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions } from './options.js'
 import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from '#support/net/peer.js'
 import { HandClock } from '#support/env.js'
-import { matches } from '#support/match.js'
+import { matches, throws } from '#support/match.js'
 
 const { MessageType } = raftpb
 const { SnapshotCode, SnapshotFrame, PeerCode } = quoratepeer
@@ -358,5 +358,15 @@ t.test('refuses too many snapshots at once', async (t) => {
   release()
   await turns(3)
   t.equal(calls[0]?.sent.at(-1)?.result?.code, SnapshotCode.SNAPSHOT_REFUSED)
+  await network.close()
+})
+
+t.test('only the batches of an admitted lane may be huge', async (t) => {
+  const { network, lane } = setup()
+  const { helloBytes, commonFrameBytes, frameBytes } = PEER_LIMITS
+  t.equal(lane('Append', { clusterId: (CLUSTER + 1n) as typeof CLUSTER }).handler.receiveBytesMax, helloBytes)
+  t.equal(lane('Append').handler.receiveBytesMax, frameBytes)
+  const huge = helloFrame(Object.assign(new quoratepeer.Hello(), { peerUrls: ['u'.repeat(commonFrameBytes)] }))
+  throws(t, () => receivedFrameCodec.decode(huge, 0, huge.length), { name: 'MalformedMessage' })
   await network.close()
 })

@@ -18,6 +18,7 @@ import {
   quoratepeer,
   raftpb,
 } from '../../proto/index.js'
+import { PEER_LIMITS } from './limits.js'
 
 const BATCH_TAG = 18
 const SEQ_TAG = 8
@@ -171,6 +172,8 @@ export type ReceivedFrame = ReceivedBatch | quoratepeer.LaneFrame
 export const receivedFrameCodec: Codec<ReceivedFrame> = {
   decode(bytes, start, end) {
     if (bytes[start] === BATCH_TAG && start < end) return new ReceivedBatch(bytes, start, end)
+    // Only batches are decoded in slices. A huge list in another frame would stall the member, or exhaust its heap.
+    if (end - start > PEER_LIMITS.commonFrameBytes) throw new MalformedMessage()
     const frame = quoratepeer.LaneFrameCodec.decode(bytes, start, end)
     const fields =
       Number(frame.hello !== undefined) + Number(frame.ping !== undefined) + Number(frame.goAway !== undefined)

@@ -16,13 +16,15 @@ export const PEER_LIMITS = {
   /** Bytes of messages in one batch. A larger message is sent alone. */
   batchBytes: 256 * KIB,
   /**
-   * Size of a frame, which the gRPC server of the peer port must accept; just below its limit for one connection. It
+   * Size of a batch on an admitted lane; just below the gRPC server's limit for one connection. It
    * does not follow `--max-request-bytes`, because the log holds entries that were accepted under other members' flags.
    * Beyond: the write is refused before it is proposed.
    */
   frameBytes: 255 * MIB,
-  /** Size of a frame that every release accepts. Up to 0.9.0, only a raised `--max-request-bytes` allows more. */
+  /** Size of any other message. Up to 0.9.0 it also limits batches, unless `--max-request-bytes` is raised. */
   commonFrameBytes: 16 * MIB,
+  /** Size of a lane's first frame. Anybody can send it, and it is decoded in one step. Beyond: the stream fails. */
+  helloBytes: 64 * KIB,
   /** Upper bound of the bytes that a frame adds to the data of a single entry. */
   frameOverheadBytes: KIB,
   /**

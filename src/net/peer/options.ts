@@ -119,7 +119,7 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
    */
   sendTraced(request: quoratepeer.TracedRequest): void
   /**
-   * Services for other members, for the gRPC server of the peer port, which must accept `PEER_LIMITS.frameBytes`.
+   * Services for other members, for the gRPC server of the peer port, which must accept `PEER_LIMITS.commonFrameBytes`.
    * They respond `not-ready` until `open`.
    */
   readonly services: readonly Service[]

@@ -140,7 +140,7 @@ export class Account implements Allowance {
   }
 
   isFree(addedBytes: number): boolean {
-    return addedBytes <= this.#ledger.unclaimedBytes && this.fits(addedBytes)
+    return addedBytes <= this.#ledger.unclaimedBytes
   }
 
   /** Keeps lower ranks out of `sizeBytes`, which include what the holder has. Replaces the previous claim. */

@@ -296,8 +296,11 @@ export class MemoryBudget {
     return spareBytes
   }
 
-  /** Counts threads that live on `spareBytes`. They are reported as `connections`, outside the ceiling of those. */
-  meterThreads(heldBytes: () => number): void {
+  /**
+   * Counts what only saves time and lives on spare memory: threads, and raised windows. It is reported as `connections`,
+   * but outside every ceiling, so that it takes no client's place.
+   */
+  meterSpare(heldBytes: () => number): void {
     this.#ledger.open({ rank: Rank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
     this.meter('connections', heldBytes, () => 0)
   }

@@ -97,6 +97,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
 
 export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
   budget.meter('connections', () => grpc.connectionBytes)
+  budget.meterSpare(() => grpc.raisedBytes)
   budget.meter(
     'send_queues',
     () => grpc.queuedBytes,

@@ -217,9 +217,7 @@ export function createPeerServers(
   const grpc = createGrpcServer({
     invoker: new Invoker({ services, clock, edge: createEdge(env), identify: () => MEMBER }),
     clock,
-    receiveBytesMax: PEER_LIMITS.frameBytes,
-    // Members never compress, and a stranger's few bytes must not hold up the loop for a whole frame.
-    inflatedBytesMax: PEER_LIMITS.commonFrameBytes,
+    receiveBytesMax: PEER_LIMITS.commonFrameBytes,
     concurrentStreamsMax: PEER_STREAMS_MAX,
     windowBytes: PEER_WINDOW_BYTES,
     keepaliveTimeMs: 0,

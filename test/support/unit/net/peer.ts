@@ -150,7 +150,7 @@ export async function startMember(
   })
   const grpc = createGrpcServer({
     ...grpcOptions([...network.services, ...(overrides.services?.(network) ?? [])]),
-    receiveBytesMax: PEER_LIMITS.frameBytes,
+    receiveBytesMax: PEER_LIMITS.commonFrameBytes,
   })
   peerPort.serve({
     grpc,
