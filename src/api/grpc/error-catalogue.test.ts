@@ -1,4 +1,6 @@
 import t from 'tap'
+import { throws } from '#support/match.js'
+import { asFatal } from '../../env/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
 /** Codes and texts as clients of etcd 3.7 receive them. */
@@ -69,4 +71,8 @@ t.test('every error has a unique text and is frozen', async (t) => {
 t.test('an internal failure is UNKNOWN with its plain text', async (t) => {
   t.strictSame({ ...unmappedError(new Error('disk on fire')) }, { code: 2, message: 'disk on fire' })
   t.strictSame({ ...unmappedError('odd') }, { code: 2, message: 'odd' })
+})
+
+t.test('an exception of the member does not become a status, as it would behind Lock', async (t) => {
+  throws(t, () => unmappedError(asFatal(new TypeError('state'))), { message: 'state' })
 })

@@ -31,6 +31,7 @@ import {
   schedulerOf,
   type Edge,
   NO_EDGE,
+  asFatal,
 } from '../../env/index.js'
 import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsOf } from './endpoint.js'
 import { IdentifiedStream } from './identified-stream.js'
@@ -187,7 +188,9 @@ export class Invoker {
   }
 
   #callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
-    return this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
+    const found = this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
+    // It reads the member's users and tokens, and `behindEdge` sees no rejection.
+    return found.catch((error: unknown) => Promise.reject(asFatal(error)))
   }
 
   /** Opens the service's handler of a stream. Returns undefined if the call was refused and has ended. */

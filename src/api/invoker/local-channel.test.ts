@@ -19,6 +19,8 @@ import { matches } from '#support/match.js'
 import { Invoker } from './invoker.js'
 import { CallFailed } from './local-call.js'
 import { LocalChannel } from './local-channel.js'
+import { LocalStream } from './local-stream.js'
+import { LocalUnary } from './local-unary.js'
 
 const text: Codec<string> = {
   decode: (bytes, start, end) => Buffer.from(bytes.subarray(start, end)).toString(),
@@ -217,4 +219,47 @@ t.test('reads messages one by one and cancels the stream when the loop ends earl
   const failed = failureOf(channel.messages(SERVICE, CHAT, '', { origin: ORIGIN }).next())
   chats[2]!.call.fail({ code: Code.aborted, message: 'no' })
   matches(t, await failed, { code: Code.aborted })
+})
+
+t.test('a bug in a codec ends the call, and a stream delivers nothing after the gap', async (t) => {
+  const failAt = (message: string, trigger: string): string => (message === trigger ? JSON.parse('{') : message)
+  const response: Codec<string> = {
+    encode: (message) => text.encode(failAt(message, 'encode')),
+    decode: (...range) => failAt(text.decode(...range), 'decode'),
+  }
+  const methods = [
+    unaryMethod<string, string>({ ...ASK, response, handle: (request, call) => call.respond(request) }),
+    streamMethod<string, string>({
+      ...CHAT,
+      response,
+      open: (call) => ({
+        onMessage: (request) => ['before', request, 'after'].forEach((message) => call.send(message)),
+        onHalfClose: () => undefined,
+        onCancel: () => undefined,
+        onDrain: () => undefined,
+      }),
+    }),
+  ]
+  const clock = new HandClock()
+  const edge = { contain: () => ({ code: Code.internal, message: 'contained' }) }
+  const invoker = new Invoker({ services: [{ ...SERVICE, methods }], clock, edge })
+  for (const request of ['encode', 'decode']) {
+    const seen: unknown[] = []
+    const unary = { resolve: (found: unknown) => seen.push(found), reject: ({ message }: Error) => seen.push(message) }
+    new LocalUnary(invoker, invoker.find('/Talk/Ask') as never, clock, { origin: ORIGIN }, unary).start(request)
+    const stream = new LocalStream(
+      invoker,
+      invoker.find('/Talk/Chat') as never,
+      clock,
+      { origin: ORIGIN },
+      {
+        onMessage: (message) => seen.push(message),
+        onEnd: ({ message }) => seen.push(message),
+      },
+    )
+    stream.open()
+    stream.request(request)
+    await clock.settle()
+    t.same(seen, ['contained', 'before', 'contained'], request)
+  }
 })

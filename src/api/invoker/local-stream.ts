@@ -116,7 +116,13 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
       closeSource(response.source?.(message))
       return true
     }
-    const encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)
+    let encoding: Uint8Array | MessageSource
+    try {
+      encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)
+    } catch (error) {
+      this.abort(this.contain(error))
+      return true
+    }
     this.#invoker.sent(this.#endpoint, this, sizeOfPart(encoding))
     this.#waiting.push(encoding)
     this.#bufferedBytes += sizeOfPart(encoding)
@@ -224,7 +230,13 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
       if (!(bytes instanceof Uint8Array)) return this.#deliverLarge(bytes)
       this.#waiting.shift()
       this.#bufferedBytes -= bytes.length
-      this.#receiver?.onMessage(response.decode(bytes, 0, bytes.length))
+      let message: unknown
+      try {
+        message = response.decode(bytes, 0, bytes.length)
+      } catch (error) {
+        return this.#endBeforeGap(this.contain(error))
+      }
+      this.#receiver?.onMessage(message)
     }
     if (this.#isPaused) return
     if (this.#end !== undefined) {
@@ -235,6 +247,13 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
       this.#isBlocked = false
       this.#handler?.onDrain()
     }
+  }
+
+  /** Drops the messages that wait too: a watcher would not notice that one before them is missing. */
+  #endBeforeGap(status: Status): void {
+    const receiver = this.#receiver
+    this.cancel()
+    receiver?.onEnd(status)
   }
 
   #deliverLarge(source: MessageSource): void {

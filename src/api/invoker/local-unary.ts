@@ -114,11 +114,19 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
       this.#succeed()
       return outcome.resolve(message)
     }
-    const encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
+    let encoding: ReturnType<typeof encodingOf>
+    let copy: unknown
+    try {
+      encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
+      if (encoding instanceof Uint8Array) copy = response.decode(encoding, 0, encoding.length)
+    } catch (error) {
+      // The member is the caller, so an exception that went further would be fatal.
+      return void this.#finish(this.contain(error))
+    }
     this.#invoker.sent(this.#endpoint, this, sizeOfPart(encoding))
     if (encoding instanceof Uint8Array) {
       this.#succeed()
-      outcome.resolve(response.decode(encoding, 0, encoding.length))
+      outcome.resolve(copy)
       return
     }
     const receiver = outcome.receiveLarge?.() ?? new WholeReceiver(response, (whole) => outcome.resolve(whole))

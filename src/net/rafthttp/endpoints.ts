@@ -4,6 +4,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, hexId, memberId } from '../../base/index.js'
+import { isFatal } from '../../env/index.js'
 import { MalformedMessage, type quoratepeer, raftpb } from '../../proto/index.js'
 import type { Complaints } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
@@ -53,9 +54,14 @@ export function respond(
   if (path !== '/raft' && !path.startsWith('/raft/')) return false
   for (const [name, value] of Object.entries(OWN_PROTOCOL)) response.setHeader(name, value)
   const handler = new RaftRequest(parts, owner, request, response)
+  // Most failures are those of the connection. One of the member, which a posted message has reached, must stop it.
+  const fail = (error: unknown): void => {
+    if (isFatal(error)) throw error
+    response.destroy()
+  }
   if (path === '/raft/probing') handler.probing()
-  else if (path === '/raft') handler.message().catch(() => response.destroy())
-  else if (path === '/raft/snapshot') handler.snapshot().catch(() => response.destroy())
+  else if (path === '/raft') handler.message().catch(fail)
+  else if (path === '/raft/snapshot') handler.snapshot().catch(fail)
   else if (path.startsWith('/raft/stream/')) handler.stream(path)
   else handler.refuse(404, '404 page not found')
   return true
