@@ -10,6 +10,7 @@
 import type { AuthApi, ClusterApi } from './api/admin-api.js'
 import type { CallOptions, Data, Keys } from './api/call-api.js'
 import type {
+  LeadOptions,
   Leadership,
   Lease,
   LeaseOptions,
@@ -250,6 +251,8 @@ export interface Atomic {
 export interface CloseOptions {
   /** Revokes the client's leases first, which ends its locks and leaderships at once. Default: they expire. */
   readonly revokeLeases?: boolean | undefined
+  /** Time in milliseconds that the work of `lead` gets to end, before anything else closes. Default: 5,000. */
+  readonly graceMs?: number | undefined
 }
 
 /**
@@ -308,6 +311,14 @@ export interface EtcdClient extends AsyncDisposable {
   tryLock(name: string, options?: TurnOptions): Promise<Lock | undefined>
   /** Waits until this candidate leads. Compatible with `etcdctl elect` and Go's `concurrency.Election`. */
   elect(name: string, value: Data, options?: TurnOptions): Promise<Leadership>
+  /**
+   * Runs `work` whenever this program leads, which one program does at a time. `work` must end when its leadership's
+   * signal aborts; it runs again after the next election, as it does after failing because of an outage.
+   *
+   * If `work` ends by itself, this resigns, and passes on its result or error. It resolves with undefined after the
+   * option `signal` has aborted, or the client has closed.
+   */
+  lead<T>(name: string, work: (leadership: Leadership) => Promise<T> | T, options?: LeadOptions): Promise<T | undefined>
   /** Current leader, whose value is the one given to `elect` or `proclaim`. */
   leader(name: string, options?: CallOptions): Promise<KeyValue | undefined>
   /**

@@ -23,6 +23,8 @@ export interface ClientEnvironment {
   readonly random: Random
   /** Returns all addresses of a host. */
   readonly lookup: (host: string) => Promise<readonly string[]>
+  /** Returns to the first endpoint, which must be an IP address, whenever that can serve again. */
+  readonly prefersFirst?: boolean
 }
 
 /**

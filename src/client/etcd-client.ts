@@ -18,6 +18,7 @@ import type {
   KeyValue,
   KeyValues,
   Keys,
+  LeadOptions,
   Leadership,
   Lease,
   LeaseOptions,
@@ -63,7 +64,8 @@ import {
 } from './requests/requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './requests/options.js'
 import { hasCode } from './link/retry.js'
-import { elect, lock, tryLock } from './operations/contender.js'
+import { GRACE_MS, Leading } from './operations/lead.js'
+import { campaign, lock, tryLock } from './operations/contender.js'
 import { txnOf } from './operations/txn.js'
 import { ClientWatch } from './operations/watch.js'
 
@@ -74,13 +76,16 @@ export class LinkedClient implements EtcdClient {
   readonly #channel: Channel
   /** Kept leases of this client and its namespaces, and the same of those around it. */
   readonly #leases: readonly [Set<KeptLease>, ...Set<KeptLease>[]]
+  /** The same for the calls of `lead`. */
+  readonly #leads: readonly [Set<Leading>, ...Set<Leading>[]]
   readonly #transactions: Transactions
   readonly auth: AuthApi
   readonly cluster: ClusterApi
 
-  constructor(channel: Channel, outerLeases: readonly Set<KeptLease>[] = []) {
+  constructor(channel: Channel, outer?: LinkedClient) {
     this.#channel = channel
-    this.#leases = [new Set(), ...outerLeases]
+    this.#leases = [new Set(), ...(outer === undefined ? [] : outer.#leases)]
+    this.#leads = [new Set(), ...(outer === undefined ? [] : outer.#leads)]
     this.#transactions = new Transactions(this, channel)
     this.auth = authOf(this.#channel)
     this.cluster = clusterOf(this.#channel)
@@ -209,8 +214,22 @@ export class LinkedClient implements EtcdClient {
     return tryLock(this, this.#channel, name, options)
   }
 
-  elect(name: string, value: Data, options?: TurnOptions): Promise<Leadership> {
-    return elect(this, this.#channel, name, value, options)
+  async elect(name: string, value: Data, options?: TurnOptions): Promise<Leadership> {
+    return (await campaign(this, this.#channel, name, value, options)).leadership
+  }
+
+  async lead<T>(
+    name: string,
+    work: (leadership: Leadership) => Promise<T> | T,
+    options?: LeadOptions,
+  ): Promise<T | undefined> {
+    const leading = new Leading(this, this.#channel)
+    for (const leads of this.#leads) leads.add(leading)
+    try {
+      return await leading.run(name, work, options)
+    } finally {
+      for (const leads of this.#leads) leads.delete(leading)
+    }
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
@@ -222,7 +241,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   namespace(prefix: Data): EtcdClient {
-    return new LinkedClient(new NamespaceChannel(this.#channel, bytesOf(prefix)), this.#leases)
+    return new LinkedClient(new NamespaceChannel(this.#channel, bytesOf(prefix)), this)
   }
 
   async compact(revision: number, given?: CallOptions): Promise<void> {
@@ -235,7 +254,9 @@ export class LinkedClient implements EtcdClient {
   }
 
   async close(options?: CloseOptions): Promise<void> {
-    const { revokeLeases = false } = checkedClose(options)
+    const { revokeLeases = false, graceMs = GRACE_MS } = checkedClose(options)
+    // Without any, the client must refuse calls from this turn on.
+    if (this.#leads[0].size > 0) await Promise.all([...this.#leads[0]].map((leading) => leading.stop(graceMs)))
     // Leases that cannot be revoked expire.
     if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke()))
     await this.#channel.close()

@@ -41,6 +41,13 @@ export interface TurnOptions extends CallOptions {
   readonly lease?: Lease | undefined
 }
 
+export interface LeadOptions extends Pick<TurnOptions, 'ttl'> {
+  /** Value that `leader` returns while this program leads. Default: empty. */
+  readonly value?: Data | undefined
+  /** Aborts the work, and ends the campaigns. */
+  readonly signal?: AbortSignal | undefined
+}
+
 export interface Lock extends AsyncDisposable {
   readonly key: string
   /** Fencing token: it increases from holder to holder. `{ if: lock }` makes the server check it for a write. */

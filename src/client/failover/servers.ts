@@ -10,11 +10,11 @@
 // connection instead. After each move, writes and streams wait for a server that has shown that it can serve
 // (`search.ts`).
 
-import type { Clock, Timer } from '../../env/index.js'
+import { type Clock, type Timer, pause as pauseUntil } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { type ClientEvent, EtcdError } from '../api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
-import { ATTEMPT_MS, AdaptiveTimeout, Probes } from './probes.js'
+import { ATTEMPT_MS, AdaptiveTimeout, Probes, canServe } from './probes.js'
 import { Search } from './search.js'
 import { HAS_CHOICE, LEARNER, NO_LEADER, REDIRECT, REQUIRE_LEADER, backOffMs } from '../link/retry.js'
 import { type Waiting, pause, shared } from '../link/signals.js'
@@ -24,6 +24,8 @@ const REST_MS = 10_000
 /** A read of more keys than this may be large. */
 const FEW_KEYS = 10
 const PAUSE_MS_MAX = 500
+/** Interval at which a client that has left its preferred server asks whether that can serve again. */
+const RETURN_MS = 1000
 const ANY_MEMBER = {}
 const NO_RESPONSE = 'no answer yet'
 /** Reason with which a stream is canceled after its last read. Nobody sees it. */
@@ -31,6 +33,8 @@ const ENDED = Symbol('ended')
 
 export interface ServersOptions extends Waiting {
   readonly links: readonly Link[]
+  /** Returns to the first link whenever that can serve again. Open streams stay where they are. */
+  readonly prefersFirst?: boolean | undefined
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
@@ -81,6 +85,9 @@ export class Servers {
   #search: Search | undefined
   /** Time at which each link that did not respond may be used again. */
   readonly #restUntilMs = new WeakMap<Link, number>()
+  /** Set while the client is away from its preferred server. */
+  #returning: AbortController | undefined
+  #isClosed = false
   /** Called when the server in use is lost. */
   readonly onLost = new Set<() => void>()
 
@@ -130,6 +137,24 @@ export class Servers {
 
   prefer(link: Link): void {
     if (this.#links.includes(link)) this.#inUse = link
+    void this.#returnToFirst()
+  }
+
+  /** Never rejects. */
+  async #returnToFirst(): Promise<void> {
+    const { clock, links, prefersFirst } = this.#options
+    const first = links[0]!
+    if (prefersFirst !== true || this.#inUse === first || this.#returning !== undefined || this.#isClosed) return
+    const { signal } = (this.#returning = new AbortController())
+    while (this.#inUse !== first && !signal.aborted) {
+      await pauseUntil(clock, RETURN_MS, signal)
+      // A server that answers probes but is slow for calls would otherwise get them back every second.
+      const isResting = clock.monotonicMs() < (this.#restUntilMs.get(first) ?? 0)
+      if (signal.aborted || isResting || !(await canServe(first, signal))) continue
+      this.#inUse = first
+      this.#isInDoubt = false
+    }
+    this.#returning = undefined
   }
 
   /** @throws EtcdError, or the reason of the signal */
@@ -372,6 +397,8 @@ export class Servers {
   }
 
   close(): void {
+    this.#isClosed = true
+    this.#returning?.abort()
     this.#probes.close()
     for (const link of this.#links) link.close()
   }
@@ -422,6 +449,7 @@ export class Servers {
     this.#inUse = others.reduce((best, other) => (restOf(other) < restOf(best) ? other : best), others[0] ?? link)
     this.#isInDoubt = others.length > 0
     for (const listener of this.onLost) listener()
+    void this.#returnToFirst()
   }
 }
 

@@ -23,6 +23,7 @@ import {
 import { bytesOf, one, prefixOf } from '../requests/data.js'
 import { type HistoryPosition, checkHistory, positionOf } from '../requests/history.js'
 import { checkQueued, leaderOf } from './leader.js'
+import { KeptLease } from './lease.js'
 import type { Channel } from '../channel/channel.js'
 import { OPTIONS_OF, checked } from '../requests/options.js'
 import { OwnKey, type QueueKey } from '../channel/queue-key.js'
@@ -33,6 +34,7 @@ import { ClientWatch } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
 const TTL_S = 10
+export const NOT_LEADER = 'election: not leader'
 /** Time for the first request to join, after which the next member gets one. It doubles with each attempt. */
 const JOIN_MS = 1_000
 /** Time for which a call that fails waits for the withdrawal of its key. */
@@ -90,22 +92,32 @@ const handleOf = (contender: Contender): Omit<Lock, 'release'> => ({
 const lockOf = (contender: Contender): Lock =>
   Object.assign(handleOf(contender), { release: () => contender.release() })
 
-export const elect = async (
+/** An election that was won. */
+export interface Campaign {
+  readonly leadership: Leadership
+  /** Stops renewing the leadership without resigning, so that it lasts until its TTL. */
+  abandon(reason: EtcdError): void
+}
+
+export const campaign = async (
   client: EtcdClient,
   channel: Channel,
   name: string,
   value: Data,
   given: TurnOptions = {},
-): Promise<Leadership> => {
+): Promise<Campaign> => {
   const options = checked(given, OPTIONS_OF.lock)
   const claim = { name, value: bytesOf(value), waits: true }
   const contender = (await channel.within(options, (over) => contend(client, channel, claim, options, over)))!
   const { key, revision, lease } = contender
   const proclaim = async (next: Data): Promise<void> => {
     const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
-    if (!ok) throw new EtcdError('FAILED_PRECONDITION', 'election: not leader')
+    if (!ok) throw new EtcdError('FAILED_PRECONDITION', NOT_LEADER)
   }
-  return Object.assign(handleOf(contender), { proclaim, resign: () => contender.release() })
+  return {
+    leadership: Object.assign(handleOf(contender), { proclaim, resign: () => contender.release() }),
+    abandon: (reason) => contender.abandon(reason),
+  }
 }
 
 /** Returns undefined only for a claim that does not wait. `over` limits the wait, not the claim. */
@@ -196,6 +208,13 @@ class Contender {
   async release(): Promise<void> {
     this.#end(new EtcdError('CANCELLED', 'the turn has ended'))
     await this.#queueKey?.withdraw()
+  }
+
+  /** Ends the claim, and leaves its key to the expiry of the lease. A later `release` does nothing. */
+  abandon(reason: EtcdError): void {
+    this.#queueKey = undefined
+    this.#end(reason)
+    if (this.lease instanceof KeptLease) this.lease.abandon(reason)
   }
 
   /** Like `release`, but leaves a slow withdrawal to the background. */

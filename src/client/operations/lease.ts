@@ -118,6 +118,11 @@ export class KeptLease implements Lease {
     return this.revoke()
   }
 
+  /** Stops the renewals. The lease then expires by itself: a client that revokes its leases leaves it out. */
+  abandon(reason: EtcdError): void {
+    this.#end(reason)
+  }
+
   /** Checks whether the lease still exists. Does nothing without keep-alive. */
   async check(): Promise<void> {
     if (!this.#keepAlive || this.signal.aborted) return

@@ -14,6 +14,7 @@ import type {
   DeletePrefixOptions,
   FollowOptions,
   GetOptions,
+  LeadOptions,
   LeaseOptions,
   LeaseStatusOptions,
   ListOptions,
@@ -111,8 +112,9 @@ export const OPTIONS_OF = {
   lease: { ...CALL, keepAlive: FLAG } satisfies Kinds<LeaseOptions>,
   leaseStatus: { ...CALL, keys: FLAG } satisfies Kinds<LeaseStatusOptions>,
   lock: { ...CALL, ttl: INTEGER, lease: KEPT_LEASE } satisfies Kinds<TurnOptions>,
+  lead: { signal: SIGNAL, ttl: INTEGER, value: ANYTHING } satisfies Kinds<LeadOptions>,
   follow: { ...CALL, onChange: FUNCTION } satisfies Kinds<FollowOptions>,
-  close: { revokeLeases: FLAG } satisfies Kinds<CloseOptions>,
+  close: { revokeLeases: FLAG, graceMs: MILLISECONDS } satisfies Kinds<CloseOptions>,
   signal: { signal: SIGNAL },
   addMember: { ...CALL, isLearner: FLAG },
 } as const
@@ -172,6 +174,7 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   // Released programs give the builder the options of their locks.
   [OPTIONS_OF.txnBuilder, ['revision', 'lease']],
   [OPTIONS_OF.lock, ['if']],
+  [OPTIONS_OF.lead, ['if', 'lease']],
   [OPTIONS_OF.delete, NOT_FOR_WRITES],
   [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
   [OPTIONS_OF.deleteAll, NOT_FOR_RANGE_DELETES],
@@ -184,7 +187,10 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   [PARTS_OF['deleteAll'], NOT_FOR_RANGE_DELETES],
 ])
 
-const OF_ANY_CALL: ReadonlySet<string> = new Set(Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds)))
+/** Without `value`: in the options of any call but `lead` it is a mistake, and deserves its warning. */
+const OF_ANY_CALL: ReadonlySet<string> = new Set(
+  Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds).filter((name) => name !== 'value')),
+)
 /** A pair that was read, or an event, may serve as a condition, or be spread into an operation. */
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])

@@ -1,0 +1,114 @@
+// `lead`: runs work in one program at a time.
+//
+//   campaign -> work -> resign -> done
+//       ^________________|  if the leadership was lost, or the work failed because of an outage
+//
+// The next campaign begins only when the work has ended, so one call never runs its work twice at once.
+
+import { untilAborted } from '../../base/index.js'
+import { type EtcdClient, EtcdError, type LeadOptions, type Leadership } from '../api.js'
+import type { Channel } from '../channel/channel.js'
+import { backOff, hasCode, isInterruption, isTransient, messageIn } from '../link/retry.js'
+import { onAbort, untilFirstOf } from '../link/signals.js'
+import { isHistoryLost } from '../requests/history.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+import { notMet } from '../requests/requests.js'
+import { type Campaign, NOT_LEADER, campaign } from './contender.js'
+
+/** Time that a closing client gives the work of `lead`. Docker kills a container 10 s after its stop signal. */
+export const GRACE_MS = 5000
+/** Time that `lead` waits for a resignation. The client goes on with it in the background, and the lease expires. */
+const RESIGN_MS = 2000
+
+type Work<T> = (leadership: Leadership) => Promise<T> | T
+
+/** One call of `lead`. */
+export class Leading {
+  readonly #client: EtcdClient
+  readonly #channel: Channel
+  readonly #closing = new AbortController()
+  /** The campaign whose work runs now. */
+  #won: Campaign | undefined
+  #ended: Promise<unknown> = Promise.resolve()
+
+  constructor(client: EtcdClient, channel: Channel) {
+    this.#client = client
+    this.#channel = channel
+  }
+
+  run<T>(name: string, work: Work<T>, given: LeadOptions | undefined): Promise<T | undefined> {
+    if (typeof work !== 'function') throw new TypeError('lead takes a name, and then a function')
+    const { signal, ...options } = checked(given ?? {}, OPTIONS_OF.lead)
+    const stops = [signal, this.#closing.signal, this.#channel.closed]
+    const running = untilFirstOf(stops, (stop) => this.#repeat(name, work, options, stop))
+    this.#ended = running.catch(() => undefined)
+    return running
+  }
+
+  /**
+   * Aborts the work, and resolves when it has ended and resigned, or after `graceMs`. Work that still runs then keeps its
+   * leadership until the TTL: a resignation would let the next leader begin beside it at once.
+   */
+  async stop(graceMs: number): Promise<void> {
+    const reason = new EtcdError('CANCELLED', 'the client is closing')
+    this.#closing.abort(reason)
+    await this.#waitFor(this.#ended, graceMs)
+    this.#won?.abandon(reason)
+  }
+
+  async #repeat<T>(name: string, work: Work<T>, { value = '', ttl }: LeadOptions, stop: AbortSignal) {
+    const { clock } = this.#channel
+    for (let failures = 0; !stop.aborted; failures++) {
+      const won = await campaign(this.#client, this.#channel, name, value, { ttl, signal: stop }).catch(
+        (error: unknown) => {
+          // NOT_FOUND: the lease or the key was lost during the wait.
+          const mayPass = isInterruption(error) || hasCode(error, 'NOT_FOUND') || isHistoryLost(error)
+          if (!stop.aborted && !mayPass) throw error
+        },
+      )
+      if (won !== undefined) {
+        const startedMs = clock.monotonicMs()
+        const done = await this.#work(won, work, stop)
+        if (done !== undefined) return done.result
+        if (clock.monotonicMs() - startedMs > RESIGN_MS) failures = 0
+      }
+      await backOff(this.#channel, failures, { signal: stop })
+    }
+    return undefined
+  }
+
+  /** Returns undefined if the work was interrupted, and so has to be done again. */
+  async #work<T>(won: Campaign, work: Work<T>, stop: AbortSignal): Promise<{ readonly result: T } | undefined> {
+    const { leadership } = won
+    const over = new AbortController()
+    const unlisten = onAbort([leadership.signal, stop], (reason) => over.abort(reason))
+    // Reading the leadership's signal compares its lease with the clock, since timers are late after a blocked loop.
+    const signal = (): AbortSignal => (void leadership.signal, over.signal)
+    const ended = (): Promise<unknown> =>
+      new Promise((resolve) => onAbort([signal()], resolve)).finally(this.#channel.stayAwake())
+    this.#won = won
+    try {
+      if (signal().aborted) return undefined
+      const result = await work(Object.defineProperty({ ...leadership, ended }, 'signal', { get: signal }))
+      return signal().aborted ? undefined : { result }
+    } catch (error) {
+      if (signal().aborted || isTransient(error) || (await this.#isDeposed(leadership, error))) return undefined
+      throw error
+    } finally {
+      this.#won = undefined
+      unlisten()
+      await this.#waitFor(leadership.resign(), RESIGN_MS)
+      over.abort(leadership.signal.reason)
+    }
+  }
+
+  /** A write with `{ if: leadership }` may fail before the watch has reported the loss. Any other condition may too. */
+  async #isDeposed({ key, revision }: Leadership, error: unknown): Promise<boolean> {
+    if (![notMet().message, NOT_LEADER].includes(messageIn(error))) return false
+    return this.#client.get(key).then((found) => found?.createRevision !== revision, isTransient)
+  }
+
+  async #waitFor(work: Promise<unknown>, timeoutMs: number): Promise<void> {
+    await this.#channel.within({ timeoutMs }, (late) => untilAborted(late, work)).catch(() => undefined)
+  }
+}
