@@ -65,7 +65,8 @@ const shellFiles = [
   'src/tools/cli/**',
   'src/tools/launch/**',
   'src/api/ui/**',
-  'src/main.ts',
+  'src/server/supervisor/**',
+  'src/{main,member-main}.ts',
 ]
 /** Support of unit tests. It keeps the rules of the code that it serves. */
 const support = 'test/support/unit/**/!(*.test).ts'

@@ -4,7 +4,7 @@
 export default {
   entry: [
     // Entry points of the bundle.
-    'src/{main,index,connect}.ts',
+    'src/{main,member-main,index,connect}.ts',
     'src/api/ui/{page,readable,node-stand-ins}.ts',
     'src/tools/launch/library.ts',
     // Programs that people run.

@@ -1,6 +1,6 @@
 // Bundles src/main.ts (the program) and src/index.ts (the library) with their dependencies into bundle/: main.js,
-// server.cjs, etcdctl.cjs, library.cjs behind index.js and index.cjs, and one file for each part that is loaded only when it is
-// needed. Types are in bundle/types/, the status page is in bundle/ui/.
+// member.js for `startMember`, server.cjs, etcdctl.cjs, library.cjs behind index.js and index.cjs, and one file for each
+// part that is loaded only when it is needed. Types are in bundle/types/, the status page is in bundle/ui/.
 //
 //   node scripts/bundle.mjs              does nothing when bundle/ is newer than its sources and of the same commit
 //   node scripts/bundle.mjs --force
@@ -73,6 +73,13 @@ async function bundle() {
       banner: {
         js: `import { createRequire as $createRequire } from 'node:module'; const require = $createRequire(import.meta.url);`,
       },
+    }),
+    // On its own: as a second entry of the program, it would split main.js into more files to load.
+    build({
+      ...options,
+      entryPoints: [{ in: './src/member-main.ts', out: 'member' }],
+      format: 'esm',
+      plugins: [fromScripts(root)],
     }),
     build({
       ...options,

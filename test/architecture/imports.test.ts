@@ -86,12 +86,14 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'server/config',
     'client',
   ],
+  'server/supervisor': ['base', 'env', 'files', 'host', 'net', 'server/config', 'server/embed', 'client'],
   'tools/launch': ['base'],
   'tools/grpc-proxy': [...basics, 'client'],
   'tools/cli': [
     ...shell,
     'api/progress',
     'server',
+    'server/supervisor',
     'client',
     'backup/snapshot',
     'backup/archive',
@@ -104,6 +106,9 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   'proto/json/index.js',
   'client/api.js',
+  'server/embed/api.js',
+  'server/embed/options.js',
+  'server/supervisor/messages.js',
   'net/http-client.js',
   'backup/archive/s3/index.js',
 ])

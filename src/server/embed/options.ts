@@ -2,6 +2,7 @@
 
 import {
   type ConfigOutcome,
+  type RunOutcome,
   type ServerConfig,
   UNKNOWN_PLATFORM,
   argumentsOf,
@@ -10,7 +11,7 @@ import {
 } from '../config/index.js'
 import { goArch, goOs } from '../../host/index.js'
 import { withAbsolutePaths } from './absolute-paths.js'
-import { type EtcdOptions, OptionRefused } from './api.js'
+import { type EtcdOptions, type FlagOptions, OptionRefused } from './api.js'
 
 export const MEMORY = ':memory:'
 const PORT_MAX = 65_535
@@ -23,12 +24,22 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
   }
   const advertiseClientUrls = flags.advertiseClientUrls ?? listenClientUrls
   const given = { ...flags, advertiseClientUrls, listenClientUrls }
-  const platform = { ...UNKNOWN_PLATFORM, nodeVersion: process.version, os: goOs(), arch: goArch() }
-  const outcome = loadConfig(argumentsOf(given, ['logger', 'signal', 'port']), {}, noFile, platform)
-  if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), flags))
+  const outcome = checkedConfig(given, flags, ['logger', 'signal', 'port'])
   for (const { level, message, fields } of outcome.lines) logger?.({ level, message, fields })
   const config = withAbsolutePaths(outcome.config, (flags.dataDir ?? MEMORY) === MEMORY)
   return flags.listenPeerUrls === undefined ? { ...config, listenPeerUrls: [] } : config
+}
+
+/**
+ * Checks `flags` as the server does. `written` are those that the caller chose, which an error may name. `others` are
+ * the caller's options that are no flags.
+ * @throws OptionRefused for an invalid value, TypeError for an unknown option
+ */
+export function checkedConfig(flags: FlagOptions, written: FlagOptions, others: readonly string[]): RunOutcome {
+  const platform = { ...UNKNOWN_PLATFORM, nodeVersion: process.version, os: goOs(), arch: goArch() }
+  const outcome = loadConfig(argumentsOf({ ...flags }, others), {}, noFile, platform)
+  if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), { ...written }))
+  return outcome
 }
 
 const checkedPort = (port = 0): number => {

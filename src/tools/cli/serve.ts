@@ -47,8 +47,13 @@ import { outliveLeave } from './leave-hook.js'
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
 
-/** `args` are the flags. Resolves when the server runs; a signal ends the process. */
-export async function serve(args: readonly string[]): Promise<void> {
+export { claimDirectory } from './claim-directory.js'
+
+/** Arranges for `shutdown` to run when the server has to stop, and then ends the process. */
+type OnStop = (logger: ProcessLogger, shutdown: () => Promise<void>) => unknown
+
+/** `args` are the flags. Resolves when the server runs. By default, a signal ends the process. */
+export async function serve(args: readonly string[], onStop: OnStop = onStopSignal): Promise<void> {
   keepYoungObjectsYoung()
   optimiseLater(cpuLimit())
   const outcome = loadServerConfig(args)
@@ -60,10 +65,10 @@ export async function serve(args: readonly string[]): Promise<void> {
     process.exitCode = outcome.code
     return
   }
-  await run(outcome)
+  await run(outcome, onStop)
 }
 
-async function run({ config, lines }: RunOutcome): Promise<void> {
+async function run({ config, lines }: RunOutcome, onStop: OnStop): Promise<void> {
   setUpProcess('etcd')
   // A first start has compiled every function for the code cache.
   trimHeap()
@@ -96,7 +101,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     },
     onReopen: (opened) => void mustOpen(opened, runner, config, logger).catch(onFatal),
   })
-  onStopSignal(logger, () => runner.close())
+  onStop(logger, () => runner.close())
   await mustOpen(runner.open(), runner, config, logger)
 }
 

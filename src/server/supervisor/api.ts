@@ -1,0 +1,67 @@
+// Types of `startMember`. They are separate from the implementation, so that they can be read and shipped alone.
+
+import type { EtcdClient } from '../../client/api.js'
+import type { FlagOptions, LogLine } from '../embed/api.js'
+
+/** Flags that follow from `address`, `peers`, `secret` and `logger`. */
+export type DerivedFlag =
+  | 'name'
+  | 'listenClientUrls'
+  | 'listenClientHttpUrls'
+  | 'listenPeerUrls'
+  | 'advertiseClientUrls'
+  | 'initialAdvertisePeerUrls'
+  | 'initialCluster'
+  | 'certFile'
+  | 'keyFile'
+  | 'trustedCaFile'
+  | 'clientCertAuth'
+  | 'autoTls'
+  | 'peerCertFile'
+  | 'peerKeyFile'
+  | 'peerClientCertFile'
+  | 'peerClientKeyFile'
+  | 'peerTrustedCaFile'
+  | 'peerClientCertAuth'
+  | 'peerAutoTls'
+
+/** A logger with a method for each level, such as `console` or one of pino. */
+export type LevelLogger = Readonly<Record<'debug' | 'info' | 'warn' | 'error', (...args: never[]) => unknown>>
+
+export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
+  /** Directory that outlasts restarts. The member keeps its files in the subdirectory `quorate`. */
+  readonly dataDir?: string | undefined
+  /**
+   * This instance's entry in `peers`: a host, or `host:port`. Clients use that port, by default 2379, and members the
+   * next one. An instance with `peers` but no address runs no member, and is only a client.
+   */
+  readonly address?: string | undefined
+  /**
+   * Addresses of all instances that run a member, as an array or separated by commas. Without it, the member is alone
+   * and listens only on loopback, for development.
+   */
+  readonly peers?: string | readonly string[] | undefined
+  /**
+   * Random text of at least 32 characters that all instances share. Whoever knows it can read and change everything.
+   * Of several, in an array or separated by commas, the first is used and all are accepted.
+   */
+  readonly secret?: string | readonly string[] | undefined
+  /** Receives the log. Default: warnings and errors go to standard error. */
+  readonly logger?: LevelLogger | ((line: LogLine) => void) | undefined
+  /** Gives up the start, which otherwise waits for the other instances without limit. It has no effect afterwards. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface Member extends AsyncDisposable {
+  /** Uses this instance's member, and the others while that one cannot serve. */
+  readonly client: EtcdClient
+  /** Aborts with the reason when the member has stopped for good: it was removed, keeps failing, or was closed. */
+  readonly signal: AbortSignal
+  /**
+   * Aborts the work of `client.lead`, and waits up to `graceMs` for it, by default 5,000. Then resigns, releases locks
+   * and leases, and stops the member. Work that has not ended keeps its leadership until the TTL. Idempotent.
+   */
+  close(options?: { readonly graceMs?: number | undefined }): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
+  /** Lets `close` be a listener of any event: an `Event` does not fit the optional parameter. */
+  close(): Promise<void>
+}

@@ -1,0 +1,162 @@
+// Keeps the member's process running (src/member-main.ts).
+//
+// A child process, because a member in the program's own would stall with its event loop, and one in a worker thread
+// would wait behind the program's password hashes in libuv's pool. Either causes elections.
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { pause } from '../../env/index.js'
+import { stayAwake, systemClock } from '../../host/index.js'
+import { type Log, WAITING, reasonIn, serverLine } from './log.js'
+import { type MemberSetup, SERVING, STOP_MS } from './messages.js'
+
+/** Pauses before the restarts of a member that keeps failing. After the last one it is given up. */
+const PAUSES_MS = [100, 500, 1000, 2000, 4000]
+/** A member that has served for this long has recovered, so its next failure counts as the first. */
+const RECOVERED_MS = 10_000
+/**
+ * Variables that are meant for the program, and would misconfigure the member: etcd's flags, Node's options, and the
+ * channels of systemd and of `node --watch`.
+ */
+const NOT_INHERITED = /^(?:ETCD_.*|NODE_OPTIONS|NODE_UNIQUE_ID|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/i
+
+interface Exit {
+  readonly code: number | null
+  readonly reason: string
+  /** Time for which the member has served; undefined if it never did. */
+  readonly servedMs: number | undefined
+}
+
+export class MemberProcess {
+  readonly #entry = entryPath()
+  readonly #setup: MemberSetup
+  readonly #log: Log
+  /** Both are fixed at the start, since the program may change its own. */
+  readonly #env: NodeJS.ProcessEnv
+  readonly #cwd = process.cwd()
+  readonly #over = new AbortController()
+  #child: ChildProcess | undefined
+  #hasServed = false
+  #waitsFor: string | undefined
+  #running: Promise<void> | undefined
+
+  /** @throws Error if the package has been bundled */
+  constructor(setup: MemberSetup, secrets: readonly string[], log: Log) {
+    this.#setup = setup
+    this.#log = log
+    const isInherited = ([name, value = '']: [string, string | undefined]): boolean =>
+      !NOT_INHERITED.test(name) && !secrets.some((secret) => value.includes(secret))
+    this.#env = Object.fromEntries(Object.entries(process.env).filter(isInherited))
+  }
+
+  /** Aborts with the reason when no further process will be started. */
+  get signal(): AbortSignal {
+    return this.#over.signal
+  }
+
+  /** Whether a server of this instance has opened its ports. Before that, another process may be answering there. */
+  get hasServed(): boolean {
+    return this.#hasServed
+  }
+
+  /** The server's last word on what its start waits for. */
+  get waitsFor(): string | undefined {
+    return this.#waitsFor
+  }
+
+  open(): void {
+    const release = stayAwake()
+    this.#running = this.#supervise()
+      .catch((error: unknown) => this.#over.abort(error))
+      .finally(release)
+  }
+
+  /** Stops the member gracefully, and resolves when its process has ended. Idempotent. */
+  async close(reason: unknown): Promise<void> {
+    this.#over.abort(reason)
+    const child = this.#child
+    // Windows has no signal that a process can handle.
+    if (child?.connected === true) child.disconnect()
+    // The member's own limit needs its event loop, which may be stuck.
+    const timer = systemClock.after(STOP_MS + 1000, () => child?.kill('SIGKILL'))
+    await this.#running
+    timer.cancel()
+  }
+
+  /** @throws Error with the reason why the member cannot go on */
+  async #supervise(): Promise<void> {
+    const { signal } = this
+    for (let failures = 0; !signal.aborted; failures++) {
+      const { code, reason, servedMs = 0 } = await this.#run()
+      if (signal.aborted) return
+      // Started again, it would rejoin against the will of the operator who has removed it.
+      if (code === 0) throw new Error('the member was removed from its cluster')
+      // A port or a directory that is in use stays so, and the caller should learn of it at once.
+      if (code !== null && !this.#hasServed) throw new Error(`the member cannot start: ${reason}`)
+      if (servedMs >= RECOVERED_MS) failures = 0
+      const pauseMs = PAUSES_MS[failures]
+      if (pauseMs === undefined) throw new Error(`the member has failed ${failures + 1} times in a row: ${reason}`)
+      this.#log({ level: 'warn', message: 'the member has exited, and is started again', fields: { reason } })
+      await pause(systemClock, pauseMs, signal)
+    }
+  }
+
+  /** Runs one process to its end. */
+  async #run(): Promise<Exit> {
+    const child = (this.#child = spawn(process.execPath, [this.#entry], {
+      cwd: this.#cwd,
+      env: this.#env,
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      // Its own process group keeps Ctrl-C away while the child is still loading. On Windows it would open a console.
+      detached: process.platform !== 'win32',
+      windowsHide: true,
+    }))
+    let servingSinceMs: number | undefined
+    child.on('message', (message) => {
+      if (message !== SERVING) return
+      this.#hasServed = true
+      servingSinceMs ??= systemClock.monotonicMs()
+    })
+    // 'close' would never come after `disconnect()`, so wait for the exit and for the end of the log.
+    const exited = new Promise<[number | null, NodeJS.Signals | null]>((resolve, reject) => {
+      child.on('exit', (...how) => resolve(how)).on('error', reject)
+    })
+    // If this fails, the process has ended, and its exit says why.
+    if (child.pid !== undefined) child.send(this.#setup, () => undefined)
+    const [[code, signal], failure] = await Promise.all([exited, this.#readLog(child)])
+    return {
+      code,
+      reason: signal !== null ? `killed by ${signal}` : (failure ?? `exit code ${code}`),
+      servedMs: servingSinceMs && systemClock.monotonicMs() - servingSinceMs,
+    }
+  }
+
+  /** Passes on the log until it ends. Resolves with its fatal lines, which are not passed on, or else its last error. */
+  async #readLog({ stderr }: ChildProcess): Promise<string | undefined> {
+    const fatal: string[] = []
+    let lastError: string | undefined
+    for await (const text of stderr ? createInterface({ input: stderr }) : []) {
+      const line = serverLine(text)
+      const { why } = line.fields
+      if (line.message === WAITING && typeof why === 'string') this.#waitsFor = why
+      if (line.level === 'error') lastError = reasonIn(line)
+      if (line.level === 'fatal' || line.level === 'panic') fatal.push(reasonIn(line))
+      else this.#log(line)
+    }
+    return fatal.join('; ') || lastError
+  }
+}
+
+/** The entry is next to the bundled library, or in the bundle beside the compiled sources. */
+function entryPath(): string {
+  const paths = ['member.js', '../../../bundle/member.js'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
+  // A bundler's output may have a `member.js` of its own, but not our server beside it.
+  const found = paths.find((path) => existsSync(path) && existsSync(path.replace(/member\.js$/, 'server.cjs')))
+  if (found !== undefined) return found
+  throw new Error(
+    'startMember needs the files of the package quorate, which seems to be bundled into this program; ' +
+      'exclude it, as with esbuild --external:quorate',
+  )
+}

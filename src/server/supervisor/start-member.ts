@@ -1,0 +1,129 @@
+// `startMember`: makes the instances of a Node.js service a cluster (docs/node/service.md).
+//
+//   program                                              child process
+//   options -> topology -> certificates -> flags, files  ---- IPC ---->  lock, write the files, run the server
+//   client ------------------ gRPC, mutual TLS ----------------------->  this member, or another one
+//
+// Leases are renewed by the client, in the program's own thread: a program that hangs must lose its locks.
+
+import { type EtcdClient, EtcdError, connectWith, untilFirstOf } from '../../client/index.js'
+import { sleep } from '../../env/index.js'
+import { readOperatorFile } from '../../files/index.js'
+import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host/index.js'
+import { argumentsOf } from '../config/index.js'
+import type { Member, MemberOptions } from './api.js'
+import { type Certificates, certificatesOf } from './certificates.js'
+import { type Log, logTo } from './log.js'
+import { MemberProcess } from './member-process.js'
+import { OWN_OPTIONS, setupOf } from './member-setup.js'
+import { type Topology, clientUrlOf, localHostOf, topologyOf } from './topology.js'
+import { OTHER_SECRET, type Problem, WaitReport, problemAt } from './waiting.js'
+
+/** Interval at which a start looks at its own member, and at which an instance without one asks the others. */
+const POLL_MS = { own: 50, others: 500 }
+
+/**
+ * Resolves when calls succeed, and this instance's member votes. Installs no signal handlers.
+ * @throws OptionRefused or TypeError for bad options; Error if the member cannot start; the reason of `signal`
+ */
+export async function startMember(options: MemberOptions): Promise<Member> {
+  const { address, peers, secret, logger, signal, ...flags } = (options as MemberOptions | undefined) ?? {}
+  const log = logTo(logger)
+  const topology = topologyOf({ address, peers, secret })
+  const { own, secrets } = topology
+  // An instance without a member ignores the flags, but a misspelled `address` must not pass for a missing one.
+  argumentsOf(flags, OWN_OPTIONS)
+  const tls = await certificatesOf(secrets, own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [])
+  const child = own && new MemberProcess(setupOf(topology, own, flags, tls), secrets, log)
+  signal?.throwIfAborted()
+  warnOfTopology(topology, address, log)
+  const release = stayAwake()
+  child?.open()
+  try {
+    const client = await untilFirstOf([signal, child?.signal], async (over) => {
+      await untilServed(topology, tls, child, log, over)
+      return connectTo(topology, tls, over)
+    })
+    return memberOf(client, child, topology, log)
+  } catch (error) {
+    await child?.close(error)
+    throw error
+  } finally {
+    release()
+  }
+}
+
+function warnOfTopology({ peers, isSingle }: Topology, address: string | undefined, log: Log): void {
+  const warn = (message: string): void => log({ level: 'warn', message, fields: {} })
+  if (peers.length === 2) warn('two members both have to run; list three in peers to outlast the loss of one')
+  if (isSingle && address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address))
+    warn('without peers, this member is alone on loopback, and shares nothing with other instances')
+}
+
+/**
+ * Waits for the own member, not just for any: a deployment stops the next instance once this one is up, and a member
+ * that is still catching up does not count for the quorum.
+ */
+async function untilServed(
+  { own, peers }: Topology,
+  tls: Certificates,
+  child: MemberProcess | undefined,
+  log: Log,
+  signal: AbortSignal,
+): Promise<void> {
+  const others = peers.filter(({ name }) => name !== own?.name)
+  const report = new WaitReport(log, systemClock.monotonicMs())
+  const problemsOfOthers = () => Promise.all(others.map((peer) => problemAt(peer, tls)))
+  for (let problems: Problem[] | undefined; ; problems = undefined) {
+    if (own === undefined) {
+      problems = await problemsOfOthers()
+      if (problems.includes(undefined)) return
+      // A member waits in this case, because the others may be the ones with the wrong secret.
+      if (problems.every((problem) => problem === OTHER_SECRET)) throw new Error('secret: all members have another one')
+    } else if (child?.hasServed && (await problemAt({ ...own, host: localHostOf(own) }, tls)) === undefined) return
+    if (report.isDue(systemClock.monotonicMs())) {
+      problems ??= await problemsOfOthers()
+      report.tell(others, problems, child?.waitsFor, systemClock.monotonicMs())
+    }
+    await sleep(systemClock, own === undefined ? POLL_MS.others : POLL_MS.own, signal)
+  }
+}
+
+async function connectTo({ own, peers }: Topology, { ca, client }: Certificates, signal: AbortSignal) {
+  const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
+  // Instances without a member begin at different ones.
+  others.push(...others.splice(0, systemRandom.below(peers.length)))
+  const endpoints = own ? [clientUrlOf({ ...own, host: localHostOf(own) }), ...others] : others
+  const host = { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile }
+  const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined }
+  const connected = await connectWith(env, { endpoints, tls: { ca, ...client } })
+  if (signal.aborted) await connected.close()
+  signal.throwIfAborted()
+  return connected
+}
+
+function memberOf(client: EtcdClient, child: MemberProcess | undefined, { peers }: Topology, log: Log): Member {
+  const over = new AbortController()
+  let closing: Promise<void> | undefined
+  child?.signal.addEventListener('abort', () => {
+    const error = child.signal.reason as Error
+    if (closing !== undefined) return
+    log({ level: 'error', message: 'the member has stopped for good', fields: { error: error.message } })
+    over.abort(error)
+    // With no other member to turn to, live maps would stay stale and locks would wait for ever.
+    if (peers.length === 1) void client.close()
+  })
+  const stop = async (graceMs: number | undefined): Promise<void> => {
+    const reason = new EtcdError('CANCELLED', 'the member is closed')
+    try {
+      // First, because resigning needs a quorum, and this member may be a part of the last one.
+      await client.close({ revokeLeases: true, graceMs })
+    } finally {
+      await child?.close(reason)
+      over.abort(reason)
+    }
+  }
+  const close = (options?: { readonly graceMs?: number | undefined }): Promise<void> =>
+    (closing ??= stop(options?.graceMs))
+  return { client, signal: over.signal, close, [Symbol.asyncDispose]: () => close() }
+}

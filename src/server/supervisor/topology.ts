@@ -1,0 +1,103 @@
+// Reads the options that say who is in the cluster: `address`, `peers` and `secret`.
+
+import { randomBytes } from 'node:crypto'
+import { canonicalHost, isIp, joinHostPort, quote } from '../../base/index.js'
+import { OptionRefused } from '../embed/api.js'
+import type { MemberOptions } from './api.js'
+
+const CLIENT_PORT = 2379
+const PORT_MAX = 65_535
+/** Anybody who can connect gets a certificate, and can test guesses of the secret against it offline. */
+const SECRET_LENGTH_MIN = 32
+const MAKE_SECRET = `make one with: node -p "crypto.randomBytes(32).toString('hex')"`
+const HOST_NAME = /^(?!-)[a-z\d_-]+(?:\.[a-z\d_-]+)*\.?$/
+
+export interface Address {
+  /** In lower case, and without the brackets of an IPv6 address. */
+  readonly host: string
+  /** The client port. Members use the next one. */
+  readonly port: number
+  /** The member's name in the cluster. Equal addresses have equal names, however they were written. */
+  readonly name: string
+}
+
+export interface Topology {
+  /** Undefined if this instance runs no member. */
+  readonly own: Address | undefined
+  /** All members, with the own one. */
+  readonly peers: readonly Address[]
+  /** Set without the option `peers`. */
+  readonly isSingle: boolean
+  readonly secrets: readonly [string, ...string[]]
+}
+
+export const clientUrlOf = ({ host, port }: Omit<Address, 'name'>): string => `https://${joinHostPort(host, port)}`
+export const peerUrlOf = ({ host, port }: Omit<Address, 'name'>): string => clientUrlOf({ host, port: port + 1 })
+
+export const isLoopback = (host: string): boolean =>
+  host === 'localhost' || host === '::1' || (isIp(host) && host.startsWith('127.'))
+
+/** Returns the IP address at which a member is reached from its own machine, without DNS. */
+export const localHostOf = ({ host }: Address): string => (isLoopback(host) && isIp(host) ? host : '127.0.0.1')
+
+/** @throws OptionRefused */
+export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'address' | 'peers' | 'secret'>): Topology {
+  // An environment variable that is set but empty means the same as a missing one.
+  const own = address === undefined || address === '' ? undefined : addressOf('address', address)
+  const [first, ...others] = secret === undefined ? [] : listOf('secret', secret)
+  if ([first, ...others].some((each) => each !== undefined && each.length < SECRET_LENGTH_MIN))
+    throw new OptionRefused(`secret: shorter than ${SECRET_LENGTH_MIN} characters; ${MAKE_SECRET}`)
+  if (peers === undefined) {
+    const single = addressOf('address', `127.0.0.1:${own?.port ?? CLIENT_PORT}`)
+    return {
+      own: single,
+      peers: [single],
+      isSingle: true,
+      secrets: [first ?? randomBytes(32).toString('hex'), ...others],
+    }
+  }
+  const all = listOf('peers', peers).map((each) => addressOf('peers', each))
+  checkPeers(all, own)
+  if (first === undefined) throw new OptionRefused(`secret: all instances need the same one; ${MAKE_SECRET}`)
+  return { own, peers: all, isSingle: false, secrets: [first, ...others] }
+}
+
+function checkPeers(peers: readonly Address[], own: Address | undefined): void {
+  // Otherwise a variable that failed to be set would give each instance a cluster, and so a leader, of its own.
+  if (peers.length === 0) throw new OptionRefused('peers: the list is empty; leave the option out for a single member')
+  for (const [i, a] of peers.entries()) {
+    const b = peers.slice(0, i).find(({ host, port }) => host === a.host && Math.abs(port - a.port) <= 1)
+    if (b?.port === a.port) throw new OptionRefused(`peers: ${a.name} is listed twice`)
+    if (b !== undefined)
+      throw new OptionRefused(`peers: ${b.name} and ${a.name} overlap; each member also uses the port after its own`)
+  }
+  if (own !== undefined && !peers.some(({ name }) => name === own.name)) {
+    const listed = peers.map(({ name }) => name).join(', ')
+    throw new OptionRefused(
+      `address: ${own.name} is not in peers (${listed}); add it, or leave address out to run no member here`,
+    )
+  }
+}
+
+/** Trims each entry, since a value from a file often ends with a line break. */
+function listOf(option: string, given: unknown): string[] {
+  const list: unknown = typeof given === 'string' ? [given] : given
+  if (!Array.isArray(list) || !list.every((each) => typeof each === 'string' || each === undefined))
+    throw new TypeError(`the option ${option} is a string, or an array of strings`)
+  return list.flatMap((each: string | undefined) => each?.split(',').map((part) => part.trim()) ?? []).filter(Boolean)
+}
+
+function addressOf(option: string, given: unknown): Address {
+  if (typeof given !== 'string') throw new TypeError(`the option ${option} is a string`)
+  const text = given.trim().toLowerCase()
+  const [, bracketed, plain, digits] = (!isIp(text) && /^(?:\[(.*)\]|([^:]*))(?::(\d+))?$/.exec(text)) || []
+  const written = isIp(text) ? text : (bracketed ?? plain ?? '')
+  const port = Number(digits ?? CLIENT_PORT)
+  const isHost = isIp(written) || (bracketed === undefined && HOST_NAME.test(written))
+  if (!isHost || port < 1 || port >= PORT_MAX)
+    throw new OptionRefused(`${option}: ${quote(given)} is not a host or host:port, such as web-0.web or 10.0.0.1:2379`)
+  const host = canonicalHost(written).replace(/^\[|\]$/g, '')
+  if (host === '0.0.0.0' || host === '::')
+    throw new OptionRefused(`${option}: the other instances cannot reach ${host}; give a name or an IP address`)
+  return { host, port, name: port === CLIENT_PORT ? host : joinHostPort(host, port) }
+}

@@ -1,0 +1,70 @@
+// Finds out why an instance cannot start yet, and tells the program.
+
+import { errorCode, errorText } from '../../base/index.js'
+import { getFromMember } from '../../net/index.js'
+import type { Certificates } from './certificates.js'
+import type { Log } from './log.js'
+import { type Address, clientUrlOf } from './topology.js'
+
+const PROBE_MS = 2000
+/** A shorter wait is usual when instances start together, and is no warning. */
+const PATIENCE_MS = 2000
+const REPEAT_MS = 30_000
+/** A member closes the connection right after the handshake if it does not trust the caller's certificate. */
+const REFUSED_US = /^(?:ECONNRESET|EPIPE|ERR_SSL_.*ALERT.*)$/
+const UNKNOWN_CA = /unknown authority|unable to (?:verify|get)|self-signed/
+
+const NOT_READY = 'is not ready'
+export const OTHER_SECRET = 'has another secret'
+
+/** Why a member cannot serve this instance, in words that follow its name; undefined if it can. */
+export type Problem = string | undefined
+
+/** Never rejects. */
+export async function problemAt(address: Omit<Address, 'name'>, { ca, client }: Certificates): Promise<Problem> {
+  try {
+    const { status } = await getFromMember(clientUrlOf(address), '/readyz', PROBE_MS, { ca, ...client })
+    return status === 200 ? undefined : NOT_READY
+  } catch (error) {
+    if (UNKNOWN_CA.test(errorText(error))) return OTHER_SECRET
+    if (REFUSED_US.test(errorCode(error) ?? ''))
+      return 'closes the connection; it may lack the first secret of this instance'
+    return `is not reachable (${errorText(error)})`
+  }
+}
+
+export class WaitReport {
+  readonly #log: Log
+  readonly #startedMs: number
+  #dueMs: number
+  #last = ''
+  #lastMs = 0
+
+  constructor(log: Log, nowMs: number) {
+    this.#log = log
+    this.#startedMs = nowMs
+    this.#dueMs = nowMs + PATIENCE_MS
+  }
+
+  isDue(nowMs: number): boolean {
+    return nowMs >= this.#dueMs
+  }
+
+  /**
+   * Logs the reason when it has changed, and now and then while it lasts. `problems` are those of `peers`. If all of them
+   * respond, the reason is what the own member `waitsFor`.
+   */
+  tell(peers: readonly Address[], problems: readonly Problem[], waitsFor: string | undefined, nowMs: number): void {
+    this.#dueMs = nowMs + PATIENCE_MS
+    const missing = peers.flatMap(({ name }, i) =>
+      (problems[i] ?? NOT_READY) === NOT_READY ? [] : `${name} ${problems[i]}`,
+    )
+    const reason = missing.join('; ') || (waitsFor ?? 'the members are starting, or have no quorum')
+    if (reason === this.#last && nowMs - this.#lastMs < REPEAT_MS) return
+    this.#last = reason
+    this.#lastMs = nowMs
+    // A new member needs some seconds to join and to catch up.
+    const isUsual = missing.length === 0 && nowMs - this.#startedMs < REPEAT_MS
+    this.#log({ level: isUsual ? 'info' : 'warn', message: 'waiting for the cluster', fields: { reason } })
+  }
+}

@@ -1,0 +1,37 @@
+// Runs the server for the program that has started this process (src/server/supervisor/member-process.ts).
+
+import { once } from 'node:events'
+import { type MemberSetup, SERVING, STOP_MS } from '../../server/supervisor/messages.js'
+import { ignoreSignals } from './signals.js'
+
+/**
+ * Ctrl-C, systemd and `kill` of a process group send these to the program and its member together. The program still
+ * needs the member then, to resign and to release its locks.
+ */
+const LEFT_TO_PARENT = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGBREAK'] as const
+
+/** Resolves when the server runs. The process ends once the parent has closed the channel, or has died. */
+export async function serveParent(): Promise<void> {
+  if (process.send === undefined) throw new Error('only startMember starts this file')
+  for (const signal of LEFT_TO_PARENT) process.on(signal, () => undefined)
+  ignoreSignals()
+  /** Nothing has been opened yet, so there is nothing to close. */
+  let stop = (): void => process.exit(0)
+  process.on('disconnect', () => {
+    // An exit would wait for the thread pool, which a disk that hangs keeps busy.
+    setTimeout(() => process.kill(process.pid, 'SIGKILL'), STOP_MS)
+    stop()
+  })
+  // The parent may have died while this process was loading.
+  if (!process.connected) stop()
+  const [setup] = (await once(process, 'message')) as [MemberSetup]
+  const { claimDirectory, serve } = await import('./serve.js')
+  await claimDirectory(setup, STOP_MS + 2000)
+  await serve(setup.flags, (logger, shutdown) => {
+    stop = () => {
+      logger.info('the program has ended or closed its member; shutting down')
+      void shutdown().finally(() => process.exit(0))
+    }
+  })
+  if (process.connected) process.send(SERVING, () => undefined)
+}
