@@ -4,7 +4,7 @@ import { unknownOption, errorText } from '../base/index.js'
 import type { Clock, Random, Timer } from '../env/index.js'
 import { tlsInput } from '../trust/index.js'
 import { EndpointAddresses } from './addresses.js'
-import type { ConnectOptions, EtcdClient, TlsOptions } from './api.js'
+import type { ConnectOptions, TlsOptions } from './api.js'
 import { LinkedClient } from './etcd-client.js'
 import { GrpcLink } from './grpc/grpc-link.js'
 import type { ClientTls } from './grpc/credentials.js'
@@ -31,7 +31,7 @@ export interface ClientEnvironment {
  * Resolves when a server has responded and accepted the user.
  * @throws EtcdError, TypeError
  */
-export async function connectWith(env: ClientEnvironment, options: ConnectOptions): Promise<EtcdClient> {
+export async function connectWith(env: ClientEnvironment, options: ConnectOptions): Promise<LinkedClient> {
   checkConnectOptions(options)
   const { timeoutMs = TIMEOUT_MS, onEvent, onCall, discoverMembers = false } = options
   const user = options.user && userOf(options.user, env, timeoutMs)

@@ -253,12 +253,17 @@ export class LinkedClient implements EtcdClient {
     await this.#channel.unary(KVService, KVService.methods.compact, request, options)
   }
 
-  async close(options?: CloseOptions): Promise<void> {
+  close(options?: CloseOptions): Promise<void> {
+    return this.closeWithin(options, this.#channel.timeoutMs)
+  }
+
+  /** Like `close`, with a time limit for the revocations. */
+  async closeWithin(options: CloseOptions | undefined, timeoutMs: number): Promise<void> {
     const { revokeLeases = false, graceMs = GRACE_MS } = checkedClose(options)
     // Without any, the client must refuse calls from this turn on.
     if (this.#leads[0].size > 0) await Promise.all([...this.#leads[0]].map((leading) => leading.stop(graceMs)))
     // Leases that cannot be revoked expire.
-    if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke()))
+    if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke({ timeoutMs })))
     await this.#channel.close()
   }
 

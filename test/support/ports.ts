@@ -30,6 +30,14 @@ export const freePort = async (): Promise<number> => {
   throw new Error('no free port on 127.0.0.1')
 }
 
+/** Returns a port like `freePort`, and also claims the next one. */
+export const freePortPair = async (): Promise<number> => {
+  for (;;) {
+    const port = await freePort()
+    if (claim(port + 1) && (await isFree(port + 1))) return port
+  }
+}
+
 /** Returns whether a port of 127.0.0.1 accepts a connection. */
 export const isListening = (port: number): Promise<boolean> =>
   new Promise((resolve) => {

@@ -189,3 +189,34 @@ t.test(
     t.same(alone.members[0].options.get('Put')?.headers, { hasleader: 'true' })
   },
 )
+
+t.test('only a client that prefers its first member returns to it, once that can serve', async (t) => {
+  for (const prefersFirst of [true, false]) {
+    const { members, client, channel, clock, timed } = fakeCluster(3, undefined, prefersFirst)
+    members[0].isDown = true
+    await timed(client.get('a'))
+    await clock.advance(5000)
+    t.equal(channel.servers.inUse, members[1])
+    members[0].isDown = false
+    await clock.advance(1100)
+    t.equal(channel.servers.inUse, members[prefersFirst ? 0 : 1])
+    const probes = members[0].calls.length
+    await clock.advance(60_000)
+    t.equal(members[0].calls.length, probes, 'no more probes')
+  }
+})
+
+t.test('a preferred member that is slow for calls gets none for 10 s, and none after the close', async (t) => {
+  const { members, client, channel, clock, timed } = fakeCluster(3, undefined, true)
+  members[0].delayMs = (method) => (method === 'Range' ? Infinity : 1)
+  await timed(client.get('a'))
+  await clock.advance(9000)
+  t.equal(channel.servers.inUse, members[1])
+  await clock.advance(2000)
+  t.equal(channel.servers.inUse, members[0])
+  await timed(client.get('a'))
+  await client.close()
+  const calls = members[0].calls.length
+  await clock.advance(60_000)
+  t.equal(members[0].calls.length, calls)
+})

@@ -6,7 +6,7 @@
 //
 // Leases are renewed by the client, in the program's own thread: a program that hangs must lose its locks.
 
-import { type EtcdClient, EtcdError, connectWith, untilFirstOf } from '../../client/index.js'
+import { EtcdError, type LinkedClient, connectWith, untilFirstOf } from '../../client/index.js'
 import { sleep } from '../../env/index.js'
 import { readOperatorFile } from '../../files/index.js'
 import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host/index.js'
@@ -21,6 +21,8 @@ import { OTHER_SECRET, type Problem, WaitReport, problemAt } from './waiting.js'
 
 /** Interval at which a start looks at its own member, and at which an instance without one asks the others. */
 const POLL_MS = { own: 50, others: 500 }
+/** When all instances stop together, the last one has no quorum. Its leases then expire by themselves. */
+const REVOKE_MS = 2000
 
 /**
  * Resolves when calls succeed, and this instance's member votes. Installs no signal handlers.
@@ -102,7 +104,7 @@ async function connectTo({ own, peers }: Topology, { ca, client }: Certificates,
   return connected
 }
 
-function memberOf(client: EtcdClient, child: MemberProcess | undefined, { peers }: Topology, log: Log): Member {
+function memberOf(client: LinkedClient, child: MemberProcess | undefined, { peers }: Topology, log: Log): Member {
   const over = new AbortController()
   let closing: Promise<void> | undefined
   child?.signal.addEventListener('abort', () => {
@@ -117,7 +119,7 @@ function memberOf(client: EtcdClient, child: MemberProcess | undefined, { peers 
     const reason = new EtcdError('CANCELLED', 'the member is closed')
     try {
       // First, because resigning needs a quorum, and this member may be a part of the last one.
-      await client.close({ revokeLeases: true, graceMs })
+      await client.closeWithin({ revokeLeases: true, graceMs }, REVOKE_MS)
     } finally {
       await child?.close(reason)
       over.abort(reason)

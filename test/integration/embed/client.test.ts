@@ -5,6 +5,7 @@ import type { WatchEvent } from '#src/index.js'
 import { matches, rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import { everyday } from './everyday.js'
+import { leading } from './leading.js'
 import { sharedState } from './shared-state.js'
 import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.js'
 
@@ -162,6 +163,7 @@ for (const [name, open, skip] of SUBJECTS) {
     })
     everyday(t, subject)
     sharedState(t, subject)
+    leading(t, subject)
     t.end()
   })
 }

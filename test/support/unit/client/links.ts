@@ -135,12 +135,18 @@ export interface FakeCluster {
 }
 
 /** The client knows the first `size` of three members. */
-export const fakeCluster = (size = 3, endpoints = ['a', 'b', 'c']): FakeCluster => {
+export const fakeCluster = (size = 3, endpoints = ['a', 'b', 'c'], prefersFirst = false): FakeCluster => {
   const clock = new HandClock()
   const member = (i: number): FakeMember => new FakeMember(endpoints[i] ?? '', clock)
   const members = [member(0), member(1), member(2)] as const
   const stayAwake = () => (): void => undefined
-  const channel = new ServerChannel({ links: members.slice(0, size), clock, timeoutMs: 30_000, stayAwake })
+  const channel = new ServerChannel({
+    links: members.slice(0, size),
+    clock,
+    timeoutMs: 30_000,
+    stayAwake,
+    prefersFirst,
+  })
   const timed: FakeCluster['timed'] = async (promise) => {
     const startMs = clock.monotonicMs()
     let endMs: number | undefined

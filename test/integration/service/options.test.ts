@@ -1,0 +1,162 @@
+// `startMember` in this process: its defaults, bad input, and a member that cannot go on.
+import { once } from 'node:events'
+import { existsSync, readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { connect as connectTls } from 'node:tls'
+import t, { type Test } from 'tap'
+import { type LogLine, type Member, type MemberOptions, startMember } from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
+import { freePortPair } from '../../support/ports.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+const secret = 's'.repeat(32)
+const NOT_LINUX = process.platform !== 'linux' && 'reads /proc'
+
+async function scene(t: Test, size = 1) {
+  const workbench = new Workbench(t)
+  const ports = await Promise.all(Array.from({ length: size }, freePortPair))
+  const peers = ports.map((port) => `127.0.0.1:${port}`)
+  const dataDirs = peers.map(() => workbench.directory())
+  const lines: LogLine[] = []
+  const logger = (line: LogLine): void => void lines.push(line)
+  const start = async (options: MemberOptions = {}, i = 0): Promise<Member> =>
+    workbench.own(await startMember({ dataDir: dataDirs[i], address: peers[i], peers, secret, logger, ...options }))
+  const warnings = (): string[] =>
+    lines.filter(({ level }) => level !== 'info').map(({ message, fields }) => `${message} ${JSON.stringify(fields)}`)
+  return { workbench, ports, peers, dataDirs, lines, start, warnings }
+}
+
+/** The members of this process, oldest first. */
+const children = (): number[] =>
+  readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
+
+t.test('a single member keeps its data, has its defaults, and admits nobody without a certificate', async (t) => {
+  const { start, ports, dataDirs, lines, warnings } = await scene(t)
+  const single = { peers: undefined, secret: undefined, maxTxnOps: 1 }
+  const first = await start(single)
+  await first.client.put('a', '1')
+  await rejects(t, first.client.txn({ if: [], then: [{ get: 'a' }, { get: 'b' }] }), { message: /too many/ })
+  for (const port of [ports[0]!, ports[0]! + 1]) {
+    const socket = connectTls({ host: '127.0.0.1', port, rejectUnauthorized: false }).resume()
+    socket.write('GET /version HTTP/1.1\r\nHost: a\r\n\r\n')
+    matches(t, (await once(socket, 'error'))[0], { code: /CERTIFICATE_REQUIRED|ECONNRESET|EPIPE/ })
+  }
+  const fieldsOf = (message: string) => lines.find((line) => line.message === message)?.fields
+  matches(t, fieldsOf('starting an etcd server'), { 'auto-compaction-retention': '1h0m0s' })
+  matches(t, fieldsOf('memory budget'), { source: /flag/ })
+  if (process.platform !== 'win32') t.equal(statSync(join(dataDirs[0]!, 'quorate/tls/client-key.pem')).mode & 0o77, 0)
+  await first.close()
+  matches(t, first.signal.reason, { code: 'CANCELLED' })
+  t.equal((await (await start(single)).client.get('a'))?.value, '1')
+  t.same(
+    warnings().filter((text) => !/^rejected connection|slow|took too long/.test(text)),
+    [],
+  )
+})
+
+t.test('bad options are refused before anything is written', async (t) => {
+  const { start, dataDirs } = await scene(t)
+  for (const [options, error] of [
+    [{ address: 'elsewhere' }, { name: 'OptionRefused', message: /is not in peers/ }],
+    [{ dataDir: undefined }, { name: 'OptionRefused', message: /^dataDir: / }],
+    [{ maxTxnOps: 'many' }, { name: 'OptionRefused', message: /option maxTxnOps/ }],
+    [
+      { address: undefined, adress: 'a' },
+      { name: 'TypeError', message: /adress.*address/ },
+    ],
+    [{ certFile: 'a.pem' }, { name: 'TypeError', message: /certFile follows from/ }],
+    [{ signal: AbortSignal.abort(new Error('enough')) }, { message: 'enough' }],
+  ] as const)
+    await rejects(t, start(options as MemberOptions), error)
+  t.same(readdirSync(dataDirs[0]!), [])
+})
+
+t.test('a port in use gives one error', async (t) => {
+  const { workbench, start, ports, dataDirs, warnings } = await scene(t)
+  await once(workbench.own(createServer()).listen(ports[0]! + 1, '127.0.0.1'), 'listening')
+  await rejects(t, start(), {
+    message: `the member cannot start: listen tcp 127.0.0.1:${ports[0]! + 1}: bind: address already in use`,
+  })
+  t.same(warnings(), [])
+  t.notOk(existsSync(join(dataDirs[0]!, 'quorate/cluster')))
+})
+
+t.test('a directory in use, a wrong secret and missing peers each give one error, and change nothing', async (t) => {
+  const { start, peers, dataDirs } = await scene(t)
+  const member = await start()
+  await member.client.put('a', '1')
+  const caOnDisk = () => readFileSync(join(dataDirs[0]!, 'quorate/tls/ca.pem'), 'utf8')
+  const [before, other] = [caOnDisk(), 'o'.repeat(32)]
+  const second = rejects(t, start({ secret: other }), { message: /quorate is in use by another member/ })
+  await rejects(t, start({ address: undefined, secret: other }), { message: 'secret: all members have another one' })
+  await rejects(t, start({ peers: undefined }), { message: /^peers: missing, but .* a member of a cluster$/ })
+
+  const joining = await scene(t)
+  const gaveUp = new AbortController()
+  const waiting = joining.start({
+    peers: [...peers, ...joining.peers, '127.0.0.1:1'],
+    secret: other,
+    signal: gaveUp.signal,
+  })
+  const expected = `waiting for the cluster {"reason":"${peers[0]} has another secret; 127.0.0.1:1 is not reachable (`
+  await waitFor('the warning', () => joining.warnings().some((text) => text.startsWith(expected)))
+  gaveUp.abort(new Error('enough'))
+  await rejects(t, waiting, { message: 'enough' })
+  await second
+  t.equal(caOnDisk(), before)
+  t.equal((await member.client.cluster.members()).length, 1)
+  t.equal((await (await start({ address: undefined })).client.get('a'))?.value, '1')
+})
+
+t.test("the member gets neither the program's settings nor the secret", { skip: NOT_LINUX }, async (t) => {
+  const own = { ETCD_NAME: 'x', NODE_OPTIONS: '--require=missing', MY_SECRET: secret, AWS_REGION: 'kept' }
+  Object.assign(process.env, own)
+  const started = (await scene(t)).start()
+  await started.finally(() => Object.keys(own).forEach((name) => Reflect.deleteProperty(process.env, name)))
+  const [environment, words] = ['environ', 'cmdline'].map((name) =>
+    readFileSync(`/proc/${children()[0]}/${name}`, 'utf8'),
+  )
+  t.notMatch(words! + environment!, secret)
+  t.match(environment, 'AWS_REGION=kept')
+})
+
+t.test('a member is started again after a crash, and given up if it keeps failing', { skip: NOT_LINUX }, async (t) => {
+  const { start, dataDirs, warnings } = await scene(t)
+  const { client, signal } = await start()
+  const map = await client.follow('')
+  for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGKILL']) {
+    await client.put(name, '')
+    t.same(
+      warnings().filter((text) => text.startsWith('the member')),
+      [],
+    )
+    process.kill(children()[0]!, name)
+  }
+  await waitFor('the restart', () => client.put('after', '').catch(() => false))
+  await waitFor('the live map', () => map.size === 5)
+  t.ok(warnings().includes('the member has exited, and is started again {"reason":"killed by SIGKILL"}'))
+
+  const data = join(dataDirs[0]!, 'quorate/cluster')
+  process.kill(children()[0]!, 'SIGKILL')
+  renameSync(data, `${data}.moved`)
+  writeFileSync(data, '')
+  await once(signal, 'abort')
+  matches(t, signal.reason, { message: /^the member has failed 6 times in a row: .*not a directory/i })
+  await waitFor('the end of the live map', () => map.signal.aborted)
+  t.same(children(), [])
+})
+
+t.test('a removed member stays down, and its client goes on with the others', async (t) => {
+  const { start } = await scene(t, 2)
+  const flags = { strictReconfigCheck: false }
+  const [staying, leaving] = await Promise.all([start(flags, 0), start(flags, 1)])
+  const aborted = once(leaving.signal, 'abort')
+  const { id } = await leaving.client.cluster.status()
+  await staying.client.cluster.removeMember(id)
+  await aborted
+  matches(t, leaving.signal.reason, { message: 'the member was removed from its cluster' })
+  await waitFor('a write', () => leaving.client.put('a', '1').catch(() => false))
+  t.notOk(staying.signal.aborted)
+})
