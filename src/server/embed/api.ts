@@ -35,7 +35,7 @@ export interface EtcdOptions extends FlagOptions {
 export interface TestClock {
   /**
    * Advances the clock: leases expire, elections start, and intervals pass. If there is a quorum, it waits up to 4 s of
-   * real time until the keys of expired leases are deleted.
+   * real time until the keys of expired leases are deleted, unless `faults.slowDisk` holds writes up for over 500 ms.
    */
   advance(ms: number): Promise<void>
 }

@@ -2,7 +2,7 @@
 
 import { sleep } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
-import { MemoryDisk, MemoryLogs, MemoryStores } from '../../storage/index.js'
+import { MemoryLogs, MemoryStores } from '../../storage/index.js'
 import type { ClusterMember, ClusterOptions, EtcdCluster } from './api.js'
 import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
@@ -10,6 +10,7 @@ import { Hub } from './hub.js'
 import { MovedClock } from './moved-clock.js'
 import { MEMORY, embeddedConfig } from './options.js'
 import { createControls } from './controls.js'
+import { SlowDisk } from './slow-disk.js'
 
 const LEADER_POLL_MS = 5
 
@@ -30,7 +31,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   const peerUrl = (name: string): string => `http://127.0.0.1:${names.indexOf(name) + 1}`
   const initialCluster = names.map((name) => `${name}=${peerUrl(name)}`).join(',')
   const dataDir = options.dataDir ?? MEMORY
-  const disk = dataDir === MEMORY ? new MemoryDisk(clock) : undefined
+  const disk = dataDir === MEMORY ? new SlowDisk(clock) : undefined
   const embedded = names.map((name) => {
     const own = { name, initialCluster, initialAdvertisePeerUrls: peerUrl(name) }
     const config = embeddedConfig({ ...options, ...own, dataDir: dataDir === MEMORY ? MEMORY : `${dataDir}/${name}` })

@@ -3,25 +3,27 @@
 import { LinkedClient, ServerChannel } from '../../client/index.js'
 import { sleep } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
-import { type MemoryDisk } from '../../storage/index.js'
 import type { Embedded } from './api.js'
 import type { EmbeddedMember } from './embedded-member.js'
 import { dump, load } from './fixtures.js'
 import { LocalLink } from './local-link.js'
 import type { MovedClock } from './moved-clock.js'
 import { reset, setNoSpace } from './reset.js'
+import type { SlowDisk } from './slow-disk.js'
 
 /** Default timeout of a call, as for clients that connect by URL. */
 const TIMEOUT_MS = 10_000
 /** Real time that one `advance` waits for revocations. Jest and Vitest give a test 5 s. */
 const REVOCATIONS_MS_MAX = 4_000
 const REVOCATIONS_POLL_MS = 1
+/** A disk that is slower than this is not waited for: a test that stalls it would spend its time in `advance`. */
+const DISK_LATENCY_MS_MAX = 500
 
 export interface ControlParts {
   readonly members: readonly EmbeddedMember[]
   readonly clock: MovedClock
   /** In-memory disk; undefined with a data directory. */
-  readonly disk: MemoryDisk | undefined
+  readonly disk: SlowDisk | undefined
   readonly stop: () => Promise<void>
 }
 
@@ -42,7 +44,7 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Em
     client,
     clock: {
       advance: async (ms) => {
-        const revoked = revocationWait(members)
+        const revoked = revocationWait(members, disk)
         // A real disk does not follow the clock: a write that the steps overtake would look like a stall.
         await clock.advance(ms, disk === undefined ? revoked : undefined)
         await revoked()
@@ -72,10 +74,11 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Em
 }
 
 /** Returns a function that waits until the expired leases are revoked. Its calls share one time limit. */
-function revocationWait(members: readonly EmbeddedMember[]): () => Promise<void> {
+function revocationWait(members: readonly EmbeddedMember[], disk: SlowDisk | undefined): () => Promise<void> {
   let leftMs = REVOCATIONS_MS_MAX
   return async () => {
     while (leftMs > 0 && members.some((member) => member.revokeExpiredLeases())) {
+      if (disk !== undefined && disk.latencyMs > DISK_LATENCY_MS_MAX) return
       const startMs = systemClock.monotonicMs()
       await sleep(systemClock, REVOCATIONS_POLL_MS).finally(stayAwake())
       leftMs -= systemClock.monotonicMs() - startMs

@@ -3,13 +3,14 @@
 import type { TestHooks } from '../../client/api.js'
 import { tieTo } from '../../client/index.js'
 import { systemClock } from '../../host/index.js'
-import { MemoryDisk, MemoryLogs, MemoryStores } from '../../storage/index.js'
+import { MemoryLogs, MemoryStores } from '../../storage/index.js'
 import type { Etcd, EtcdOptions } from './api.js'
 import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
 import { MovedClock } from './moved-clock.js'
 import { MEMORY, embeddedConfig } from './options.js'
 import { createControls } from './controls.js'
+import { SlowDisk } from './slow-disk.js'
 
 /**
  * Resolves when clients are served. Does not touch the process outside of the server: no signal handlers, output or
@@ -18,7 +19,7 @@ import { createControls } from './controls.js'
  */
 export async function startEtcd(options: EtcdOptions = {}): Promise<Etcd> {
   const clock = new MovedClock(systemClock)
-  const disk = (options.dataDir ?? MEMORY) === MEMORY ? new MemoryDisk(clock) : undefined
+  const disk = (options.dataDir ?? MEMORY) === MEMORY ? new SlowDisk(clock) : undefined
   const member = new EmbeddedMember(embeddedConfig(options), {
     clock,
     logger: options.logger,

@@ -43,13 +43,28 @@ t.test('a leader without a quorum is not waited for', async (t) => {
   await advanced
 })
 
-t.test('the wait for a stalled disk ends', async (t) => {
+t.test('a stalled disk is not waited for, but a slow one is', async (t) => {
   const etcd = new Workbench(t).own(await startEtcd())
   await etcd.client.put('a', '1', { ttl: 60 })
   etcd.faults.slowDisk(3_600_000)
-  await etcd.clock.advance(61_000)
+  const advancesAtOnce = async (ms: number): Promise<boolean> => {
+    let isDone = false
+    const advanced = etcd.clock.advance(ms).then(() => (isDone = true))
+    // The steps of the clock take at most 800 turns.
+    for (let turn = 0; turn < 1000; turn++) await nextTurn()
+    const wasDone = isDone
+    await advanced
+    return wasDone
+  }
+  t.ok(await advancesAtOnce(61_000))
   t.ok(await etcd.client.get('a', { serializable: true }))
   etcd.faults.slowDisk(0)
+  t.ok(await advancesAtOnce(100), 'the delayed writes still stall the disk')
   await etcd.clock.advance(3_600_000)
   t.same(await etcd.dump(), {})
+
+  await etcd.client.put('b', '1', { ttl: 60 })
+  etcd.faults.slowDisk(50)
+  await etcd.clock.advance(61_000)
+  t.equal(await etcd.client.get('b', { serializable: true }), undefined)
 })

@@ -1,0 +1,24 @@
+// In-memory disk that tells how long its delayed writes still take.
+
+import type { Clock } from '../../env/index.js'
+import { MemoryDisk } from '../../storage/index.js'
+
+export class SlowDisk extends MemoryDisk {
+  readonly #clock: Clock
+  #idleAtMs = 0
+
+  constructor(clock: Clock) {
+    super(clock)
+    this.#clock = clock
+  }
+
+  /** Time that a write takes now. Writes complete in order, so a delay that has ended may still hold it up. */
+  get latencyMs(): number {
+    return Math.max(this.delayMs, this.#idleAtMs - this.#clock.monotonicMs())
+  }
+
+  override written(): Promise<void> {
+    if (this.delayMs > 0) this.#idleAtMs = Math.max(this.#idleAtMs, this.#clock.monotonicMs() + this.delayMs)
+    return super.written()
+  }
+}
