@@ -6,12 +6,16 @@ import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
 
 /** Groups with a replacement in the API, or that only make sense for a separate process. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Removed', 'Ignored'])
+/** The option `logger` replaces the flags for the format and the destination of the log, but not this one. */
+const LOG_LEVEL: FlagName = 'log-level'
 
 export const optionName = (flag: string): string => flag.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
 const OPTIONS: ReadonlyMap<string, FlagName> = new Map(
-  FLAG_GROUPS.filter(({ title }) => !LEFT_OUT.has(title))
-    .flatMap(({ flags }) => Object.keys(flags).filter(isFlagName))
+  FLAG_GROUPS.flatMap(({ title, flags }) =>
+    Object.keys(flags).filter((flag) => !LEFT_OUT.has(title) || flag === LOG_LEVEL),
+  )
+    .filter(isFlagName)
     .map((flag) => [optionName(flag), flag]),
 )
 

@@ -25,7 +25,7 @@ export interface EtcdOptions extends FlagOptions {
   readonly listenClientUrls?: string | readonly string[] | undefined
   /** Peer URLs. Default: none, as there are no other members. */
   readonly listenPeerUrls?: string | readonly string[] | undefined
-  /** Receives the log. Default: no log. */
+  /** Receives the log, from the level `logLevel` on. Default: no log. */
   readonly logger?: ((line: LogLine) => void) | undefined
   /** Closes the server when it aborts; a start in progress fails. */
   readonly signal?: AbortSignal | undefined

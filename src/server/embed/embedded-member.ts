@@ -3,7 +3,7 @@
 import type { MemberId } from '../../base/index.js'
 import type { LocalChannel } from '../../api/invoker/index.js'
 import { type ServerConfig, parseListenUrl, urlTexts } from '../config/index.js'
-import { type BusyPoll, type Clock, type LogFields, type Logger, silentLogger } from '../../env/index.js'
+import { type BusyPoll, type Clock, type LogFields, type Logger } from '../../env/index.js'
 import {
   goArch,
   goOs,
@@ -28,6 +28,7 @@ import {
   type StateStorage,
 } from '../index.js'
 import type { EtcdOptions } from './api.js'
+import { loggerTo } from './log.js'
 import { WatchStreams } from './watch-streams.js'
 
 const OPEN_FILES_DEFAULT = 1024
@@ -55,7 +56,7 @@ export class EmbeddedMember {
 
   constructor(config: ServerConfig, parts: EmbeddedParts) {
     this.#parts = parts
-    this.#logger = parts.logger === undefined ? silentLogger : loggerTo(parts.logger)
+    this.#logger = loggerTo(parts.logger, config)
     this.#runner = new ServerRunner(config, {
       environment: (next) => this.#environment(next),
       onReopen: (opened) => this.#onReopen(opened),
@@ -184,12 +185,4 @@ const withBoundPorts = (config: ServerConfig, { clientUrls }: Server): ServerCon
   if (urlTexts(config.listenClientUrls).join() !== urlTexts(config.advertiseClientUrls).join()) return config
   const urls = clientUrls.map(parseListenUrl).flatMap((url) => (url.ok ? [url.value] : []))
   return { ...config, listenClientUrls: urls, advertiseClientUrls: urls }
-}
-
-const loggerTo = (target: NonNullable<EtcdOptions['logger']>): Logger => {
-  const at =
-    (level: 'debug' | 'info' | 'warn' | 'error') =>
-    (message: string, fields: LogFields = {}): void =>
-      target({ level, message, fields })
-  return { debugEnabled: false, debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
 }

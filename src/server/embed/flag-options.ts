@@ -182,6 +182,8 @@ export interface FlagOptions {
   readonly enableUi?: boolean | undefined
   /** Additional URLs to serve /metrics, /health, /livez and /readyz on. */
   readonly listenMetricsUrls?: string | readonly string[] | undefined
+  /** Minimum log level: debug, info, warn, error, panic or fatal. Default: `info`. */
+  readonly logLevel?: string | undefined
   /** Send traces to an OpenTelemetry collector. Default: `false`. */
   readonly enableDistributedTracing?: boolean | undefined
   /** Address of the collector. Default: `localhost:4317`. */

@@ -12,6 +12,7 @@ import {
 import { goArch, goOs } from '../../host/index.js'
 import { withAbsolutePaths } from './absolute-paths.js'
 import { type EtcdOptions, type FlagOptions, OptionRefused } from './api.js'
+import { isLogged } from './log.js'
 
 export const MEMORY = ':memory:'
 const PORT_MAX = 65_535
@@ -25,7 +26,9 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
   const advertiseClientUrls = flags.advertiseClientUrls ?? listenClientUrls
   const given = { ...flags, advertiseClientUrls, listenClientUrls }
   const outcome = checkedConfig(given, flags, ['logger', 'signal', 'port'])
-  for (const { level, message, fields } of outcome.lines) logger?.({ level, message, fields })
+  for (const { level, message, fields } of outcome.lines) {
+    if (isLogged(level, outcome.config)) logger?.({ level, message, fields })
+  }
   const config = withAbsolutePaths(outcome.config, (flags.dataDir ?? MEMORY) === MEMORY)
   return flags.listenPeerUrls === undefined ? { ...config, listenPeerUrls: [] } : config
 }

@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
-import { OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
+import { type EtcdOptions, type LogLine, OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
 import { rejects } from '#support/match.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
@@ -150,4 +150,24 @@ t.test('three members survive the death, return and isolation of their leader', 
   second.rejoin()
   t.equal(await through.get('a').string(), '2')
   through.close()
+})
+
+/** Returns the log of a server that starts, takes a write, and closes. */
+const logOf = async (options: EtcdOptions): Promise<LogLine[]> => {
+  const lines: LogLine[] = []
+  const etcd = await startEtcd({ ...options, logger: (line) => lines.push(line) })
+  await etcd.client.put('a', '1')
+  await etcd.close()
+  return lines
+}
+
+t.test('logLevel chooses the lines that the logger gets', async (t) => {
+  const levelsAt = async (logLevel: string | undefined): Promise<string[]> =>
+    [...new Set((await logOf({ logLevel })).map(({ level }) => level))].sort()
+  t.same(await levelsAt(undefined), ['info', 'warn'])
+  t.same(await levelsAt('WARN'), ['warn'])
+  t.same(await levelsAt('error'), [])
+  t.same(await levelsAt('debug'), ['debug', 'info', 'warn'])
+  t.ok((await logOf({ logLevel: 'debug' })).some(({ message }) => message === 'request stats'))
+  await rejects(t, startEtcd({ logLevel: 'loud' }), { name: 'OptionRefused', message: /^logLevel: .*level: "loud"/ })
 })

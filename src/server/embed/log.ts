@@ -1,0 +1,22 @@
+// Passes the log of an embedded member to the option `logger`, from the level of `logLevel` on.
+
+import { type LogFields, type Logger, silentLogger } from '../../env/index.js'
+import type { ServerConfig } from '../config/index.js'
+import type { EtcdOptions } from './api.js'
+
+type Level = ServerConfig['logging']['level']
+
+const LEVELS: readonly Level[] = ['debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal']
+
+export const isLogged = (level: Level, { logging }: ServerConfig): boolean =>
+  LEVELS.indexOf(level) >= LEVELS.indexOf(logging.level)
+
+export function loggerTo(target: EtcdOptions['logger'], config: ServerConfig): Logger {
+  if (target === undefined) return silentLogger
+  const at = (level: 'debug' | 'info' | 'warn' | 'error'): Logger['info'] =>
+    isLogged(level, config)
+      ? (message: string, fields: LogFields = {}) => target({ level, message, fields })
+      : () => undefined
+  const debugEnabled = isLogged('debug', config)
+  return { debugEnabled, debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
+}
