@@ -132,7 +132,7 @@ export class Server {
     const { logger } = this.#env
     const fields = {
       name: this.#config.name,
-      'data-dir': this.#config.dataDir,
+      ...(this.#env.storage === undefined && { 'data-dir': this.#config.dataDir }),
       'advertise-peer-urls': urlTexts(this.#config.advertisePeerUrls),
       'advertise-client-urls': this.clientUrls,
     }

@@ -1,6 +1,8 @@
 // Errors of a failed start, with the log lines that report them.
 
 import { type MemberId, errorText, hexId } from '../base/index.js'
+import { EntriesLost } from '../core/raft/index.js'
+import { DiskLost } from './bootstrap/lost-disk.js'
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
 import { VersionTooLow } from '../member/index.js'
 import { ImportRefused } from './import/index.js'
@@ -47,6 +49,14 @@ export class AlreadyBootstrapped extends Error {
     this.remedy = remedy
   }
 }
+
+/** Remedy for a member in memory that has served before. Only members inside another program are in memory. */
+export const NEEDS_DATA_DIR =
+  "a member in memory loses its data when it stops, and cannot rejoin: give it the option dataDir, and initialClusterState 'auto'"
+
+/** Tells whether a member has ended because it lacks data that its cluster knows it had. */
+export const isDataLost = (error: unknown): error is Error =>
+  error instanceof AlreadyBootstrapped || error instanceof DiskLost || error instanceof EntriesLost
 
 /** Converts any error of a start to the form in which etcd reports it. Most causes share one message. */
 export function startFailure(error: unknown): StartFailed {

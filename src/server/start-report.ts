@@ -76,7 +76,6 @@ export class StartReport {
 
   bootstrapped({ isNew, clusterId, memberId, recovered }: Started, member: Member): void {
     this.waiting()
-    const { walDir, snapDir, flags } = this.#config
     const ids = { 'cluster-id': hexId(clusterId), 'local-member-id': hexId(memberId) }
     if (isNew) this.#logger.info('starting local member', ids)
     else this.#logger.info('restarting local member', { ...ids, 'commit-index': recovered.hardState.commit })
@@ -88,6 +87,11 @@ export class StartReport {
     // On a first start the members are still in the log, with one entry for each. A joining member has none.
     const known = member.state.membership.members().length || recovered.entries.length
     this.#electionAdvance(memberId, known || this.#config.initialCluster.size)
+  }
+
+  /** Only for a member that has files. */
+  purging(): void {
+    const { walDir, snapDir, flags } = this.#config
     for (const { dir, suffix, max } of [
       { dir: snapDir, suffix: 'snap', max: flags['max-snapshots'] },
       { dir: walDir, suffix: 'wal', max: flags['max-wals'] },

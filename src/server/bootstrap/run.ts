@@ -11,7 +11,7 @@ import { CorruptStore } from '../../core/mvcc/index.js'
 import { WalCorrupt } from '../../storage/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
-import { AlreadyBootstrapped, StartFailed } from '../start-failed.js'
+import { AlreadyBootstrapped, NEEDS_DATA_DIR, StartFailed } from '../start-failed.js'
 import type { DataDir } from './data-dir.js'
 import { type FetchPage, originToJoin } from './existing-cluster.js'
 import { UNREAD } from './formation/decide.js'
@@ -82,7 +82,7 @@ export async function bootstrap(
   } catch (cause) {
     if (hasCreatedKeyring) await removeUnusedKeyring(dataDir, env)
     if (env.signal?.aborted === true) throw cause
-    if (cause instanceof AlreadyBootstrapped) remedy = cause.remedy
+    if (cause instanceof AlreadyBootstrapped) remedy = dataDir.isOnDisk ? cause.remedy : NEEDS_DATA_DIR
     const error = await withRemedies(cause, config, env)
     env.logger.error('bootstrap failed', { error, ...(remedy && { remedy }) })
     if (error instanceof StartFailed || !isDiskFull(error)) throw error

@@ -21,11 +21,13 @@ import {
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import {
   MemoryBudget,
+  NEEDS_DATA_DIR,
   type ProcessPeers,
   type Server,
   type ServerEnvironment,
   ServerRunner,
   type StateStorage,
+  isDataLost,
 } from '../index.js'
 import type { EtcdOptions } from './api.js'
 import { loggerTo } from './log.js'
@@ -114,9 +116,14 @@ export class EmbeddedMember {
       await opened
     } catch (error) {
       if (runner.server === undefined) this.#started = undefined
-      throw signal?.aborted === true ? error : withCauses(error)
+      throw signal?.aborted === true ? error : this.#explained(error)
     }
     if (runner.server?.isServing === true) runner.config = withBoundPorts(runner.config, runner.server)
+  }
+
+  #explained(error: unknown): unknown {
+    if (this.#parts.storage === undefined || !isDataLost(error)) return withCauses(error)
+    return new Error(`${error.message}; ${NEEDS_DATA_DIR}`, { cause: error })
   }
 
   #onReopen(opened: Promise<void>): void {
@@ -143,7 +150,7 @@ export class EmbeddedMember {
       metrics: new MetricsRegistry(),
       openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
       onFatal: (error) => {
-        logger.error('fatal error; shutting down', { error })
+        logger.error('fatal error; shutting down', { error: this.#explained(error) })
         void this.stop()
       },
       onRemoved: () => void this.stop(),

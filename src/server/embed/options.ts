@@ -16,6 +16,7 @@ import { isLogged } from './log.js'
 
 export const MEMORY = ':memory:'
 const PORT_MAX = 65_535
+const DIRECTORY_FIELDS: ReadonlySet<string> = new Set(['data-dir', 'wal-dir', 'wal-dir-dedicated', 'member-dir'])
 
 /** @throws OptionRefused for an invalid value, TypeError for unknown or conflicting options, RangeError for `port` */
 export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOptions): ServerConfig => {
@@ -26,10 +27,13 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
   const advertiseClientUrls = flags.advertiseClientUrls ?? listenClientUrls
   const given = { ...flags, advertiseClientUrls, listenClientUrls }
   const outcome = checkedConfig(given, flags, ['logger', 'signal', 'port'])
+  const isInMemory = (flags.dataDir ?? MEMORY) === MEMORY
   for (const { level, message, fields } of outcome.lines) {
+    // Somebody who forgot `dataDir` must not read in the log that the data is on a disk.
+    if (isInMemory && 'data-dir' in fields) continue
     if (isLogged(level, outcome.config)) logger?.({ level, message, fields })
   }
-  const config = withAbsolutePaths(outcome.config, (flags.dataDir ?? MEMORY) === MEMORY)
+  const config = withAbsolutePaths(isInMemory ? withoutDirectoryFields(outcome.config) : outcome.config, isInMemory)
   return flags.listenPeerUrls === undefined ? { ...config, listenPeerUrls: [] } : config
 }
 
@@ -44,6 +48,11 @@ export function checkedConfig(flags: FlagOptions, written: FlagOptions, others: 
   if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), { ...written }))
   return outcome
 }
+
+const withoutDirectoryFields = (config: ServerConfig): ServerConfig => ({
+  ...config,
+  startFields: Object.fromEntries(Object.entries(config.startFields).filter(([name]) => !DIRECTORY_FIELDS.has(name))),
+})
 
 const checkedPort = (port = 0): number => {
   if (Number.isInteger(port) && port >= 0 && port <= PORT_MAX) return port

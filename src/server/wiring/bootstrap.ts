@@ -47,7 +47,8 @@ export async function openDataDir(
 ): Promise<DataDir> {
   const { archives, fs, peers, storage } = env
   if (findsCluster(config) && (storage ?? peers) !== undefined) {
-    throw new Error(`--initial-cluster-state=${config.initialClusterState} needs a data directory and peer ports`)
+    const needs = peers === undefined ? 'a data directory: set the option dataDir' : 'a data directory and peer ports'
+    throw new Error(`--initial-cluster-state=${config.initialClusterState} needs ${needs}`)
   }
   if (config.restoreFrom !== '' && (archives === undefined || storage !== undefined)) {
     throw new Error('--quorate-restore-from works in the program etcd, not in a server inside of another program')

@@ -185,6 +185,7 @@ export class MemberWiring {
     const { network, database } = this.#opened
     database?.start(member)
     report.bootstrapped(started, member)
+    if (dataDir.isOnDisk) report.purging()
     meterMember(env.memory, member, network)
     releaseUnused(env, this.#context.indexes, resources)
     if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))

@@ -4,6 +4,8 @@ import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { type EtcdOptions, type LogLine, OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
 import { rejects } from '#support/match.js'
+import { freePort } from '../../support/ports.js'
+import { Workbench } from '../../support/workbench.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
   const etcd = await startEtcd()
@@ -170,4 +172,41 @@ t.test('logLevel chooses the lines that the logger gets', async (t) => {
   t.same(await levelsAt('debug'), ['debug', 'info', 'warn'])
   t.ok((await logOf({ logLevel: 'debug' })).some(({ message }) => message === 'request stats'))
   await rejects(t, startEtcd({ logLevel: 'loud' }), { name: 'OptionRefused', message: /^logLevel: .*level: "loud"/ })
+})
+
+t.test('no line of a member in memory names a data directory', async (t) => {
+  const naming = async (options: EtcdOptions, directory: string): Promise<string[]> =>
+    (await logOf(options)).flatMap(({ message, fields }) =>
+      Object.values(fields).some((value) => typeof value === 'string' && value.includes(directory)) ? message : [],
+    )
+  t.same(await naming({ name: 'm0' }, 'm0.etcd'), [])
+  t.same(await naming({ dataDir: ':memory:' }, ':memory:'), [])
+  const dataDir = t.testdir()
+  const onDisk = await naming({ dataDir }, dataDir)
+  for (const line of ['starting an etcd server', 'started to purge file', 'closed etcd server'])
+    t.ok(onDisk.includes(line), line)
+})
+
+/** Returns the options of each member of a cluster with peer ports. */
+const peersOf = async (size: number): Promise<EtcdOptions[]> => {
+  const urls = await Promise.all(Array.from({ length: size }, async () => `http://127.0.0.1:${await freePort()}`))
+  return urls.map((url, i) => ({
+    name: `m${i}`,
+    listenPeerUrls: url,
+    initialAdvertisePeerUrls: url,
+    // Members after the third are added later.
+    initialCluster: urls.flatMap((each, j) => (j < 3 || j === i ? `m${j}=${each}` : [])).join(),
+    strictReconfigCheck: false,
+  }))
+}
+
+t.test('a member in memory that cannot rejoin asks for dataDir', async (t) => {
+  const workbench = new Workbench(t)
+  const peers = await peersOf(3)
+  const members = await Promise.all(peers.map(async (options) => workbench.own(await startEtcd(options))))
+  for (const { client } of members) await client.get('a')
+  await members[2]!.close()
+  for (const initialClusterState of ['new', 'existing', 'auto'] as const) {
+    await t.rejects(startEtcd({ ...peers[2], initialClusterState }), /the option dataDir/, initialClusterState)
+  }
 })
