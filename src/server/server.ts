@@ -17,7 +17,7 @@ import { readRootPassword } from './auth/password-file.js'
 import { LoggedEventHistory } from './event-history.js'
 import { readLimits } from './wiring/limits.js'
 import { openLogin } from './auth/login.js'
-import { MemberWiring } from './wiring/member.js'
+import { MemberWiring, type Promotion } from './wiring/member.js'
 import { reportBudget } from './wiring/memory.js'
 import { memberHealth, startingHealth } from './ports/endpoints.js'
 import { openPorts, serveHttp } from './ports/ports.js'
@@ -170,6 +170,11 @@ export class Server {
 
   get isLeader(): boolean {
     return this.#wiring?.member.isLeader ?? false
+  }
+
+  /** See `MemberWiring.promotion`. */
+  get promotion(): Promotion | undefined {
+    return this.#wiring?.promotion
   }
 
   /** See `Member.revokeExpiredLeases`. */

@@ -128,6 +128,9 @@ export function whyNotReplace(id: MemberId, facts: ReconfigFacts): string | unde
   return `for a quorum, ${missing} of ${describeMembers(unsteadyOf(others, facts))} must be connected for 5 s`
 }
 
+/** Returns how many of the voters must be connected for a promotion. See `whyNotVoter`. */
+export const votersToPromote = (voters: number): number => (voters === 1 ? 1 : quorumOf(voters + 1))
+
 /**
  * Returns undefined when a learner may become a voter without weakening the quorum. One more voter enlarges the
  * quorum if their number was odd: then the others must have that quorum without the new one, which could fail at once.
@@ -135,7 +138,7 @@ export function whyNotReplace(id: MemberId, facts: ReconfigFacts): string | unde
  */
 export function whyNotVoter(id: MemberId, facts: ReconfigFacts): string | undefined {
   const voters = votersOf(facts.membership)
-  const needed = voters.length === 1 ? 1 : quorumOf(voters.length + 1)
+  const needed = votersToPromote(voters.length)
   const isLarger = needed > quorumOf(voters.length)
   const unsteady = [
     ...unsteadyOf([facts.membership.get(id)!], facts),

@@ -27,7 +27,7 @@ export interface EtcdOptions extends FlagOptions {
   readonly listenPeerUrls?: string | readonly string[] | undefined
   /** Receives the log, from the level `logLevel` on. Default: no log. */
   readonly logger?: ((line: LogLine) => void) | undefined
-  /** Closes the server when it aborts; a start in progress fails. */
+  /** Closes the server at once when it aborts, so that a leader cannot resign. A start in progress fails. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -67,7 +67,10 @@ export interface Embedded extends AsyncDisposable {
   load(fixture: Fixture): Promise<void>
   /** Returns all keys, or those with the prefix, in a form that JSON can represent. */
   dump(prefix?: string): Promise<Record<string, string>>
-  /** Resolves when all resources are released. Idempotent. */
+  /**
+   * Aborts the work of `client.lead`, waits up to 5 s for it, and resigns. Then stops the members, and resolves when all
+   * resources are released. Idempotent.
+   */
   close(): Promise<void>
 }
 
@@ -75,6 +78,15 @@ export interface Etcd extends Embedded {
   /** Client URL, for example `http://127.0.0.1:41733`. */
   readonly endpoint: string
   readonly endpoints: readonly string[]
+}
+
+/** Result of `startEtcd`. It is a type of its own, so that a program's stand-in for an `Etcd` needs no signal. */
+export interface StartedEtcd extends Etcd {
+  /**
+   * Aborts with the reason when the member has stopped for good: it was removed, has failed, or was closed. The client
+   * is closed then, which ends its live maps, watches, locks and `lead`.
+   */
+  readonly signal: AbortSignal
 }
 
 /** Options of a single server, without those that `startCluster` sets for each member. */

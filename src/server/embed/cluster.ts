@@ -43,7 +43,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
     for (const { id } of embedded) if (id !== undefined) hub.isolate(id)
     await Promise.all([...embedded.map((member) => member.stop()), electing])
   }
-  const controls = createControls({ members: embedded, clock, disk, stop })
+  const { closeAtOnce, ...controls } = createControls({ members: embedded, clock, disk, stop })
   const start = async (): Promise<void> => {
     const results = await Promise.allSettled(embedded.map((member) => member.start(options.signal)))
     const failed = results.find((result) => result.status === 'rejected')
@@ -51,7 +51,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
     await controls.close()
     throw failed.reason
   }
-  const close = await startUnlessAborted(options.signal, start, controls.close)
+  const close = await startUnlessAborted(options.signal, start, controls.close, closeAtOnce)
   const members = embedded.map((member) => clusterMember(member, hub))
   return {
     ...controls,

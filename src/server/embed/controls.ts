@@ -27,16 +27,23 @@ export interface ControlParts {
   readonly stop: () => Promise<void>
 }
 
-export function createControls({ members, clock, disk, stop }: ControlParts): Embedded {
+export interface Controls extends Embedded {
+  /** Like `close`, but ends the client in this turn: the work of `lead` is not waited for, and does not resign. */
+  closeAtOnce(): Promise<void>
+}
+
+export function createControls({ members, clock, disk, stop }: ControlParts): Controls {
   // The client uses real time: advancing the clock only affects the servers.
   const links = members.map((member) => new LocalLink(() => member.channel))
-  const client = new LinkedClient(new ServerChannel({ links, clock: systemClock, stayAwake, timeoutMs: TIMEOUT_MS }))
+  const channel = new ServerChannel({ links, clock: systemClock, stayAwake, timeoutMs: TIMEOUT_MS })
+  const client = new LinkedClient(channel)
   const slowDisk = (delayMs: number): void => {
     if (disk === undefined) throw new Error('only the log and the store in memory can be slowed down')
     if (!(delayMs >= 0)) throw new RangeError('a delay is 0 or more milliseconds')
     disk.delayMs = delayMs
   }
   const close = async (): Promise<void> => {
+    // The client closes first, because a leader needs the member to resign.
     await client.close()
     await stop()
   }
@@ -69,6 +76,10 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Em
     load: (fixture) => load(client, fixture),
     dump: (prefix) => dump(client, prefix),
     close,
+    closeAtOnce: async () => {
+      await channel.close()
+      await stop()
+    },
     [Symbol.asyncDispose]: close,
   }
 }

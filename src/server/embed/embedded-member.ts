@@ -3,7 +3,7 @@
 import type { MemberId } from '../../base/index.js'
 import type { LocalChannel } from '../../api/invoker/index.js'
 import { type ServerConfig, parseListenUrl, urlTexts } from '../config/index.js'
-import { type BusyPoll, type Clock, type LogFields, type Logger } from '../../env/index.js'
+import { type BusyPoll, type Clock, type LogFields, type Logger, pause } from '../../env/index.js'
 import {
   goArch,
   goOs,
@@ -14,6 +14,7 @@ import {
   processMemory,
   processorCounts,
   stayAwake,
+  systemClock,
   systemRandom,
   systemResolver,
   unsyncedFileSystem,
@@ -38,6 +39,9 @@ const OPEN_FILES_DEFAULT = 1024
 const SERVERS_SHARE = 0.5
 /** The event loop belongs to the embedding program, so the server must not busy-poll it. */
 const NO_BUSY_POLL: BusyPoll = { begin: () => undefined, end: () => undefined }
+const READY_POLL_MS = 20
+/** Time that a start waits for absent voters. The program may start them only after this member, and would hang. */
+const ABSENT_VOTERS_MS_MAX = 5_000
 
 export interface EmbeddedParts {
   readonly clock: Clock
@@ -47,6 +51,8 @@ export interface EmbeddedParts {
   readonly peers: ProcessPeers | undefined
   /** Number of members that are started together and share the memory. */
   readonly members: number
+  /** Called when the member stops by itself: it was removed, has met a fatal error, or could not be reopened. */
+  readonly onEnd?: (reason: unknown) => void
 }
 
 export class EmbeddedMember {
@@ -110,6 +116,24 @@ export class EmbeddedMember {
     return this.#started
   }
 
+  /**
+   * Resolves when the started member takes calls, which a learner refuses until its promotion. Keeps the process alive.
+   * @throws the reason of `signal`, which must abort when the member ends
+   */
+  async untilReady(signal: AbortSignal): Promise<void> {
+    for (let hadVotersMs = systemClock.monotonicMs(); ;) {
+      signal.throwIfAborted()
+      const { server } = this.#runner
+      // The member may close during its start, to install a snapshot or to end.
+      const state = server?.isServing === true && !server.isClosing ? server.promotion : 'closed'
+      if (state === undefined) return
+      if (state !== 'lacks voters') hadVotersMs = systemClock.monotonicMs()
+      else if (systemClock.monotonicMs() - hadVotersMs > ABSENT_VOTERS_MS_MAX)
+        return this.#logger.warn('this member refuses calls until it is promoted; start the other members')
+      await pause(systemClock, READY_POLL_MS, signal).finally(stayAwake())
+    }
+  }
+
   async #open(opened: Promise<void>, signal?: AbortSignal): Promise<void> {
     const runner = this.#runner
     try {
@@ -129,7 +153,15 @@ export class EmbeddedMember {
   #onReopen(opened: Promise<void>): void {
     this.#watches.cut()
     this.#started = this.#open(opened)
-    this.#started.catch((error: unknown) => this.#logger.error('failed to reopen the member', { error }))
+    this.#started.catch((error: unknown) => {
+      this.#logger.error('failed to reopen the member', { error })
+      this.#parts.onEnd?.(error)
+    })
+  }
+
+  #end(reason: unknown): void {
+    void this.stop()
+    this.#parts.onEnd?.(reason)
   }
 
   #environment(config: ServerConfig): Omit<ServerEnvironment, 'onReopen'> {
@@ -149,11 +181,12 @@ export class EmbeddedMember {
       logger,
       metrics: new MetricsRegistry(),
       openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
-      onFatal: (error) => {
-        logger.error('fatal error; shutting down', { error: this.#explained(error) })
-        void this.stop()
+      onFatal: (cause) => {
+        const error = this.#explained(cause)
+        logger.error('fatal error; shutting down', { error })
+        this.#end(error)
       },
-      onRemoved: () => void this.stop(),
+      onRemoved: () => this.#end(new Error('this member was removed from its cluster')),
       outerGate: (gate) => this.#watches.inFrontOf(gate),
       ...(storage && { storage }),
       ...(peers && { peers }),

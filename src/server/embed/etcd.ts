@@ -1,10 +1,10 @@
 // `startEtcd`: a complete etcd server in this process.
 
 import type { TestHooks } from '../../client/api.js'
-import { tieTo } from '../../client/index.js'
+import { EtcdError, shared, tieTo, untilFirstOf } from '../../client/index.js'
 import { systemClock } from '../../host/index.js'
 import { MemoryLogs, MemoryStores } from '../../storage/index.js'
-import type { Etcd, EtcdOptions } from './api.js'
+import type { EtcdOptions, StartedEtcd } from './api.js'
 import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
 import { MovedClock } from './moved-clock.js'
@@ -13,24 +13,45 @@ import { createControls } from './controls.js'
 import { SlowDisk } from './slow-disk.js'
 
 /**
- * Resolves when clients are served. Does not touch the process outside of the server: no signal handlers, output or
- * settings.
+ * Resolves when clients are served; a member that joins by itself waits for its promotion. Does not touch the process
+ * outside of the server: no signal handlers, output or settings.
  * @throws OptionRefused with etcd's message, TypeError for unknown options
  */
-export async function startEtcd(options: EtcdOptions = {}): Promise<Etcd> {
+export async function startEtcd(options: EtcdOptions = {}): Promise<StartedEtcd> {
   const clock = new MovedClock(systemClock)
   const disk = (options.dataDir ?? MEMORY) === MEMORY ? new SlowDisk(clock) : undefined
+  const ended = new AbortController()
   const member = new EmbeddedMember(embeddedConfig(options), {
     clock,
     logger: options.logger,
     storage: disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) },
     peers: undefined,
     members: 1,
+    onEnd: (reason) => {
+      ended.abort(reason)
+      // The client has no other member to turn to: its live maps would stay stale, and its locks would wait for ever.
+      void closeAtOnce()
+    },
   })
-  const controls = createControls({ members: [member], clock, disk, stop: () => member.stop() })
-  const close = await startUnlessAborted(options.signal, () => member.start(options.signal), controls.close)
+  const stop = async (): Promise<void> => {
+    await member.stop()
+    const { signal } = options
+    ended.abort(signal?.aborted === true ? signal.reason : new EtcdError('CANCELLED', 'the member is closed'))
+  }
+  const { closeAtOnce, ...controls } = createControls({ members: [member], clock, disk, stop })
+  const start = async (): Promise<void> => {
+    try {
+      await member.start(options.signal)
+      await untilFirstOf([options.signal, ended.signal], (signal) => member.untilReady(signal))
+    } catch (error) {
+      await closeAtOnce()
+      throw error
+    }
+  }
+  const close = await startUnlessAborted(options.signal, start, controls.close, closeAtOnce)
   return {
     ...controls,
+    signal: shared(ended.signal),
     close,
     [Symbol.asyncDispose]: close,
     get endpoint() {
@@ -43,7 +64,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<Etcd> {
 }
 
 /** Starts a server for the tests of one file. It is reset before each test, and closed after the last one. */
-export async function testEtcd(hooks: TestHooks, options?: EtcdOptions): Promise<Etcd> {
+export async function testEtcd(hooks: TestHooks, options?: EtcdOptions): Promise<StartedEtcd> {
   const tie = tieTo(hooks)
   const etcd = await startEtcd(options)
   tie(etcd.reset, etcd.close)

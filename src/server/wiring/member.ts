@@ -20,6 +20,8 @@ import {
   type MemberParts,
   SnapshotSpace,
   type VersionMark,
+  countConnectedSince,
+  votersToPromote,
 } from '../../member/index.js'
 import type { KeptDatabase } from '../import/index.js'
 import { EntriesLost } from '../../core/raft/index.js'
@@ -59,6 +61,9 @@ import { TraceLines } from '../../telemetry/request-log/index.js'
 import { DeletionLimit } from '../memory/deletion-limit.js'
 import { openEtcdDatabase } from '../rollback.js'
 
+/** `lacks voters`: the leader refuses the promotion until more of the other members run. */
+export type Promotion = 'pending' | 'lacks voters'
+
 /** Time for the response to a member that has reported different data, before this one closes. */
 const RESPONSE_MS = 100
 
@@ -94,6 +99,8 @@ export class MemberWiring {
   #missingFiles: MissingFiles | undefined
   #lostDisk: LostDiskCheck | undefined
   #staysDown = false
+  /** `SelfReplacement.finish` is running. */
+  #isJoining = false
 
   private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
@@ -223,12 +230,25 @@ export class MemberWiring {
       if (error instanceof DataInconsistent && error.isAlone) await rebuild?.planAfterDivergence(member)
       throw error
     }
-    void rebuild?.finish(member).catch((error: unknown) => {
-      env.logger.error('failed to finish rebuilding this member', { error })
-    })
+    this.#isJoining = rebuild !== undefined
+    void rebuild
+      ?.finish(member)
+      .catch((error: unknown) => {
+        env.logger.error('failed to finish rebuilding this member', { error })
+      })
+      .finally(() => (this.#isJoining = false))
     if (!member.isClosing) void this.#data.firstState?.recordOrder()
     if (!member.isClosing) await known.track(member)
     if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
+  }
+
+  /** Undefined unless this member is a learner that asks for its own promotion. */
+  get promotion(): Promotion | undefined {
+    const { member } = this
+    if (!this.#isJoining || !member.isLearner || member.isReadReplica) return undefined
+    const voters = member.state.membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
+    const connected = countConnectedSince(this.#opened.network, Infinity, member.id, voters)
+    return connected < votersToPromote(voters.length) ? 'lacks voters' : 'pending'
   }
 
   #receiver(): PeerReceiver<raftpb.Message> {

@@ -1,10 +1,20 @@
 // Servers in the process of these tests, with ordinary clients.
-import { getEventListeners } from 'node:events'
+import { getEventListeners, once } from 'node:events'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
-import { type EtcdOptions, type LogLine, OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
-import { rejects } from '#support/match.js'
+import {
+  type Etcd,
+  type EtcdOptions,
+  type Leadership,
+  type LogLine,
+  OptionRefused,
+  connect,
+  startCluster,
+  startEtcd,
+} from '#src/index.js'
+import { matches, rejects } from '#support/match.js'
 import { freePort } from '../../support/ports.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
@@ -209,4 +219,95 @@ t.test('a member in memory that cannot rejoin asks for dataDir', async (t) => {
   for (const initialClusterState of ['new', 'existing', 'auto'] as const) {
     await t.rejects(startEtcd({ ...peers[2], initialClusterState }), /the option dataDir/, initialClusterState)
   }
+})
+
+t.test('a joining member waits for a promotion that can come, and tells when it is removed', async (t) => {
+  const workbench = new Workbench(t)
+  const peers = (await peersOf(4)).map((options) => ({ ...options, dataDir: workbench.directory() }))
+  const start = async (i: number, options?: EtcdOptions) =>
+    workbench.own(await startEtcd({ ...peers[i], initialClusterState: i < 3 ? 'auto' : 'join', ...options }))
+  const [first, , third] = await Promise.all([start(0), start(1), start(2)])
+  await first.client.put('config/a', '1')
+  await third.close()
+
+  const giveUp = new AbortController()
+  const logger = ({ message }: LogLine): void => {
+    if (message === 'ready to serve client requests') setImmediate(() => giveUp.abort(new Error('not now')))
+  }
+  await rejects(t, start(3, { logger, signal: giveUp.signal }), new Error('not now'))
+
+  const messages: string[] = []
+  const learner = await start(3, { logger: ({ message }) => messages.push(message) })
+  t.match(messages.join(), /refuses calls until it is promoted/, 'the program can go on to start the third member')
+  await learner.close()
+
+  await start(2)
+  const { client, signal } = await start(3)
+  t.equal((await client.get('config/a'))?.value, '1')
+
+  const [map, lock] = [await client.follow('config/'), await client.lock('job', { ttl: 600 })]
+  const watched = client.watch('none')[Symbol.asyncIterator]().next()
+  const led = client.lead('job', () => t.fail('the lock is held'), { ttl: 600 })
+  t.notOk(signal.aborted)
+  await first.client.cluster.removeMember((await client.cluster.status()).id)
+  await waitFor('end of the member', () => signal.aborted)
+  matches(t, signal.reason, { message: /was removed from its cluster/ })
+  t.ok(map.signal.aborted && lock.signal.aborted)
+  t.ok((await watched).done)
+  t.equal(await led, undefined)
+})
+
+t.test('close lets a leader finish and resign, and the option signal does not', async (t) => {
+  const workbench = new Workbench(t)
+  for (const how of ['close', 'signal']) {
+    const [dataDir, stop] = [workbench.directory(), new AbortController()]
+    const etcd = workbench.own(await startEtcd({ dataDir, signal: stop.signal }))
+    let isLeading = false
+    const work = async (leadership: Leadership): Promise<void> => {
+      isLeading = true
+      await leadership.ended()
+      await etcd.client.put('last', 'words')
+    }
+    const led = etcd.client.lead('job', work, { ttl: 600 })
+    await waitFor('leadership', () => isLeading)
+    if (how === 'close') void etcd.close()
+    else stop.abort(new Error('at once'))
+    await Promise.all([led, once(etcd.signal, 'abort')])
+    matches(t, etcd.signal.reason, { message: how === 'close' ? 'the member is closed' : 'at once' })
+    const { client } = workbench.own(await startEtcd({ dataDir }))
+    const found = [(await client.get('last'))?.value, (await client.leader('job')) !== undefined]
+    t.same(found, how === 'close' ? ['words', false] : [undefined, true], how)
+  }
+})
+
+t.test('a stand-in for an Etcd needs no signal, and a cluster outlives a stop of all members', async (t) => {
+  const workbench = new Workbench(t)
+  const { signal, ...rest } = workbench.own(await startEtcd())
+  const standIn: Etcd = rest
+  await standIn.close()
+  t.ok(signal.aborted)
+
+  const { client, members } = workbench.own(await startCluster(1))
+  const map = await client.follow('')
+  await members[0]!.stop()
+  await members[0]!.start()
+  await client.put('a', '1')
+  await waitFor('the change', () => map.has('a'))
+  t.notOk(map.signal.aborted)
+})
+
+t.test('a read replica and a manual learner start without a promotion', async (t) => {
+  const workbench = new Workbench(t)
+  const urls = await Promise.all([0, 1, 2].map(async () => `http://127.0.0.1:${await freePort()}`))
+  const start = async (i: number, listed: readonly number[], options: EtcdOptions = {}) => {
+    const own = { name: `m${i}`, listenPeerUrls: urls[i], initialAdvertisePeerUrls: urls[i] }
+    const initialCluster = listed.map((j) => `m${j}=${urls[j]}`).join()
+    const common = { dataDir: workbench.directory(), maxLearners: 3, strictReconfigCheck: false }
+    return workbench.own(await startEtcd({ ...own, ...common, initialCluster, ...options }))
+  }
+  const { cluster } = (await start(0, [0])).client
+  await cluster.addMember([urls[1]!], { isLearner: true })
+  await start(1, [0, 1], { initialClusterState: 'existing' })
+  await start(2, [0], { initialClusterState: 'join', quorateLearnerReads: true })
+  t.equal((await cluster.members()).filter(({ isLearner }) => isLearner).length, 2)
 })
