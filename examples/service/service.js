@@ -1,19 +1,22 @@
-// A small web service that keeps what its instances share in etcd: who they are, their settings, one leader, a lock, and a counter.
+// A small web service whose instances share a list of themselves, their settings, one leader, a lock, and a counter.
 import { createServer } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Seconds after which a crashed instance is gone from the list. */
 const TTL_S = 10
 
 /**
- * `client` is any etcd client of quorate. Resolves when the service answers at `url`.
- * `work` is called in one instance at a time, again and again.
+ * Resolves when the service answers at `url`. `client` is any etcd client of quorate. `host` is the name by which others
+ * reach this instance; without it, the service listens only on loopback. `work` runs in one instance at a time.
  */
-export async function startService({ client, name, port = 0, work = async () => undefined }) {
+export async function startService({ client, name, host, port = 0, work = report }) {
   const config = await client.follow('config/')
   const instances = await client.follow('instances/')
   const over = new AbortController()
 
   const routes = {
+    // Does not ask the cluster: a probe that needs a quorum would restart every instance during an outage.
+    '/healthz': () => ({ name }),
     '/greeting': async () => ({
       text: config.get('config/greeting')?.value ?? 'hello',
       visits: await countVisit(client),
@@ -31,11 +34,11 @@ export async function startService({ client, name, port = 0, work = async () => 
       response.destroy(error)
     }
   })
-  await new Promise((resolve) => server.listen(port, '127.0.0.1', resolve))
-  const url = `http://127.0.0.1:${server.address().port}`
+  await new Promise((resolve) => server.listen(port, host ? '0.0.0.0' : '127.0.0.1', resolve))
+  const url = `http://${host || '127.0.0.1'}:${server.address().port}`
 
   const registered = keepRegistered(client, name, url, over.signal)
-  const leading = lead(client, name, work, over.signal)
+  const leading = client.lead('leader', (leadership) => work(leadership, client), { value: name, signal: over.signal })
   await registered.first
   return {
     url,
@@ -61,7 +64,8 @@ function keepRegistered(client, name, url, signal) {
         await client.put(`instances/${name}`, url, { lease })
         onFirst()
         await aborted(signal, lease.signal)
-        await lease.revoke()
+        // Without a quorum, as when all instances stop at once, the lease has to expire instead.
+        await lease.revoke({ timeoutMs: 2000 })
       } catch (error) {
         if (!signal.aborted) console.error(`not registered: ${error.message}`)
         await aborted(signal, AbortSignal.timeout(1000))
@@ -71,18 +75,11 @@ function keepRegistered(client, name, url, signal) {
   return { first, ended: run() }
 }
 
-/** Leader election: `work` runs while this instance leads, and must stop when its signal aborts. */
-async function lead(client, name, work, signal) {
-  while (!signal.aborted) {
-    try {
-      const leadership = await client.elect('leader', name, { ttl: TTL_S, signal })
-      await work(AbortSignal.any([signal, leadership.signal]))
-      await aborted(signal, leadership.signal)
-      await leadership.resign()
-    } catch (error) {
-      if (!signal.aborted) console.error(`no election: ${error.message}`)
-      await aborted(signal, AbortSignal.timeout(1000))
-    }
+/** The leader's work. The cluster refuses the write of an instance that has lost the leadership without noticing. */
+async function report(leadership, client) {
+  for (;;) {
+    await client.putJson('report', { instances: await client.count('instances/') }, { if: leadership })
+    await sleep(1000, undefined, { signal: leadership.signal })
   }
 }
 

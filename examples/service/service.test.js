@@ -47,9 +47,13 @@ test('no visit is lost', async () => {
 
 test('one instance leads, and another one takes over', async () => {
   const led = []
-  const a = await start('a', () => led.push('a'))
+  const work = (name) => (leadership) => {
+    led.push(name)
+    return leadership.ended()
+  }
+  const a = await start('a', work('a'))
   await until(() => led.length === 1)
-  const b = await start('b', () => led.push('b'))
+  const b = await start('b', work('b'))
   assert.deepEqual(await b.get('/leader'), { name: 'a' })
   await a.close()
   await until(() => led.length === 2)

@@ -1,11 +1,11 @@
-// The service in examples/ passes its own tests, in a directory where the package is installed.
+// The service in examples/ passes its own tests, and runs with its member, in a directory where the package is installed.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { startEtcd } from '#src/index.js'
 import { cleanEnvironment } from '../../support/child.js'
+import { freePortPair, isListening } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -27,15 +27,27 @@ t.test('the example service', async (t) => {
   })
   t.match(stdout, /pass 6\n[^]*fail 0\n/)
 
-  const etcd = await startEtcd()
-  t.teardown(() => etcd.close())
-  const service = workbench.spawn(process.execPath, ['main.js'], {
-    cwd: directory,
-    env: { ...env, ETCD: etcd.endpoint, NAME: 'a' },
-  })
-  await waitFor('the address', () => /answers at (.*)\n/.test(service.stdout) || !service.running)
-  const [, url = ''] = /answers at (.*)\n/.exec(service.stdout) ?? []
-  t.same(await (await fetch(`${url}/greeting`)).json(), { text: 'hello', visits: 1 })
-  t.same(await service.terminate(), { code: 0, signal: null }, service.stderr)
-  t.equal((await etcd.client.leases()).length, 0, 'it leaves at once')
+  const port = await freePortPair()
+  const start = (more: Record<string, string> = {}) =>
+    workbench.spawn(process.execPath, ['main.js'], {
+      cwd: directory,
+      env: { ...env, ADDRESS: `127.0.0.1:${port}`, HOST: '', PORT: '0', ...more },
+    })
+  for (const visits of [1, 2]) {
+    const service = start()
+    const url = await waitFor('the address', () => /answers at (.*)\n/.exec(service.stdout)?.[1], {
+      detail: () => service.stderr,
+    })
+    const get = async (path: string): Promise<unknown> => (await fetch(url + path)).json()
+    t.same(await get('/greeting'), { text: 'hello', visits }, 'the counter outlasts a restart')
+    t.same(await get('/healthz'), { name: `127.0.0.1:${port}` })
+    await waitFor('a leader', async () => JSON.stringify(await get('/leader')).includes(`:${port}`))
+    t.same(await service.terminate(), { code: 0, signal: null }, service.stderr)
+    t.notOk(await isListening(port), 'the member has stopped')
+  }
+
+  const peers = [port, await freePortPair(), await freePortPair()].map((each) => `127.0.0.1:${each}`)
+  const waiting = start({ PEERS: peers.join(), CLUSTER_SECRET: 'x'.repeat(32) })
+  await waitFor('the member', () => isListening(port), { detail: () => waiting.stderr })
+  t.same(await waiting.terminate(), { code: 0, signal: null }, 'SIGTERM ends the wait for the others')
 })
