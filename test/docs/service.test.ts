@@ -1,0 +1,124 @@
+// Runs the examples of docs/node/service.md together, as one service with several instances, and the README's lines of
+// `startMember`. Only addresses and directories are replaced.
+//
+// Needs: etcdctl 3.7
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { delimiter, dirname, join } from 'node:path'
+import t from 'tap'
+import { type Child, cleanEnvironment } from '../support/child.js'
+import { freePortPair } from '../support/ports.js'
+import { findTool, missing, repositoryRoot } from '../support/repository.js'
+import { waitFor } from '../support/wait.js'
+import { Workbench } from '../support/workbench.js'
+import { example } from './examples.js'
+
+const FILES = {
+  'member.js': example('docs/node/service.md', 'import { startMember }'),
+  'stop.js': example('docs/node/service.md', 'import { once }'),
+  'settings.js': example('docs/node/service.md', 'import { client }'),
+  'cron.js': example('docs/node/service.md', 'import cron'),
+  'lead.js': example('docs/node/service.md', 'import { setTimeout'),
+  'app.js': ['stop', 'settings', 'cron', 'lead'].map((name) => `await import('./${name}.js')\n`).join(''),
+  'package.json': '{ "type": "module" }',
+}
+const tools = example('docs/node/service.md', '. "$DATA_DIR')
+const backup = example('docs/node/service.md', 'quorate backup run')
+const remove = example('docs/node/service.md', 'quorate member remove')
+const readme = example('README.md', 'import { startMember }')
+
+const CLUSTER_SECRET = '0123456789abcdef'.repeat(4)
+const CLEAN_EXIT = { code: 0, signal: null }
+
+const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePortPair()}`
+
+/** Returns a new directory with the page's files, and the packages that they import. */
+function project(workbench: Workbench): string {
+  const directory = workbench.directory()
+  for (const [name, text] of Object.entries(FILES)) writeFileSync(join(directory, name), text)
+  mkdirSync(join(directory, 'node_modules/.bin'), { recursive: true })
+  symlinkSync(repositoryRoot, join(directory, 'node_modules/quorate'))
+  symlinkSync(join(repositoryRoot, 'bin/quorate.js'), join(directory, 'node_modules/.bin/quorate'))
+  symlinkSync(new URL('..', import.meta.resolve('node-cron')), join(directory, 'node_modules/node-cron'))
+  return directory
+}
+
+/** Returns what follows `word` in the lines that begin with it. */
+const printed = (word: string, ...children: readonly Child[]): string[] =>
+  children.flatMap(({ stdout }) => stdout.match(new RegExp(`(?<=^${word} ).*(?=\n)`, 'gm')) ?? [])
+
+t.test('three instances with a member, and one without', { skip: missing('etcdctl 3.7') }, async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = project(workbench)
+  const peers = [await freeAddress(), await freeAddress(), await freeAddress()]
+  const PATH = [join(cwd, 'node_modules/.bin'), dirname(findTool('etcdctl')!), process.env['PATH']].join(delimiter)
+  const env = (i: number) => ({
+    ...cleanEnvironment(),
+    PATH,
+    CLUSTER_SECRET,
+    PEERS: peers.join(),
+    ADDRESS: peers[i] ?? '',
+    DATA_DIR: join(cwd, `data-${i}`),
+  })
+  const all = [0, 1, 2, 3].map((i) => workbench.spawn(process.execPath, ['app.js'], { cwd, env: env(i) }))
+  // The member of a killed program would still write while its directory is removed.
+  workbench.own({ close: () => Promise.all(all.map((child) => child.terminate())) })
+  const detail = (): string => all.map(({ stdout, stderr }) => stdout + stderr).join('\n')
+  const until = (what: string, holds: () => boolean | Promise<boolean>) => waitFor(what, holds, { detail })
+
+  await until('settings', () => printed('greeting:', ...all).length === all.length)
+  t.same(printed('greeting:', ...all), ['hello', 'hello', 'hello', 'hello'])
+  t.equal(all.filter(({ stdout }) => stdout.includes('migrated')).length, 1)
+  const reportsBefore = printed('report', ...all).length
+
+  /** Runs a script after the page's line for the tools, in the instance `i`. */
+  const shell = (i: number, script: string): Child =>
+    workbench.spawn('sh', ['-ec', `${tools.split('\n')[0]}\n${script}`], { cwd, env: env(i) })
+  const output = async (i: number, script: string): Promise<string> => {
+    const child = shell(i, script)
+    return (await child.exited).code === 0 ? child.stdout : `failed: ${child.stdout}${child.stderr}`
+  }
+  t.match(await output(0, tools), /^Cluster \w+: healthy[^]*\nsettings\/greeting\nhello\n$/)
+
+  const archiver = shell(0, `exec ${backup.replace('/mnt/backups/web', 'backups')}`)
+  await waitFor('snapshot', () => archiver.stderr.includes('saved a full snapshot'), { detail: () => archiver.stderr })
+  await archiver.terminate()
+
+  await until('runs with all instances', () => printed('report', ...all).length >= reportsBefore + 2)
+  await until('leader', () => printed('invoice', ...all).length > 0)
+  const leader = all.find((child) => printed('invoice', child).length > 0)!
+  t.same(await leader.terminate(), CLEAN_EXIT, leader.stderr)
+  const others = all.filter((child) => child !== leader)
+  await until('next leader', () => printed('invoice', ...others).length > 0)
+
+  // The leader's own member, unless it had none.
+  const gone = all.indexOf(leader) % peers.length
+  t.same(await all[gone]!.terminate(), CLEAN_EXIT)
+  const left = (gone + 1) % peers.length
+  t.match(await output(left, remove.replace('web-4.web', peers[gone]!)), /^Member +\w+ removed/)
+  t.notMatch(await output(left, 'quorate member list'), peers[gone]!)
+
+  for (const word of ['invoice', 'report']) {
+    const lines = printed(word, ...all)
+    t.same(lines, [...new Set(lines)], `no ${word} twice`)
+  }
+})
+
+t.test('a single instance needs neither peers nor a secret', async (t) => {
+  const workbench = new Workbench(t)
+  const env = { ...cleanEnvironment(), ADDRESS: await freeAddress() }
+  const app = workbench.spawn(process.execPath, ['app.js'], { cwd: project(workbench), env })
+  await waitFor('invoice', () => app.stdout.includes('invoice 1\n'), { detail: () => app.stderr })
+  t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
+})
+
+t.test("the README's lines elect a leader", async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = project(workbench)
+  const text = readme.replace("'/data'", "'data'").replace(", 'web-1.web', 'web-2.web'", '')
+  const close = "process.once('SIGTERM', () => member.close())\n"
+  writeFileSync(join(cwd, 'readme.js'), close + text.replaceAll('web-0.web', await freeAddress()))
+  const app = workbench.spawn(process.execPath, ['readme.js'], { cwd, env: { ...cleanEnvironment(), CLUSTER_SECRET } })
+  await waitFor('output', () => app.stdout.includes('\n'), { detail: () => app.stderr })
+  t.equal(app.stdout, 'this instance leads\n')
+  t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
+})
