@@ -107,6 +107,7 @@ const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   'proto/json/index.js',
   'client/api.js',
   'server/embed/api.js',
+  'server/embed/flag-options.js',
   'server/embed/options.js',
   'server/supervisor/messages.js',
   'net/http-client.js',

@@ -4,8 +4,6 @@
 import type { EtcdClient } from '../../client/api.js'
 import type { FlagOptions } from './flag-options.js'
 
-export type { FlagOptions }
-
 /** A line that the program `etcd` would write to its log. */
 export interface LogLine {
   readonly level: 'debug' | 'info' | 'warn' | 'error' | 'panic' | 'fatal'

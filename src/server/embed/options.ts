@@ -11,7 +11,8 @@ import {
 } from '../config/index.js'
 import { goArch, goOs } from '../../host/index.js'
 import { withAbsolutePaths } from './absolute-paths.js'
-import { type EtcdOptions, type FlagOptions, OptionRefused } from './api.js'
+import { type EtcdOptions, OptionRefused } from './api.js'
+import type { FlagOptions } from './flag-options.js'
 import { isLogged } from './log.js'
 
 export const MEMORY = ':memory:'

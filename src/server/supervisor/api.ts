@@ -1,7 +1,8 @@
 // Types of `startMember`. They are separate from the implementation, so that they can be read and shipped alone.
 
 import type { EtcdClient } from '../../client/api.js'
-import type { FlagOptions, LogLine } from '../embed/api.js'
+import type { LogLine } from '../embed/api.js'
+import type { FlagOptions } from '../embed/flag-options.js'
 
 /** Flags that follow from `address`, `peers`, `secret` and `logger`. */
 export type DerivedFlag =

@@ -1,2 +1,2 @@
-export type * from './api.js'
+export type { LevelLogger, Member, MemberOptions } from './api.js'
 export { startMember } from './start-member.js'
