@@ -25,6 +25,8 @@ export interface ClientEnvironment {
   readonly lookup: (host: string) => Promise<readonly string[]>
   /** Returns to the first endpoint, which must be an IP address, whenever that can serve again. */
   readonly prefersFirst?: boolean
+  /** Ignores `HTTPS_PROXY`. */
+  readonly isDirect?: boolean
 }
 
 /**
@@ -43,7 +45,7 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   }
   const tls = options.tls && (await tlsOf(options.tls, env))
   const linkTo = (endpoint: string, address?: string): Link =>
-    new GrpcLink({ clock: env.clock, endpoint, given: endpoints, address, tls, user, onEvent })
+    new GrpcLink({ clock: env.clock, endpoint, given: endpoints, address, isDirect: env.isDirect, tls, user, onEvent })
   const channel = new ServerChannel({
     ...env,
     links: endpoints.map((each) => linkTo(each)),

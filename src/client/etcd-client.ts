@@ -64,7 +64,7 @@ import {
 } from './requests/requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './requests/options.js'
 import { hasCode } from './link/retry.js'
-import { GRACE_MS, Leading } from './operations/lead.js'
+import { GRACE_MS, Leading, clientClosing } from './operations/lead.js'
 import { campaign, lock, tryLock } from './operations/contender.js'
 import { txnOf } from './operations/txn.js'
 import { ClientWatch } from './operations/watch.js'
@@ -72,12 +72,18 @@ import { ClientWatch } from './operations/watch.js'
 const { KVService } = etcdserverpb
 const PAGE_SIZE = 1000
 
+/** The calls of `lead` on a client and its namespaces. */
+interface Leads {
+  readonly running: Set<Leading>
+  isClosing: boolean
+}
+
 export class LinkedClient implements EtcdClient {
   readonly #channel: Channel
   /** Kept leases of this client and its namespaces, and the same of those around it. */
   readonly #leases: readonly [Set<KeptLease>, ...Set<KeptLease>[]]
   /** The same for the calls of `lead`. */
-  readonly #leads: readonly [Set<Leading>, ...Set<Leading>[]]
+  readonly #leads: readonly [Leads, ...Leads[]]
   readonly #transactions: Transactions
   readonly auth: AuthApi
   readonly cluster: ClusterApi
@@ -85,7 +91,7 @@ export class LinkedClient implements EtcdClient {
   constructor(channel: Channel, outer?: LinkedClient) {
     this.#channel = channel
     this.#leases = [new Set(), ...(outer === undefined ? [] : outer.#leases)]
-    this.#leads = [new Set(), ...(outer === undefined ? [] : outer.#leads)]
+    this.#leads = [{ running: new Set(), isClosing: false }, ...(outer === undefined ? [] : outer.#leads)]
     this.#transactions = new Transactions(this, channel)
     this.auth = authOf(this.#channel)
     this.cluster = clusterOf(this.#channel)
@@ -223,12 +229,16 @@ export class LinkedClient implements EtcdClient {
     work: (leadership: Leadership) => Promise<T> | T,
     options?: LeadOptions,
   ): Promise<T | undefined> {
+    // The close would revoke this call's lease under its work. And a loop around a call that resolves at once starves
+    // the event loop, so that the close never ends.
+    this.#channel.closed.throwIfAborted()
+    if (this.#leads.some(({ isClosing }) => isClosing)) throw clientClosing()
     const leading = new Leading(this, this.#channel)
-    for (const leads of this.#leads) leads.add(leading)
+    for (const { running } of this.#leads) running.add(leading)
     try {
       return await leading.run(name, work, options)
     } finally {
-      for (const leads of this.#leads) leads.delete(leading)
+      for (const { running } of this.#leads) running.delete(leading)
     }
   }
 
@@ -260,8 +270,10 @@ export class LinkedClient implements EtcdClient {
   /** Like `close`, with a time limit for the revocations. */
   async closeWithin(options: CloseOptions | undefined, timeoutMs: number): Promise<void> {
     const { revokeLeases = false, graceMs = GRACE_MS } = checkedClose(options)
+    const [leads] = this.#leads
+    leads.isClosing = true
     // Without any, the client must refuse calls from this turn on.
-    if (this.#leads[0].size > 0) await Promise.all([...this.#leads[0]].map((leading) => leading.stop(graceMs)))
+    if (leads.running.size > 0) await Promise.all([...leads.running].map((leading) => leading.stop(graceMs)))
     // Leases that cannot be revoked expire.
     if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke({ timeoutMs })))
     await this.#channel.close()

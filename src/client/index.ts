@@ -8,6 +8,7 @@ export { openTunnel, proxyFor } from './grpc/proxy.js'
 export { resolverOf } from './grpc/resolver.js'
 export { EtcdError, type EtcdClient } from './api.js'
 export { connectWith } from './connect.js'
+export { checkedClose } from './requests/options.js'
 export { LinkedClient } from './etcd-client.js'
 export { ServerChannel } from './channel/channel.js'
 export {

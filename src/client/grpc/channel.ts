@@ -17,7 +17,7 @@ import type { MethodOf } from '../link/link.js'
 import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
 import type { TargetResolver } from './resolver.js'
-import { type ChannelRoute, routeTo } from './route.js'
+import { routeTo } from './route.js'
 import type { ReplacedConnection } from './silence-guard.js'
 
 export interface ChannelOptions {
@@ -28,7 +28,7 @@ export interface ChannelOptions {
   /** Finds the addresses of the host, or of its proxy. Default: the C library. */
   readonly resolver?: TargetResolver | undefined
   /** Ignores the proxy of the environment. */
-  readonly isDirect?: boolean
+  readonly isDirect?: boolean | undefined
   readonly tls?: ClientTls | undefined
   /** Result of `handshakeCredentials` or `credentialsOf`, in place of `tls`. */
   readonly credentials?: ChannelCredentials | undefined
@@ -106,9 +106,7 @@ export class GrpcChannel {
   constructor(options: ChannelOptions) {
     const { endpoint, address, isDirect, settings, credentials = credentialsOf(endpoint, options.tls) } = options
     this.#clock = options.clock
-    const route: ChannelRoute = isDirect
-      ? { target: endpoint.target, credentials }
-      : routeTo(endpoint, credentials, address)
+    const route = routeTo(endpoint, credentials, address, isDirect)
     const resolved = options.resolver?.(route.target) ?? { target: route.target, options: {} }
     const channelOptions = {
       ...resolved.options,

@@ -26,6 +26,8 @@ export interface GrpcLinkOptions {
   readonly address?: string | undefined
   /** Finds the addresses of a host. Default: the C library. */
   readonly resolver?: TargetResolver | undefined
+  /** Ignores the proxy of the environment. */
+  readonly isDirect?: boolean | undefined
   readonly tls?: ClientTls | undefined
   /** Default: `runtime`. */
   readonly defaultCas?: DefaultCas | undefined
@@ -88,7 +90,7 @@ export class GrpcLink implements Link {
   /** @throws Error for bad PEM */
   constructor(options: GrpcLinkOptions) {
     const { clock, endpoint, address, resolver, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
-    const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs } = options
+    const { isDirect, keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs } = options
     const pingMs = keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1
     this.#clock = clock
     this.#explain = options.explain
@@ -104,7 +106,7 @@ export class GrpcLink implements Link {
       'grpc.max_send_message_length': options.sendBytesMax ?? -1,
       'grpc.max_receive_message_length': options.receiveBytesMax ?? -1,
     }
-    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, resolver, credentials, settings })
+    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, isDirect, resolver, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (pingMs > 0 && keepaliveTimeoutMs !== undefined)
       this.#guard = new SilenceGuard(this.#channel, clock, pingMs + keepaliveTimeoutMs)

@@ -18,7 +18,12 @@ export interface ChannelRoute {
 }
 
 /** `address` is dialed in place of the endpoint's host, which stays the name for TLS and in requests. */
-export const routeTo = (endpoint: ClientEndpoint, credentials: ChannelCredentials, address?: string): ChannelRoute => {
+export const routeTo = (
+  endpoint: ClientEndpoint,
+  credentials: ChannelCredentials,
+  address?: string,
+  isDirect = false,
+): ChannelRoute => {
   const { target } = endpoint
   const name = { scheme: 'dns', path: target }
   if (address !== undefined) {
@@ -28,7 +33,7 @@ export const routeTo = (endpoint: ClientEndpoint, credentials: ChannelCredential
       authority: target,
     }
   }
-  const proxy = proxyOf(endpoint)
+  const proxy = isDirect ? undefined : proxyOf(endpoint)
   if (proxy === undefined) return { target, credentials }
   return {
     target: `${proxy.hostname}:${proxy.port || (proxy.protocol === 'https:' ? 443 : 80)}`,

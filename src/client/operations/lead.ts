@@ -22,6 +22,8 @@ const RESIGN_MS = 2000
 
 type Work<T> = (leadership: Leadership) => Promise<T> | T
 
+export const clientClosing = (): EtcdError => new EtcdError('CANCELLED', 'the client is closing')
+
 /** One call of `lead`. */
 export class Leading {
   readonly #client: EtcdClient
@@ -50,7 +52,7 @@ export class Leading {
    * leadership until the TTL: a resignation would let the next leader begin beside it at once.
    */
   async stop(graceMs: number): Promise<void> {
-    const reason = new EtcdError('CANCELLED', 'the client is closing')
+    const reason = clientClosing()
     this.#closing.abort(reason)
     await this.#waitFor(this.#ended, graceMs)
     this.#won?.abandon(reason)
@@ -86,13 +88,21 @@ export class Leading {
     const signal = (): AbortSignal => (void leadership.signal, over.signal)
     const ended = (): Promise<unknown> =>
       new Promise((resolve) => onAbort([signal()], resolve)).finally(this.#channel.stayAwake())
+    // A resignation aborts the signal too. Taken for a loss, it would repeat finished work without end.
+    let hasResigned = false
+    const resign = (): Promise<void> => {
+      hasResigned ||= !signal().aborted
+      return leadership.resign()
+    }
+    const isCutShort = (): boolean => signal().aborted && !hasResigned
+    const handle = { ...leadership, ended, resign, [Symbol.asyncDispose]: resign }
     this.#won = won
     try {
-      if (signal().aborted) return undefined
-      const result = await work(Object.defineProperty({ ...leadership, ended }, 'signal', { get: signal }))
-      return signal().aborted ? undefined : { result }
+      if (isCutShort()) return undefined
+      const result = await work(Object.defineProperty(handle, 'signal', { get: signal }))
+      return isCutShort() ? undefined : { result }
     } catch (error) {
-      if (signal().aborted || isTransient(error) || (await this.#isDeposed(leadership, error))) return undefined
+      if (isCutShort() || isTransient(error) || (await this.#isDeposed(leadership, error))) return undefined
       throw error
     } finally {
       this.#won = undefined

@@ -27,13 +27,21 @@ const RETENTION = '1h'
 export type PassedFlags = Omit<MemberOptions, 'address' | 'peers' | 'secret' | 'logger' | 'signal'>
 
 /** @throws OptionRefused for a value that the server would refuse, TypeError for an unknown or derived option */
-export function setupOf(topology: Topology, own: Address, given: PassedFlags, tls: Certificates): MemberSetup {
+export function setupOf(
+  topology: Topology,
+  own: Address,
+  given: PassedFlags,
+  tls: Certificates,
+  warn: (message: string) => void,
+): MemberSetup {
   const { dataDir, ...passed } = given
   if (typeof dataDir !== 'string' || dataDir === '' || dataDir === ':memory:')
     throw new OptionRefused('dataDir: a member needs a directory that outlasts restarts')
   const directory = resolve(dataDir, 'quorate')
+  const [single, cluster] = [join(directory, 'single'), join(directory, 'cluster')]
   // A lost setting must not give this instance an empty store, and with it a second leader.
-  if (topology.isSingle && existsSync(join(directory, 'cluster')))
+  const wasInCluster = existsSync(cluster)
+  if (topology.isSingle && wasInCluster)
     throw new OptionRefused(`peers: missing, but ${directory} belongs to a member of a cluster`)
   const pem = (name: string): string => join(directory, 'tls', `${name}.pem`)
   const derived = derivedFlags(topology, own, pem)
@@ -48,9 +56,11 @@ export function setupOf(topology: Topology, own: Address, given: PassedFlags, tl
     ...(!('autoCompactionMode' in set) && { autoCompactionRetention: RETENTION }),
     ...set,
     ...derived,
-    dataDir: join(directory, topology.isSingle ? 'single' : 'cluster'),
+    dataDir: topology.isSingle ? single : cluster,
   }
   checkedConfig(flags, passed, OWN_OPTIONS)
+  if (!topology.isSingle && !wasInCluster && existsSync(single))
+    warn(`the cluster does not get the keys that were written without peers; they stay in ${single}`)
   const variables = {
     ETCDCTL_ENDPOINTS: clientUrlOf({ host: localHostOf(own), port: own.port }),
     ETCDCTL_CACERT: pem('ca'),

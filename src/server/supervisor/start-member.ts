@@ -6,7 +6,7 @@
 //
 // Leases are renewed by the client, in the program's own thread: a program that hangs must lose its locks.
 
-import { EtcdError, type LinkedClient, connectWith, untilFirstOf } from '../../client/index.js'
+import { EtcdError, type LinkedClient, checkedClose, connectWith, untilFirstOf } from '../../client/index.js'
 import { sleep } from '../../env/index.js'
 import { readOperatorFile } from '../../files/index.js'
 import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host/index.js'
@@ -31,14 +31,15 @@ const REVOKE_MS = 2000
 export async function startMember(options: MemberOptions): Promise<Member> {
   const { address, peers, secret, logger, signal, ...flags } = (options as MemberOptions | undefined) ?? {}
   const log = logTo(logger)
+  const warn = (message: string): void => log({ level: 'warn', message, fields: {} })
   const topology = topologyOf({ address, peers, secret })
   const { own, secrets } = topology
   // An instance without a member ignores the flags, but a misspelled `address` must not pass for a missing one.
   argumentsOf(flags, OWN_OPTIONS)
   const tls = await certificatesOf(secrets, own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [])
-  const child = own && new MemberProcess(setupOf(topology, own, flags, tls), secrets, log)
+  const child = own && new MemberProcess(setupOf(topology, own, flags, tls, warn), secrets, log)
   signal?.throwIfAborted()
-  warnOfTopology(topology, address, log)
+  warnOfTopology(topology, { address, secret }, warn)
   const release = stayAwake()
   child?.open()
   try {
@@ -55,10 +56,15 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   }
 }
 
-function warnOfTopology({ peers, isSingle }: Topology, address: string | undefined, log: Log): void {
-  const warn = (message: string): void => log({ level: 'warn', message, fields: {} })
+function warnOfTopology(
+  { peers, isSingle }: Topology,
+  { address, secret }: MemberOptions,
+  warn: (message: string) => void,
+): void {
   if (peers.length === 2) warn('two members both have to run; list three in peers to outlast the loss of one')
-  if (isSingle && address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address))
+  // Either suggests that `peers` was lost. This instance would then lead beside the cluster's leader.
+  const isRemote = !!address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address)
+  if (isSingle && (isRemote || secret))
     warn('without peers, this member is alone on loopback, and shares nothing with other instances')
 }
 
@@ -97,7 +103,8 @@ async function connectTo({ own, peers }: Topology, { ca, client }: Certificates,
   others.push(...others.splice(0, systemRandom.below(peers.length)))
   const endpoints = own ? [clientUrlOf({ ...own, host: localHostOf(own) }), ...others] : others
   const host = { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile }
-  const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined }
+  // Members dial each other directly too. A proxy to the internet would fail the client only when it needs another one.
+  const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined, isDirect: true }
   const connected = await connectWith(env, { endpoints, tls: { ca, ...client } })
   if (signal.aborted) await connected.close()
   signal.throwIfAborted()
@@ -125,7 +132,10 @@ function memberOf(client: LinkedClient, child: MemberProcess | undefined, { peer
       over.abort(reason)
     }
   }
-  const close = (options?: { readonly graceMs?: number | undefined }): Promise<void> =>
-    (closing ??= stop(options?.graceMs))
+  const close = async (options?: { readonly graceMs?: number | undefined }): Promise<void> => {
+    // Refused inside `stop`, a bad value would leave the client open for ever, and so the program running.
+    const { graceMs } = checkedClose({ graceMs: options?.graceMs })
+    await (closing ??= stop(graceMs))
+  }
   return { client, signal: over.signal, close, [Symbol.asyncDispose]: () => close() }
 }

@@ -43,6 +43,8 @@ t.test('each mistake has one clear error, which shows no secret', async (t) => {
       /^secret: shorter than 32 characters; make one with: [^2]*32[^2]*$/,
     ],
     [{ peers: '', secret }, /^peers: the list is empty/],
+    [{ peers: ['a', undefined as never], secret }, /^peers: entry 2 is empty$/],
+    [{ peers: 'a,,c', secret }, /^peers: entry 2 is empty$/],
     [{ peers: ['a', 'A:2379'], secret }, /^peers: a is listed twice$/],
     [{ peers: ['a', 'a:2380'], secret }, /^peers: a and a:2380 overlap/],
     [{ peers: ['https://a:2379'], secret }, /^peers: "https:\/\/a:2379" is not a host or host:port/],

@@ -44,7 +44,7 @@ export const localHostOf = ({ host }: Address): string => (isLoopback(host) && i
 export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'address' | 'peers' | 'secret'>): Topology {
   // An environment variable that is set but empty means the same as a missing one.
   const own = address === undefined || address === '' ? undefined : addressOf('address', address)
-  const [first, ...others] = secret === undefined ? [] : listOf('secret', secret)
+  const [first, ...others] = secret === undefined ? [] : listOf('secret', secret).filter(Boolean)
   if ([first, ...others].some((each) => each !== undefined && each.length < SECRET_LENGTH_MIN))
     throw new OptionRefused(`secret: shorter than ${SECRET_LENGTH_MIN} characters; ${MAKE_SECRET}`)
   if (peers === undefined) {
@@ -56,15 +56,18 @@ export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'addr
       secrets: [first ?? randomBytes(32).toString('hex'), ...others],
     }
   }
-  const all = listOf('peers', peers).map((each) => addressOf('peers', each))
+  const listed = listOf('peers', peers)
+  // Otherwise variables that failed to be set would give each instance a cluster, and so a leader, of its own.
+  if (!listed.some(Boolean))
+    throw new OptionRefused('peers: the list is empty; leave the option out for a single member')
+  if (listed.includes('')) throw new OptionRefused(`peers: entry ${listed.indexOf('') + 1} is empty`)
+  const all = listed.map((each) => addressOf('peers', each))
   checkPeers(all, own)
   if (first === undefined) throw new OptionRefused(`secret: all instances need the same one; ${MAKE_SECRET}`)
   return { own, peers: all, isSingle: false, secrets: [first, ...others] }
 }
 
 function checkPeers(peers: readonly Address[], own: Address | undefined): void {
-  // Otherwise a variable that failed to be set would give each instance a cluster, and so a leader, of its own.
-  if (peers.length === 0) throw new OptionRefused('peers: the list is empty; leave the option out for a single member')
   for (const [i, a] of peers.entries()) {
     const b = peers.slice(0, i).find(({ host, port }) => host === a.host && Math.abs(port - a.port) <= 1)
     if (b?.port === a.port) throw new OptionRefused(`peers: ${a.name} is listed twice`)
@@ -79,12 +82,17 @@ function checkPeers(peers: readonly Address[], own: Address | undefined): void {
   }
 }
 
-/** Trims each entry, since a value from a file often ends with a line break. */
+/** Trims each entry, since a value from a file often ends with a line break, and one from a template with a comma. */
 function listOf(option: string, given: unknown): string[] {
   const list: unknown = typeof given === 'string' ? [given] : given
   if (!Array.isArray(list) || !list.every((each) => typeof each === 'string' || each === undefined))
     throw new TypeError(`the option ${option} is a string, or an array of strings`)
-  return list.flatMap((each: string | undefined) => each?.split(',').map((part) => part.trim()) ?? []).filter(Boolean)
+  return list.flatMap((each: string | undefined) =>
+    (each ?? '')
+      .replace(/,\s*$/, '')
+      .split(',')
+      .map((part) => part.trim()),
+  )
 }
 
 function addressOf(option: string, given: unknown): Address {

@@ -31,6 +31,34 @@ export const leading = (t: Test, { client }: Subject): void => {
     await queued(0)
   })
 
+  t.test('work that resigns by itself is not repeated', async (t) => {
+    const own = program()
+    let runs = 0
+    t.equal(await own.lead('job', (leadership) => leadership.resign().then(() => ++runs), { ttl }), 1)
+    const failing = async (leadership: Leadership) => {
+      await leadership[Symbol.asyncDispose]()
+      throw new RangeError('bug')
+    }
+    await rejects(t, own.lead('job', failing, { ttl }), { message: 'bug' })
+  })
+
+  t.test('a client that is closing takes no new work, whose lease it would revoke', async (t) => {
+    const own = program()
+    let end: (() => void) | undefined
+    const led = own.lead('job', () => new Promise<void>((resolve) => (end = resolve)), { ttl })
+    await waitFor('the work', () => end !== undefined)
+    const closed = own.close({ revokeLeases: true, graceMs: 600_000 })
+    for (const each of [own, own.namespace('inner/')])
+      await rejects(
+        t,
+        each.lead('other', () => 'ran'),
+        { code: 'CANCELLED', message: 'the client is closing' },
+      )
+    end!()
+    await Promise.all([led, closed])
+    await queued(0)
+  })
+
   t.test(
     'work runs again after a lost leadership, a fenced write and an outage, but never twice at once',
     async (t) => {
@@ -82,7 +110,11 @@ export const leading = (t: Test, { client }: Subject): void => {
     t.equal(await led, undefined)
     await next
     t.same(seen, ['first leads', 'first cleans up: true', 'second leads'])
-    t.equal(await first.lead('job', () => 'ran'), undefined, 'a closed client does not campaign')
+    await rejects(
+      t,
+      first.lead('job', () => 'ran'),
+      { code: 'CANCELLED' },
+    )
     await queued(0)
   })
 

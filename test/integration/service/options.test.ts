@@ -47,6 +47,8 @@ t.test('a single member keeps its data, has its defaults, and admits nobody with
   matches(t, fieldsOf('starting an etcd server'), { 'auto-compaction-retention': '1h0m0s' })
   matches(t, fieldsOf('memory budget'), { source: /flag/ })
   if (process.platform !== 'win32') t.equal(statSync(join(dataDirs[0]!, 'quorate/tls/client-key.pem')).mode & 0o77, 0)
+  await rejects(t, first.close({ graceMs: NaN }), { message: /graceMs/ })
+  await first.client.put('b', '')
   await first.close()
   matches(t, first.signal.reason, { code: 'CANCELLED' })
   t.equal((await (await start(single)).client.get('a'))?.value, '1')
@@ -54,6 +56,14 @@ t.test('a single member keeps its data, has its defaults, and admits nobody with
     warnings().filter((text) => !/^rejected connection|slow|took too long/.test(text)),
     [],
   )
+})
+
+t.test('a secret without peers, and peers after a time without, each give a warning', async (t) => {
+  const { start, warnings } = await scene(t)
+  await (await start({ peers: undefined })).close()
+  t.match(warnings()[0], /^without peers, this member is alone/)
+  for (let i = 0; i < 2; i++) await (await start()).close()
+  t.equal(warnings().filter((text) => text.startsWith('the cluster does not get the keys')).length, 1)
 })
 
 t.test('bad options are refused before anything is written', async (t) => {
