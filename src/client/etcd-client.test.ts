@@ -24,6 +24,14 @@ t.test('a lease that has run out reads as aborted before any timer', async (t) =
   t.ok(lease.signal.aborted)
 })
 
+t.test('a close with a time limit does not wait longer for a revocation that is already in flight', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const { result: lease } = await timed(client.lease(5))
+  members[0].hang()
+  lease.revoke().catch(() => undefined)
+  t.equal((await timed(client.closeWithin({ revokeLeases: true }, 2000))).ms, 2000)
+})
+
 t.test('inner calls have the timeout of their caller', async (t) => {
   const long = { timeoutMs: 50_000 }
   const calls: Record<string, (client: EtcdClient) => Promise<unknown>> = {

@@ -267,7 +267,7 @@ export class LinkedClient implements EtcdClient {
     return this.closeWithin(options, this.#channel.timeoutMs)
   }
 
-  /** Like `close`, with a time limit for the revocations. */
+  /** Like `close`, with a time limit for the revocations, and then for the calls in flight, such as a resignation. */
   async closeWithin(options: CloseOptions | undefined, timeoutMs: number): Promise<void> {
     const { revokeLeases = false, graceMs = GRACE_MS } = checkedClose(options)
     const [leads] = this.#leads
@@ -276,7 +276,7 @@ export class LinkedClient implements EtcdClient {
     if (leads.running.size > 0) await Promise.all([...leads.running].map((leading) => leading.stop(graceMs)))
     // Leases that cannot be revoked expire.
     if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke({ timeoutMs })))
-    await this.#channel.close()
+    await this.#channel.close(timeoutMs)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -44,8 +44,8 @@ export interface Channel extends UnaryCalls {
   within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T>
   /** Resolves early when `signal` or `close` aborts. Keeps the process alive. */
   pause(ms: number, signal?: AbortSignal): Promise<void>
-  /** Refuses new calls, ends watches and waits, and resolves when the calls in flight have their responses. */
-  close(): Promise<void>
+  /** Refuses new calls, ends watches and waits, and waits up to `timeoutMs` for the responses to calls in flight. */
+  close(timeoutMs?: number): Promise<void>
 }
 
 /** Number of references to inner lifetimes above which the ended ones are removed. */
@@ -292,9 +292,9 @@ export class ServerChannel implements Channel {
     return pause(this.#options, ms, this.closed, signal)
   }
 
-  async close(): Promise<void> {
+  async close(timeoutMs = this.timeoutMs): Promise<void> {
     if (this.closed.aborted) return
-    await this.life.end(this.clock, this.timeoutMs)
+    await this.life.end(this.clock, timeoutMs)
     this.renewals.close(this.closed.reason)
     this.servers.close()
   }

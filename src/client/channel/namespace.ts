@@ -73,8 +73,8 @@ export class NamespaceChannel implements Channel {
     return this.#outer.pause(ms, signal)
   }
 
-  async close(): Promise<void> {
-    if (!this.closed.aborted) await this.life.end(this.clock, this.timeoutMs)
+  async close(timeoutMs = this.timeoutMs): Promise<void> {
+    if (!this.closed.aborted) await this.life.end(this.clock, timeoutMs)
   }
 }
 
