@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
 import { type Log, WAITING, reasonIn, serverLine } from './log.js'
-import { type MemberSetup, SERVING, STOP_MS } from './messages.js'
+import { type MemberSetup, REMOVED_CODE, SERVING, STOP_MS } from './messages.js'
 
 /** Pauses before the restarts of a member that keeps failing. After the last one it is given up. */
 const PAUSES_MS = [100, 500, 1000, 2000, 4000]
@@ -92,7 +92,7 @@ export class MemberProcess {
       const { code, reason, servedMs = 0 } = await this.#run()
       if (signal.aborted) return
       // Started again, it would rejoin against the will of the operator who has removed it.
-      if (code === 0) throw new Error('the member was removed from its cluster')
+      if (code === REMOVED_CODE) throw new Error('the member was removed from its cluster')
       // A port or a directory that is in use stays so, and the caller should learn of it at once.
       if (code !== null && !this.#hasServed) throw new Error(`the member cannot start: ${reason}`)
       if (servedMs >= RECOVERED_MS) failures = 0

@@ -12,5 +12,11 @@ export interface MemberSetup {
 
 export const SERVING = 'serving'
 
+/**
+ * Exit code of a member that was removed from its cluster. The server's own is 0, but on Windows a killed process may
+ * have that too. Node.js uses none above 14 and below 128.
+ */
+export const REMOVED_CODE = 64
+
 /** Time after which a member that is told to stop kills itself. Its log is durable, so that loses nothing. */
 export const STOP_MS = 9000

@@ -1,7 +1,7 @@
 // Runs the server for the program that has started this process (src/server/supervisor/member-process.ts).
 
 import { once } from 'node:events'
-import { type MemberSetup, SERVING, STOP_MS } from '../../server/supervisor/messages.js'
+import { type MemberSetup, REMOVED_CODE, SERVING, STOP_MS } from '../../server/supervisor/messages.js'
 import { ignoreSignals } from './signals.js'
 
 /**
@@ -21,6 +21,10 @@ export async function serveParent(): Promise<void> {
     // An exit would wait for the thread pool, which a disk that hangs keeps busy.
     setTimeout(() => process.kill(process.pid, 'SIGKILL'), STOP_MS)
     stop()
+  })
+  // Unless it is told to stop, a server exits successfully only after its removal.
+  process.on('exit', (code) => {
+    if (code === 0 && process.connected) process.exitCode = REMOVED_CODE
   })
   // The parent may have died while this process was loading.
   if (!process.connected) stop()
