@@ -31,6 +31,9 @@ const NO_WARNINGS: ReadonlySet<string> = new Set([
   'prober detected unhealthy status',
 ])
 
+/** Causes that need no action: a peer has stopped gracefully, or a lease had expired before its revocation. */
+const HARMLESS_ERRORS: readonly unknown[] = ['the member closes the link', 'lease not found']
+
 /** @throws TypeError */
 export function logTo(logger: MemberOptions['logger']): Log {
   const log = adapterOf(logger)
@@ -78,8 +81,10 @@ function toStandardError(): Log {
 export function serverLine(text: string): LogLine {
   try {
     const { level, msg, ts: _ts, caller: _caller, stacktrace: _stack, ...fields } = JSON.parse(text) as Fields
-    if (typeof msg === 'string' && LEVELS.includes(level))
-      return { level: NO_WARNINGS.has(msg) ? 'info' : (level as LogLine['level']), message: msg, fields }
+    if (typeof msg === 'string' && LEVELS.includes(level)) {
+      const isUsual = NO_WARNINGS.has(msg) || (level === 'warn' && HARMLESS_ERRORS.includes(fields['error']))
+      return { level: isUsual ? 'info' : (level as LogLine['level']), message: msg, fields }
+    }
   } catch {
     // Handled below.
   }
