@@ -17,6 +17,7 @@ export default {
     'scripts/test/{current-tap.mjs,executable.mjs,no-async-hooks.cjs,quick-start.cjs}',
     'test/compat/clients/endurance/client.ts',
     'test/integration/embed/{rounds,client-rounds}.ts',
+    'test/integration/service/instance.mjs',
     'test/support/own-etcdctl-thread.ts',
     'test/stress/floods/attacker.ts',
     'test/support/name-server.ts',

@@ -1,0 +1,23 @@
+// The brief form of the scenario of `startMember` under Wine, with the packed package.
+//
+// Runs: nightly, long
+// Needs: wine for node
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { pack } from '../../integration/service/installed.js'
+import { BRIEF, runScenario } from '../../integration/service/scenario.js'
+import { Workbench } from '../../support/workbench.js'
+import { Wine } from './wine.js'
+
+t.test('a service is its own cluster', async (t) => {
+  const workbench = new Workbench(t)
+  const wine = Wine.open(workbench)
+  const { cwd } = wine
+  mkdirSync(cwd)
+  writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
+  const flags = ['--os=win32', '--cpu=x64', '--ignore-scripts', '--prefer-offline', '--no-audit', '--loglevel=error']
+  execFileSync('npm', ['install', pack(workbench), ...flags], { cwd })
+  await runScenario(t, workbench, { cwd, hasSignals: false, start: (args, env) => wine.start(args, env) }, BRIEF)
+})

@@ -1,0 +1,13 @@
+// The brief form of `scenario.ts`, with the packed package.
+//
+// Runs: gate, long
+import t from 'tap'
+import { Workbench } from '../../support/workbench.js'
+import { thisNode } from './fleet.js'
+import { installed } from './installed.js'
+import { BRIEF, runScenario } from './scenario.js'
+
+t.test('a service is its own cluster', { skip: process.platform !== 'linux' && 'reads /proc' }, async (t) => {
+  const workbench = new Workbench(t)
+  await runScenario(t, workbench, thisNode(workbench, installed(workbench)), BRIEF)
+})
