@@ -30,6 +30,7 @@ const STEPS = [
   [10, 'capacity', '--loads keys'],
   [1, 'embedded', '--rounds 5'],
   [1, 'replicas'],
+  [9, 'service', '--rounds 5'],
   [1, 'command', '--rounds 10'],
 ].map(([minutes, command, flags = '', rows]) => ({
   minutes,

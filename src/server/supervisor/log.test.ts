@@ -32,7 +32,10 @@ t.test('reads records of the server, and takes any other text for an error', asy
   const line = serverLine('{"level":"fatal","ts":"t","msg":"discovery failed","error":"in use","remedy":"stop it"}')
   t.equal(reasonIn(line), 'in use; stop it')
   t.equal(serverLine('{"level":"warn","msg":"waiting"}').level, 'info')
-  t.equal(serverLine('{"level":"warn","msg":"peer became inactive","error":"the member closes the link"}').level, 'info')
+  t.equal(
+    serverLine('{"level":"warn","msg":"peer became inactive","error":"the member closes the link"}').level,
+    'info',
+  )
   t.equal(serverLine('{"level":"warn","msg":"peer became inactive","error":"Connection dropped"}').level, 'warn')
   for (const text of ['FATAL ERROR: out of memory', 'null', '5', '{"level":"x","msg":"m"}', '{"level":"warn"}'])
     t.same(serverLine(text), { level: 'error', message: text, fields: {} })

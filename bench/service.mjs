@@ -1,0 +1,79 @@
+// Failover and memory of a service that is its own cluster: three programs with `startMember`, and default timeouts.
+//
+//   npm run bench -- service [--rounds 5] [--ttl 10]
+//
+// The program that leads writes a fenced record every 100 ms. It is stopped with SIGTERM, killed alone, or killed with
+// its member, while that member follows or leads in Raft. Each figure is the time from the signal to the first record
+// of another program. Memory is that of a new cluster that has had no calls for 30 s. It needs Linux.
+import { setTimeout as delay } from 'node:timers/promises'
+import { Fleet, thisNode } from '../dist-test/test/integration/service/fleet.js'
+import { installed } from '../dist-test/test/integration/service/installed.js'
+import { waitFor } from '../dist-test/test/support/wait.js'
+import { Workbench } from '../dist-test/test/support/workbench.js'
+import { memoryOf } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
+import { needPositive, readOptions } from './support/options.mjs'
+import { compare, median } from './support/rounds.mjs'
+
+const options = readOptions({ rounds: sized(5, 1), ttl: sized(10, 2) })
+needPositive(options, 'ttl')
+const IDLE_MS = sized(30_000, 0)
+const ENDS = {
+  'clean stop': (instance) => instance.stop(),
+  'kill of the program': (instance) => instance.child.kill(),
+  'kill of the program and its member': (instance) => instance.crash(),
+}
+
+const workbench = new Workbench()
+const platform = thisNode(workbench, installed(workbench))
+
+async function withFleet(settings, measure) {
+  const fleet = new Fleet(workbench, platform, settings)
+  try {
+    await fleet.start(...(await fleet.addPeers(3)))
+    return await measure(fleet)
+  } finally {
+    await fleet.close()
+  }
+}
+
+async function failoverMs(fleet, end, leadsRaft) {
+  const writer = await fleet.writer()
+  const others = fleet.running.filter((instance) => instance !== writer)
+  const [from, to] = [await fleet.raftLeader(), leadsRaft ? writer : others[0]]
+  if (from !== to) await from.ask('moveLeader', (await to.ask('status')).id)
+  // A new Raft leader extends all leases, until their next renewal. The kill then comes at any time between two renewals.
+  await delay(sized(((1 + Math.random()) * options.ttl * 1000) / 3, 0))
+  const endedMs = Date.now()
+  await end(writer)
+  const first = () => others.flatMap((other) => other.events('wrote')).find(({ atMs }) => atMs >= endedMs)
+  const { atMs } = await waitFor('successor', first, { intervalMs: 100 })
+  await fleet.start(writer.slot)
+  return atMs - endedMs
+}
+
+async function failovers(fleet) {
+  const figures = {}
+  for (const [name, end] of Object.entries(ENDS))
+    figures[name] = [await failoverMs(fleet, end, false), await failoverMs(fleet, end, true)]
+  return figures
+}
+
+async function memory({ running }) {
+  await delay(IDLE_MS)
+  const mibOf = (pids) => ['rssMib', 'ownMib'].map((name) => median(pids.map((pid) => memoryOf(pid)[name])))
+  return {
+    member: mibOf(running.flatMap((instance) => instance.memberPids())),
+    'program with its client': mibOf(running.map(({ child }) => child.pid)),
+  }
+}
+
+await compare({
+  ...options,
+  contenders: ['quorate'],
+  setups: [
+    { title: 'Next leader, ms: the member follows / leads', run: () => withFleet({ ttl: options.ttl }, failovers) },
+    { title: 'Idle, MiB: resident / not backed by files', run: () => withFleet({ isIdle: true }, memory) },
+  ],
+  measure: ({ run }) => run(),
+})
