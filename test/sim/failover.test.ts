@@ -57,7 +57,7 @@ const removingLeader = (count: number, through: 'leader' | 'follower', ...flags:
 async function withoutTransfer<T>(scene: () => Promise<T>): Promise<T> {
   const { prototype } = LeaderTransfer
   const original = Object.getOwnPropertyDescriptor(prototype, 'beforeRemoval')!
-  prototype.beforeRemoval = () => Promise.resolve()
+  prototype.beforeRemoval = () => Promise.resolve(false)
   return scene().finally(() => Object.defineProperty(prototype, 'beforeRemoval', original))
 }
 
@@ -219,6 +219,16 @@ const results = {
   }),
   'the leader removes itself without a pause': await removingLeader(3, 'leader', '--quorate-fast-failover=false'),
   'a follower removes it without a pause': await removingLeader(5, 'follower', '--quorate-fast-failover=false'),
+  'a leader is removed although its successor has entries to apply first': await play(async (stage) => {
+    const machines = await cluster(stage, 3)
+    const [leader, a, b] = machines
+    for (const { disks } of machines) disks.syncMs = 120
+    const bystander = await stage.bystander(b, 50)
+    await stage.world.timeline.sleep(1000)
+    const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: leader.process!.server.memberId! })
+    await stage.call(a, CLUSTER.memberRemove, request)
+    assert.ifError(await bystander.stop())
+  }),
   'a leader that is removed without a transfer is replaced at once': await withoutTransfer(() =>
     removingLeader(3, 'follower'),
   ),

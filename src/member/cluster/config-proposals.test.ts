@@ -81,6 +81,20 @@ t.test('a change that consensus accepted and lost, or replaced, times out with t
   t.same(outcomes, [{ kind: 'refused', status: errors.timeout }])
 })
 
+t.test('a repeated change is proposed until it is decided, and its first decision counts', async (t) => {
+  const { clock, sent, proposals, accepted } = setup()
+  const outcome = proposals.submit(new raftpb.ConfChange(), undefined, true)
+  await clock.advance(499)
+  t.equal(sent.length, 1)
+  await clock.advance(501)
+  t.equal(sent.length, 3)
+  proposals.onDecided(sent[0]!, accepted, MEMBERS)
+  proposals.onDecided(sent[1]!, { kind: 'rejected', member: 7n as MemberId, status: errors.memberNotFound }, MEMBERS)
+  await clock.advance(1000)
+  proposals.onAdvanced()
+  t.same([await outcome, sent.length], [{ kind: 'ok', members: MEMBERS }, 3])
+})
+
 t.test('a change waits for a leader, and is retried when consensus refuses it', async (t) => {
   const { clock, path, sent, proposals, submit, accepted } = setup()
   path.open = false

@@ -13,6 +13,8 @@ import { type Refused, refusedWith } from './leader-calls.js'
 
 /** Maximum of pending changes; more are refused. */
 const CHANGES_MAX = 1000
+/** Interval between the proposals of a repeated change. */
+const REPEAT_MS = 500
 
 export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonly MemberRecord[] } | Refused
 
@@ -24,6 +26,8 @@ interface PendingChange {
   /** Whether consensus has accepted the change. */
   taken: boolean
   isUnsent: boolean
+  /** Time of its next proposal, if consensus has not decided it by then. */
+  repeatAtMs: number
   /** Term in which consensus accepted it, as for other proposals. */
   boundTo: Term
   /** Result of applying the change, and whether consensus knows that it is applied. */
@@ -57,20 +61,27 @@ export class ConfigProposals {
     return this.#pending.size
   }
 
-  /** `change` is owned; its id is set here. Returns the members right after the change. Never rejects. */
-  submit(change: raftpb.ConfChange, requester?: Requester): Promise<ConfChangeOutcome> {
+  /**
+   * `change` is owned; its id is set here. Returns the members right after the change. Never rejects.
+   *
+   * `isRepeated` suits a change that a new leader gets, and that is rejected if it is applied twice. That leader
+   * replaces every change until it has applied the entries that it inherited, and tells nobody.
+   */
+  submit(change: raftpb.ConfChange, requester?: Requester, isRepeated = false): Promise<ConfChangeOutcome> {
     if (this.#closed) return Promise.resolve(refusedWith(errors.stopped))
     if (this.#pending.size >= CHANGES_MAX) return Promise.resolve(refusedWith(errors.tooManyRequests))
     const id = this.#options.ids.next()
     change.id = id
+    const startedMs = this.#options.clock.monotonicMs()
     return new Promise((settle) => {
       this.#pending.set(id, {
         change,
         requester,
-        startedMs: this.#options.clock.monotonicMs(),
+        startedMs,
         settle,
         taken: false,
         isUnsent: true,
+        repeatAtMs: isRepeated ? startedMs + REPEAT_MS : Infinity,
         boundTo: NO_TERM,
       })
       this.flush()
@@ -157,6 +168,11 @@ export class ConfigProposals {
       this.#pending.delete(id)
       settle(refusedWith(this.#options.causes.of(startedMs, taken)))
       expired++
+    }
+    for (const pending of this.#pending.values()) {
+      if (nowMs < pending.repeatAtMs) continue
+      pending.repeatAtMs = nowMs + REPEAT_MS
+      pending.isUnsent = true
     }
     this.flush()
     return expired

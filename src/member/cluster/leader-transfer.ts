@@ -73,13 +73,15 @@ export class LeaderTransfer {
    * Lets another voter lead before the leader is removed. Afterwards it is too late: the others drop the messages of a
    * removed member, and would wait for their election timeout. If only one other voter remains and misses the last
    * message, it would even wait for the removed member's vote for ever. Differs: etcd removes the leader as it is.
+   * Reports whether `id` was the leader.
    */
-  async beforeRemoval(id: MemberId): Promise<void> {
+  async beforeRemoval(id: MemberId): Promise<boolean> {
     const { leadership, electionMs, self } = this.#host
-    if (leadership.leader !== id) return
+    if (leadership.leader !== id) return false
     const own = this.#voters().includes(self) ? [self] : []
     const [target] = this.#byRank([...own, ...this.#connected()]).filter((voter) => voter !== id)
     if (target !== undefined) await this.#handTo(target, () => ![id, NO_MEMBER].includes(leadership.leader), electionMs)
+    return true
   }
 
   /** A removed member accepts no proposals. If it leads, another member must take over. */

@@ -40,7 +40,8 @@ export interface MemberChangesHost {
   readonly driver: Pick<RaftDriver, 'node' | 'tenure'>
   readonly promotions: Counter
   promotionFailures(reason: string): Counter
-  beforeRemoval(id: MemberId): Promise<void>
+  /** Reports whether `id` was the leader. */
+  beforeRemoval(id: MemberId): Promise<boolean>
 }
 
 export class MemberChanges {
@@ -69,8 +70,8 @@ export class MemberChanges {
   async remove(id: MemberId, requester?: Requester): Promise<MembersOutcome> {
     const refusal = this.#host.strictReconfigCheck ? mayRemove(id, this.#facts()) : undefined
     if (refusal !== undefined) return refusedWith(refusal)
-    await this.#host.beforeRemoval(id)
-    return this.#submit(ConfChangeRemoveNode, id, undefined, requester)
+    const wasLeader = await this.#host.beforeRemoval(id)
+    return this.#submit(ConfChangeRemoveNode, id, undefined, requester, wasLeader)
   }
 
   /**
@@ -136,8 +137,9 @@ export class MemberChanges {
     id: MemberId,
     context: string | undefined,
     requester: Requester | undefined,
+    isRepeated = false,
   ): Promise<MembersOutcome> {
-    const outcome = await this.#host.config.submit(confChange(type, id, context), requester)
+    const outcome = await this.#host.config.submit(confChange(type, id, context), requester, isRepeated)
     if (outcome.kind === 'refused') return outcome
     this.#host.logger.info('applied a configuration change through raft', {
       'local-member-id': hexId(this.#host.self),
