@@ -137,6 +137,18 @@ t.test('a write counts only with its receipt', async (t) => {
   }
 })
 
+t.test('an upload that ends with an empty ETag, as in Ceph, counts if the object has one', async (t) => {
+  const upload = (head: Response) =>
+    bucketOf(({ method }) =>
+      method === 'HEAD'
+        ? head
+        : { headers: { etag: '"e"' }, body: tag('Result', tag('UploadId', 1) + tag('ETag', '')) },
+    ).upload('a', memorySource('x', Buffer.alloc(PART_BYTES + 1)))
+  await t.resolves(upload({ headers: { etag: '"e"' } }))
+  await rejects(t, upload({}), { message: /has no ETag$/ })
+  await t.rejects(upload({ status: 404 }))
+})
+
 t.test('the status 412 gets the advice on checksums', async (t) => {
   const bucket = bucketOf(() => ({ status: 412, body: tag('Error', tag('Code', 'PreconditionFailed')) }))
   const message = /PreconditionFailed.* set AWS_REQUEST_CHECKSUM_CALCULATION=when_required$/

@@ -2,7 +2,7 @@
 // before it completes an upload, and a proxy sends it with a page of its own. The client notices an error in such a
 // response only if the body ends exactly with `</Error>`.
 
-import type { S3Client } from '@aws-sdk/client-s3'
+import { HeadObjectCommand, type HeadObjectCommandInput, type S3Client } from '@aws-sdk/client-s3'
 
 const RECEIPTS: Readonly<Record<string, 'ETag' | 'UploadId'>> = {
   PutObjectCommand: 'ETag',
@@ -19,7 +19,13 @@ export function demandReceipts(client: S3Client): void {
       async (args) => {
         const result = await next(args)
         const field = RECEIPTS[commandName]
-        if (field === undefined || (result.output as { ETag?: string; UploadId?: string })[field]) return result
+        const output = result.output as { ETag?: string; UploadId?: string }
+        if (field === undefined || output[field]) return result
+        // Older versions of Ceph complete an upload with an empty ETag (their issue 58879). The object has one.
+        if (commandName === 'CompleteMultipartUploadCommand' && output.ETag === '') {
+          const { Bucket, Key } = args.input as HeadObjectCommandInput
+          if ((await client.send(new HeadObjectCommand({ Bucket, Key }))).ETag) return result
+        }
         throw new Error(`the store has not confirmed a write: its response has no ${field}`)
       },
     { step: 'initialize', name: 'demandReceipts', override: true },
