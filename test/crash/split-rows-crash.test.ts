@@ -53,7 +53,7 @@ t.test('a crash at any step of the copy loses no row, and brings none back', asy
   t.ok(images.size > 15, `${images.size} steps`)
   for (const [step, image] of images) {
     t.same(await usersAfterStart(image), SPLIT_STORE_USERS, step)
-    t.notOk(existsSync(join(image, 'copy')))
+    t.notOk(existsSync(join(image, 'rejoined-rows.tmp')))
   }
 })
 

@@ -20,7 +20,8 @@ import { isDiskFull } from '../../env/index.js'
 import { copyWhole, fileStem, lendTable, manifestIn, syncDirectory } from './level-files.js'
 import { manifestWithOneLevel, readManifest, type StoreFiles, type Table } from './manifest.js'
 
-export const COPY_DIRECTORY = 'copy'
+/** Each opening of a store removes it, so it has a name that no operator would choose. */
+export const COPY_DIRECTORY = 'rejoined-rows.tmp'
 /** LevelDB ends each key with a byte for put or deletion, and seven for its sequence number; little-endian. */
 const VERSION_BYTES = 8
 /** Size of a table. LevelDB may begin to move one to the next level before it is closed. */
