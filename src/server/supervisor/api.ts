@@ -5,7 +5,7 @@ import type { LogLine } from '../embed/api.js'
 import type { FlagOptions } from '../embed/flag-options.js'
 
 /** Flags that follow from `address`, `peers`, `secret` and `logger`. */
-export type DerivedFlag =
+type DerivedFlag =
   | 'name'
   | 'listenClientUrls'
   | 'listenClientHttpUrls'

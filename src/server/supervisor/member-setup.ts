@@ -12,7 +12,7 @@ import { MEMORY_BYTES_MIN, argumentsOf } from '../config/index.js'
 import { OptionRefused } from '../embed/api.js'
 import type { FlagOptions } from '../embed/flag-options.js'
 import { checkedConfig } from '../embed/options.js'
-import type { DerivedFlag, MemberOptions } from './api.js'
+import type { MemberOptions } from './api.js'
 import type { Certificates } from './certificates.js'
 import type { MemberSetup } from './messages.js'
 import { type Address, type Topology, clientUrlOf, isLoopback, localHostOf, peerUrlOf } from './topology.js'
@@ -86,7 +86,7 @@ function derivedFlags(
   { peers }: Topology,
   own: Address,
   pem: (name: string) => string,
-): Required<Pick<FlagOptions, DerivedFlag>> {
+): Required<Omit<FlagOptions, keyof MemberOptions>> {
   // The server binds only IP addresses, and behind NAT the machine does not have the one that the others dial.
   const listening = { host: isLoopback(own.host) ? localHostOf(own) : '0.0.0.0', port: own.port }
   return {
