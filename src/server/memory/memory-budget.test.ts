@@ -71,7 +71,7 @@ void t.test('memory that a cache would have to give up fits, but is not free', a
   let indexBytes = 0
   budget.meter('key_index', () => indexBytes)
   budget.balance()
-  t.same([account.isFree(16 * MIB), account.isFree(account.terms.ceilingBytes() + 1)], [true, false])
+  t.same([account.isFree(16 * MIB), account.isFree(budget.freeBytes + 1)], [true, false])
   indexBytes = budget.freeBytes - 8 * MIB
   t.same([account.isFree(16 * MIB), budget.cachePart], [false, 1])
   t.ok(account.fits(16 * MIB) && budget.cachePart < 1)
