@@ -221,12 +221,12 @@ const results = {
   'a follower removes it without a pause': await removingLeader(5, 'follower', '--quorate-fast-failover=false'),
   'a leader is removed although its successor has entries to apply first': await play(async (stage) => {
     const machines = await cluster(stage, 3)
-    const [leader, a, b] = machines
+    const [leader, , b] = machines
     for (const { disks } of machines) disks.syncMs = 120
     const bystander = await stage.bystander(b, 50)
-    await stage.world.timeline.sleep(1000)
+    await stage.world.timeline.sleep(500)
     const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: leader.process!.server.memberId! })
-    await stage.call(a, CLUSTER.memberRemove, request)
+    await stage.call(b, CLUSTER.memberRemove, request)
     assert.ifError(await bystander.stop())
   }),
   'a leader that is removed without a transfer is replaced at once': await withoutTransfer(() =>

@@ -95,6 +95,14 @@ t.test('a repeated change is proposed until it is decided, and its first decisio
   t.same([await outcome, sent.length], [{ kind: 'ok', members: MEMBERS }, 3])
 })
 
+t.test('a change is not repeated after a snapshot, which may contain it', async (t) => {
+  const { clock, sent, proposals } = setup()
+  void proposals.submit(new raftpb.ConfChange(), undefined, true)
+  proposals.onInstalled()
+  await clock.advance(1000)
+  t.equal(sent.length, 1)
+})
+
 t.test('a change waits for a leader, and is retried when consensus refuses it', async (t) => {
   const { clock, path, sent, proposals, submit, accepted } = setup()
   path.open = false

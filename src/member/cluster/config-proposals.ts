@@ -119,7 +119,10 @@ export class ConfigProposals {
 
   /** The state was replaced by a snapshot, which may contain any accepted change. */
   onInstalled(): void {
-    for (const pending of this.#pending.values()) pending.boundTo = NO_TERM
+    for (const pending of this.#pending.values()) {
+      pending.boundTo = NO_TERM
+      pending.repeatAtMs = Infinity
+    }
   }
 
   /** A change was applied or rejected; `members` are the current ones. */
