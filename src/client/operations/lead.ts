@@ -102,7 +102,8 @@ export class Leading {
       const result = await work(Object.defineProperty(handle, 'signal', { get: signal }))
       return isCutShort() ? undefined : { result }
     } catch (error) {
-      if (isCutShort() || isTransient(error) || (await this.#isDeposed(leadership, error))) return undefined
+      if (isCutShort() || isTransient(error)) return undefined
+      if (!hasResigned && (await this.#isDeposed(leadership, error))) return undefined
       throw error
     } finally {
       this.#won = undefined

@@ -37,9 +37,9 @@ export const leading = (t: Test, { client }: Subject): void => {
     t.equal(await own.lead('job', (leadership) => leadership.resign().then(() => ++runs), { ttl }), 1)
     const failing = async (leadership: Leadership) => {
       await leadership[Symbol.asyncDispose]()
-      throw new RangeError('bug')
+      await own.put('a', '', { if: { key: 'a', exists: true } })
     }
-    await rejects(t, own.lead('job', failing, { ttl }), { message: 'bug' })
+    await rejects(t, own.lead('job', failing, { ttl }), { code: 'FAILED_PRECONDITION' })
   })
 
   t.test('a client that is closing takes no new work, whose lease it would revoke', async (t) => {
