@@ -13,7 +13,7 @@ const READS = /\b(?:readFile(?:Sync)?|createReadStream|readSync|openAsBlob)\b|\b
 const OTHER_READERS = {
   'the reader, and those that get it as `readFile`': [
     ...['files/', 'connect.ts', 'client/connect.ts', 'core/auth/tokens/jwt-tokens.ts', 'server/auth/login.ts'],
-    'server/config/load-config.ts',
+    ...['server/config/load-config.ts', 'server/supervisor/start-member.ts'],
   ],
   'the interface of the disk, and its wrappers': [
     ...['env/file-system.ts', 'host/file-system.ts', 'server/disk/disk-space.ts', 'server/bootstrap/survey.ts'],
