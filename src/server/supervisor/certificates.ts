@@ -13,7 +13,7 @@ const DERIVATION = { hash: 'sha256', salt: 'quorate', info: 'startMember CA key,
 const VALIDITY = { notBefore: new Date('1970-01-02T00:00:00Z'), notAfter: new Date('2199-01-01T00:00:00Z') }
 
 /** Certificate and private key, in PEM. */
-export interface Pair {
+interface Pair {
   readonly cert: string
   readonly key: string
 }

@@ -113,7 +113,7 @@ t.test('a member, its proxy and its archiver outlive bugs at the edge', async (t
     const socket = new WebSocket(`ws://${server.endpoint}/v3/lease/keepalive`)
     await once(socket, 'open')
     socket.send('{"ID":"6660000000000000000"}')
-    t.match(String((await once(socket, 'message'))[0]), CONTAINED)
+    t.ok(String((await once(socket, 'message'))[0]).includes(CONTAINED))
     await once(socket, 'close')
   })
 

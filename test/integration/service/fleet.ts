@@ -33,7 +33,7 @@ export const thisNode = (workbench: Workbench, cwd: string): Platform => ({
   },
 })
 
-export interface Written {
+interface Written {
   readonly number: number
   /** The fencing token, and the id of the instance. */
   readonly value: string

@@ -129,7 +129,7 @@ t.test("the member gets neither the program's settings nor the secret", { skip: 
     readFileSync(`/proc/${children()[0]}/${name}`, 'utf8'),
   )
   t.notMatch(words! + environment!, secret)
-  t.match(environment, 'AWS_REGION=kept')
+  t.match(environment, /AWS_REGION=kept/)
 })
 
 t.test('a member is started again after a crash, and given up if it keeps failing', { skip: NOT_LINUX }, async (t) => {

@@ -6,6 +6,7 @@ import { reportContained } from '#src/env/edge.js'
 startPoisoning()
 // Thrown in a callback of its own, where the code under test cannot catch it.
 reportContained((error) =>
+  // eslint-disable-next-line no-restricted-syntax -- a test's own clock may never run it
   setImmediate(() => {
     throw error
   }),
