@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { text as readText } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
 import { HttpServer } from './http1.js'
+import { until } from '#support/base.js'
 import { FAR_MS, HandClock } from '#support/env.js'
 import { RequestText } from './request-text.js'
 import { realClock } from '#support/net.js'
@@ -15,12 +16,13 @@ const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-
   .split('\n')
   .map((line) => JSON.parse(line) as [sent: string, responses: string[]])
 
-/** Responds with `METHOD URL host body|` when the whole request is there. */
+/** Responds with `METHOD URL host body|` when the whole request is there. It neither reads nor answers `/wait`. */
 async function serve(t: Test, clock = realClock, sockets = new Set<Socket>()): Promise<number> {
   const http = new HttpServer({
     clock,
     headerTimeoutMs: FAR_MS,
     listener: (request, response) => {
+      if (request.url === '/wait') return
       let body = ''
       request.setEncoding('latin1')
       request.on('data', (text: string) => (body += text))
@@ -137,6 +139,31 @@ t.test('an idle connection stays', async (t) => {
     t.notMatch(response, /timeout=/)
     t.notOk([...accepted][0]!.timeout, 'Node.js has set no timer')
     clock.tick(2 * FAR_MS)
+  }
+})
+
+t.test('a connection is closed if a pipelined request hides whether its client is still there', async (t) => {
+  const quiet = 'GET /wait HTTP/1.1\nHost: h\n\n'
+  const large = `POST /wait HTTP/1.1\nHost: h\nContent-Length: 70000\n\n${'x'.repeat(70_000)}`
+  const websocket = 'GET /wait HTTP/1.1\nHost: h\nConnection: upgrade\nUpgrade: websocket\n\n'
+  for (const [name, sent, isClosed] of [
+    ['a large body', quiet + large, true],
+    ['a websocket', quiet + websocket, true],
+    ['CONNECT', `${quiet}CONNECT h:1 HTTP/1.1\n\n`, true],
+    ['a small request', quiet + quiet, false],
+    ['a large body alone', large, false],
+    ['a websocket alone', websocket, false],
+  ] as const) {
+    const [clock, accepted] = [new HandClock({ turns: 'process' }), new Set<Socket>()]
+    const client = connect(await serve(t, clock, accepted), '127.0.0.1').on('error', () => undefined)
+    client.write(sent)
+    await until(() => [...accepted][0]?.bytesRead === sent.length)
+    const socket = [...accepted][0]!
+    clock.tick(30_000)
+    t.notOk(socket.destroyed, `${name} may wait`)
+    clock.tick(30_000)
+    t.equal(socket.destroyed, isClosed, name)
+    client.destroy()
   }
 })
 

@@ -1,6 +1,6 @@
 // Serves HTTP/1.1 on a port: passes accepted sockets to Node's server.
 
-import type { Server, ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { invariant } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
@@ -15,6 +15,8 @@ const IDLE_CHECK_MS = 50
 const IN_USE_MS = 5000
 /** The same once its client has returned from such a pause. Of clients that poll, the longest idle sends next. */
 const POLLING_MS = 300_000
+/** A connection that a pipelined request has blocked for this long is closed, at the latest after twice this time. */
+const BLOCKED_MS = 30_000
 const TIMEOUT = '408 Request Timeout'
 
 interface HttpServerOptions {
@@ -54,16 +56,23 @@ export class HttpServer {
     const activity = new Activity(socket, text, this.#options)
     this.#sockets.set(socket, activity)
     socket.once('close', () => {
-      activity.endIdle()
+      activity.close()
       this.#sockets.delete(socket)
       if (this.#sockets.size === 0) this.#onIdle?.()
     })
-    this.#server ??= openServer(this.#options.headerTimeoutMs, (request, response) => {
+    this.#server ??= this.#open()
+    this.#server.emit('connection', socket)
+    this.#readThrough(socket, this.#server, text, activity)
+  }
+
+  #open(): Server {
+    const server = openServer(this.#options.headerTimeoutMs, (request, response) => {
       this.#sockets.get(request.socket)?.onRequest(response)
       this.#options.listener(request, response)
     })
-    this.#server.emit('connection', socket)
-    this.#readThrough(socket, this.#server, text, activity)
+    // These two reach the listener only after the responses before them.
+    const watch = ({ socket }: IncomingMessage): void => this.#sockets.get(socket)?.watchPipeline()
+    return server.prependListener('upgrade', watch).prependListener('connect', watch)
   }
 
   /** Puts our reader between the socket and node's parser, which listens for data like any user of a socket. */
@@ -151,6 +160,8 @@ class Activity {
   #openResponses = 0
   #inUseMs = IN_USE_MS
   #timer: Timer | undefined
+  /** Runs from the first pipelined request until all responses are sent. */
+  #blockedCheck: Timer | undefined
 
   constructor(socket: Socket, text: RequestText, options: HttpServerOptions) {
     this.#socket = socket
@@ -159,12 +170,37 @@ class Activity {
   }
 
   onRequest(response: ServerResponse): void {
+    this.watchPipeline()
     this.#openResponses++
     response.on('close', this.#onResponseClosed)
   }
 
+  /**
+   * Called for each new request. Node.js stops reading when a pipelined one fills its buffers, or asks for another
+   * protocol. If the call before it writes nothing either, like a quiet watch, nothing would ever show that the client
+   * has left. Such a connection is closed.
+   */
+  watchPipeline(): void {
+    if (this.#openResponses === 0) return
+    const socket = this.#socket
+    let seenBytes = 0
+    this.#blockedCheck ??= this.#options.clock.every(BLOCKED_MS, () => {
+      const bytes = socket.bytesRead + socket.bytesWritten
+      if (bytes === seenBytes && socket.readableFlowing !== true && socket.writableLength === 0) socket.destroy()
+      seenBytes = bytes
+    })
+  }
+
+  close(): void {
+    this.#blockedCheck?.cancel()
+    this.endIdle()
+  }
+
   readonly #onResponseClosed = (): void => {
-    this.#openResponses--
+    if (--this.#openResponses === 0) {
+      this.#blockedCheck?.cancel()
+      this.#blockedCheck = undefined
+    }
     this.update()
   }
 
