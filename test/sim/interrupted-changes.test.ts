@@ -82,9 +82,13 @@ async function removeItself(stage: Stage): Promise<void> {
   await world.timeline.sleep(7000)
   const leaves = world.leader!
   const id = idOf(leaves)
+  // Only a leader is sure to apply its own removal, so the transfer that comes first has to fail.
+  const restore = patch(RawNode.prototype, 'transferLeader', () => () => undefined)
+  const { writes } = leaves.disks.data
   // The entry is durable here before it commits.
   world.network.roundTripMs = 40
   const removal = stage.call(leaves, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
+  await stage.until('the entry', () => leaves.disks.data.writes > writes, 1).finally(restore)
   await world.timeline.sleep(20)
   leaves.disks.flushMs = 3000
   await stage.until('the removal', () => leaves.member!.state.membership.isRemoved(id), 1)
@@ -94,6 +98,18 @@ async function removeItself(stage: Stage): Promise<void> {
     machines.map((from) => [from, leaves]),
   )
   await removal
+}
+
+/** The others commit the removal under its successor, before the entry is durable here. */
+async function removeItselfAfterTransfer(stage: Stage): Promise<void> {
+  const { world } = stage
+  await stage.bootstrapOnce(3)
+  await world.timeline.sleep(7000)
+  const leaves = world.leader!
+  const id = idOf(leaves)
+  leaves.disks.flushMs = 3000
+  await stage.call(leaves, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
+  assert(world.leader!.member!.state.membership.isRemoved(id))
 }
 
 /** The leader applies the change before its disk has saved the commit. */
@@ -124,6 +140,7 @@ await playAll({
   'it remembers one that the removed member has acknowledged': shrinkToOne(0, 1),
   'it remembers the removal of its leader': shrinkToOne(1, 1),
   'a member with a slow disk acknowledges its own removal, although nobody confirms it': removeItself,
+  'it also acknowledges a removal that it never applies': removeItselfAfterTransfer,
   'a change is acknowledged as soon as its commit is saved': removeAnother,
   'a learner becomes a voter only when it has caught up, and does so under steady writes': async (stage) => {
     const { world } = stage
