@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { connect as connectTls } from 'node:tls'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import t, { type Test } from 'tap'
 import { type LogLine, type Member, type MemberOptions, startMember } from '#src/index.js'
 import { matches, rejects } from '#support/match.js'
@@ -32,16 +32,28 @@ async function scene(t: Test, size = 1) {
 const children = (): number[] =>
   readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
 
+/** Returns all that a port sends. Node.js reports no error for an alert that arrives before its first write has left. */
+async function versionAt(port: number, credentials: ConnectionOptions): Promise<string> {
+  const socket = connectTls({ host: '127.0.0.1', port, rejectUnauthorized: false, ...credentials })
+  let response = ''
+  socket.on('data', (chunk) => (response += String(chunk))).on('error', () => undefined)
+  socket.write('GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')
+  await new Promise((resolve) => socket.on('close', resolve))
+  return response
+}
+
 t.test('a single member keeps its data, has its defaults, and admits nobody without a certificate', async (t) => {
   const { start, ports, dataDirs, lines, warnings } = await scene(t)
   const single = { peers: undefined, secret: undefined, maxTxnOps: 1 }
   const first = await start(single)
   await first.client.put('a', '1')
   await rejects(t, first.client.txn({ if: [], then: [{ get: 'a' }, { get: 'b' }] }), { message: /too many/ })
+  const [cert, key] = ['client', 'client-key'].map((name) =>
+    readFileSync(join(dataDirs[0]!, `quorate/tls/${name}.pem`)),
+  )
   for (const port of [ports[0]!, ports[0]! + 1]) {
-    const socket = connectTls({ host: '127.0.0.1', port, rejectUnauthorized: false }).resume()
-    socket.write('GET /version HTTP/1.1\r\nHost: a\r\n\r\n')
-    matches(t, (await once(socket, 'error'))[0], { code: /CERTIFICATE_REQUIRED|ECONNRESET|EPIPE/ })
+    t.match(await versionAt(port, { cert, key }), /^HTTP\/1\.1 200 /)
+    t.equal(await versionAt(port, {}), '')
   }
   const fieldsOf = (message: string) => lines.find((line) => line.message === message)?.fields
   matches(t, fieldsOf('starting an etcd server'), { 'auto-compaction-retention': '1h0m0s' })
