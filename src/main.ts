@@ -1,12 +1,17 @@
 // The program `etcd`, also called `quorate`: the server, or the subcommand that the first argument names.
 import { runCommand } from './tools/cli/index.js'
-import { nameSources, platformProblem, shareStandardStreams, useCompiledCode } from './tools/launch/index.js'
+import {
+  hasHiddenNodeOptions,
+  nameSources,
+  platformProblem,
+  shareStandardStreams,
+  useCompiledCode,
+} from './tools/launch/index.js'
 
 shareStandardStreams()
 nameSources()
 useCompiledCode()
-// The executable hides NODE_OPTIONS under this name. Windows, which has none, would ignore the case.
-if (process.platform === 'linux' && 'nODE_OPTIONS' in process.env) (await import('./host/index.js')).applyNodeOptions()
+if (hasHiddenNodeOptions()) (await import('./host/index.js')).applyNodeOptions()
 try {
   const code = await runCommand(process.argv.slice(2))
   if (code !== undefined) process.exitCode = code
