@@ -17,66 +17,57 @@ import {
   type AppliedPoint,
   type ApplyOutcome,
   type ConfigDecision,
-  StateMachine,
+  type StateMachine,
   type StateMachineListener,
   confStateJson,
   confStateOf,
 } from '../core/apply/index.js'
 import { type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogEntry, type LogSnapshot, schedulerOf } from '../env/index.js'
-import type { etcdserverpb, raftpb } from '../proto/index.js'
+import { type LogEntry, schedulerOf } from '../env/index.js'
+import type { raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
-import { Admission } from './admission.js'
-import { Cluster } from './cluster/cluster.js'
+import type { Admission } from './admission.js'
+import type { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
-import { Applier, type ApplierListener } from './consensus/applier.js'
-import { CatchUp } from './consensus/catch-up.js'
-import { CatchUpReport } from './consensus/catch-up-report.js'
-import { DiskWatch } from './consensus/disk-watch.js'
-import { FollowerPace } from './consensus/follower-pace.js'
-import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
-import { LeaderPace } from './consensus/leader-pace.js'
-import { LeaderTracker } from './consensus/leadership.js'
+import type { Applier, ApplierListener } from './consensus/applier.js'
+import type { CatchUp } from './consensus/catch-up.js'
+import type { CatchUpReport } from './consensus/catch-up-report.js'
+import type { DiskWatch } from './consensus/disk-watch.js'
+import type { FollowerPace } from './consensus/follower-pace.js'
+import type { LeaderPace } from './consensus/leader-pace.js'
+import type { LeaderTracker } from './consensus/leadership.js'
 import { isLowerVersion } from './cluster/version-rules.js'
 import type { LogRetention } from './consensus/log-retention.js'
-import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
-import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
-import { StoredLog } from './consensus/stored-log.js'
-import { Placement } from './placement/placement.js'
-import { AppliedWaits } from './inflight/applied-waits.js'
-import { Proposer } from './inflight/proposer.js'
-import { QuotaThrottle } from './inflight/quota-throttle.js'
-import { ReadBarrier } from './inflight/read-barrier.js'
-import { ReplicaLag } from './inflight/replica-lag.js'
-import { RequestDurations } from './inflight/request-durations.js'
+import type { RaftDriver, RaftObserver } from './consensus/raft-driver.js'
+import type { StoredLog } from './consensus/stored-log.js'
+import type { Placement } from './placement/placement.js'
+import type { AppliedWaits } from './inflight/applied-waits.js'
+import type { Proposer } from './inflight/proposer.js'
+import type { ReadBarrier } from './inflight/read-barrier.js'
+import type { ReplicaLag } from './inflight/replica-lag.js'
 import { RequestIds } from './inflight/request-ids.js'
-import { TimeoutCauses } from './inflight/timeout-cause.js'
-import { LeaseClock } from './leases/lease-clock.js'
-import { Revocations } from './leases/revocations.js'
+import type { LeaseClock } from './leases/lease-clock.js'
+import type { Revocations } from './leases/revocations.js'
+import {
+  type GroupInputs,
+  type LoopHost,
+  buildApplyGroup,
+  buildCluster,
+  buildConsensusGroup,
+  buildReadGroup,
+  buildSnapshotGroup,
+  buildWatchPump,
+  buildWriteGroup,
+} from './loop-groups.js'
 import { type MemberMetrics, memberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
-import { NoSpaceAlarm } from './no-space.js'
-import { ClientSnapshots } from './snapshot/client-snapshots.js'
-import { PeerSnapshots } from './snapshot/peer-snapshots.js'
-import { ownGuards } from './own-guards.js'
-import { SpaceGuard } from './space-guard.js'
-import { BackendCommitter } from './state/backend-committer.js'
-import { LogSnapshots } from './state/log-snapshots.js'
-import { WatchPump } from './watch-pump.js'
-
-/** Maximum of readers that wait for a barrier. */
-const READERS_MAX = 100_000
-const EVERY_INDEX = Number.MAX_SAFE_INTEGER as Index
-
-export interface LoopHost {
-  header(revision: number): etcdserverpb.ResponseHeader
-  /** This member was removed from the cluster for good. */
-  onRemoved(): void
-  /** Takes a snapshot of the log, and removes the segments before it. */
-  shortenLog(): Promise<void>
-  /** Defragments the store. */
-  reclaim(): Promise<void>
-}
+import type { NoSpaceAlarm } from './no-space.js'
+import type { ClientSnapshots } from './snapshot/client-snapshots.js'
+import type { PeerSnapshots } from './snapshot/peer-snapshots.js'
+import type { SpaceGuard } from './space-guard.js'
+import type { BackendCommitter } from './state/backend-committer.js'
+import type { LogSnapshots } from './state/log-snapshots.js'
+import type { WatchPump } from './watch-pump.js'
 
 /** Neither opens nor closes its parts: `Lifecycle` does, in its own order. */
 export class MemberLoop implements StateMachineListener, RaftObserver, ApplierListener {
@@ -121,251 +112,53 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   #failed = false
 
   constructor(parts: MemberParts, options: MemberOptions, host: LoopHost) {
-    const { store, lessor, alarms, membership, authStore, rows, backend } = parts
-    const { started, network, clock, random, logger, observers, eventHistory, planDatabaseFile: planFile } = parts
-    const { heartbeatMs, electionTicks, quotaBytes } = options
-    const { memberId: self, clusterId } = started
     this.#parts = parts
     this.#options = options
-    this.#observers = observers
+    this.#observers = parts.observers
+    this.ids = new RequestIds(parts.started.memberId, parts.clock.wallMs())
+    this.metrics = memberMetrics(parts.metrics)
     const onFatal = (error: Error): void => this.onFatal(error)
-    // The applied index with the configuration and membership at that index.
-    const describe = (): LogSnapshot => ({
-      ...this.machine.applied,
-      confState: confStateOf(membership),
-      data: parts.membershipData(membership),
-    })
-    const ids = (this.ids = new RequestIds(self, clock.wallMs()))
-    const metrics = (this.metrics = memberMetrics(parts.metrics))
-    const leaseClock = (this.leaseClock = new LeaseClock(clock, heartbeatMs))
-    const waivesQuota = (): boolean => this.catchUp.waivesQuota
-    const machine = (this.machine = new StateMachine(
-      {
-        store,
-        lessor,
-        alarms,
-        membership,
-        authStore,
-        rows,
-        logger,
-        quotaBytes,
-        waivesQuota,
-        tokens: parts.login.tokens,
-        hashNow: parts.login.hashNow,
-        now: () => leaseClock.nowMs(),
-      },
-      parts.applied,
-      this,
-    ))
-    this.applier = new Applier(machine, clock, this)
-    const storedLog = (this.storedLog = new StoredLog({
-      clock,
-      logger,
-      store,
-      membership,
-      network,
-      log: started.log,
-      catchUpEntries: options.snapshot.catchUpEntries,
-      startIndex: started.recovered.snapshot?.index ?? NO_INDEX,
-      driver: () => this.driver,
-      snapshotIndex: () => this.peerSnapshots.heldIndex,
-      spaceFor: () => this.space?.keepsLogFor ?? 'all',
-    }))
-    const node = startNode(parts, options, {
-      entrySource: storedLog,
-      snapshotSource: (floor) => this.peerSnapshots.source(floor),
-      unreadableIndex: (id) => this.#unreadableIndex(id),
-      isReachable: (id) => network.activeSinceMs(id) !== undefined,
-      rankOf: (id) => this.placement.rankOf(id),
-      isSlow: () => this.placement.isSlow,
-      tracer: { trace: (event) => this.placement.onEvent(event) },
-    })
-    this.revocations = new Revocations(node)
-    const isStoreFull = (): boolean => this.applier.isWaiting
-    const bytesMax = uncommittedBytesMax(options.memory)
-    this.pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
-    const space = (): SpaceGuard | undefined => this.space
-    const catchUp = (this.catchUp = new CatchUp({
-      node,
-      clock,
-      logger,
-      store,
-      membership,
-      space,
-      quotaBytes,
-      awayMs: electionTicks * heartbeatMs,
-      requestBytesMax: options.maxRequestBytes,
-      reclaim: () => host.reclaim(),
-      onRoom: () => this.driver.pump(),
-    }))
-    const logBytesMax = followerLogBytes(options.memory)
-    this.followerPace = new FollowerPace({ node, logBytesMax, catchUp, space, eventHistory })
-    this.diskWatch = new DiskWatch({
-      node,
-      logger,
-      metrics: parts.metrics,
-      committer: () => this.committer,
-      leaderCommit: () => catchUp.leaderCommit,
-    })
-    const driver = (this.driver = new RaftDriver({
-      node,
-      pace: this.pace,
-      disk: this.diskWatch,
-      log: started.log,
-      peers: network,
-      clock,
-      logger,
-      observer: this,
-      followerPace: this.followerPace,
-      heartbeats: new HeartbeatGaps({ clock, heartbeatMs, late: metrics.lateHeartbeats }),
-    }))
-    const { pace } = this
-    const placementParts = { driver, pace, membership, network, clock, logger, eventHistory, metrics: parts.metrics }
-    const placement = (this.placement = new Placement(options, placementParts))
-    const barrier = (this.barrier = new ReadBarrier({
-      clock,
-      ids,
-      driver,
-      timeoutMs: options.requestTimeoutMs,
-      waitersMax: READERS_MAX,
-      applied: parts.applied.index,
-      slow: metrics.slowReadIndexes,
-      onLong: parts.onLongBarrier,
-      busyPoll: parts.busyPoll,
-      isMidEntry: () => machine.isMidEntry,
-    }))
-    this.termCheck = new ReadBarrier({
-      clock,
-      ids,
-      driver,
-      timeoutMs: options.requestTimeoutMs,
-      // The waiters are already bounded: by `RenewalBacklog`, and by the number of streams on the peer port.
-      waitersMax: Infinity,
-      applied: EVERY_INDEX,
-      slow: metrics.slowReadIndexes,
-    })
-    this.lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
-    const leadership = (this.leadership = new LeaderTracker({ self, clock, barrier, tickMs: heartbeatMs }))
-    const committer = (this.committer = new BackendCommitter({
-      store,
-      rows,
-      backend,
-      clock,
-      random,
-      machine,
-      pacing: options.commit,
-      duration: metrics.backendCommitSeconds,
-      disk: parts.disk,
-      describe,
-      onFatal,
-    }))
-    const causes = new TimeoutCauses({ electionTicks, heartbeatMs, self, leadership, membership, links: network })
-    this.space =
-      parts.disk &&
-      new SpaceGuard({
-        clock,
-        logger,
-        alarms,
-        membership,
-        store,
-        disk: parts.disk,
-        committer,
-        barrier,
-        proposer: () => this.proposer,
-        noSpace: () => this.noSpace,
-        hasLeader: () => leadership.leader !== NO_MEMBER,
-        isReceiving: () => this.peerSnapshots.isReceiving,
-        isCatchingUp: () => catchUp.isActive,
-        shortenLog: () => host.shortenLog(),
-      })
-    const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
-    const guards = { ...parts.guards, ...ownGuards({ alarms, throttle, space: this.space }) }
-    const admission = (this.admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory }))
-    const proposer = (this.proposer = new Proposer({
-      clock,
-      ids,
-      driver,
-      leadership,
-      committer,
-      causes,
-      timeoutMs: options.requestTimeoutMs,
-      requestBytesMax: options.maxRequestBytes,
-      network,
-      bytesMax: options.memory.proposalBytes,
-      overflow: options.proposalOverflow,
-      backlog: () => node.committed - machine.appliedIndex,
-      durations: new RequestDurations(parts.metrics),
-      authStore,
-      admission,
-      observers,
-    }))
-    this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes, waivesQuota })
-    const appliedWaits = (this.appliedWaits = new AppliedWaits({ clock, driver, machine }))
-    const snapshots = (this.peerSnapshots = new PeerSnapshots({
-      clock,
-      logger,
-      network,
-      committer,
-      driver,
-      clusterId,
-      state: { store, lessor, alarms, membership, authStore, rows, machine, tokens: parts.login.tokens },
-      snapshots: parts.snapshots,
-      storedLog,
-      planFile,
-      installing: metrics.installing,
-      onInstalled: (point) => this.#installed(point),
-    }))
-    this.catchUpReport = new CatchUpReport({ driver, catchUp, snapshots, membership, network, eventHistory })
-    this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
-    this.logSnapshots = new LogSnapshots({
-      self: started.memberId,
-      logger,
-      committer,
-      backend,
-      isSpaceContested: () => parts.disk?.isContested(clock),
-      storedLog,
-      describe,
-      onFatal,
-      log: started.log,
-      policy: options.snapshot,
-      unlentBytes: options.memory.unlentLogBytes,
-      lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
-      bytesSinceLast: this.#retention.bytes,
-    })
+    const inputs: GroupInputs = { parts, options, host, later: this, ids: this.ids, metrics: this.metrics, onFatal }
+
+    const apply = buildApplyGroup(inputs, this)
+    this.leaseClock = apply.leaseClock
+    this.machine = apply.machine
+    this.applier = apply.applier
+
+    const consensus = buildConsensusGroup(inputs, apply, this, (id) => this.#unreadableIndex(id))
+    this.storedLog = consensus.storedLog
+    this.revocations = consensus.revocations
+    this.pace = consensus.pace
+    this.catchUp = consensus.catchUp
+    this.followerPace = consensus.followerPace
+    this.diskWatch = consensus.diskWatch
+    this.driver = consensus.driver
+    this.placement = consensus.placement
+
+    const read = buildReadGroup(inputs, apply, consensus)
+    this.barrier = read.barrier
+    this.termCheck = read.termCheck
+    this.lag = read.lag
+    this.leadership = read.leadership
+    this.appliedWaits = read.appliedWaits
+
+    const write = buildWriteGroup(inputs, apply, consensus, read)
+    this.committer = write.committer
+    this.space = write.space
+    this.admission = write.admission
+    this.proposer = write.proposer
+    this.noSpace = write.noSpace
+
+    const snapshot = buildSnapshotGroup(inputs, apply, consensus, write, (point) => this.#installed(point))
+    this.peerSnapshots = snapshot.peerSnapshots
+    this.catchUpReport = snapshot.catchUpReport
+    this.#retention = snapshot.retention
+    this.logSnapshots = snapshot.logSnapshots
+    this.clientSnapshots = snapshot.clientSnapshots
     this.#dropEntries()
-    const duration = metrics.backendSnapshotSeconds
-    this.clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration })
-    this.cluster = new Cluster(options, {
-      membership,
-      backend,
-      rows,
-      store,
-      network,
-      clock,
-      logger,
-      self,
-      ids,
-      driver,
-      barrier,
-      leadership,
-      committer,
-      causes,
-      proposer,
-      appliedWaits,
-      clusterId,
-      metrics: parts.metrics,
-      recovered: started.recovered,
-      versionMark: parts.versionMark,
-      clusterFacts: parts.clusterFacts,
-      eventHistory,
-      placement,
-      onFatal,
-      onRemoved: () => host.onRemoved(),
-      onDiffers: parts.onDiffers,
-    })
-    const { permissions } = machine
-    const header = (revision: number): etcdserverpb.ResponseHeader => host.header(revision)
-    this.watches = new WatchPump({ store, authStore, permissions, clock, random, header, watch: options.watch })
+
+    this.cluster = buildCluster(inputs, consensus, read, write)
+    this.watches = buildWatchPump(inputs, apply)
   }
 
   /** Whether the member cannot continue and its owner has been told. */

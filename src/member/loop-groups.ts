@@ -1,0 +1,408 @@
+// Builds the parts of `MemberLoop`, in groups and in this order:
+//
+//   apply -> consensus -> read -> write -> snapshot -> cluster -> watches
+//
+// A group takes the earlier groups that it needs as arguments. Calls in the other direction go one of two ways. An
+// event goes to the loop, which passes it on in a fixed order. Any other call goes through `LaterParts`.
+
+import { type AppliedPoint, StateMachine, type StateMachineListener, confStateOf } from '../core/apply/index.js'
+import { type Index, type MemberId, NO_INDEX, NO_MEMBER } from '../base/index.js'
+import type { LogSnapshot } from '../env/index.js'
+import type { etcdserverpb } from '../proto/index.js'
+import { Admission } from './admission.js'
+import { Cluster } from './cluster/cluster.js'
+import { Applier, type ApplierListener } from './consensus/applier.js'
+import { CatchUp } from './consensus/catch-up.js'
+import { CatchUpReport } from './consensus/catch-up-report.js'
+import { DiskWatch } from './consensus/disk-watch.js'
+import { FollowerPace } from './consensus/follower-pace.js'
+import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
+import { LeaderPace } from './consensus/leader-pace.js'
+import { LeaderTracker } from './consensus/leadership.js'
+import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
+import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
+import { StoredLog } from './consensus/stored-log.js'
+import { Placement } from './placement/placement.js'
+import { AppliedWaits } from './inflight/applied-waits.js'
+import { Proposer } from './inflight/proposer.js'
+import { QuotaThrottle } from './inflight/quota-throttle.js'
+import { ReadBarrier } from './inflight/read-barrier.js'
+import { ReplicaLag } from './inflight/replica-lag.js'
+import { RequestDurations } from './inflight/request-durations.js'
+import type { RequestIds } from './inflight/request-ids.js'
+import { TimeoutCauses } from './inflight/timeout-cause.js'
+import { LeaseClock } from './leases/lease-clock.js'
+import { Revocations } from './leases/revocations.js'
+import type { MemberMetrics } from './member-metrics.js'
+import type { MemberOptions, MemberParts } from './member-parts.js'
+import { NoSpaceAlarm } from './no-space.js'
+import { ClientSnapshots } from './snapshot/client-snapshots.js'
+import { PeerSnapshots } from './snapshot/peer-snapshots.js'
+import { ownGuards } from './own-guards.js'
+import { SpaceGuard } from './space-guard.js'
+import { BackendCommitter } from './state/backend-committer.js'
+import { LogSnapshots } from './state/log-snapshots.js'
+import { WatchPump } from './watch-pump.js'
+
+/** Maximum of readers that wait for a barrier. */
+const READERS_MAX = 100_000
+const EVERY_INDEX = Number.MAX_SAFE_INTEGER as Index
+
+/** Calls from the loop to the `Member` that owns it. */
+export interface LoopHost {
+  header(revision: number): etcdserverpb.ResponseHeader
+  /** This member was removed from the cluster for good. */
+  onRemoved(): void
+  /** Takes a snapshot of the log, and removes the segments before it. */
+  shortenLog(): Promise<void>
+  /** Defragments the store. */
+  reclaim(): Promise<void>
+}
+
+/**
+ * The cycles between the parts: each of these is used by a part that is built before it. The fields are unset while
+ * the groups are built, so they may be read only in callbacks, and no constructor may call those.
+ */
+interface LaterParts {
+  /** The state machine ignores the quota while the member catches up. */
+  readonly catchUp: CatchUp
+  /** `StoredLog` and `CatchUp` let consensus continue when their work on the disk has ended. */
+  readonly driver: RaftDriver
+  /** Consensus asks which member should lead, and reports its events. */
+  readonly placement: Placement
+  /** `DiskWatch` times the running batch of the backend. */
+  readonly committer: BackendCommitter
+  /** Free disk space limits the entries that a follower accepts, and the segments that stay for other members. */
+  readonly space: SpaceGuard | undefined
+  /** `SpaceGuard` holds back proposals, but also makes some itself, and raises NOSPACE with one. */
+  readonly proposer: Proposer
+  readonly noSpace: NoSpaceAlarm
+  /** Consensus asks for a snapshot to send. `StoredLog` and `SpaceGuard` ask whether one is on its way. */
+  readonly peerSnapshots: PeerSnapshots
+}
+
+/** The inputs that all groups share. */
+export interface GroupInputs {
+  readonly parts: MemberParts
+  readonly options: MemberOptions
+  readonly host: LoopHost
+  readonly later: LaterParts
+  readonly ids: RequestIds
+  readonly metrics: MemberMetrics
+  readonly onFatal: (error: Error) => void
+}
+
+type ApplyGroup = ReturnType<typeof buildApplyGroup>
+type ConsensusGroup = ReturnType<typeof buildConsensusGroup>
+type ReadGroup = ReturnType<typeof buildReadGroup>
+type WriteGroup = ReturnType<typeof buildWriteGroup>
+
+/** Builds the state machine, and the queue of committed entries in front of it. */
+export function buildApplyGroup(
+  { parts, options, later }: GroupInputs,
+  listener: StateMachineListener & ApplierListener,
+) {
+  const { store, lessor, alarms, membership, authStore, rows, clock, logger } = parts
+  const { heartbeatMs, quotaBytes } = options
+  const leaseClock = new LeaseClock(clock, heartbeatMs)
+  const waivesQuota = (): boolean => later.catchUp.waivesQuota
+  const machine = new StateMachine(
+    {
+      store,
+      lessor,
+      alarms,
+      membership,
+      authStore,
+      rows,
+      logger,
+      quotaBytes,
+      waivesQuota,
+      tokens: parts.login.tokens,
+      hashNow: parts.login.hashNow,
+      now: () => leaseClock.nowMs(),
+    },
+    parts.applied,
+    listener,
+  )
+  const applier = new Applier(machine, clock, listener)
+  // The applied index with the configuration and membership at that index.
+  const describe = (): LogSnapshot => ({
+    ...machine.applied,
+    confState: confStateOf(membership),
+    data: parts.membershipData(membership),
+  })
+  return { leaseClock, machine, applier, describe, waivesQuota }
+}
+
+/** Builds the Raft node, its driver, and the parts that adapt them to slow disks and lagging members. */
+export function buildConsensusGroup(
+  { parts, options, host, later, metrics }: GroupInputs,
+  { applier }: ApplyGroup,
+  observer: RaftObserver,
+  unreadableIndex: (id: MemberId) => Index,
+) {
+  const { store, membership, started, network, clock, logger, eventHistory } = parts
+  const { heartbeatMs, electionTicks, quotaBytes } = options
+  const storedLog = new StoredLog({
+    clock,
+    logger,
+    store,
+    membership,
+    network,
+    log: started.log,
+    catchUpEntries: options.snapshot.catchUpEntries,
+    startIndex: started.recovered.snapshot?.index ?? NO_INDEX,
+    driver: () => later.driver,
+    snapshotIndex: () => later.peerSnapshots.heldIndex,
+    spaceFor: () => later.space?.keepsLogFor ?? 'all',
+  })
+  const node = startNode(parts, options, {
+    entrySource: storedLog,
+    snapshotSource: (floor) => later.peerSnapshots.source(floor),
+    unreadableIndex,
+    isReachable: (id) => network.activeSinceMs(id) !== undefined,
+    rankOf: (id) => later.placement.rankOf(id),
+    isSlow: () => later.placement.isSlow,
+    tracer: { trace: (event) => later.placement.onEvent(event) },
+  })
+  const revocations = new Revocations(node)
+  const isStoreFull = (): boolean => applier.isWaiting
+  const bytesMax = uncommittedBytesMax(options.memory)
+  const pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
+  const space = (): SpaceGuard | undefined => later.space
+  const catchUp = new CatchUp({
+    node,
+    clock,
+    logger,
+    store,
+    membership,
+    space,
+    quotaBytes,
+    awayMs: electionTicks * heartbeatMs,
+    requestBytesMax: options.maxRequestBytes,
+    reclaim: () => host.reclaim(),
+    onRoom: () => later.driver.pump(),
+  })
+  const logBytesMax = followerLogBytes(options.memory)
+  const followerPace = new FollowerPace({ node, logBytesMax, catchUp, space, eventHistory })
+  const diskWatch = new DiskWatch({
+    node,
+    logger,
+    metrics: parts.metrics,
+    committer: () => later.committer,
+    leaderCommit: () => catchUp.leaderCommit,
+  })
+  const driver = new RaftDriver({
+    node,
+    pace,
+    disk: diskWatch,
+    log: started.log,
+    peers: network,
+    clock,
+    logger,
+    observer,
+    followerPace,
+    heartbeats: new HeartbeatGaps({ clock, heartbeatMs, late: metrics.lateHeartbeats }),
+  })
+  const placementParts = { driver, pace, membership, network, clock, logger, eventHistory, metrics: parts.metrics }
+  const placement = new Placement(options, placementParts)
+  return { storedLog, revocations, pace, catchUp, followerPace, diskWatch, driver, placement }
+}
+
+/** Builds the parts in which calls wait until the leader is confirmed, or an index is applied. */
+export function buildReadGroup(
+  { parts, options, ids, metrics }: GroupInputs,
+  { machine }: ApplyGroup,
+  { driver }: ConsensusGroup,
+) {
+  const { clock } = parts
+  const { memberId: self } = parts.started
+  const { heartbeatMs } = options
+  const barrier = new ReadBarrier({
+    clock,
+    ids,
+    driver,
+    timeoutMs: options.requestTimeoutMs,
+    waitersMax: READERS_MAX,
+    applied: parts.applied.index,
+    slow: metrics.slowReadIndexes,
+    onLong: parts.onLongBarrier,
+    busyPoll: parts.busyPoll,
+    isMidEntry: () => machine.isMidEntry,
+  })
+  const termCheck = new ReadBarrier({
+    clock,
+    ids,
+    driver,
+    timeoutMs: options.requestTimeoutMs,
+    // The waiters are already bounded: by `RenewalBacklog`, and by the number of streams on the peer port.
+    waitersMax: Infinity,
+    applied: EVERY_INDEX,
+    slow: metrics.slowReadIndexes,
+  })
+  const lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
+  const leadership = new LeaderTracker({ self, clock, barrier, tickMs: heartbeatMs })
+  const appliedWaits = new AppliedWaits({ clock, driver, machine })
+  return { barrier, termCheck, lag, leadership, appliedWaits }
+}
+
+/** Builds the parts that admit a write, propose it, and later save its changes in the backend. */
+export function buildWriteGroup(
+  { parts, options, host, later, ids, metrics, onFatal }: GroupInputs,
+  { machine, describe, waivesQuota }: ApplyGroup,
+  { driver, catchUp }: ConsensusGroup,
+  { barrier, leadership }: ReadGroup,
+) {
+  const { store, alarms, membership, authStore, rows, backend } = parts
+  const { network, clock, random, logger, observers, eventHistory } = parts
+  const { memberId: self } = parts.started
+  const { heartbeatMs, electionTicks, quotaBytes } = options
+  const committer = new BackendCommitter({
+    store,
+    rows,
+    backend,
+    clock,
+    random,
+    machine,
+    pacing: options.commit,
+    duration: metrics.backendCommitSeconds,
+    disk: parts.disk,
+    describe,
+    onFatal,
+  })
+  const causes = new TimeoutCauses({ electionTicks, heartbeatMs, self, leadership, membership, links: network })
+  const space =
+    parts.disk &&
+    new SpaceGuard({
+      clock,
+      logger,
+      alarms,
+      membership,
+      store,
+      disk: parts.disk,
+      committer,
+      barrier,
+      proposer: () => later.proposer,
+      noSpace: () => later.noSpace,
+      hasLeader: () => leadership.leader !== NO_MEMBER,
+      isReceiving: () => later.peerSnapshots.isReceiving,
+      isCatchingUp: () => catchUp.isActive,
+      shortenLog: () => host.shortenLog(),
+    })
+  const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
+  const guards = { ...parts.guards, ...ownGuards({ alarms, throttle, space }) }
+  const admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory })
+  const proposer = new Proposer({
+    clock,
+    ids,
+    driver,
+    leadership,
+    committer,
+    causes,
+    timeoutMs: options.requestTimeoutMs,
+    requestBytesMax: options.maxRequestBytes,
+    network,
+    bytesMax: options.memory.proposalBytes,
+    overflow: options.proposalOverflow,
+    backlog: () => driver.node.committed - machine.appliedIndex,
+    durations: new RequestDurations(parts.metrics),
+    authStore,
+    admission,
+    observers,
+  })
+  const noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes, waivesQuota })
+  return { committer, causes, space, admission, proposer, noSpace }
+}
+
+/** Builds the parts that shorten the log, and those that transfer the whole state to members and clients. */
+export function buildSnapshotGroup(
+  { parts, options, metrics, onFatal }: GroupInputs,
+  { machine, describe }: ApplyGroup,
+  { driver, storedLog, catchUp }: ConsensusGroup,
+  { committer }: WriteGroup,
+  onInstalled: (point: AppliedPoint) => void,
+) {
+  const { store, lessor, alarms, membership, authStore, rows, backend } = parts
+  const { started, network, clock, logger, eventHistory, planDatabaseFile: planFile } = parts
+  const { clusterId } = started
+  const snapshots = new PeerSnapshots({
+    clock,
+    logger,
+    network,
+    committer,
+    driver,
+    clusterId,
+    state: { store, lessor, alarms, membership, authStore, rows, machine, tokens: parts.login.tokens },
+    snapshots: parts.snapshots,
+    storedLog,
+    planFile,
+    installing: metrics.installing,
+    onInstalled,
+  })
+  const catchUpReport = new CatchUpReport({ driver, catchUp, snapshots, membership, network, eventHistory })
+  const retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
+  const logSnapshots = new LogSnapshots({
+    self: started.memberId,
+    logger,
+    committer,
+    backend,
+    isSpaceContested: () => parts.disk?.isContested(clock),
+    storedLog,
+    describe,
+    onFatal,
+    log: started.log,
+    policy: options.snapshot,
+    unlentBytes: options.memory.unlentLogBytes,
+    lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
+    bytesSinceLast: retention.bytes,
+  })
+  const duration = metrics.backendSnapshotSeconds
+  const clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration })
+  return { peerSnapshots: snapshots, catchUpReport, retention, logSnapshots, clientSnapshots }
+}
+
+/** Builds the part that looks after membership, the cluster version and corruption checks. */
+export function buildCluster(
+  { parts, options, host, ids, onFatal }: GroupInputs,
+  { driver, placement }: ConsensusGroup,
+  { barrier, leadership, appliedWaits }: ReadGroup,
+  { committer, causes, proposer }: WriteGroup,
+): Cluster {
+  const { store, membership, rows, backend, started, network, clock, logger, eventHistory } = parts
+  const { memberId: self, clusterId } = started
+  return new Cluster(options, {
+    membership,
+    backend,
+    rows,
+    store,
+    network,
+    clock,
+    logger,
+    self,
+    ids,
+    driver,
+    barrier,
+    leadership,
+    committer,
+    causes,
+    proposer,
+    appliedWaits,
+    clusterId,
+    metrics: parts.metrics,
+    recovered: started.recovered,
+    versionMark: parts.versionMark,
+    clusterFacts: parts.clusterFacts,
+    eventHistory,
+    placement,
+    onFatal,
+    onRemoved: () => host.onRemoved(),
+    onDiffers: parts.onDiffers,
+  })
+}
+
+export function buildWatchPump({ parts, options, host }: GroupInputs, { machine }: ApplyGroup): WatchPump {
+  const { store, authStore, clock, random } = parts
+  const { permissions } = machine
+  const header = (revision: number): etcdserverpb.ResponseHeader => host.header(revision)
+  return new WatchPump({ store, authStore, permissions, clock, random, header, watch: options.watch })
+}
