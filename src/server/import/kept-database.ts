@@ -1,13 +1,9 @@
-// Keeps etcd's database, member/snap/db, current or absent, and the log such that etcd can start with it
-// (docs/internals/snapshots-and-import.md).
+// Keeps etcd's database, member/snap/db, current or absent, so that an operator can return to etcd on the same data
+// directory (docs/internals/snapshots-and-import.md). refresh-schedule.ts decides when the file is written, and
+// kept-log.ts keeps the log usable with it.
 //
-// etcd starts from the last snapshot record of the log. It needs a database that contains that snapshot, as `db` or as
-// `INDEX.snap.db`, and all later entries (etcd's server/storage/backend.go, RecoverSnapshotBackend).
+// A crash must never leave a file that is older than the last snapshot record of the log. So the steps have this order:
 //
-// Invariant: while the file is kept, no snapshot record is ahead of it, and no segment after the last record is
-// released (kept-database-crash.test.ts). The member reaches its log through this class, which orders the steps:
-//
-//   own snapshot        becomes a checkpoint, which etcd ignores
 //   refresh             write the file, rename it, record its snapshot, release the log before it
 //   received snapshot   write INDEX.snap.db, let the log begin with the snapshot, rename the file
 //   removal             remove the file, record the last checkpoint, release the log before it
@@ -15,13 +11,11 @@
 // Rejected: a refresh for each snapshot. A large store would be written without a pause.
 
 import type { AppliedPoint, Membership } from '../../core/apply/index.js'
-import { type Index, NO_INDEX, SerialQueue, formatMs, index as toIndex } from '../../base/index.js'
+import { type Index, NO_INDEX, SerialQueue, formatMs } from '../../base/index.js'
 import {
   type Backend,
   type Clock,
   type FileSystem,
-  type LogEntry,
-  type LogSnapshot,
   type LogStorage,
   type Logger,
   type RecoveredLog,
@@ -42,20 +36,9 @@ import {
   withSource,
 } from '../../storage/index.js'
 import { versionAbove, versionOfFile, versionOfRows } from './database-version.js'
+import { type DatabaseState, EtcdReadableLog } from './kept-log.js'
+import { RefreshSchedule } from './refresh-schedule.js'
 
-const MIB = 1024 * 1024
-/** Longest time between two checks whether the file is wanted and due. */
-const TICK_MS = 1000
-/** The default interval writes 1 MiB a second on average, within these bounds. */
-const INTERVAL_MS = { perMib: 1000, min: 30_000, max: 3_600_000 }
-/** Log after the file that starts a refresh early, unless half of the file is more. */
-export const LOG_BYTES = 128 * MIB
-/** Multiple of that log at which refreshes have lost the race, and the file is removed. */
-const LOG_LIMIT_FACTOR = 4
-/** Size of an entry's record without its data, about. */
-const RECORD_BYTES = 40
-/** Failed refreshes in a row, one a tick, after which the file is removed. */
-const ATTEMPTS = 3
 /** A write works for this long at a time. */
 const WORK_MS = 0.5
 /** Pause of a refresh after each such time. */
@@ -94,7 +77,7 @@ interface DatabaseFile {
   readonly index: Index
   /** Last time at which the member was known to have no newer state; monotonic. */
   currentMs: number
-  /** Value of `#logBytes` when the file had that state. */
+  /** Value of `log.appendedBytes` when the file had that state. */
   readonly logBytes: number
   /** Oldest etcd that starts with the file and the log, `major.minor.0`; undefined if the file names no version. */
   version: string | undefined
@@ -103,9 +86,10 @@ interface DatabaseFile {
 /** Life: `open`, `start`, `stop` while the member still runs, `close` after the member and before its store. */
 export class KeptDatabase {
   /** The log for the member. It is closed by `close`, not by the member. */
-  readonly log: LogStorage
+  readonly log: EtcdReadableLog
   readonly #parts: KeptDatabaseParts
-  readonly #log: LogStorage
+  readonly #wrappedLog: LogStorage
+  readonly #schedule: RefreshSchedule
   readonly #path: string
   #member: KeptMember | undefined
   #timer: Timer | undefined
@@ -117,26 +101,8 @@ export class KeptDatabase {
   #file: DatabaseFile | undefined
   /** The file of a snapshot with which the log does not begin yet. `existed`: an earlier run had written it too. */
   #received: (DatabaseFile & { readonly existed: boolean }) | undefined
-  /** The newest snapshot of the member that has no record. */
-  #checkpoint: LogSnapshot | undefined
-  /** Index of the last snapshot record; a lower bound after a start from a checkpoint. */
-  #recorded: Index
-  /** Index of the last record that this process has made durable; the log before it may be released. */
-  #released: Index = NO_INDEX
-  /** Bytes appended to the log since the start, now and at the start of the last refresh. */
-  #logBytes = 0
+  /** Value of `log.appendedBytes` at the start of the last refresh. */
   #refreshLogBytes = 0
-  /** The last append had no entries, so the log may hold its commit index only in memory. */
-  #isCommitUnsaved = false
-  /** Size of the last file, also after its removal. */
-  #sizeBytes = 0
-  #failures = 0
-  /** Time before which no refresh starts; monotonic. */
-  #retryMs = -Infinity
-  /** Duration of the last refresh. */
-  #tookMs = 0
-  /** The file was behind the store at the start, so that its age is unknown. */
-  #isOverdue = false
   /** Aborts the refresh; exists from the decision to refresh until its end. */
   #refresh: AbortController | undefined
   readonly #stopping = new AbortController()
@@ -145,33 +111,17 @@ export class KeptDatabase {
   #ticking: Promise<boolean> | undefined
   #closing: Promise<void> | undefined
 
-  private constructor(parts: KeptDatabaseParts, log: LogStorage, { snapshot, isCheckpoint }: RecoveredLog) {
+  private constructor(parts: KeptDatabaseParts, log: LogStorage, recovered: RecoveredLog) {
     this.#parts = parts
-    this.#log = log
+    this.#wrappedLog = log
     this.#path = databaseIn(parts.snapDir)
-    this.#checkpoint = isCheckpoint && snapshot
-    this.#recorded = isCheckpoint || snapshot === undefined ? NO_INDEX : snapshot.index
-    this.log = {
-      append: (hardState, entries, savesCommit) => {
-        this.#count(entries)
-        if (hardState !== undefined || entries.length > 0) this.#isCommitUnsaved = entries.length === 0
-        return log.append(hardState, entries, savesCommit)
-      },
-      saveSnapshot: (snapshot) => this.#saveSnapshot(snapshot),
-      install: (snapshot, hardState, entries) => {
-        this.#refresh?.abort()
-        this.#recorded = snapshot.index
-        this.#count(entries)
-        const installed = log.install(snapshot, hardState, entries)
-        return installed.then(() => this.#queue.run(() => this.#adopt(snapshot.index)))
-      },
-      release: (index) => log.release(toIndex(Math.min(index, this.#released))),
-      purge: (maxSegments, maxSnapshots) => log.purge(maxSegments, maxSnapshots),
-      keepAfter: (index) => log.keepAfter(index),
-      bytesAfter: (index) => log.bytesAfter(index),
-      read: (from) => log.read(from),
-      close: async () => undefined,
-    }
+    this.#schedule = new RefreshSchedule(parts.intervalMs)
+    this.log = new EtcdReadableLog(log, recovered, {
+      state: () => this.#state(),
+      reconsider: () => (this.#wish.keep ? undefined : this.#updateWish()),
+      onInstalling: () => this.#refresh?.abort(),
+      onInstalled: (index) => this.#queue.run(() => this.#adopt(index)),
+    })
   }
 
   /** Takes over an open log before anything is written to it, and removes a file that is unwanted or too old for it. */
@@ -201,15 +151,15 @@ export class KeptDatabase {
     const { clusterVersion, downgradeTarget } = this.#parts.membership
     if (clusterVersion === undefined || clusterVersion !== downgradeTarget) return clusterVersion
     const isUnwanted = !this.#wish.keep && this.#wishVersion === clusterVersion
-    const isDone = this.#file?.version === clusterVersion || isUnwanted || this.#failures >= ATTEMPTS
+    const isDone = this.#file?.version === clusterVersion || isUnwanted || this.#schedule.state === 'given up'
     return isDone ? clusterVersion : versionAbove(clusterVersion)
   }
 
   /** Starts the refreshes. */
   start(member: KeptMember): void {
     this.#member = member
-    this.#timer = this.#parts.clock.every(this.#tickMs(), () => {
-      this.#saveCommit()
+    this.#timer = this.#parts.clock.every(this.#schedule.tickMs, () => {
+      if (this.#file !== undefined) this.log.flushCommit()
       void this.#check()
     })
     void this.#check()
@@ -226,7 +176,7 @@ export class KeptDatabase {
     while (!this.#stopping.signal.aborted) {
       const isChecked = await this.#check()
       await this.#queue.idle()
-      if (!isChecked || this.#file !== undefined || !this.#wish.keep || this.#failures > 0) return
+      if (!isChecked || this.#file !== undefined || !this.#wish.keep || this.#schedule.state !== 'regular') return
       await sleep(this.#parts.clock, AGAIN_MS)
     }
   }
@@ -246,7 +196,7 @@ export class KeptDatabase {
           const version = await versionOfRows(received)
           const existed = await fs.exists(receivedDatabaseIn(snapDir, index))
           await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
-          this.#received = { index, currentMs, logBytes: this.#logBytes, version, existed }
+          this.#received = { index, currentMs, logBytes: this.log.appendedBytes, version, existed }
         } catch (error) {
           if (!this.#stopping.signal.aborted) await this.#giveUp(error)
         }
@@ -286,8 +236,8 @@ export class KeptDatabase {
     this.#isNew = appliedIndexOf(backend) === NO_INDEX
     let found = await indexOfFile(fs, this.#path)
     // A crash may have come between the record of a received snapshot and the rename.
-    const received = receivedDatabaseIn(snapDir, this.#recorded)
-    if ((found?.index ?? NO_INDEX) < this.#recorded && (await fs.exists(received))) {
+    const received = receivedDatabaseIn(snapDir, this.log.recorded)
+    if ((found?.index ?? NO_INDEX) < this.log.recorded && (await fs.exists(received))) {
       await fs.rename(received, this.#path)
       await fs.syncDirectory(snapDir)
       found = await indexOfFile(fs, this.#path)
@@ -297,10 +247,10 @@ export class KeptDatabase {
     if (found === undefined) return this.#wish.keep ? undefined : this.#removeReceived(Infinity)
     const last = entries.at(-1)?.index ?? snapshot?.index ?? NO_INDEX
     this.#file = { index: found.index, currentMs: clock.monotonicMs(), logBytes: 0, version: found.version }
-    this.#sizeBytes = found.sizeBytes
-    this.#isOverdue = found.index < appliedIndexOf(backend)
+    this.#schedule.sizeBytes = found.sizeBytes
+    this.#schedule.isOverdue = found.index < appliedIndexOf(backend)
     if (!this.#wish.keep) await this.#remove(this.#wish.reason)
-    else if (found.index < this.#recorded || found.index > last) await this.#remove('the log does not continue it')
+    else if (found.index < this.log.recorded || found.index > last) await this.#remove('the log does not continue it')
   }
 
   async #close(): Promise<void> {
@@ -308,7 +258,7 @@ export class KeptDatabase {
       await this.#endRefreshes()
       await this.#queue.run(() => this.#leave())
     } finally {
-      await this.#log.close()
+      await this.#wrappedLog.close()
     }
   }
 
@@ -327,7 +277,7 @@ export class KeptDatabase {
     const applied = appliedIndexOf(backend)
     if (!this.#wish.keep) return this.#remove(this.#wish.reason)
     // The member stopped while it installed a snapshot, whose file is in place.
-    if (applied < this.#recorded) return
+    if (applied < this.log.recorded) return
     const file = (await this.#parts.fs.exists(this.#path)) ? this.#file : undefined
     if (applied > (file?.index ?? NO_INDEX)) {
       const startedMs = clock.monotonicMs()
@@ -336,7 +286,7 @@ export class KeptDatabase {
       try {
         await this.#write(view, 'db', undefined)
         const took = formatMs(clock.monotonicMs() - startedMs)
-        logger.info('wrote the database of etcd', { path: this.#path, 'size-bytes': this.#sizeBytes, took })
+        logger.info('wrote the database of etcd', { path: this.#path, 'size-bytes': this.#schedule.sizeBytes, took })
       } catch (error) {
         const advice = 'quorate goes on as before; for etcd write it with: quorate snapshot save --data-dir'
         return logger.error('failed to write the database of etcd', { path: this.#path, error, advice })
@@ -344,45 +294,14 @@ export class KeptDatabase {
         await view.close()
       }
     }
-    if (this.#checkpoint !== undefined) await this.#record(this.#checkpoint)
+    await this.log.recordCheckpoint()
   }
 
-  // --- the log
-
-  #count(entries: readonly LogEntry[]): void {
-    for (const { data } of entries) this.#logBytes += RECORD_BYTES + data.length
+  #state(): DatabaseState {
+    if (this.#file !== undefined) return { kind: 'present', index: this.#file.index }
+    const isAwaited = this.#refresh !== undefined || (this.#wish.keep && this.#schedule.state === 'regular')
+    return { kind: isAwaited ? 'awaited' : 'absent' }
   }
-
-  /** etcd's --force-new-cluster drops the entries after the commit index on disk. */
-  #saveCommit(): void {
-    if (this.#file === undefined || !this.#isCommitUnsaved) return
-    this.#isCommitUnsaved = false
-    // A log that has failed refuses the member's next append.
-    this.#log.saveCommit?.().catch(() => undefined)
-  }
-
-  async #saveSnapshot(snapshot: LogSnapshot): Promise<void> {
-    if (!this.#wish.keep) await this.#updateWish()
-    if (snapshot.index <= this.#recorded) return
-    // The first file is about to be written. Until then etcd replays a log without snapshots from its start.
-    const isAwaited = this.#refresh !== undefined || (this.#wish.keep && this.#failures === 0)
-    const mayRecord = this.#file === undefined ? !isAwaited : snapshot.index <= this.#file.index
-    if (mayRecord) return this.#record(snapshot)
-    this.#checkpoint = snapshot
-    await this.#log.saveCheckpoint?.(snapshot)
-  }
-
-  async #record(snapshot: LogSnapshot): Promise<void> {
-    const { index } = snapshot
-    if (index > this.#recorded) {
-      await this.#log.saveSnapshot(snapshot)
-      this.#recorded = toIndex(Math.max(this.#recorded, index))
-      this.#released = toIndex(Math.max(this.#released, index))
-    }
-    if (this.#checkpoint !== undefined && this.#checkpoint.index <= this.#recorded) this.#checkpoint = undefined
-  }
-
-  // --- the file
 
   /** Runs a tick, unless one is under way. Resolves with false if it fails. */
   #check(): Promise<boolean> {
@@ -402,14 +321,13 @@ export class KeptDatabase {
     const { clock, freeBytes, keptFreeBytes, membership, snapDir, walDir } = this.#parts
     await this.#updateWish()
     if (!this.#wish.keep) {
-      if (this.#file === undefined && this.#checkpoint === undefined) return
+      if (this.#file === undefined && !this.log.hasCheckpoint) return
       this.#refresh?.abort()
       return this.#queue.run(() => this.#remove(this.#wish.reason))
     }
     const file = this.#file
-    const behindBytes = this.#logBytes - (file?.logBytes ?? this.#refreshLogBytes)
-    const dueBytes = Math.max(LOG_BYTES, this.#sizeBytes / 2)
-    if (behindBytes > LOG_LIMIT_FACTOR * dueBytes && (file ?? this.#refresh) !== undefined) {
+    const behindBytes = this.log.appendedBytes - (file?.logBytes ?? this.#refreshLogBytes)
+    if (this.#schedule.isTooFarBehind(behindBytes) && (file ?? this.#refresh) !== undefined) {
       this.#refresh?.abort()
       return this.#queue.run(() => this.#giveUp(new Error(`the log has grown by ${behindBytes} bytes since its state`)))
     }
@@ -419,16 +337,14 @@ export class KeptDatabase {
       if (file !== undefined) file.currentMs = clock.monotonicMs()
       return
     }
-    if (clock.monotonicMs() < this.#retryMs) return
-    // Start so early that the new file is there before the old one is too old.
-    const isOld = this.ageMs + 1.5 * this.#tookMs + this.#tickMs() >= this.#intervalMs()
-    const isDue = isOld || hasOtherVersion || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
+    if (!this.#schedule.mayStart(clock.monotonicMs())) return
+    const isDue = hasOtherVersion || this.#schedule.isDue(this.ageMs, behindBytes)
     // The kept log must not fill a disk either.
     const hasRoom = async (path: string): Promise<boolean> => (await freeBytes(path)) >= keptFreeBytes(path)
     if (!isDue && (await hasRoom(snapDir)) && (await hasRoom(walDir))) return
     if ((await this.#isReplaced()) || this.#stopping.signal.aborted) return
     const refresh = (this.#refresh = new AbortController())
-    this.#refreshLogBytes = this.#logBytes
+    this.#refreshLogBytes = this.log.appendedBytes
     void this.#queue
       .run(() => this.#refreshFile(refresh.signal))
       .catch((error: unknown) => this.#parts.logger.warn('failed to refresh the database of etcd', { error }))
@@ -438,7 +354,7 @@ export class KeptDatabase {
   async #refreshFile(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#parts
     if (signal.aborted) return
-    const [currentMs, logBytes] = [clock.monotonicMs(), this.#logBytes]
+    const [currentMs, logBytes] = [clock.monotonicMs(), this.log.appendedBytes]
     try {
       const { snapshot, view } = await this.#member!.capture()
       const { index } = snapshot
@@ -446,7 +362,7 @@ export class KeptDatabase {
       let version: string | undefined
       try {
         // The member is installing a snapshot.
-        if (index < this.#recorded) return
+        if (index < this.log.recorded) return
         version = await versionOfRows(view)
         // The log before this state is about to be released. A sync that meets a full disk would end the member.
         await this.#write(view, 'db', this.#pacer(signal, rest), async () => {
@@ -455,22 +371,22 @@ export class KeptDatabase {
       } finally {
         await view.close()
       }
-      this.#tookMs = clock.monotonicMs() - currentMs
-      const facts = { path: this.#path, index, 'size-bytes': this.#sizeBytes, took: formatMs(this.#tookMs) }
+      const tookMs = clock.monotonicMs() - currentMs
+      const facts = { path: this.#path, index, 'size-bytes': this.#schedule.sizeBytes, took: formatMs(tookMs) }
       const isFirst = this.#file === undefined
       const file = (this.#file = { index, currentMs, logBytes, version: this.#file?.version })
-      this.#isOverdue = false
-      await this.#record(snapshot)
+      this.#schedule.onWritten(tookMs)
+      await this.log.record(snapshot)
       // Without the record, etcd would replay the entry that set the previous version.
       file.version = version
-      await this.#log.release(this.#released)
+      await this.log.release()
       await this.#removeReceived(index)
-      this.#failures = 0
+      this.#schedule.onSuccess()
       if (isFirst) logger.info('keeping the database of etcd current', { ...facts, reason: this.#wish.reason })
       else logger.debug('refreshed the database of etcd', facts)
     } catch (error) {
       if (signal.aborted) return
-      if (this.#file === undefined || ++this.#failures >= ATTEMPTS) return this.#giveUp(error)
+      if (this.#file === undefined || this.#schedule.onFailure() === 'given up') return this.#giveUp(error)
       logger.warn('failed to refresh the database of etcd', { path: this.#path, error })
     }
   }
@@ -479,14 +395,13 @@ export class KeptDatabase {
   async #adopt(index: Index): Promise<void> {
     const { fs, snapDir } = this.#parts
     const received = this.#received
-    this.#checkpoint = undefined
-    this.#released = index
+    this.log.noteInstalled(index)
     try {
       if (received?.index !== index) return await this.#remove('the log does not continue it')
       await fs.rename(receivedDatabaseIn(snapDir, index), this.#path)
       this.#received = undefined
       this.#file = received
-      this.#failures = 0
+      this.#schedule.onSuccess()
       await fs.syncDirectory(snapDir)
     } catch (error) {
       await this.#giveUp(error)
@@ -496,10 +411,9 @@ export class KeptDatabase {
   /** Removes a file that cannot be kept current, and tries again after the interval. Never rejects. */
   async #giveUp(error: unknown): Promise<void> {
     const { clock, logger } = this.#parts
-    this.#failures = ATTEMPTS
-    this.#retryMs = clock.monotonicMs() + this.#intervalMs()
+    this.#schedule.giveUp(clock.monotonicMs())
     const message = 'cannot keep the database of etcd current; etcd cannot start on this directory'
-    logger.warn(message, { path: this.#path, error, 'next-attempt': formatMs(this.#intervalMs()) })
+    logger.warn(message, { path: this.#path, error, 'next-attempt': formatMs(this.#schedule.intervalMs) })
     await this.#remove('it cannot be kept current', true).catch((error: unknown) =>
       logger.error('failed to remove the database of etcd', { path: this.#path, error }),
     )
@@ -517,8 +431,8 @@ export class KeptDatabase {
       await this.#removeReceived(Infinity)
     } finally {
       this.#file = undefined
-      if (this.#checkpoint !== undefined) await this.#record(this.#checkpoint)
-      await this.#log.release(this.#released)
+      await this.log.recordCheckpoint()
+      await this.log.release()
     }
   }
 
@@ -550,7 +464,7 @@ export class KeptDatabase {
       prepare,
       reserveBytes: pause ? keptFreeBytes(snapDir) : 0,
     }
-    this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
+    this.#schedule.sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 
   /** Returns the pause between two pieces of a write. With `rest`, the write leaves even an idle thread mostly idle. */
@@ -581,15 +495,6 @@ export class KeptDatabase {
 
   #hasChanged(): boolean {
     return (this.#member?.applied.index ?? NO_INDEX) > (this.#file?.index ?? NO_INDEX)
-  }
-
-  #tickMs(): number {
-    return Math.min(TICK_MS, (this.#parts.intervalMs ?? Infinity) / 4)
-  }
-
-  #intervalMs(): number {
-    const { perMib, min, max } = INTERVAL_MS
-    return this.#parts.intervalMs ?? Math.min(max, Math.max(min, Math.round(this.#sizeBytes / MIB) * perMib))
   }
 }
 
