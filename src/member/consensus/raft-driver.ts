@@ -1,7 +1,7 @@
 // Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
 // everything that does not depend on them (see the write path in docs/architecture.md).
 
-import { type Index, type MemberId, type Term, asError, NO_TERM } from '../../base/index.js'
+import { type Index, type MemberId, type Term, asError, invariant, NO_TERM } from '../../base/index.js'
 import {
   type Clock,
   type LogEntry,
@@ -267,7 +267,7 @@ export class RaftDriver {
     const startedMs = scheduler.nowMs
     try {
       while (this.#hasReady()) {
-        const ready = this.#held ?? this.node.ready()
+        const ready = this.#held ?? this.#takeReady()
         this.#held = undefined
         this.#carryOut(ready)
         if (scheduler.hasTime(deadlineMs)) continue
@@ -281,6 +281,20 @@ export class RaftDriver {
     } finally {
       this.#pumping = false
     }
+  }
+
+  /**
+   * Invariant: an entry is applied only when it is committed, and durable in this member's log. Otherwise a client could
+   * see a write that is later lost, or a crash could leave the backend ahead of the log.
+   */
+  #takeReady(): Ready {
+    const { node } = this
+    const ready = node.ready()
+    if (ready.committedEntries.length > 0) {
+      const { index } = ready.committedEntries.at(-1)!
+      invariant(index <= node.committed && index <= node.stable, 'entry % is not both committed and durable', index)
+    }
+    return ready
   }
 
   #hasReady(): boolean {

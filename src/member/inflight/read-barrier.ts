@@ -1,7 +1,7 @@
 // Linearizable reads: all readers of one turn share one read index. They continue when consensus has confirmed it and
 // the state machine has applied up to it (Raft thesis 6.4; etcd server/etcdserver/read).
 
-import { type Index, RingQueue } from '../../base/index.js'
+import { type Index, RingQueue, invariant } from '../../base/index.js'
 import {
   type BusyPoll,
   type Clock,
@@ -164,6 +164,7 @@ export class ReadBarrier {
   }
 
   onApplied(index: Index): void {
+    invariant(index >= this.#appliedIndex, 'the applied index goes back from % to %', this.#appliedIndex, index)
     this.#appliedIndex = index
     while (this.#confirmed.length > 0 && this.#confirmed[0]!.index <= index) {
       const batch = this.#confirmed.shift()!

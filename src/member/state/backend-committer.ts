@@ -1,7 +1,7 @@
 // Writes applied changes to the backend, one atomic batch at a time, when enough changes or enough time have
 // accumulated. Writes are durable through the log and wait for none of this; the backend only shortens recovery.
 
-import { asError } from '../../base/index.js'
+import { asError, invariant } from '../../base/index.js'
 import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
 import type { Allowance, Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
@@ -183,10 +183,12 @@ export class BackendCommitter {
   async commit(): Promise<void> {
     // The running batch was collected before this call; later changes are in the next one.
     const wanted = this.#begun + (this.#isDirty() ? 1 : 0)
+    const { index } = this.#options.machine.applied
     while (this.#done < wanted) {
       await this.#start()
       if (this.#failure !== undefined) throw this.#failure
     }
+    invariant(this.#committed.index >= index, 'a commit of entry % ended at %', index, this.#committed.index)
   }
 
   /**
@@ -218,6 +220,7 @@ export class BackendCommitter {
    */
   resume(point?: AppliedPoint): void {
     if (point !== undefined) {
+      invariant(this.runningBatch === 0 || this.#failure !== undefined, 'the store was exchanged during a batch')
       this.#collected = this.#committed = point
       this.#operations = 0
     }
@@ -295,6 +298,9 @@ export class BackendCommitter {
     const snapshot = captures.length > 0 ? describe() : undefined
     const startedMs = clock.monotonicMs()
     try {
+      invariant(!machine.isMidEntry, 'a batch holds a part of the entry after %', point.index)
+      invariant(this.#begun === this.#done + 1, 'batch % begins, but only % are written', this.#begun, this.#done)
+      invariant(point.index >= this.#committed.index, 'the applied index of the backend goes back to %', point.index)
       await backend.write(rows)
     } catch (cause) {
       this.#failure = new CommitFailed('the backend failed', { cause })
