@@ -4,25 +4,17 @@
 //                   38 01 fragment, then per event: 5a len Event
 
 import { varintSize } from '../../../base/index.js'
-import type { etcdserverpb } from '../../../proto/index.js'
+import { etcdserverpb } from '../../../proto/index.js'
 
 /** Size of `fragment = true`. */
 export const FRAGMENT_FLAG_BYTES = 2
 
-const varint64Size = (value: bigint): number => {
-  let size = 1
-  for (let rest = BigInt.asUintN(64, value); rest >= 128n; rest >>= 7n) size++
-  return size
-}
-
-const numberField = (value: number): number => (value === 0 ? 0 : 1 + varintSize(value))
-const idField = (value: bigint): number => (value === 0n ? 0 : 1 + varint64Size(value))
-
 /** Returns the encoded size of a WatchResponse without its events: header and watch id. */
 export const frameSize = (header: etcdserverpb.ResponseHeader, watchId: bigint): number => {
-  const { clusterId, memberId, revision, raftTerm } = header
-  const inner = idField(clusterId) + idField(memberId) + numberField(revision) + numberField(raftTerm)
-  return 1 + varintSize(inner) + inner + idField(watchId)
+  const frame = new etcdserverpb.WatchResponse()
+  frame.header = header
+  frame.watchId = watchId
+  return etcdserverpb.WatchResponseCodec.encode(frame).length
 }
 
 /** Returns the encoded size of an event within a response. */
