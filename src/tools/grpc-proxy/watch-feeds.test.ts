@@ -51,12 +51,12 @@ class MemberStream {
   }
 
   response(fields: Partial<WatchResponse>): WatchResponse {
-    const header = {
+    const header = messageOf(etcdserverpb.ResponseHeader, {
       clusterId: this.#members.clusterId,
       memberId: this.#memberId,
       revision: this.#members.revision,
       raftTerm: 1,
-    }
+    })
     return messageOf(WatchResponse, { header, ...fields })
   }
 
