@@ -43,8 +43,8 @@ export function widerCommands(files, changed) {
 }
 
 /**
- * A test is nearest to itself. Other code gets the quick tests of its directory, or else the smoke test. Any other file
- * gets the quick tests that mention its path, and a page also those of the suite `docs`.
+ * A test is nearest to itself. Any other file gets the quick tests that mention its path. Code also gets the quick tests
+ * of its directory, or else the smoke test, and a page also those of the suite `docs`.
  */
 function nearestTests(files, path) {
   if (isTest(path)) return files.filter(({ source }) => source === path)
@@ -52,7 +52,8 @@ function nearestTests(files, path) {
   if (!isCode(path))
     return quick.filter((file) => (path.endsWith('.md') && file.suite === 'docs') || mentions(file, path))
   const neighbours = quick.filter(({ source }) => dirname(source) === dirname(path))
-  return neighbours.length > 0 ? neighbours : quick.filter(({ suite }) => suite === 'smoke')
+  const usual = neighbours.length > 0 ? neighbours : quick.filter(({ suite }) => suite === 'smoke')
+  return quick.filter((file) => usual.includes(file) || mentions(file, path))
 }
 
 const isCode = (path) => path.endsWith('.ts')

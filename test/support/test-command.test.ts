@@ -24,7 +24,7 @@ const DECLARED: Readonly<Record<string, string>> = {
   'integration/smoke/a': '// Runs: quick',
   'ecosystem/containers/d': '// Runs: long, nightly',
   'compat/http2/c': '// Needs: h2spec',
-  'docs/links': '// Runs: quick',
+  'docs/links': '// Reads src/raft/named.ts\n// Runs: quick',
   'docs/backup': '// Follows docs/backup.md',
   'sim/fine': '// Runs: computing',
   'sim/throws': '// Runs: computing',
@@ -158,6 +158,15 @@ t.test('a changed or named file selects its nearest tests', { skip: missing('git
     t.same(ran, [nearest], `${argument} ${edited}`)
     if (wider !== undefined) t.match(stdout, containing(`wider tests: ${wider}\n`))
   }
+})
+
+t.test('code also selects the quick tests that mention its path', { skip: missing('git') }, async (t) => {
+  const files = { 'dist/raft/log': PASSES, 'dist/lease/a': PASSES, 'docs/links': PASSES }
+  const { seedsOf } = run(files, {}, ['test.mjs', '--changed'], 'src/raft/named.ts')
+  t.same(
+    Object.keys(files).filter((name) => seedsOf(name).length > 0),
+    ['dist/raft/log', 'docs/links'],
+  )
 })
 
 t.test('--help and wrong arguments get an explanation, and run nothing', async (t) => {

@@ -1,4 +1,5 @@
 // A whole member with log and backend in memory: errors for clients, start and shutdown.
+// It tests src/member/member.ts, src/member/member-loop.ts, src/member/loop-groups.ts and src/member/lifecycle.ts.
 //
 // Runs: quick, long, computing
 import t from 'tap'
