@@ -20,32 +20,32 @@ import { type DatabasePoint, hasEntry, stateOfLog } from './two-states.js'
 
 export type DatabaseSurvey =
   | { readonly kind: 'missing' }
-  /** No entry was ever applied to it: a refused start of etcd or `etcdutl defrag` made it. */
+  /** No entry was ever applied to the database. A refused start of etcd, or `etcdutl defrag`, leaves such a file. */
   | { readonly kind: 'unused' }
-  /** `isSpare`: the log leads on from the store, so nothing needs this file. */
+  /** The database is unreadable. `isSpare`: the store and the log are complete, so nothing needs this file. */
   | { readonly kind: 'corrupt'; readonly error: BboltCorrupt; readonly isSpare: boolean }
-  /** The store has all of it. `isInLog`: it could replace a corrupt store. */
+  /** The store is at least as new. `isInLog`: the log continues the database, so it could replace a corrupt store. */
   | { readonly kind: 'older'; readonly index: Index; readonly isInLog: boolean }
-  /** It is the member's state: there is no store, or etcd has run since. */
+  /** The database is the member's current state: there is no store, or etcd has run since the store was written. */
   | { readonly kind: 'newer'; readonly index: Index; readonly isInLog: boolean }
-  /** The log does not tell whether it or the store is the member's state, or there is no log. */
+  /** There is no log, or it does not show whether the database or the store is the member's current state. */
   | { readonly kind: 'unrelated'; readonly index: Index }
 
-/** Positions of the member's store, and of a received one that waits beside it. */
+/** Applied index and term of the member's store, and of a store from a snapshot that is not installed yet. */
 export interface StorePoints {
   readonly applied: AppliedPoint | undefined
   readonly received: AppliedPoint | undefined
 }
 
-/** Bytes that a chunk and its hint hold for each revision, beside its KeyValue and its key. */
+/** Overhead per revision in the store: in a chunk, beyond the KeyValue, and in the chunk's hint, beyond the key. */
 const CHUNK_ENTRY_BYTES = 22
 const HINT_ENTRY_BYTES = 12
 const CHUNK_BYTES = 16 * 1024
 
-/** Position of a database, or the reason why it has none. */
+/** The last applied entry of a database, or the reason why it has none. */
 type FoundDatabase = Awaited<ReturnType<typeof readPoint>> | BboltCorrupt
 
-/** Returns undefined if there is no database. */
+/** Reads the last applied entry of etcd's database. Returns undefined if there is no such file. */
 export async function findDatabase(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<FoundDatabase | undefined> {
   const path = databaseIn(snapDir)
   if (!(await fs.exists(path))) return undefined
@@ -55,7 +55,7 @@ export async function findDatabase(fs: FileSystem, { snapDir }: EtcdDirectory): 
   })
 }
 
-/** Relates the database to the log, if there is one, and to the stores. */
+/** Decides whether etcd's database or the store is the member's current state, by finding both in the log. */
 export async function surveyDatabase(
   fs: FileSystem,
   { snapDir }: EtcdDirectory,
@@ -71,19 +71,20 @@ export async function surveyDatabase(
   }
   const { snapshot } = log
   const hasReceived = snapshot !== undefined && (await fs.exists(receivedDatabaseIn(snapDir, snapshot.index)))
-  // Opening completes a store that another member has sent. One that an interrupted import has left is built again.
+  // An unfinished store comes from a leader's snapshot, or from an interrupted import. The first kind is completed when
+  // it is opened. The second is built again, so it does not count here.
   const isSent = applied !== undefined || (!hasReceived && index < (snapshot?.index ?? NO_INDEX))
   const isReceived = isSent && snapshot !== undefined && isSamePoint(snapshot, received)
   if (found instanceof Error) {
     return { kind: 'corrupt', error: found, isSpare: isReceived || (applied !== undefined && hasEntry(log, applied)) }
   }
-  // An etcd that has only begun its log has buckets, and nothing in them yet.
+  // A database with empty buckets still counts: etcd leaves one if it stops right after it has begun its log.
   const alone = found !== 'blank' || hasReceived ? 'database' : undefined
   const state = isReceived ? 'store' : applied === undefined ? alone : stateOfLog(log, applied, there, hasReceived)
   if (state === 'database') return { kind: 'newer', index, isInLog: there !== undefined && hasEntry(log, there) }
   if (there === undefined) return { kind: 'unused' }
   if (state === undefined) return { kind: 'unrelated', index }
-  // The log before a checkpoint is kept from its last snapshot on (kept-database.ts).
+  // A log that was read from a checkpoint still has older entries on disk, back to its last snapshot (kept-log.ts).
   const isKept = log.isCheckpoint === true && ((await listSnapFiles(fs, snapDir))[0]?.index ?? NO_INDEX) <= index
   return { kind: 'older', index, isInLog: isKept || hasEntry(log, there) }
 }
@@ -99,7 +100,8 @@ export function readPoint(fs: FileSystem, path: string): Promise<DatabasePoint |
 }
 
 /**
- * Reads all revisions of a database: its file may consist mostly of free pages.
+ * Estimates the size of the store that an import would build. It reads all revisions, because the size of the file says
+ * little: it may consist mostly of free pages.
  * @throws BboltCorrupt
  */
 export function measureDatabase(fs: FileSystem, path: string, onProgress: () => void): Promise<StoreVolume> {

@@ -1,12 +1,12 @@
-// Determines the oldest etcd that starts with a database: it accepts neither a higher cluster version nor, from 3.6 on,
-// a higher storage version. Versions are `major.minor.0`.
+// Determines the oldest version of etcd that can start with a database. etcd refuses a cluster version above its own,
+// and from 3.6 on also such a storage version. Versions are `major.minor.0`.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import type { Bucket, RowSource } from '../../env/index.js'
 import { isLowerVersion } from '../../member/index.js'
 import type { EtcdDatabase } from '../../storage/index.js'
 
-/** Older releases ignore the storage version. */
+/** Older versions of etcd ignore the storage version. */
 const FIRST_WITH_STORAGE_VERSION = '3.6.0'
 
 export async function versionOfFile(database: EtcdDatabase): Promise<string | undefined> {

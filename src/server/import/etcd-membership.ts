@@ -1,9 +1,9 @@
 // Determines the members of the cluster at the applied index of a database.
 //
-// The .snap file and the log after it have them: every version of etcd writes both. The buckets may differ: 3.4 writes
-// them apart from the applied index, its `snapshot restore` leaves those of the old cluster, also in a snapshot of 3.6
-// or later, and 3.5 has lost promotions of learners. They are used where the log does not tell: 3.6 and later start
-// without a .snap file.
+// The preferred source is the .snap file and the log after it, which every version of etcd writes. The database's
+// member buckets may be wrong: 3.4 does not write them atomically with the applied index; its `snapshot restore` leaves
+// the old cluster's members there, even in a snapshot of 3.6 or later; and 3.5 has lost promotions of learners. So the
+// buckets are used only if the log does not tell, as when 3.6 or later has started without a .snap file.
 
 import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
 import type { Index } from '../../base/index.js'
@@ -29,7 +29,7 @@ export async function membershipAt(
     membership.setDowngrade(downgradeTarget)
     return membership
   }
-  // A restore keeps the version only in the bucket.
+  // After `snapshot restore`, the cluster version is only in the database, not in the .snap file.
   if (storageVersion !== undefined && clusterVersion !== undefined) membership.setClusterVersion(clusterVersion)
   if (snapshot !== undefined) {
     const { members, removed, clusterVersion: version } = decodeV2Store(snapshot.data)
@@ -39,7 +39,7 @@ export async function membershipAt(
   }
   const unapplied = entries.findIndex(({ index }) => index > applied)
   replayMembership(membership, unapplied < 0 ? entries : entries.slice(0, unapplied), silentLogger)
-  // The .snap file does not have it, and every etcd with downgrades writes this row together with the applied index.
+  // The downgrade target is not in the .snap file. The database's is reliable: etcd writes it with the applied index.
   membership.setDowngrade(downgradeTarget)
   return membership
 }

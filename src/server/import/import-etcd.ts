@@ -9,8 +9,8 @@
 // A crash before the database is kept leaves etcd's directory as it was, and the next start begins anew. After a later
 // one, the next start finishes the import.
 //
-// A database that is newer than a store becomes a store beside the old one, and nothing is kept: completing the store
-// is the step that decides.
+// If the directory already has an older store, the new one is built beside it, and etcd's files are not copied. The
+// import then takes effect at the moment when the new store is completed.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, NO_TERM } from '../../base/index.js'
@@ -52,7 +52,7 @@ export interface ImportParts {
   readonly directories: BackendDirectories
   readonly logger: Logger
   readonly clock: Pick<Clock, 'monotonicMs'>
-  /** Default: no memory limit. */
+  /** Builds the key index within a memory limit. By default there is no limit. */
   readonly indexes?: IndexBuilder
   readonly learnersMax: number
   /** `major.minor.patch` of this server. */
@@ -64,14 +64,14 @@ export interface ImportParts {
 const PROGRESS_MS = 5000
 
 export interface ImportPlan {
-  /** Directory of the store that the database is newer than. Undefined if no store is valid: all are removed. */
+  /** Directory of the older store that the import replaces. If undefined, no store is valid, and all are removed. */
   readonly replaces: StoreDirectory | undefined
   /** The database stays in `member/snap`, so that etcd can start on the directory at any time. */
   readonly keepsDatabase: boolean
 }
 
 /**
- * Gives the space back when it fails.
+ * Imports etcd's database into a new store. A failed import frees the disk space that it has used.
  * @throws ImportRefused, BboltCorrupt, WalCorrupt; FileLocked when an etcd runs on the directory
  */
 export async function importEtcd(
@@ -88,7 +88,7 @@ export async function importEtcd(
     for (const file of [path, ...segments.map((name) => `${directory.walDir}/${name}`)]) locks.push(await fs.lock(file))
     const store = await build(directory, path, replaces, parts)
     try {
-      // The applied index of the new store is the higher one, so it is the member's from here on.
+      // From here on a restart chooses the new store, because its applied index is higher than that of the old one.
       if (replaces !== undefined) await completeStore(directories, store)
     } finally {
       await store.backend.close()
@@ -196,7 +196,7 @@ function pointIn({ snapshot, entries }: RecoveredLog, index: Index, path: string
   )
 }
 
-/** Completes the store of an import whose originals are kept. */
+/** Runs the last steps of an import, once etcd's files are set aside: makes the store valid, and names their copy. */
 export async function finishImport(
   directory: EtcdDirectory,
   keepsDatabase: boolean,
@@ -212,6 +212,6 @@ export async function finishImport(
   }
   const path = await new Original(fs, directory).keep(keepsDatabase)
   logger.info('kept the files of etcd as they were', { path })
-  // Such an etcd would rejoin under the same id, having forgotten its votes and acknowledged entries.
+  // An etcd started on these files would rejoin under the same id, without its later votes and acknowledged entries.
   logger.warn('do not start etcd on the kept files while other members of the cluster go on', { path })
 }

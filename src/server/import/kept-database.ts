@@ -39,9 +39,9 @@ import { versionAbove, versionOfFile, versionOfRows } from './database-version.j
 import { type DatabaseState, EtcdReadableLog } from './kept-log.js'
 import { RefreshSchedule } from './refresh-schedule.js'
 
-/** A write works for this long at a time. */
+/** Time for which the file is written without a pause, while the member runs. */
 const WORK_MS = 0.5
-/** Pause of a refresh after each such time. */
+/** Pause of a refresh after each `WORK_MS` of work. */
 const REST_MS = 1
 /** Pause before a joining member starts its first file again, after a received snapshot has aborted it. */
 const AGAIN_MS = 100
@@ -63,11 +63,11 @@ export interface KeptDatabaseParts {
   readonly walDir: string
   readonly backend: Backend
   readonly membership: Pick<Membership, 'clusterVersion' | 'downgradeTarget'>
-  /** Greatest age of the file; undefined: by its size. */
+  /** Longest time by which the file may lag behind the member. If undefined, it follows from the file's size. */
   readonly intervalMs: number | undefined
-  /** Reports whether the file is wanted now; undefined leaves that as it is. */
+  /** Decides whether the file is wanted now. Undefined means that the last decision stands. */
   readonly wish: () => Promise<KeepDecision | undefined>
-  /** Reports that the operator has replaced the member's directory, so that the file there is another one. */
+  /** Reports whether the operator has replaced the member's directory. The file there must then be left alone. */
   readonly isReplaced?: () => Promise<boolean>
 }
 
@@ -77,13 +77,13 @@ interface DatabaseFile {
   readonly index: Index
   /** Last time at which the member was known to have no newer state; monotonic. */
   currentMs: number
-  /** Value of `log.appendedBytes` when the file had that state. */
+  /** Value of `log.appendedBytes` when the file's state was captured. */
   readonly logBytes: number
   /** Oldest etcd that starts with the file and the log, `major.minor.0`; undefined if the file names no version. */
   version: string | undefined
 }
 
-/** Life: `open`, `start`, `stop` while the member still runs, `close` after the member and before its store. */
+/** Call `open`, then `start`. Call `stop` while the member still runs, and `close` after it but before its store. */
 export class KeptDatabase {
   /** The log for the member. It is closed by `close`, not by the member. */
   readonly log: EtcdReadableLog
@@ -94,19 +94,22 @@ export class KeptDatabase {
   #member: KeptMember | undefined
   #timer: Timer | undefined
   #wish: KeepDecision = { keep: false, reason: '' }
-  /** Cluster version at the last query of the wish. */
+  /** Cluster version at the time when `#wish` was last updated. */
   #wishVersion: string | undefined
   /** The member had no state at its start. */
   #isNew = false
   #file: DatabaseFile | undefined
-  /** The file of a snapshot with which the log does not begin yet. `existed`: an earlier run had written it too. */
+  /**
+   * The file INDEX.snap.db of a received snapshot that is not in the log yet. `existed`: an earlier run had already
+   * written a file of that name.
+   */
   #received: (DatabaseFile & { readonly existed: boolean }) | undefined
   /** Value of `log.appendedBytes` at the start of the last refresh. */
   #refreshLogBytes = 0
   /** Aborts the refresh; exists from the decision to refresh until its end. */
   #refresh: AbortController | undefined
   readonly #stopping = new AbortController()
-  /** Changes of the files. */
+  /** Runs the changes to the database files one at a time. */
   readonly #queue = new SerialQueue()
   #ticking: Promise<boolean> | undefined
   #closing: Promise<void> | undefined
@@ -144,8 +147,8 @@ export class KeptDatabase {
   }
 
   /**
-   * Storage version for clients. Operators start the older etcd once it shows the target of their downgrade, so it
-   * stays above the target until the file has that, is not wanted, or cannot be written.
+   * Storage version to report to clients. Operators start the older etcd as soon as this shows the target of their
+   * downgrade. So it stays above the target until the file has that version, is not wanted, or cannot be written.
    */
   get storageVersion(): string | undefined {
     const { clusterVersion, downgradeTarget } = this.#parts.membership
@@ -171,7 +174,7 @@ export class KeptDatabase {
    */
   async firstFile(): Promise<void> {
     if (!this.#isNew) return
-    // A check that is under way may have an outdated wish.
+    // A running check may have decided too early whether the file is wanted. Let it end, and check again.
     await this.#ticking
     while (!this.#stopping.signal.aborted) {
       const isChecked = await this.#check()
@@ -217,7 +220,10 @@ export class KeptDatabase {
         .catch((error: unknown) => logger.warn('failed to remove the database of etcd', { path, error }))
     })
 
-  /** Ends the refreshes, and takes a last snapshot: etcd 3.7 cannot read the entries of 3.5 before it. */
+  /**
+   * Ends the refreshes, and takes a last Raft snapshot, so that etcd need not replay the entries before it. etcd 3.7
+   * could not read those that 3.5 wrote.
+   */
   async stop(): Promise<void> {
     await this.#endRefreshes()
     await this.#updateWish()
@@ -339,7 +345,7 @@ export class KeptDatabase {
     }
     if (!this.#schedule.mayStart(clock.monotonicMs())) return
     const isDue = hasOtherVersion || this.#schedule.isDue(this.ageMs, behindBytes)
-    // The kept log must not fill a disk either.
+    // Refresh early if a disk is short of space, because only a new file lets the old log be released.
     const hasRoom = async (path: string): Promise<boolean> => (await freeBytes(path)) >= keptFreeBytes(path)
     if (!isDue && (await hasRoom(snapDir)) && (await hasRoom(walDir))) return
     if ((await this.#isReplaced()) || this.#stopping.signal.aborted) return
@@ -361,10 +367,11 @@ export class KeptDatabase {
       const rest = (): Promise<void> => sleep(clock, REST_MS)
       let version: string | undefined
       try {
-        // The member is installing a snapshot.
+        // The captured state is already outdated if the member is installing a newer snapshot.
         if (index < this.log.recorded) return
         version = await versionOfRows(view)
-        // The log before this state is about to be released. A sync that meets a full disk would end the member.
+        // Sync the store too, since the log before this state is about to be released. Do so only after the write has
+        // checked the free space: a sync that meets a full disk would end the member.
         await this.#write(view, 'db', this.#pacer(signal, rest), async () => {
           if (!(await this.#member!.hasLostFiles())) await this.#parts.backend.sync()
         })
@@ -377,7 +384,7 @@ export class KeptDatabase {
       const file = (this.#file = { index, currentMs, logBytes, version: this.#file?.version })
       this.#schedule.onWritten(tookMs)
       await this.log.record(snapshot)
-      // Without the record, etcd would replay the entry that set the previous version.
+      // The new version counts only now. Without the record, etcd would replay the entry that set the previous one.
       file.version = version
       await this.log.release()
       await this.#removeReceived(index)
@@ -391,7 +398,7 @@ export class KeptDatabase {
     }
   }
 
-  /** The log begins with the received snapshot at `index`. Never rejects. */
+  /** Renames the file of the received snapshot at `index` to `db`, once the log begins with it. Never rejects. */
   async #adopt(index: Index): Promise<void> {
     const { fs, snapDir } = this.#parts
     const received = this.#received
@@ -419,7 +426,10 @@ export class KeptDatabase {
     )
   }
 
-  /** `mayExist`: a failed write may have renamed its file. The log is released even if the removal fails. */
+  /**
+   * Removes the file, and releases the log that was kept for it, even if the removal fails. `mayExist`: a failed write
+   * may have left a file that `#file` does not know of.
+   */
   async #remove(reason: string, mayExist = false): Promise<void> {
     const { fs, logger, snapDir } = this.#parts
     try {
@@ -448,7 +458,7 @@ export class KeptDatabase {
     }
   }
 
-  /** A running member, which has a `pause`, needs space for its log. */
+  /** Writes `rows` as a database file. `pause` is given while the member runs; space is then left free for its log. */
   async #write(
     rows: RowSource,
     name: string,
@@ -467,7 +477,10 @@ export class KeptDatabase {
     this.#schedule.sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 
-  /** Returns the pause between two pieces of a write. With `rest`, the write leaves even an idle thread mostly idle. */
+  /**
+   * Returns the function that a write calls between its steps. It lets other work run after each `WORK_MS`. With `rest`
+   * it also sleeps, so that the write takes only a part of a core even on an idle member.
+   */
   #pacer(signal: AbortSignal, rest?: () => Promise<void>): () => Promise<void> {
     const { clock } = this.#parts
     let restedMs = clock.monotonicMs()
@@ -483,7 +496,7 @@ export class KeptDatabase {
   async #updateWish(): Promise<void> {
     const { clusterVersion } = this.#parts.membership
     const wish = (await this.#parts.wish()) ?? this.#wish
-    // The wish depends on the files in the directory.
+    // The decision depends on the files in the directory, so ignore a change that comes from a replaced directory.
     if (wish.keep !== this.#wish.keep && (await this.#isReplaced())) return
     this.#wish = wish
     this.#wishVersion = clusterVersion
@@ -502,7 +515,10 @@ interface FoundFile extends Pick<DatabaseFile, 'index' | 'version'> {
   readonly sizeBytes: number
 }
 
-/** Returns undefined without a file. A corrupt one has the index Infinity, which no log continues. */
+/**
+ * Reads the applied index, size and version of a database; undefined without a file. A corrupt file gets the index
+ * Infinity, which matches no log, so that the caller removes it.
+ */
 async function indexOfFile(fs: FileSystem, path: string): Promise<FoundFile | undefined> {
   if (!(await fs.exists(path))) return undefined
   try {

@@ -19,7 +19,7 @@
 import { type Index, NO_INDEX, index as toIndex } from '../../base/index.js'
 import type { LogEntry, LogHardState, LogSnapshot, LogStorage, RecoveredLog } from '../../env/index.js'
 
-/** Size of an entry's record without its data, about. */
+/** Approximate size of an entry's WAL record without its data. */
 const RECORD_BYTES = 40
 
 /** State of etcd's database file. It decides which snapshots may get a record in the log. */
@@ -45,7 +45,7 @@ interface DatabaseKeeper {
 export class EtcdReadableLog implements LogStorage {
   readonly #log: LogStorage
   readonly #keeper: DatabaseKeeper
-  /** The newest snapshot of the member that has no record. */
+  /** The newest snapshot that was saved only as a checkpoint, and still lacks a snapshot record. */
   #checkpoint: LogSnapshot | undefined
   #recorded: Index
   /** Index of the last record that this process has made durable; the log before it may be released. */

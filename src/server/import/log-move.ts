@@ -15,13 +15,13 @@ import { hasWal, isBrokenSegment, isSegment, movedLogName, removeOwnFiles, walDi
 import type { EtcdDirectory } from './original.js'
 import { ImportRefused } from './refused.js'
 
-/** Empty file in `WAL_DIR/moving`. Releases up to 0.7.0 write none. */
+/** Name of an empty file that marks `WAL_DIR/moving` as an unfinished move. Releases up to 0.7.0 write none. */
 const MARK = 'unfinished-log'
 
 const isLogFile = (name: string): boolean => isSegment(name) || isBrokenSegment(name)
 
 /**
- * Does nothing if `walDir` has a log or `member/wal` has none. Durable when it resolves.
+ * Moves the log, durably. Does nothing if `walDir` already has a log, or `member/wal` has none.
  * @throws ImportRefused, and FileLocked when another process uses the log
  */
 export async function moveLog(
@@ -34,7 +34,7 @@ export async function moveLog(
   const isDecided = await hasWal(fs, moving)
   if (await hasWal(fs, walDir)) {
     if (!isDecided) return
-    // The operator may have a directory of that name.
+    // A directory named `moving` may be the operator's, so check its content before taking it for an unfinished move.
     const inCopies = await fs.list(copies)
     const isMarked = inCopies.includes(MARK) || ((await fs.exists(copies)) && inCopies.every(isLogFile))
     if (!isMarked) {
@@ -59,7 +59,7 @@ export async function moveLog(
   }
   for (const name of names) await fs.rename(`${copies}/${name}`, `${walDir}/${name}`)
   await fs.syncDirectory(walDir)
-  // Rename before removing: a part of the log must never look complete.
+  // Rename before removing. A crash during the removal must not leave some segments that look like the whole log.
   let moved = `${memberDir}/${movedLogName(1)}`
   for (let number = 2; await fs.exists(moved); number++) moved = `${memberDir}/${movedLogName(number)}`
   await fs.rename(moving, moved)

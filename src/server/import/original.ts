@@ -6,8 +6,8 @@
 //   member/etcd.tmp/member/snap/db the database, moved or copied here: from now on the store is valid
 //   member/etcd/                   the same, complete; etcd.2, etcd.3 ... when there is one already
 //
-// The database gets its name in the decisive step: after an earlier crash the import starts again, after a later one it
-// is finished.
+// The import takes effect when `db` appears in etcd.tmp. After a crash before that, the next start imports again. After
+// a later crash, it finishes the remaining steps.
 
 import { type FileSystem, moveFile } from '../../env/index.js'
 import {
@@ -45,12 +45,12 @@ export class Original {
     return databaseIn(this.#from.snapDir)
   }
 
-  /** Tells whether the database was taken, while the later steps are not done yet. */
+  /** Reports whether an unfinished import has already put the database into etcd.tmp. */
   isTaken(): Promise<boolean> {
     return this.#fs.exists(databaseIn(snapDirIn(memberDirIn(this.#temporary))))
   }
 
-  /** Copies the files of the log, then takes the database. Durable when it resolves. */
+  /** Copies the log's files to etcd.tmp, and then moves or copies the database there. Durable when it resolves. */
   async take(keepsDatabase: boolean): Promise<void> {
     const fs = this.#fs
     const { memberDir, snapDir, walDir } = this.#from
@@ -85,7 +85,7 @@ export class Original {
   async keep(keepsDatabase: boolean): Promise<string> {
     const fs = this.#fs
     const { memberDir, snapDir } = this.#from
-    // Databases received from leaders: one of them may be the imported state.
+    // Also keep the databases that etcd received from leaders, since the import may have read one of them.
     for (const name of await fs.list(snapDir)) {
       if (isReceivedDatabase(name)) await this.#take(name, keepsDatabase)
     }
@@ -97,7 +97,7 @@ export class Original {
     return kept
   }
 
-  /** A hard link would not do for a copy: an etcd that starts on the directory writes into its database. */
+  /** Moves or copies a database to etcd.tmp. A hard link cannot replace the copy, since etcd writes into its file. */
   async #take(name: string, isCopied: boolean): Promise<void> {
     const [from, to] = [`${this.#from.snapDir}/${name}`, `${snapDirIn(memberDirIn(this.#temporary))}/${name}`]
     if (isCopied) await this.#fs.copy(from, `${to}.part`)

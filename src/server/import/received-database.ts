@@ -42,15 +42,14 @@ export class ReceivedDatabase implements DatabaseReceipt {
     await this.#writer.flush()
     const database = await EtcdDatabase.open(await fileSource(this.#path, this.#file))
     const { consistentIndex } = await database.meta()
-    // It may be lower: etcd writes it with the next change of a row.
+    // The database's index may be lower than the snapshot's, since etcd saves it only with the next change of a row.
     if (consistentIndex === undefined || consistentIndex > index) {
       throw new SnapshotUnusable(
         `the database holds entry ${consistentIndex ?? 0}, but the snapshot is of entry ${index}`,
       )
     }
     const membership = await this.#membership(snapshot, database)
-    // Read everything that the store takes as it is, so that corruption is found here, and not when the member needs
-    // it.
+    // These buckets are copied without decoding. Decode them once, so that corruption is found before the installation.
     await Promise.all([database.auth(), database.alarms()])
     for await (const _ of database.leases());
     return storeRows(database, membership, { index, term })

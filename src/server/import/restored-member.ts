@@ -67,7 +67,10 @@ export async function restoreMember(
   await makeLog(start, origin, directory, parts)
 }
 
-/** Beside an empty store, one that was received is valid only with its log. */
+/**
+ * Replaces all stores by an empty one. With that beside it, the restored store counts as a received snapshot, which
+ * becomes valid only once the log exists.
+ */
 async function makeEmpty({ memberDir }: EtcdDirectory, { fs, directories }: RestoreParts): Promise<void> {
   for (const dir of await directories.list()) await directories.remove(dir)
   await (await directories.open('store')).close()

@@ -85,7 +85,7 @@ async function metaRows(database: EtcdDatabase, membership: Membership, applied:
     confState: confStateOf(membership),
     scheduledCompactRevision,
     finishedCompactRevision,
-    // Written when the members have agreed on a version.
+    // The storage version is written later, when the members have agreed on a cluster version.
     storageVersion: undefined,
   })
 }

@@ -1,11 +1,10 @@
-// A store of ours and a database of etcd in one data directory. Members of a cluster move to quorate and back to etcd
-// in place, so both are there often: quorate leaves a database when it stops (member/snapshot/left-database.ts), and
-// an etcd that runs on it leaves our store as it was.
+// Chooses between quorate's store and etcd's database when a data directory has both. That is common, since members
+// move to quorate and back in place: quorate leaves a database when it stops (member/snapshot/left-database.ts), and an
+// etcd that runs on it leaves the store as it was.
 //
-// Both are states of one log, and a state is known by its last entry: where that entry is in the log with the same
-// term, the log leads on from the state (log matching, Raft paper, section 5.3). The state with more entries wins. A
-// state that is not in the log belongs to another life of the directory, and only the operator knows which one is
-// meant.
+// Each of the two is identified by its last applied entry. If the log has that entry with the same term, the log
+// continues that state (log matching, Raft paper, section 5.3). The state with more entries wins. One that the log does
+// not continue is from another use of the directory, and only the operator knows which is meant.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, type Term } from '../../base/index.js'
@@ -16,15 +15,16 @@ export interface LogPart {
   readonly entries: readonly Pick<LogEntry, 'index' | 'term'>[]
 }
 
-/** Position of a database; without a term when etcd 3.4 wrote it. */
+/** Last applied entry of a database. etcd 3.4 stores no term. */
 export interface DatabasePoint {
   readonly index: Index
   readonly term: Term | undefined
 }
 
 /**
- * Returns the state to continue with; undefined when the log does not tell. `there`: undefined for a database that no
- * etcd has used. `hasReceived`: etcd has received the state with which the log begins, and did not take it over yet.
+ * Returns the state to continue with; undefined when the log does not tell. `own` is the store's last entry, and
+ * `there` the database's, if etcd has used it. `hasReceived`: etcd has received the snapshot with which the log begins,
+ * but has not installed it yet.
  */
 export function stateOfLog(
   log: LogPart,
@@ -42,7 +42,7 @@ export function stateOfLog(
   return hasReceived ? 'database' : undefined
 }
 
-/** Tells whether the log leads on from the state at a position. */
+/** Reports whether the log has this entry, or begins right after it, and can therefore be replayed from there. */
 export function hasEntry({ snapshot, entries }: LogPart, { index, term }: DatabasePoint): boolean {
   const first = snapshot?.index ?? NO_INDEX
   const found = index === first ? snapshot?.term : entries[index - first - 1]?.term

@@ -1,5 +1,5 @@
-// The file with the cluster version that a member holds (member/cluster/held-version.ts), and the version that an
-// import holds.
+// After an import, the cluster version is held at etcd's, so that this etcd can return
+// (member/cluster/held-version.ts). This file finds that version, and stores it in the data directory.
 
 import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
 import type { Index } from '../../base/index.js'
@@ -8,22 +8,24 @@ import { type VersionMark, isLowerVersion } from '../../member/index.js'
 import { raftpb } from '../../proto/index.js'
 import { HELD_VERSION_FILE, writeWhole } from '../../storage/index.js'
 
-/** A new cluster has a lower version until all members have reported theirs. */
+/**
+ * Oldest supported etcd. A lower cluster version only means that not all members of a new cluster have reported yet.
+ */
 export const OLDEST_ETCD = '3.4.0'
-/** Term of all that `snapshot restore` writes. The first leader has a higher one. */
+/** Term of all entries that `snapshot restore` writes. The first elected leader has a higher one. */
 const RESTORED_TERM = 1
 
 export async function openVersionMark(fs: FileSystem, memberDir: string): Promise<VersionMark> {
   const path = `${memberDir}/${HELD_VERSION_FILE}`
   const text = (await fs.exists(path)) ? new TextDecoder().decode(await fs.readFile(path)).trim() : ''
   return {
-    // Corruption ends the hold here; the other members still hold it.
+    // A corrupt file is treated as absent. The other members still hold the cluster version back.
     version: /^\d+\.\d+\.\d+$/.test(text) ? text : undefined,
     save: (version) => saveVersionMark(fs, memberDir, version),
   }
 }
 
-/** Durable when it resolves. */
+/** Saves the version at which the cluster is held. It is durable when the promise resolves. */
 export const saveVersionMark = (fs: FileSystem, memberDir: string, version: string): Promise<void> =>
   writeWhole(fs, memberDir, HELD_VERSION_FILE, `${version}\n`)
 
