@@ -1,4 +1,14 @@
-// The program `etcd`, also called `quorate`: the server, or the subcommand that the first argument names.
+// Entry point of the program `etcd`, also called `quorate`. It prepares the process, and then runs the server, or the
+// subcommand that the first argument names. To follow a server from here, read:
+//
+//   tools/cli/              chooses the command
+//   server/server.ts        opens ports, data directory and member, and closes them in reverse order
+//   api/grpc/kv.ts          receives a client's read or write
+//   member/member.ts        carries it out
+//   member/member-loop.ts   connects Raft, the log and the state machine
+//
+// The three calls below come first because they affect all later code: the way it writes to stdout and stderr, the file
+// names in its stack traces, and whether its compiled form is cached between starts.
 import { runCommand } from './tools/cli/index.js'
 import {
   hasHiddenNodeOptions,
@@ -11,11 +21,13 @@ import {
 shareStandardStreams()
 nameSources()
 useCompiledCode()
+// If there are options to apply, this executes the program again with them, and does not return.
 if (hasHiddenNodeOptions()) (await import('./host/index.js')).applyNodeOptions()
 try {
   const code = await runCommand(process.argv.slice(2))
   if (code !== undefined) process.exitCode = code
 } catch (error) {
+  // A native package without a build for this platform gets a one-line explanation instead of a stack trace.
   const problem = platformProblem(error)
   if (problem === undefined) throw error
   process.stderr.write(`${problem}\n`)

@@ -1,16 +1,16 @@
-// Decides whether a client's write is admitted, waits, or is refused. Each decision is local, and precedes the
-// proposal.
+// Decides whether a client's write is admitted, waits, or is refused. This member decides alone, before it proposes the
+// write. Each limit has a _guard_, and `REASONS` lists them in the order in which a write meets them:
 //
-// `REASONS` lists all guards in the order in which a write meets them. The services check `quota` themselves, because
-// etcd does so before validation. `Admission.check` runs the next three, which judge the request. The guards from
-// `apply_backlog` on judge the queue of proposals, so inflight/proposer.ts applies them. It asks those with the verdict
-// `wait` again while a write waits.
+// - `quota` is checked by the gRPC services, because etcd does so before it validates the request.
+// - The next three look at the request, and run in `Admission.check`.
+// - The rest look at the queue of proposals, and run in inflight/proposer.ts. Those marked `wait` are asked again until
+//   they admit the write.
 
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
 
-/** Each reason, with its verdict for a write that it does not admit. */
+/** The reasons for not admitting a write, and whether the write is then refused or waits. */
 const REASONS = {
   quota: 'refuse',
   prefix_limit: 'refuse',
@@ -28,7 +28,10 @@ const ORDER = Object.keys(REASONS) as Reason[]
 /** Task in the event history, by which `quorate status` and the status page find a member that refuses writes. */
 const TASK = 'accept writes'
 
-/** A check may end with the caller's denial. Counting that would tell anybody whether a key exists. */
+/**
+ * Authorization errors with which a check may end. They are not counted as refusals, because the metric would then tell
+ * a caller without permission whether a key exists.
+ */
 const DENIALS: readonly Status[] = [
   errors.permissionDenied,
   errors.userNameEmpty,
@@ -51,13 +54,13 @@ export interface Throttle {
 
 export interface Guard {
   /**
-   * Returns undefined to admit the write, or a status to refuse it. A long check returns steps with one of these
-   * results.
+   * Returns undefined to admit the write, or a status to refuse it. A check that takes long returns a generator
+   * instead, which ends with one of these results.
    */
   check?(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | Check | undefined
   /** Holds back writes that add data. */
   readonly throttle?: Throttle
-  /** Returns the cause and the remedy while the guard refuses writes until somebody acts. */
+  /** While the guard refuses writes until an operator acts, returns a text with the cause and the remedy. */
   refusal?(): string | undefined
   /** Reports whether the guard needs the space that a compaction frees. */
   isShort?(): boolean
@@ -99,7 +102,7 @@ export class Admission {
       if (guard.refusal !== undefined) this.#refusing.set(reason, refusing(reason))
   }
 
-  /** Asks the guards from position `from` on, like `Guard.check`. The first refusal counts. */
+  /** Runs `Guard.check` of the guards from position `from` on, and stops at the first refusal. */
   check(request: etcdserverpb.InternalRaftRequest, caller: Caller, from = 0): Status | Check | undefined {
     for (let i = from; i < this.#guards.length; i++) {
       const entry = this.#guards[i]!

@@ -26,7 +26,7 @@ export interface Headed {
   header: etcdserverpb.ResponseHeader | undefined
 }
 
-/** Receives the result of a proposal. If it has no property `canceled`, the proposal is wanted until it times out. */
+/** Receives the result of a proposal. A waiter without the property `canceled` never withdraws its proposal. */
 export interface ProposalWaiter extends Partial<Requester> {
   /** Address of the client's connection; undefined for a request of the member itself. */
   readonly peer?: string | undefined
@@ -43,7 +43,7 @@ export interface ReadWaiter {
 }
 
 export interface ResultWaiter<T> {
-  /** The call that waits. Large reads queue by its client, and end when it is canceled. */
+  /** The client's call. Large reads are queued fairly by its `peer`, and end when it is canceled. */
   readonly call?: { readonly peer: string; readonly canceled: boolean } | undefined
   onResult(result: T): void
   onFailed(status: Status): void
@@ -54,19 +54,19 @@ export interface MemberApi {
   readonly clusterId: bigint
   /** Id of the leader; `NO_MEMBER` while none is known. */
   readonly leader: MemberId
-  /** Whether no leader is known, and none is about to be. */
+  /** Whether no leader is known, except during a fast failover, whose election should end in a moment. */
   readonly lacksLeader: boolean
   /**
-   * Cause for which this member cannot serve: it has reached no quorum for longer than an election takes, or its disk
-   * keeps it behind a cluster that commits.
+   * Why this member cannot serve; undefined if it can. `links`: it has reached no quorum for longer than an election
+   * takes. `disk`: its disk keeps it behind while the rest of the cluster commits.
    */
   readonly isolation: 'links' | 'disk' | undefined
-  /** Text for operators while a write to the disk does not end. */
+  /** Message for operators while a disk write hangs; otherwise undefined. */
   readonly diskStall: string | undefined
   readonly isLearner: boolean
   /** Whether this member is a learner that serves reads. */
   readonly isReadReplica: boolean
-  /** Refusal of reads while a read replica lags beyond its bound; otherwise undefined. */
+  /** The error for reads while this read replica lags more than it may; otherwise undefined. */
   readonly lagRefusal: Status | undefined
   /** Whether this server supports the cluster version; true until the cluster has decided on one. */
   readonly isCapable: boolean
@@ -183,7 +183,7 @@ export interface InspectionApi {
   usage(request: quoratepb.UsageRequest, caller: Caller, waiter: ResultWaiter<quoratepb.UsageResponse>): void
   keys(request: quoratepb.KeysRequest, caller: Caller, waiter: ResultWaiter<quoratepb.KeysResponse>): void
   history(request: quoratepb.HistoryRequest, caller: Caller, waiter: ResultWaiter<quoratepb.HistoryResponse>): void
-  /** Checks the caller, and runs `report` in rotation with the reads. */
+  /** Checks the caller's permission, and runs `report` in slices that take turns with other reads. */
   activity(
     request: quoratepb.ActivityRequest,
     caller: Caller,
@@ -195,7 +195,7 @@ export interface InspectionApi {
 export type ReportActivity = (request: quoratepb.ActivityRequest) => Steps<quoratepb.ActivityResponse>
 
 export interface LeaseApi {
-  /** Callers of `renew` count their renewals here. */
+  /** Accounts for the renewals that have no answer yet. Callers of `renew` add theirs to it. */
   readonly backlog: RenewalBacklog
   /** Returns a positive id that no lease has. */
   newId(): LeaseId
@@ -211,7 +211,7 @@ export interface LeaseApi {
   timeToLive(id: LeaseId, withKeys: boolean, caller: Caller, waiter: ResultWaiter<LeaseTimeToLive>): void
   /** Like `timeToLive`, but never forwarded: fails with `errors.leaderChanged` on a member that does not lead. */
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void
-  /** Like `renewHere` or `timeToLiveHere`, for those leases of a batch whose answer needs no further wait. */
+  /** Answers a batch of forwarded lease calls like `renewHere` or `timeToLiveHere`, except those that must wait. */
   batchHere(request: quoratepeer.LeaseBatchRequest, waiter: ResultWaiter<quoratepeer.LeaseBatchResponse>): void
   /**
    * Returns the ids of this member's leases, on the leader by deadline. Callers need permission to read all of their
@@ -255,8 +255,8 @@ export interface MemberClusterApi {
   moveLeader(target: MemberId, signal: AbortSignal): Promise<Status | undefined>
   readonly downgrades: DowngradeApi
   /**
-   * Version that this server reports to other members, `major.minor.patch`. While the cluster version is held, it is
-   * that version, so that no leader raises it.
+   * Version that this server reports to other members, `major.minor.patch`. While the cluster version is held back so
+   * that etcd can return (cluster/held-version.ts), this is the held version, so that no leader raises it.
    */
   readonly reportedVersion: string
 }
@@ -278,16 +278,16 @@ export interface JoinRequest {
 export interface Replacement {
   readonly oldId: MemberId
   readonly newId: MemberId
-  /** Peer URLs of both members, which have the same ones; sorted. */
+  /** Sorted peer URLs, which the new member takes over from the old one. */
   readonly peerUrls: readonly string[]
 }
 
-/** Downgrades of the cluster version. Any member serves them. `target` is the operator's text. */
+/** Downgrades of the cluster version. Any member serves them. `target` is the version as the operator typed it. */
 export interface DowngradeApi {
   /** Reports whether `enable` would be accepted. */
   validate(target: string): Promise<DowngradeOutcome>
   enable(target: string, requester?: Requester): Promise<DowngradeOutcome>
-  /** Succeeds also when no downgrade is under way. */
+  /** Cancels the downgrade. It also succeeds when none is under way. */
   cancel(requester?: Requester): Promise<DowngradeOutcome>
 }
 
@@ -312,7 +312,7 @@ export interface LeaseTimeToLive {
   readonly keys: readonly Key[]
 }
 
-/** Client side of one stream of watchers. */
+/** Receives the requests of one client's watch stream. */
 export interface WatchRequests {
   /** Whether a watcher has yet to receive some of the history. */
   readonly isCatchingUp: boolean

@@ -46,9 +46,9 @@ export interface AuthHost {
 const NO_WAIT = AbortSignal.abort()
 const BEARER = 'Bearer '
 const FINGERPRINT_DIGITS = 12
-/** Attempts to narrow a permission that others widen meanwhile. */
+/** Limit of attempts in `#grant`, which starts over if a concurrent request has widened the permission again. */
 const GRANT_ATTEMPTS = 3
-/** Metadata key set by the JSON gateway, whose own certificate says nothing about its client. */
+/** Metadata key that marks a call from the JSON gateway. Its certificate is the gateway's, so it names no user. */
 const THROUGH_GATEWAY = 'grpcgateway-accept'
 
 export class AuthCalls implements MemberAuthApi {
@@ -80,8 +80,9 @@ export class AuthCalls implements MemberAuthApi {
     if (gaveUp.aborted) end()
     else gaveUp.addEventListener('abort', end, { once: true, signal: over.signal })
     const check = this.#host.login.tokens.check(token, over.signal)
-    // Every answered login is applied once the member has caught up. A token still unknown then belongs to another
-    // history: its cluster was restored from a snapshot, and may never reach the index in the token.
+    // A token may be unknown only because this member has not applied its login yet. Stop waiting once the member has
+    // caught up. A token still unknown then is from before a restore from a snapshot, and the cluster may never reach
+    // the log index in it.
     if (check instanceof Promise) void this.#caughtUp().then(end)
     const checked = await check
     if (checked === undefined && gaveUp.aborted) return UNKNOWN
@@ -100,7 +101,7 @@ export class AuthCalls implements MemberAuthApi {
     }
   }
 
-  /** Logs a fingerprint only: the token may be valid in another cluster. */
+  /** Logs an invalid token. Only its fingerprint is logged, since the token may be valid in another cluster. */
   #unknown(token: string): Caller {
     const fingerprint = createHash('sha256').update(token).digest('hex').slice(0, FINGERPRINT_DIGITS)
     this.#host.logger.warn('invalid auth token', { 'token-fingerprint': fingerprint })
@@ -170,7 +171,7 @@ export class AuthCalls implements MemberAuthApi {
     return status
   }
 
-  /** Hashes passwords first: the log never holds them in plain text. */
+  /** Proposes a request of the Auth service. Passwords are hashed first, so the log never has them in plain text. */
   async submit(
     request: etcdserverpb.InternalRaftRequest,
     caller: Caller,
@@ -212,7 +213,8 @@ export class AuthCalls implements MemberAuthApi {
     const { authStore, cluster } = this.#host
     for (let attempt = 0; attempt < GRANT_ATTEMPTS; attempt++) {
       const mustRevoke = keepsWiderPermission(authStore, grant)
-      // A member of an earlier release would order the permissions differently: later grants could replace another one.
+      // Refuse a grant after which a member of an earlier release would order the role's permissions differently. A
+      // later grant could then replace a different permission on that member than on the others.
       if (
         reordersPermissions(authStore, grant, mustRevoke) &&
         (await cluster.whyNot('supported')) === errors.notCapable
@@ -259,7 +261,7 @@ export class AuthCalls implements MemberAuthApi {
   /** Resolves when everything acknowledged before the call is applied here, or when the wait times out. */
   async #caughtUp(): Promise<void> {
     while ((await this.#host.barrier.passed()) === errors.leaderChanged) {
-      // The next leader confirms the read index.
+      // Try again with the new leader.
     }
   }
 }

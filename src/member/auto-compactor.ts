@@ -26,7 +26,7 @@ export interface Retention {
   readonly retention: number
 }
 
-/** Returns undefined when auto-compaction is off. */
+/** Starts automatic compaction, and returns the timer that stops it; undefined when it is turned off. */
 export function startCompactor(settings: Retention | undefined, options: CompactorOptions): Timer | undefined {
   if (settings === undefined) return undefined
   return (settings.mode === 'periodic' ? periodicCompactor : revisionCompactor)(settings.retention, options)
@@ -70,7 +70,7 @@ function revisionCompactor(retention: number, options: CompactorOptions): Timer 
   })
 }
 
-/** "Already compacted" counts as success. */
+/** Proposes a compaction, and reports whether it succeeded. "Already compacted" counts as success. */
 async function attempt(revision: number, mode: string, { logger, proposer }: CompactorOptions): Promise<boolean> {
   logger.info(`starting auto ${mode} compaction`, { revision })
   const { status } = await proposer.submitAsync(compactionRequest(revision))

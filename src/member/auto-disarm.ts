@@ -2,9 +2,10 @@
 // `etcdctl alarm disarm`. Each member checks its own store and disarms its own alarm. A member that has left the
 // cluster cannot, so any other member disarms it.
 //
-// The quota counts the most bytes that the store has held since space was last reclaimed. So one write can find one
-// member full and leave the others as full, but without an alarm: they raise theirs too, and the cluster takes writes
-// again when the last member has room. Otherwise the next write would bring the alarm back.
+// The write that exceeds the quota may raise the alarm of only one member, although the others are just as full. They
+// stay full until they defragment, since the quota counts the most bytes that a store has held since then. So they
+// raise their own alarms too, and the cluster takes writes again when the last member has space. Otherwise the next
+// write would bring the alarm back.
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
 import { type MemberId, hexId } from '../base/index.js'
@@ -19,11 +20,11 @@ import { endNoSpaceRequest } from './requests.js'
 const { NOSPACE } = etcdserverpb.AlarmType
 
 const CHECK_EVERY_MS = 1000
-/** Interval between warnings: a full disk fails every check. */
+/** Least time between two warnings. On a full disk every check fails, and would log one each second. */
 const WARN_EVERY_MS = 60_000
 /**
- * Fractions of the quota. A member disarms its alarm below `ROOM_BELOW`, and adds its own to that of another member
- * from `FULL_FROM` on. The gaps between them, and to the whole quota, keep the alarm from flapping.
+ * Fractions of the quota. A member disarms its alarm when its store is below `ROOM_BELOW`. While another member has the
+ * alarm, it raises its own at `FULL_FROM`. The gaps between these and the whole quota keep the alarm from flapping.
  */
 const ROOM_BELOW = 0.8
 const FULL_FROM = 0.9
@@ -61,7 +62,7 @@ export function startAutoDisarm(options: AutoDisarmOptions): Timer {
 
 class AutoDisarm {
   readonly #options: AutoDisarmOptions
-  /** Size at the last check; undefined without an alarm. */
+  /** The store's `inUseBytes` at the last check; undefined without an alarm. */
   #lastBytes: number | undefined
   /** `inUseBytes` before the last defragmentation. While it stays the same, another one would free nothing. */
   #reclaimedAtBytes: number | undefined
@@ -79,7 +80,7 @@ class AutoDisarm {
     const isFull = store.allocatedBytes >= FULL_FROM * quotaBytes
     if (isFull && !alarms.has(NOSPACE, self)) await noSpace.raiseOwn()
     const { inUseBytes } = store
-    // A compaction removes rows piece by piece: the space is reclaimed once, after the last one.
+    // A compaction shrinks the store gradually. Wait for its end, so that one defragmentation is enough.
     const isShrinking = this.#lastBytes === undefined || inUseBytes < this.#lastBytes
     this.#lastBytes = inUseBytes
     if (inUseBytes >= ROOM_BELOW * quotaBytes)

@@ -1,4 +1,5 @@
-// Reads of the key index for the Inspect service: sliced, at one revision, and only of keys that the caller may read.
+// Reads the key index for the Inspect service. A call runs in slices, sees one revision, and covers only the keys that
+// the caller may read.
 
 import { type Key, NO_LEASE, keyOf, prefixEnd } from '../base/index.js'
 import type { Permissions } from '../core/auth/index.js'
@@ -10,9 +11,9 @@ import { errors, type quoratepb } from '../proto/index.js'
 import type { Headed, InspectionApi, ReportActivity, ResultWaiter } from './api.js'
 import { READ_FAILURES } from './response-reader.js'
 
-/** Sliced calls that may run at once; further ones get "too many requests". */
+/** Limit on long-running Inspect calls at a time; further ones get "too many requests". */
 const RUNNING_MAX = 16
-/** The empty key is no key: a restore stores it to raise the revision. */
+/** Scans start here to skip the empty key. No client can write that key, but a restore does, to raise the revision. */
 const FIRST_KEY = '\0' as Key
 
 export interface InspectionParts {
@@ -21,7 +22,7 @@ export interface InspectionParts {
   readonly permissions: Pick<Permissions, 'checkRead' | 'readableParts'>
 }
 
-/** A walk through the readable part of a prefix. */
+/** A scan of those keys under a prefix that the caller may read. */
 interface Walk {
   readonly view: PinnedView
   readonly prefix: Key
@@ -58,7 +59,7 @@ export class Inspection implements InspectionApi {
       const page = yield* view.index().keysSteps(rest, { prefix, limit, folded, deleted, deletedOnly })
       for (const entry of page.entries)
         entry.lease = entry.isPrefix || entry.deleted ? NO_LEASE : lessor.leaseOf(keyOf(entry.key))
-      // The view does not keep a compaction from removing deleted keys during the walk.
+      // Read this after the scan, because a compaction may have removed deleted keys during it, despite the view.
       page.compactRevision = store.compactRevision
       return page
     })

@@ -75,7 +75,7 @@ export class Lifecycle {
       this.#timers.push(advanceTicks(this.#parts, this.#options.electionTicks, () => leadership.leader, tick))
     }
     this.#leaseKeeper.open()
-    // Waits for a leader too, and logs each failed attempt.
+    // Publishing the member's name and URLs goes through the log, so this also waits for a leader.
     await cluster.publisher.publish()
     if (this.isClosing) return
     cluster.version.verify()
@@ -105,7 +105,7 @@ export class Lifecycle {
       proposer,
       quotaBytes,
       space,
-      // All members do this at the same time, so unlike `Member.defragment` it does not fail health checks.
+      // Unlike `Member.defragment`, this does not fail health checks, because all members do it at the same time.
       reclaim: () => this.reclaim(),
     })
     this.#timers.push(disarming)
@@ -142,7 +142,7 @@ export class Lifecycle {
   async #close(): Promise<void> {
     const { watches, leadership, driver, space, cluster, barrier, appliedWaits, applier, proposer } = this.#loop
     const { peerSnapshots, clientSnapshots, logSnapshots, committer } = this.#loop
-    // `#closing` is set after this line, and refuses new calls.
+    // Yield once, so that `close` has set `#closing`, and new calls are refused, before any part is closed.
     await Promise.resolve()
     watches.close()
     // Transfer the leadership if `handOver` was never called, or if this member has been elected since that call.
@@ -177,7 +177,7 @@ export class Lifecycle {
     await this.#parts.started.log.close()
   }
 
-  /** A failure loses nothing: the log still has all entries since the last sync. */
+  /** Syncs the store at shutdown. A failure loses nothing: the log still has all entries since the last sync. */
   async #syncBackend(): Promise<void> {
     const { backend, logger, hasLostFiles } = this.#parts
     // A backup may have been copied over the store, and a sync would remove its files as obsolete.
@@ -185,7 +185,7 @@ export class Lifecycle {
     await backend.sync().catch((error: unknown) => logger.warn('failed to sync the store', { error }))
   }
 
-  /** Whether `close` was called or has to be called. */
+  /** Whether `close` was called, or will be because the member was removed from the cluster. */
   get isClosing(): boolean {
     return this.#closing !== undefined || this.#isRemoved
   }
@@ -241,7 +241,10 @@ export class Lifecycle {
     else if (!this.#refuses && nowMs - this.#leaderlessSinceMs >= electionMs) this.#refuse()
   }
 
-  /** Keeps only the segments that a start needs, or a member that is catching up, unless `--max-wals=0` asks for all. */
+  /**
+   * Takes a Raft snapshot, and removes the WAL segments that neither a restart nor a lagging member needs. With
+   * `--max-wals=0` all segments stay.
+   */
   async shortenLog(): Promise<void> {
     const { log } = this.#parts.started
     await this.#loop.logSnapshots.take()
@@ -262,7 +265,7 @@ export class Lifecycle {
 
   /** Returns the space of deleted data to the file system. */
   async reclaim(): Promise<void> {
-    // Otherwise only further writes would repeat it, and NOSPACE refuses those.
+    // Make up for a skipped Raft snapshot. Otherwise only further writes would trigger it, and NOSPACE refuses those.
     if (this.#loop.logSnapshots.isOverdue) await this.#loop.space?.shortenLog()
     const run = (): Promise<void> => this.#reclaimStore()
     return this.#loop.space?.aroundReclaim(run) ?? run()

@@ -1,17 +1,28 @@
-// The member's loop: builds the parts around consensus and passes its events to them. Committed entries, a new leader,
-// a confirmed read and a received snapshot each concern several parts, and the order of the calls matters.
+// Connects Raft with the rest of the member. There is no `while` loop here: messages, ticks and finished disk writes
+// make `RaftDriver` run, and it reports to this class, as do the applier and the state machine. Most events concern
+// several parts, and this file is the one place that fixes the order in which they hear of it. loop-groups.ts builds
+// the parts.
 //
-// Applied entries (`onApplied`), when the state machine has them:
-// 1. Consensus, then pending configuration changes: the next one may be proposed only after consensus knows that the
-//    last one is applied.
+// A put that becomes entry 8 causes these calls:
+//
+//   RaftDriver     onAppend([8])      the write to this member's log has started
+//   RaftDriver     onCommitted([8])   a quorum and this member have it on disk; it goes to the applier
+//   Applier        onBatch([8])
+//   StateMachine   onResult(id)       the store has changed in memory; the client gets its response
+//   Applier        onEntryApplied()
+//   Applier        onApplied([8])     once for the whole batch
+//
+// `onApplied` tells the parts in this order:
+// 1. Raft, and then the pending configuration changes. Raft accepts the next change only once it knows that the last
+//    one is applied.
 // 2. Readers that wait for this index.
-// 3. The committer, the log's snapshots and the log in memory: a snapshot needs what was counted for the backend.
-// 4. Proposals that were refused for lack of room, after the steps above have made room.
+// 3. The backend committer, the Raft snapshots, and the log in memory, which drops old entries.
+// 4. Proposals that Raft refused because too much was in flight. The steps above may have made room for them.
 //
-// A received snapshot (`#installed`), in the turn in which the state was exchanged:
-// 1. Watchers, before the next write: they continue from the history of the new state.
-// 2. All parts that track an index, and the connections to the members of the new membership.
-// 3. Waiting readers and proposals, which see only the new state.
+// A snapshot from the leader replaces the whole state in one turn. In that same turn `#installed` tells:
+// 1. Watchers, which must switch to the history of the new state before the next write.
+// 2. All parts that track an index, and the peer network, since the membership may have changed.
+// 3. Waiting readers and proposals. They come last, so that they see only the new state.
 
 import {
   type AppliedPoint,
@@ -69,7 +80,7 @@ import type { BackendCommitter } from './state/backend-committer.js'
 import type { LogSnapshots } from './state/log-snapshots.js'
 import type { WatchPump } from './watch-pump.js'
 
-/** Neither opens nor closes its parts: `Lifecycle` does, in its own order. */
+/** Holds the parts of a member and passes events between them. `Lifecycle` opens and closes the parts. */
 export class MemberLoop implements StateMachineListener, RaftObserver, ApplierListener {
   readonly ids: RequestIds
   readonly metrics: MemberMetrics
@@ -79,7 +90,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly revocations: Revocations
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
-  /** Confirms renewals of leases. It never waits for applying, and so not for a disk that hangs. */
+  /**
+   * A second read barrier, by which a leader confirms that it still leads before it answers a lease renewal. It does
+   * not wait for entries to be applied, so a hanging disk does not delay renewals.
+   */
   readonly termCheck: ReadBarrier
   /** Lag of a read replica; undefined on other members. */
   readonly lag: ReplicaLag | undefined
@@ -215,13 +229,13 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.peerSnapshots.send(message)
   }
 
-  /** Consensus hands out no entry while it has a snapshot, so the applier stays idle. */
+  /** Replaces the state once the applier is idle. It stays idle: Raft hands out no entry during an installation. */
   async installSnapshot(snapshot: raftpb.Snapshot): Promise<void> {
     await this.applier.idle()
     await this.peerSnapshots.install(snapshot)
   }
 
-  /** Stops at once: state in memory must not reach the disk any more. */
+  /** Stops applying and committing at once. The state in memory may be wrong, and must not reach the disk. */
   onFatal(error: Error): void {
     if (this.#failed) return
     this.#failed = true
@@ -237,8 +251,9 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   /**
-   * Returns the memory for applied entries that absent members may need; 0 while the disk keeps them. Memory takes over
-   * before the disk has to drop entries, and until the disk again has all that memory holds.
+   * Returns how many bytes of applied entries to keep in memory for absent members. That is 0 while the disk has space
+   * to keep the log for them. Memory takes over before the disk has to drop entries, and continues until the log on
+   * disk again reaches back as far as the one in memory.
    */
   #longTailBytes(): number {
     const { memory } = this.#options
@@ -249,7 +264,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   /**
-   * etcd 3.7 exits at a v2 request, so it gets a snapshot instead. All others get the entries: etcd 3.5 repeats its
+   * Returns the index of the newest entry that member `id` cannot read, or NO_INDEX. etcd 3.7 exits when it meets a v2
+   * request, which etcd 3.5 writes, so it gets a snapshot instead. Older etcd must get the entries: 3.5 repeats its v2
    * request until it has caught up, and would need one snapshot after the other.
    */
   #unreadableIndex(id: MemberId): Index {
@@ -298,7 +314,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     for (const entry of entries) bytes += entry.data.length
     this.logSnapshots.noteApplied(index, bytes)
     this.#retention.note(entries)
-    // Consensus ignores the report when it has accepted a snapshot meanwhile.
+    // The indexes differ if Raft has accepted a snapshot meanwhile. That has already replaced its log in memory.
     if (node.applied === index) this.#dropEntries()
     this.catchUp.tick()
     this.space?.tick()

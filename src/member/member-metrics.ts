@@ -1,6 +1,6 @@
 import { type Counter, type Gauge, type Histogram, type Metrics, exponentialBuckets } from '../env/index.js'
 
-/** Metrics of the member loop. Those with etcd's names have its buckets. */
+/** Metrics of the member loop. Histograms that have etcd's names also have etcd's buckets. */
 export interface MemberMetrics {
   readonly hasLeader: Gauge
   readonly isLeader: Gauge

@@ -39,7 +39,10 @@ export interface MemberOptions {
   readonly heartbeatMs: number
   readonly electionTicks: number
   readonly preVote: boolean
-  /** Replace a lost leader at once, and let the best placed member lead, while all voters do so. */
+  /**
+   * Enables fast failover: a lost leader is replaced at once, and the best placed member leads. It takes effect only
+   * while all voters have it enabled.
+   */
   readonly failsOverFast: boolean
   readonly leaderPriority: number
   /** Advance the election timer after a restart: wait two ticks for an existing leader instead of a whole timeout. */
@@ -50,7 +53,7 @@ export interface MemberOptions {
   readonly maxRequestBytes: number
   /** Storage quota in bytes; Infinity disables it. */
   readonly quotaBytes: number
-  /** The operator's value, for Status: 0 is the default, negative means no quota. */
+  /** The quota as the operator gave it, for the Status response: 0 is the default, negative means none. */
   readonly quotaConfiguredBytes: number
   readonly commit: CommitPacing
   readonly snapshot: SnapshotPolicy
@@ -67,7 +70,10 @@ export interface MemberOptions {
   readonly strictReconfigCheck: boolean
   /** Time after which the leader removes an absent member; 0: never. */
   readonly removeAfterMs: number
-  /** Set for a learner that serves reads, up to a lag that may be Infinity. Other learners serve what etcd's do. */
+  /**
+   * Makes a learner a read replica, which serves reads while it lags by at most `lagMaxMs` (may be Infinity). Other
+   * learners serve only what etcd's do.
+   */
   readonly readReplica?: { readonly lagMaxMs: number } | undefined
   /** Memory of all large reads together. */
   readonly largeReadBytes: number
@@ -114,7 +120,7 @@ export interface MemberParts extends LoadedState {
   readonly planDatabaseFile: PlanDatabaseFile
   readonly clock: Clock
   readonly random: Random
-  /** Polls for the response to a lone reader; undefined disables busy polling. */
+  /** Keeps the event loop awake while a single reader waits for its read index; undefined disables that. */
   readonly busyPoll?: BusyPoll | undefined
   readonly logger: Logger
   /** Records automatic actions. */
@@ -129,7 +135,7 @@ export interface MemberParts extends LoadedState {
    * soon and rebuild it.
    */
   readonly onDiffers: () => Promise<boolean>
-  /** Stores the held cluster version. Without it the hold ends with the process. */
+  /** Saves the version at which the cluster is held so that etcd can return. If absent, a restart forgets it. */
   readonly versionMark?: VersionMark | undefined
   /** Reports the storage version for clients. Default: the cluster version. */
   readonly storage?: { readonly storageVersion: string | undefined } | undefined
@@ -149,6 +155,6 @@ export interface MemberParts extends LoadedState {
   readonly onLongBarrier: (barrier: LongBarrier) => void
   /** Tokens and password hashing. */
   readonly login: LoginParts
-  /** Stores for snapshots between members. */
+  /** The stores and directories that are needed to send and receive Raft snapshots. */
   readonly snapshots: PeerSnapshotParts
 }

@@ -1,5 +1,15 @@
-// The running member, as services, monitoring and the peer network call it. The effects of the log are in
-// member-loop.ts; start, stop and periodic work in lifecycle.ts.
+// The running member, as the gRPC services, monitoring and the peer network see it: the counterpart of etcd's
+// EtcdServer. This class routes each call to the part that handles it. member-loop.ts connects those parts with Raft,
+// lifecycle.ts starts and stops them, and api.ts documents the calls of the services.
+//
+//   write   propose -> Admission -> Proposer -> RaftDriver -> (a quorum) -> Applier -> the waiter's onApplied
+//   read    readBarrier -> ReadBarrier -> (a quorum) -> the waiter's onReady; the service then calls range -> Reads
+//   watch   openWatch -> CheckedWatches -> the hub, to which WatchPump passes each new revision
+//   peer    receive -> RaftDriver
+//
+// A write is checked twice. The checks here come before the log, so they may depend on what only this member knows,
+// such as its free memory. The state machine's checks come after the log, and must change the state of every member
+// alike. Permissions for keys belong to the second kind: a role may be revoked while the write is on its way.
 
 import { isPending } from '../core/auth/index.js'
 import { type AppliedPoint, NEWEST_RELEASE } from '../core/apply/index.js'
@@ -45,11 +55,12 @@ import type { Capture } from './state/backend-committer.js'
 import { Hashes } from './state/hashes.js'
 import { CheckedWatches, type WatchPump } from './watch-pump.js'
 
-/** UNAVAILABLE makes clients try another endpoint. */
+/** Error for reads on a replica that lags too far. The code UNAVAILABLE makes clients try another endpoint. */
 const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }
 
 export class Member implements MemberApi {
   static {
+    // An exception from a method may leave shared state half changed, so it ends the process, not only the call.
     behindEdge(this)
   }
 
@@ -63,7 +74,7 @@ export class Member implements MemberApi {
   readonly #lifecycle: Lifecycle
   readonly #reads: Reads
   readonly #txnRanges: TxnRanges
-  /** Runs the long checks before a proposal. */
+  /** Runs, in slices, the checks of a write that take too long for one turn of the event loop. */
   readonly #checks: TaskQueue
   readonly #hashes: Hashes
 
@@ -217,12 +228,12 @@ export class Member implements MemberApi {
     return this.#loop.proposer.pending
   }
 
-  /** Size of the proposals and renewals without a result, and of forwarded proposals that wait for this leader's disk. */
+  /** Bytes of pending proposals and lease renewals, and of forwarded proposals that wait for this leader's disk. */
   get proposalBytes(): number {
     return this.#loop.proposer.pendingBytes + this.#loop.pace.heldBytes + this.leases.backlog.bytes
   }
 
-  /** Memory of the writes that wait beyond the share of proposals. */
+  /** Memory of the waiting writes that did not fit into `memory.proposalBytes`. */
   get overflowBytes(): number {
     return this.#loop.proposer.overflowBytes
   }
@@ -237,7 +248,7 @@ export class Member implements MemberApi {
     return this.#reads.budget
   }
 
-  /** Start time of the read whose result is being returned; monotonic. */
+  /** Monotonic start time of the read whose result is being passed to its waiter. */
   get readBeganMs(): number {
     return this.#reads.lastBeganMs
   }
@@ -279,11 +290,11 @@ export class Member implements MemberApi {
     caller: Caller,
   ): Steps<Status | undefined> {
     const refusal = yield* admission
-    // The refusal reveals whether a key exists, so a missing permission goes first.
+    // A refusal can reveal whether a key exists. A caller without permission therefore gets the denial instead.
     return refusal && ((yield* this.denialSteps(request, caller)) ?? refusal)
   }
 
-  /** Like `check` for a write, which may name a large lease. */
+  /** Checks the caller's permission for a write. It runs in steps, since the write may name a lease with many keys. */
   *denialSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> {
     const verdict = this.#loop.machine.permissions.beginCheck(caller, bodyOf(request)!)
     return isPending(verdict) ? yield* verdict : verdict
@@ -293,13 +304,14 @@ export class Member implements MemberApi {
     if (mayRead(request)) waiter = new ResponseCompletion(this.#reads, waiter)
     if (request.txn !== undefined && this.#needsCheck(request.txn))
       return this.#txnRanges.propose(request, caller, waiter)
-    // The root permission for these is checked above. Earlier releases check a named user again when they apply them,
-    // and would diverge from the others if the user lost the permission meanwhile.
+    // Compactions and alarms need root, which `#authorize` has checked, so they are logged in the member's name.
+    // Earlier releases check a named user again when they apply the entry. They would diverge from the other members if
+    // the user had lost the permission meanwhile.
     const isAuthorized = request.compaction !== undefined || request.alarm !== undefined
     this.#loop.proposer.submit(request, isAuthorized ? MEMBER : caller, waiter)
   }
 
-  /** Reports whether members may disagree about the ranges of a transaction. */
+  /** Reports whether older members could apply this transaction differently because of its ranges (txn-ranges.ts). */
   #needsCheck(txn: etcdserverpb.TxnRequest): boolean {
     const { authStore, membership } = this.#parts
     return membership.release < NEWEST_RELEASE || (authStore.enabled && hasInvertedRange(txn))
@@ -317,8 +329,8 @@ export class Member implements MemberApi {
   }
 
   /**
-   * Reports whether this member has every write that is more than `ageMs` old, and a disk that is not stalled. It must
-   * reach the commit index of the moment of the call in that time, so steady writes do not move its goal.
+   * Reports whether this member passes a read barrier within `ageMs`, and its disk is not stalled. It then has every
+   * write older than `ageMs`. The barrier waits for a fixed index, so steady writes cannot keep it from passing.
    */
   async hasCaughtUp(ageMs: number): Promise<boolean> {
     const { clock } = this.#parts
@@ -428,43 +440,46 @@ export class Member implements MemberApi {
     return this.#loop.logSnapshots.take()
   }
 
-  /** Tells whether files are lost. A backup may then have been copied over the store, and a sync would damage it. */
+  /**
+   * Reports whether files of the data directory are lost or replaced. The store must not be synced then: a backup may
+   * have been copied over it, and a sync would remove the backup's files as obsolete.
+   */
   async hasLostFiles(): Promise<boolean> {
     return (await this.#parts.hasLostFiles?.()) === true
   }
 
   /**
-   * Returns the state of one applied index, soon after the call. The caller closes its view.
+   * Returns a consistent view of the whole state at one applied index, taken soon after the call. The caller closes it.
    * @throws CommitFailed
    */
   capture(): Promise<Capture> {
     return this.#loop.committer.capture()
   }
 
-  /** Reports that background work has left rows to commit. */
+  /** Asks for a backend commit soon, because background work such as a compaction has changes to save. */
   noteRows(): void {
     this.#loop.committer.noteRows()
   }
 
   // --- peer messages
 
-  /** Handles messages in order. They are frozen from here on. */
+  /** Handles Raft messages from other members, in order. The caller must not change them afterwards. */
   receive(messages: readonly raftpb.Message[]): void {
-    // Also while closing, as long as the driver runs, since a leadership transfer may be under way.
+    // Messages are accepted even while the member closes, since a leadership transfer may need them.
     this.#loop.driver.step(messages)
   }
 
-  /** Other members report that this one was removed for good. */
+  /** Called when other members report that this one was removed from the cluster. */
   onRemoved(): void {
     this.cluster.onRemoved()
   }
 
-  /** A message to `id` was lost. */
+  /** Called when a message to member `id` was lost. */
   onUnreachable(id: MemberId): void {
     this.#loop.driver.reportUnreachable(id)
   }
 
-  /** The process of `id` seems to have ended. */
+  /** Called when the process of member `id` seems to have ended. */
   onGone(id: MemberId): void {
     this.#loop.driver.reportGone(id)
   }

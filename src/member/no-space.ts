@@ -15,7 +15,7 @@ export interface NoSpaceOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly logger: Logger
   readonly quotaBytes: number
-  /** Reports whether the size of the store is no cause for an alarm now. */
+  /** Reports whether the quota is ignored for now, because the member is catching up (consensus/catch-up.ts). */
   readonly waivesQuota: () => boolean
 }
 
@@ -28,8 +28,8 @@ export class NoSpaceAlarm {
   }
 
   /**
-   * Called after a write exceeded the quota. An active alarm of any member refuses the next write. Resolves like
-   * `raiseOwn`.
+   * Like `raiseOwn`, after a write has exceeded the quota. It does nothing if any member has the alarm, since that
+   * already refuses the next write.
    */
   raise(): Promise<unknown> {
     return this.#options.alarms.has(NOSPACE) ? Promise.resolve() : this.raiseOwn()

@@ -1,4 +1,4 @@
-// The guards of admission.ts that need only the member's own state. The server adds those of its memory and its limits.
+// The guards of admission.ts for the quota and the disk. The server adds those for memory and prefix limits.
 
 import type { AlarmSet } from '../core/apply/index.js'
 import { etcdserverpb } from '../proto/index.js'

@@ -43,7 +43,7 @@ export const noSpaceAlarmRequest = (id: MemberId): etcdserverpb.InternalRaftRequ
 export const endNoSpaceRequest = (id: MemberId): etcdserverpb.InternalRaftRequest =>
   alarmRequest(id, etcdserverpb.AlarmType.NOSPACE, etcdserverpb.AlarmAction.DEACTIVATE)
 
-/** Changes nothing, but goes through the log. */
+/** Returns a request that lists the alarms. It serves as an entry that goes through the log and changes nothing. */
 export const listAlarmsRequest = (): etcdserverpb.InternalRaftRequest =>
   alarmRequest(NO_MEMBER, etcdserverpb.AlarmType.NONE, etcdserverpb.AlarmAction.GET)
 

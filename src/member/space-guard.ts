@@ -32,7 +32,7 @@ const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 const CHECK_EVERY_MS = 1000
 /** A member that has headroom and writes nothing measures its disk only at one in this many checks. */
 const IDLE_CHECKS = 5
-/** The log of a tight disk is shortened again after this much was written there. All units are `DiskRoom.unitBytes`. */
+/** On a tight disk, the log is shortened again after this many units of writes. A unit is `DiskRoom.unitBytes`. */
 const SHORTEN_UNITS = 1 / 8
 /**
  * Headroom, in units, that shortening the log must leave, or NOSPACE is raised. With less, writes would at once wait
@@ -41,7 +41,7 @@ const SHORTEN_UNITS = 1 / 8
 const RESUME_UNITS = 1 / 8
 /** Headroom, in units, from which the alarm may be disarmed automatically. */
 const DISARM_UNITS = 1 / 2
-/** Headroom, in units, from which a tight disk keeps segments for an absent member. */
+/** Headroom, in units, that a tight disk must have to keep old WAL segments for an absent member. */
 const ABSENT_UNITS = 2
 /**
  * If the headroom is this many units below zero, NOSPACE is raised without waiting for the log to be shortened. Only
@@ -59,12 +59,12 @@ export type DiskShortage = Readonly<{ path: string } & Record<`${'free' | 'reser
 
 /** The disks of a member, as last measured. */
 export interface DiskRoom {
-  /** Size of the member's largest files. */
+  /** Size of the member's largest files. The thresholds for disk space are multiples of this unit. */
   readonly unitBytes: number
   readonly isLogTight: boolean
-  /** All writes to the log's disk so far, in its units. */
+  /** Total written so far to the disk that holds the log, in units of that disk's largest files. */
   readonly logWrittenUnits: number
-  /** All writes so far to files other than those of the log. */
+  /** Total bytes written so far to files other than those of the log. */
   readonly storeWrittenBytes: number
   /** Returns the space for `use`, by default new data, once the store has written `unflushedBytes`. May be negative. */
   roomBytes(unflushedBytes: number, use?: DiskUse): number
@@ -77,7 +77,7 @@ export interface DiskRoom {
   isContested(clock: Clock): Promise<boolean>
   /** Never rejects. */
   measure(): Promise<void>
-  /** Grows the reserves a step towards their size for `dataBytes` of data. Never rejects. */
+  /** Grows the disk reserve files by one step towards the size that `dataBytes` of data need. Never rejects. */
   refill(dataBytes: number): Promise<void>
 }
 
@@ -93,15 +93,18 @@ export interface SpaceGuardOptions {
   readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'pending' | 'markHeld' | 'submitAsync'>
   readonly noSpace: () => Pick<NoSpaceAlarm, 'raiseOwn'>
   readonly hasLeader: () => boolean
-  /** Reports whether a snapshot is arriving. It checks its own space, and frees as much as it takes. */
+  /**
+   * Reports whether a snapshot is arriving. That raises no alarm: the receiver checks the space itself, and removes the
+   * old store afterwards.
+   */
   readonly isReceiving: () => boolean
-  /** Reports whether the member replays entries that it has missed. It takes only those that fit. */
+  /** Reports whether the member is catching up. That raises no alarm, since it accepts only entries that fit. */
   readonly isCatchingUp: () => boolean
   /** Takes a snapshot of the log, and removes the segments before it. */
   readonly shortenLog: () => Promise<void>
 }
 
-/** Returns the most space that a request of `sizeBytes` takes. */
+/** Returns an upper bound of the disk space that a request of `sizeBytes` takes. */
 export function diskBytesOf({ put, txn }: etcdserverpb.InternalRaftRequest, sizeBytes: number): number {
   let keyBytes = put?.key.length ?? 0
   for (const { requestPut } of operationsOf(txn)) keyBytes += requestPut?.key.length ?? 0
@@ -112,7 +115,7 @@ export class SpaceGuard implements Throttle {
   readonly isActive = true
   readonly #options: SpaceGuardOptions
   #timer: Timer | undefined
-  /** The check in progress, the refill, and the last `shortenLog`. They never reject. */
+  /** Background work that `close` waits for. None of these promises rejects. */
   #checking: Promise<void> | undefined
   #refilling: Promise<void> | undefined
   #shortening: Promise<void> | undefined
@@ -124,7 +127,10 @@ export class SpaceGuard implements Throttle {
   #reclaims = 0
   /** Calls of `#shorten` in progress. */
   #shortenings = 0
-  /** Space beyond the margin that the largest pending proposal takes, if every member has one like it. */
+  /**
+   * Disk space beyond `marginBytes` that is needed if every member proposes a write as large as the largest one pending
+   * here. It is deducted from the headroom.
+   */
   #excessBytes = 0
 
   constructor(options: SpaceGuardOptions) {
@@ -136,19 +142,20 @@ export class SpaceGuard implements Throttle {
     return this.#headroomUnits() >= DISARM_UNITS
   }
 
-  /** Whether a compaction must free its space now: the writes since it began might not fit a second time. */
+  /** Whether a running compaction must hurry: the headroom is small, or less than the writes since it began took. */
   get isShort(): boolean {
     return (
       !this.hasHeadroom || this.#headroomBytes() < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
     )
   }
 
-  /** The members for which there is space to keep segments of the log. */
+  /** Tells for which lagging members the disk has space to keep old WAL segments. */
   get keepsLogFor(): 'all' | 'catching up' | 'none' {
     if (!this.#options.disk.isLogTight || this.#headroomUnits() >= ABSENT_UNITS) return 'all'
     return this.#headroomUnits() < RESUME_UNITS ? 'none' : 'catching up'
   }
 
+  /** Disk space set aside for the writes that are still in flight when the headroom runs out. */
   get marginBytes(): number {
     return marginBytesOf(this.#options.disk)
   }
@@ -186,7 +193,7 @@ export class SpaceGuard implements Throttle {
     periodic()
   }
 
-  /** Starts nothing more. A check under way ends once its proposals have failed. */
+  /** Stops the checks, and waits for running work. A check that has made proposals ends once those have failed. */
   async close(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -220,7 +227,7 @@ export class SpaceGuard implements Throttle {
     const headroomBytes = this.#headroomBytes()
     if (DISK_USES.data.growth * bytes * membership.size < headroomBytes) return true
     if (headroomBytes <= 0) void this.#check()
-    // Space is about to come back. A write that overshoots the headroom now would raise the urgent alarm.
+    // Wait for the log to be shortened. A write beyond the headroom could raise NOSPACE just before space is freed.
     else if (this.#shortenings > 0 && membership.size > 1) return false
     else if (this.#excessBytes === 0 || committer.unflushedBytes === 0) return proposer().isIdle
     // Start a commit soon. The store's further copies of each key show in the headroom only once they are written, and
@@ -252,8 +259,8 @@ export class SpaceGuard implements Throttle {
     this.#options.logger.warn('failed to make room on the disk', { error })
 
   /**
-   * Runs a defragmentation. A check before it may shorten the log to make space, and the file that it copies raises no
-   * alarm.
+   * Runs a defragmentation, with a check of the disk before and after. The first check may shorten the log to make
+   * space. The temporary copy of a file that the defragmentation makes raises no alarm.
    */
   async aroundReclaim(run: () => Promise<void>): Promise<void> {
     this.#reclaims++
@@ -301,7 +308,7 @@ export class SpaceGuard implements Throttle {
     if (isUsedUp && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
     else if (this.#isShorteningDue()) await this.#shorten()
     if (this.#timer === undefined) return
-    // Writes that got in during the shortening are in the log too. The next check removes them.
+    // Raise no alarm yet if writes during the shortening have made another one due. The next check frees their space.
     if (isUsedUp && this.#lacks(RESUME_UNITS)) return this.#isShorteningDue() ? undefined : this.#raise()
     if (this.#headroomBytes() <= 0) return
     if (this.#isLow) logger.info('the disk has room again', disk.shortage())
@@ -338,7 +345,8 @@ export class SpaceGuard implements Throttle {
   }
 
   /**
-   * Fails the proposals that wait now, if the alarm is still active after a barrier: it may just have been disarmed.
+   * Fails the waiting proposals with "no space" if NOSPACE is still active after a read barrier. The barrier is needed
+   * because the alarm may just have been disarmed through another member.
    */
   #refuseHeld(): void {
     if (this.#isRefusing) return

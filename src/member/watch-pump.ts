@@ -1,8 +1,17 @@
-// Drives the watch hub: live changes from the store, and progress notifications.
+// Connects the watch hub (core/mvcc/watch) to the running member. The hub matches events to watchers, but has no timer
+// and knows nothing of users. This file gives it each new revision of the store, the ticks for progress notifications,
+// and the checks of permissions. Watches do not go through Raft: each member serves them from what it has applied.
 //
-// Differs: etcd checks a watcher only at its creation. Here the hub checks all again when users or roles have changed:
-// before it gets the next revision, or else when they have been unchanged for a tick. The delay lets watchers survive a
-// permission that is revoked and granted in one batch (auth-calls.ts).
+//   applied write -> store -> WatchPump -> hub -> WatchSink -> client
+//   client's request -> CheckedWatches -> hub
+//
+// Differs: etcd checks a watcher's permission only at its creation. Here the hub checks all watchers again after users
+// or roles have changed: before it gets the next revision, or else once they have been unchanged for a tick. Checking
+// at once would be too early, because a permission may be narrowed by two entries (auth-calls.ts):
+//
+//   entry 20   revoke read and write on /a   a check here would cancel the watchers of /a
+//   entry 21   grant read on /a
+//   entry 22   put /a                        the check comes before this event, and they pass it
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
 import { type Caller, type Clock, type Random, type Timer, schedulerOf, behindEdge } from '../env/index.js'
@@ -37,7 +46,7 @@ export class WatchPump {
   readonly #clock: Clock
   readonly #store: Store
   readonly #authStore: AuthStore
-  /** `AuthStore.changes` at the last `#tellChanges`, and at the last tick. */
+  /** Value of the counter `AuthStore.changes` when the hub was last told of changes, and at the last tick. */
   #toldChanges: number
   #tickChanges = 0
   #uncheckedTicks = 0
@@ -79,7 +88,7 @@ export class WatchPump {
     this.hub.close()
   }
 
-  /** The store was replaced by a snapshot: every watcher continues from its history. */
+  /** Called when a snapshot has replaced the store. Watchers read what they missed from the new store's history. */
   restored(): void {
     this.#tellChanges()
     this.hub.restored(this.#store)
@@ -112,7 +121,10 @@ export class WatchPump {
   }
 }
 
-/** A stream of watchers that checks read permission when a watcher is created, and names its user to the hub. */
+/**
+ * A watch stream that checks read permission when a watcher is created. It also tells the hub the watcher's user, for
+ * the checks after a change of roles.
+ */
 export class CheckedWatches implements WatchRequests {
   static {
     behindEdge(this)

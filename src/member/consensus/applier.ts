@@ -1,5 +1,18 @@
-// Applies committed entries in order, in slices. Small entries are applied within the call that brings them. A large
-// one continues in later turns, and the entries after it wait here; consensus bounds their size.
+// Feeds committed entries to the state machine, in order, without blocking the event loop. `RaftDriver` delivers them
+// in batches, and the listener (member-loop.ts) tells the rest of the member what was applied.
+//
+// Small entries are usually applied within the call that brings them. A large one, such as the deletion of a million
+// keys, continues over several turns, so that heartbeats still go out. The entries after it wait here; Raft bounds
+// their size. For a batch 7, 8, 9 in which 8 is large:
+//
+//   first turn    apply 7, begin 8, onApplied([7])
+//   later turns   continue 8; the applied index stays 7
+//   last turn     finish 8, apply 9, onApplied([8, 9])
+//
+// Entry 7 is reported before the pause, or a reader that needs only index 7 would have to wait for all of 8.
+//
+// Applied changes stay in memory until the backend has written them. While they exceed their limit, applying pauses
+// between two entries (`waitForStore`), so that a slow disk cannot exhaust the memory.
 
 import type { StateMachine } from '../../core/apply/index.js'
 import { RingQueue } from '../../base/index.js'
@@ -8,13 +21,13 @@ import { type Steps, awaitSteps } from '../../core/mvcc/index.js'
 import type { raftpb } from '../../proto/index.js'
 
 export interface ApplierListener {
-  /** Returns a wait while unflushed changes exceed their memory. It never rejects. */
+  /** Returns a promise to wait for if too many applied changes are not in the backend yet. It never rejects. */
   waitForStore?(): Promise<void> | undefined
   /** Called before the first entry of a batch. */
   onBatch(entries: readonly raftpb.Entry[]): void
   /** Called after each entry, before the next one begins: the state is that of the applied index. */
   onEntryApplied(): void
-  /** Called with applied entries, each once and in order: after a batch, and before an entry of it continues later. */
+  /** Reports applied entries, each once and in order: at the end of a batch, and before a long pause within one. */
   onApplied(entries: readonly raftpb.Entry[]): void
   /** Called when a slice of a later turn fails. Failures of the first slice are thrown by `enqueue`. */
   onFailure(error: unknown): void
@@ -36,7 +49,7 @@ export class Applier {
     this.#runner = schedulerOf(clock).queue('request', { onFailure: (error) => listener.onFailure(error) })
   }
 
-  /** Whether entries wait for the store. */
+  /** Whether applying is paused until the backend has written earlier changes. */
   get isWaiting(): boolean {
     return this.#isWaiting
   }
@@ -53,7 +66,7 @@ export class Applier {
     return this.#runner.idle()
   }
 
-  /** Finishes the entry in progress. The next start finds the later ones in the log. */
+  /** Finishes the entry in progress, and applies no more. The next start replays the remaining ones from the log. */
   close(): Promise<void> {
     this.#isClosed = true
     return this.idle()
@@ -77,7 +90,7 @@ export class Applier {
         listener.onEntryApplied()
         if (i + 1 === entries.length) break
         yield
-        // A small entry that is applied in steps can write much, as the deletion of a range does.
+        // An entry that needed several steps, such as a range deletion, may have changed much. Check the memory again.
         const relief = rest === undefined ? undefined : listener.waitForStore?.()
         if (relief === undefined) continue
         listener.onApplied(entries.slice(reported, i + 1))

@@ -1,5 +1,5 @@
-// Tells operators how far a member is that catches up, and how long it will take: in the log and in `quorate status`.
-// Both ends report, since a member that joins serves no requests yet.
+// Tells operators how far a member lags, and how long it will take to catch up: in the log and in `quorate status`. The
+// leader reports this as well as the lagging member, since a member that is joining serves no requests yet.
 
 import { type Index, type MemberId, NO_INDEX, formatMs, hexId, humanBytes } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
@@ -16,7 +16,7 @@ const LEADER_TASK = 'bring members up to date'
 export interface TransferProgress {
   readonly peer: MemberId
   readonly doneBytes: number
-  /** An estimate; 0 if the sender has given none. */
+  /** Estimated size of the whole snapshot; 0 if the sender has given none. */
   readonly sizeBytes: number
 }
 
@@ -32,11 +32,11 @@ export interface CatchUpReportParts {
   readonly eventHistory: Pick<EventHistory, 'waits'>
 }
 
-/** Remaining work of one member. */
+/** What one member still has to receive in order to catch up. */
 interface Lag {
   readonly id: MemberId
   readonly unit: 'bytes' | 'entries'
-  /** Undefined when it is not known. */
+  /** Remaining bytes or entries; undefined when that is not known. */
   readonly left: number | undefined
   readonly text: string
 }

@@ -1,9 +1,10 @@
-// Tells whether this member is replaying entries that the cluster committed without it, and tidies up afterwards.
+// Tracks whether this member is in a _replay_: catching up on entries that the cluster committed while it was away.
 //
-// A replay passes through states that the cluster has left, so it raises no alarm. A defragmentation is not in the log,
-// so the member makes its own where the replay has left it without space, on the disk or in the quota.
+// A replay passes through old states. The store may exceed its quota in one of them, although the cluster has long
+// since compacted and defragmented. So a replay raises no NOSPACE alarm. Defragmentations are not in the log, so the
+// member runs its own if the replay has left it short of disk space or quota.
 //
-// A follower that lags only for a moment is not catching up: its alarm must stop the writers in time.
+// A follower that lags only for a moment is not in a replay: its alarm must still stop the writers in time.
 
 import type { Membership } from '../../core/apply/index.js'
 import type { Store } from '../../core/mvcc/index.js'
@@ -36,10 +37,10 @@ export interface CatchUpOptions {
 
 export class CatchUp {
   readonly #options: CatchUpOptions
-  /** Last index of the replay: 0 without one, and Infinity from a start until a leader tells it. */
+  /** Last index of the replay; 0 without one. After a start it is Infinity until a leader sends its commit index. */
   #endIndex = 0
   #leaderCommit = 0
-  /** Time of the leader's last message, and of the last one with which this log reached the leader's commit index. */
+  /** When the leader was last heard, and when this log last had all entries that the leader had committed. */
   #heardMs = -Infinity
   #completeMs = -Infinity
   /**
@@ -69,7 +70,7 @@ export class CatchUp {
     return this.#endIndex
   }
 
-  /** Commit index in the last append, which may be far beyond this log. */
+  /** The leader's commit index according to its last append. It may be far beyond the end of this member's log. */
   get leaderCommit(): number {
     return this.#leaderCommit
   }
@@ -157,7 +158,7 @@ export class CatchUp {
     this.#endIndex = index
   }
 
-  /** Never rejects. */
+  /** Defragments the store. A failure is only logged. */
   async #reclaim(): Promise<void> {
     const { logger, reclaim, store } = this.#options
     this.#tidyRevision = store.compactRevision

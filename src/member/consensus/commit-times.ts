@@ -1,10 +1,10 @@
-// Times entries from the append to the state machine, one at a time. On the leader this is the wait of every member's
-// writers: it includes the disks, event loops and links of a quorum.
+// Measures the time from appending an entry until it is committed and ready to apply, for one sample entry at a time.
+// On the leader this is the delay that every write sees: it includes the disks, event loops and links of a quorum.
 
 import type { Index } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 
-/** Number of recent entries that make up the usual time. */
+/** Approximate number of recent samples in the moving average `usualMs`. */
 const USUAL_SAMPLES = 128
 
 export class CommitTimes {
@@ -20,12 +20,15 @@ export class CommitTimes {
     this.#clock = clock
   }
 
-  /** Moving average of the commit time. It is frozen while there are listeners, whose own work would raise it. */
+  /**
+   * Moving average of the commit time. It is not updated while there are listeners: they compare it with the times
+   * during their own work, which would raise it.
+   */
   get usualMs(): number {
     return this.#usualMs
   }
 
-  /** Reports each time to `listener` until the returned function is called. */
+  /** Passes each measured commit time to `listener`, until the returned function is called. */
   listen(listener: (ms: number) => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)

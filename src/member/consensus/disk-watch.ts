@@ -1,8 +1,8 @@
-// Notices a disk that has stalled, which no histogram of finished writes shows.
+// Detects a hanging disk. Latency histograms cannot show one, since they count only writes that have finished.
 //
-// A member is _behind its disk_ when the cluster has gone on without it. A quorum has stored each committed entry, so a
-// single member is never behind, and neither are members whose disks stall together. The disk is _stalled_ when a write
-// has been unfinished for long, whatever the others do.
+// - The member is _behind_ when the cluster commits entries while this member waits for its disk. That takes a quorum
+//   of working disks, so a single member is never behind, and neither are members whose disks hang together.
+// - The disk is _stalled_ when a write has been unfinished for `STALLED_MS`, whatever the other members do.
 //
 // Time is counted in ticks, so a pause of the process is not blamed on the disk.
 
@@ -12,7 +12,7 @@ import type { Gauge, Logger, Metrics } from '../../env/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 
 export const DISK_TICK_MS = 100
-/** Time behind the cluster after which a member cannot serve. */
+/** Time for which a member's disk may keep it behind the cluster before it counts as unable to serve. */
 export const BEHIND_MS = 1000
 /** Age of an unfinished write from which the member is not healthy. */
 export const STALLED_MS = 5000
@@ -31,9 +31,9 @@ export class DiskWatch {
   readonly #options: DiskWatchOptions
   readonly #oldestWrite: Gauge
   #ticks = 0
-  /** First tick of each unfinished write to the log, oldest first. The driver bounds their number. */
+  /** The tick at which each unfinished log write began, oldest first. `RaftDriver` bounds their number. */
   readonly #logWrites = new RingQueue<number>()
-  /** The store's running batch, and its first tick. */
+  /** Number of the backend batch that is being written, and the tick at which it was first seen. */
   #batch = 0
   #batchTick = 0
   /**
@@ -71,7 +71,7 @@ export class DiskWatch {
     this.#logWrites.push(this.#ticks + 1)
   }
 
-  /** Writes end in the order in which they began. */
+  /** Called when the oldest log write has ended. Writes end in the order in which they began. */
   onLogWritten(): void {
     this.#logWrites.shift()
   }
@@ -87,7 +87,7 @@ export class DiskWatch {
     this.#oldestWrite.set(Math.max(logMs, storeMs) / 1000)
     this.#followLog()
     this.#followStore(isOverloaded && storeMs > 0)
-    // Nobody waits for the store until its share of the memory is full.
+    // A slow store write counts as a stall only once unwritten changes exceed their memory. Until then nobody waits.
     if (logMs >= STALLED_MS || !isOverloaded) this.#report('log', logMs)
     else this.#report('store', storeMs)
   }
@@ -114,8 +114,9 @@ export class DiskWatch {
   }
 
   /**
-   * A follower whose store is full is behind only if the leader's commit index still rises. That shows that clients are
-   * better off elsewhere, because a leader whose own store is full takes no proposals.
+   * Updates `#isStoreBehind`. `isFull` means that the store's unwritten changes exceed their memory. A follower in that
+   * state is behind only if the leader's commit index still rises. That shows that clients are better off elsewhere,
+   * because a leader in the same state takes no proposals.
    */
   #followStore(isFull: boolean): void {
     const { node, leaderCommit } = this.#options

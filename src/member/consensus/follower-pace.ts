@@ -1,12 +1,12 @@
 // Keeps a follower from taking entries faster than its memory and its disk allow.
 //
-// Without memory it drops an append, which consensus treats as a lost message. Without disk space, the appends of a
-// member that catches up wait here, so the leader's window closes. They pass in pieces:
+// When memory is short, it drops an append, which Raft treats as a lost message. When disk space is short while it
+// catches up, the appends wait here unacknowledged, so the leader stops sending. They go on to Raft in portions:
 //
-// 1. While the headroom lasts, as many entries as fit into log and store at once.
-// 2. Then one margin at a time, each after the member has applied the last and freed what it can. This may take half of
-//    the reserve, since later entries may delete data.
-// 3. Beyond that only the end of the replay, if all of it fits. Otherwise the member stays behind and says why.
+// 1. While there is headroom (disk space for new data), as many entries as fit into both the log and the store.
+// 2. Then `SpaceGuard.marginBytes` at a time, each after the member has applied the last portion and freed what it can.
+//    This may use half of the disk reserve, since later entries may delete data.
+// 3. Beyond that, the remaining entries only if all of them fit. Otherwise the member stays behind and reports why.
 
 import { RingQueue, index as toIndex } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
@@ -15,7 +15,7 @@ import { MalformedMessage, decodeLogged, raftpb } from '../../proto/index.js'
 import { type SpaceGuard, diskBytesOf } from '../space-guard.js'
 import type { CatchUp } from './catch-up.js'
 
-/** Size of an entry besides its data, about. */
+/** Approximate size of an entry without its data. */
 const ENTRY_BYTES = 100
 /**
  * The last entries of a replay are accepted up to this size however full the disk is, as are the entries of a member
@@ -37,7 +37,7 @@ export interface FollowerPaceOptions {
 
 export class FollowerPace {
   readonly #options: FollowerPaceOptions
-  /** Copies of consecutive appends of one term. */
+  /** Copies of the appends that wait for disk space. They are consecutive, and all of one term. */
   readonly #held = new RingQueue<raftpb.Message>()
   #heldBytes = 0
   /** Highest commit index that the leader of the `#held` appends has sent. */
@@ -107,7 +107,7 @@ export class FollowerPace {
     this.#heldBytes += bytesOf(message.entries)
   }
 
-  /** Takes `count` entries from the first append, as an append that its leader could have sent. */
+  /** Splits the first `count` entries off a waiting append, and returns them as a valid append of their own. */
   #cut(first: raftpb.Message, count: number): raftpb.Message {
     const piece = Object.assign(new raftpb.Message(), first)
     piece.entries = first.entries.slice(0, count)
@@ -132,9 +132,7 @@ export class FollowerPace {
     return space() !== undefined && index >= node.committed && node.termAt(index) === logTerm
   }
 
-  /**
-   * Returns the size of further entries that fit into the headroom, besides those that are taken and not yet applied.
-   */
+  /** Returns how many more bytes of entries fit on the disk, allowing for those accepted but not yet applied. */
   #headroomBytes(): number {
     const { node, space } = this.#options
     if (node.applied >= node.committed) this.#takenBytes = 0

@@ -4,12 +4,10 @@
 import type { MemberId } from '../../base/index.js'
 import type { Clock, Counter } from '../../env/index.js'
 
-/**
- * Maximum interval between two heartbeats to the same member, in heartbeat intervals. The later one is late beyond it.
- */
+/** A heartbeat is late if it follows the last one to the same member by more than this many heartbeat intervals. */
 const LATE_INTERVALS = 2
 
-/** Bound: one time per member that received a heartbeat from this leader. */
+/** Counts late heartbeats. It stores one timestamp for each member that this leader has sent one to. */
 export class HeartbeatGaps {
   readonly #clock: Clock
   readonly #maxMs: number

@@ -1,24 +1,27 @@
-// Decides when a leader's disk slows the writers, and when it is at fault. Followers can commit without that disk, but
-// the leader applies only what it has written.
+// Handles a leader whose own disk is slow. The followers can commit entries without that disk, but the leader applies
+// only what it has written itself, so it would fall further and further behind. There are two remedies:
 //
-// Proposals wait, its own in the proposer and forwarded ones here, while memory for the log or the store is used up,
-// and while the log is steadily too slow, since the leader's reads would wait longer and longer. To consensus that is a
-// slow network. A log that stalls holds nobody back until `WRITING_BYTES_MAX` are unwritten. A leader at fault
-// transfers its leadership (placement/policy.ts).
+// - Proposals wait (`isBehind`): the leader's own in the proposer, and forwarded ones here, which to Raft looks like a
+//   slow network. They wait while memory for the log or the store is used up, and while the log is steadily too slow,
+//   since reads at the leader would take ever longer. A sudden stall delays none until `WRITING_BYTES_MAX` are
+//   unwritten.
+// - `tick` reports a `DiskFault`, upon which the leader transfers its leadership (placement/policy.ts).
 //
-// One entry at a time, the sample, is timed until it is durable here. In each tick it waits either for the quorum, or
-// for this disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.
+// One entry at a time, the _sample_, is timed until it is durable here. In each tick it waits either for the quorum, or
+// for this disk alone. Only the second kind counts against the leader, so it keeps leading if all disks are slow.
 
 import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { BEHIND_MS, STALLED_MS } from './disk-watch.js'
 
-/** Bytes of log writes in flight beyond which proposals wait as soon as the followers are ahead. */
+/**
+ * Proposals wait if more bytes than this are being written to the log, and the followers have committed ahead of it.
+ */
 const WRITING_BYTES_MAX = 2 * 1024 * 1024
-/** Memory of a held entry besides its data, about. */
+/** Approximate memory of a waiting entry without its data. */
 const ENTRY_BYTES = 200
-/** Factor by which the wait for this disk must exceed the wait for the quorum. */
+/** The leader's disk is blamed only if entries wait this many times as long for it as for the quorum. */
 const SLOWER_FACTOR = 4
 /**
  * If a sample has waited `SLOW_TICKS` or more for this disk, proposals are held while the next one waits, but for at
@@ -45,7 +48,7 @@ export interface LeaderPaceOptions {
   readonly node: Pick<RawNode, 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'uncommittedBytes'>
   readonly heartbeatMs: number
   readonly electionTicks: number
-  /** Limit of consensus for entries that are not applied. Held proposals count against it, and are dropped beyond. */
+  /** Raft's limit on bytes of unapplied entries. Waiting proposals count against it, and are dropped beyond it. */
   readonly uncommittedBytesMax: number
   /** Reports whether applying waits for the store. */
   readonly isStoreFull: () => boolean
@@ -54,7 +57,7 @@ export interface LeaderPaceOptions {
 const NO_MESSAGES: readonly raftpb.Message[] = []
 
 export class LeaderPace {
-  /** Bytes of entries whose write is in flight. The driver counts them. */
+  /** Bytes of entries that are being written to the log. `RaftDriver` updates this field. */
   writingBytes = 0
   readonly #options: LeaderPaceOptions
   readonly #stalledTicks: number
@@ -82,7 +85,7 @@ export class LeaderPace {
   #lastCommitTicks = 0
   #period = { own: 0, quorum: 0 }
   #periodTicks = 0
-  /** Stays true from a wait for the store until all committed entries are applied. */
+  /** Set when applying has to wait for the store, and cleared once all committed entries are applied. */
   #isStoreBehind = false
   /** Ticks for which applying has waited for the store at `#storeIndex`. */
   #storeTicks = 0
@@ -156,8 +159,8 @@ export class LeaderPace {
     this.#sampleLog()
     this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
     this.#storeIndex = node.applied
-    // A slow quorum excuses a slow disk, but only up to `#stalledTicks`. While proposals are held, no new commit is
-    // timed, so one slow commit would otherwise excuse a long stall.
+    // The disk is not blamed while the quorum is similarly slow, but only for up to `#stalledTicks`. While proposals
+    // wait, no new commit is timed, so one slow commit would otherwise hide a long stall.
     const excusedTicks = SLOWER_FACTOR * Math.max(this.#commitTicks, this.#lastCommitTicks)
     const isSlower = this.#ownTicks >= Math.min(excusedTicks, this.#stalledTicks)
     if (isSlower && this.#ownTicks >= this.#hungTicks) return 'a write of the log hangs'

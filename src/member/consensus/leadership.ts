@@ -6,7 +6,7 @@ import type { Clock } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
 
-/** Ticks by which the clock may be late before a leader has to confirm its leadership with the others. */
+/** A gap of more than this many ticks means that the process has paused. A leader must then confirm that it leads. */
 const LATE_TICKS = 3
 
 /** Confirms with a quorum that this member leads; see `ReadBarrier`. */
@@ -30,7 +30,7 @@ export class LeaderTracker {
   #lastKnown: MemberId = NO_MEMBER
   #electedMs = -Infinity
   #lastTickMs: number
-  /** Time at which the process was found to have paused, until the others confirm this leader. */
+  /** When a pause of the process was noticed; undefined once a quorum has confirmed that this member still leads. */
   #doubtSinceMs: number | undefined
 
   constructor(options: { self: MemberId; tickMs: number; clock: Pick<Clock, 'monotonicMs'>; barrier: Barrier }) {
@@ -80,7 +80,7 @@ export class LeaderTracker {
     this.#lastTickMs = nowMs
   }
 
-  /** Whether this member leads and no pause casts doubt on it. */
+  /** Whether this member leads, and its process has had no pause in which another leader could have been elected. */
   isSure(nowMs: number): boolean {
     return this.isLeader && this.#doubtSinceMs === undefined && nowMs - this.#lastTickMs <= LATE_TICKS * this.#tickMs
   }

@@ -1,8 +1,9 @@
-// Decides which applied entries stay in memory: a short tail. Members that lag more get them from the disk. While
-// the disk has no space to keep them, the tail is as long as etcd's.
+// Decides how many applied entries stay in memory for followers that lag. Usually few do (the short tail), and older
+// ones are read from disk. While the disk has no space to keep those, memory holds as many as in etcd (the long tail).
 //
-// An entry keeps alive the buffer in which it arrived, which may be far larger. So more than `ENTRIES_MIN` stay only
-// until the leader has sent them, as to read replicas, whose appends it holds back.
+// The tail is short because an entry keeps alive the buffer in which it arrived, which may be far larger. Entries
+// beyond `ENTRIES_MIN` stay only until the leader has sent them. That matters for read replicas, whose appends it
+// delays.
 
 import { type Index, NO_INDEX, RingQueue, index as toIndex } from '../../base/index.js'
 import type { LogEntry } from '../../env/index.js'
@@ -12,7 +13,7 @@ import { isLegacyRequest } from '../../proto/index.js'
  * Approximate number of entries dropped at once, since dropping moves all remaining ones. `entriesMax` may lower it.
  */
 const RUN = 100
-/** Entries that stay although all followers were sent them, for those that lose a message or their leader. */
+/** Number of entries that stay after they were sent to all followers, in case a message or the leader is lost. */
 const ENTRIES_MIN = 100
 /**
  * Entries that stay in memory while the disk cannot keep them (the long tail), unless --snapshot-catchup-entries is
@@ -23,8 +24,8 @@ const LONG_ENTRIES = 5000
 const ENTRY_OVERHEAD_BYTES = 200
 
 /**
- * Bounds: `entriesMax` plus one run, and `bytesMax` or `longBytes` plus the newest entry. A lone member keeps less than
- * one run: no other member needs the entries, and each garbage collection would mark and move them.
+ * Keeps at most `entriesMax` plus `RUN` entries, and `bytesMax` or `longBytes` plus the newest entry. The only member
+ * of a cluster keeps fewer than `RUN`: nobody needs the entries, and each garbage collection would mark and move them.
  */
 export class LogRetention {
   readonly #entriesMax: number

@@ -1,5 +1,22 @@
-// Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
-// everything that does not depend on them (see the write path in docs/architecture.md).
+// Does the I/O for Raft. The node (core/raft) only computes: ticks, messages and proposals go in, and a `Ready` comes
+// out, which lists what to write, send and apply. Each input method here feeds the node and then calls `pump`, which
+// carries out `Ready` batches until none is left. Everything else is reported to the observer, member-loop.ts.
+//
+// The driver does not wait for a write of the log. A leader sends entries while it writes them (Raft thesis 10.2.1),
+// and later batches start before earlier ones are durable:
+//
+//   leader                                      follower
+//   propose: send entry 8, start its write -->  step: start the write of 8
+//   propose: send entry 9, start its write -->  step: start the write of 9
+//   8 is written: node.onAppended
+//   step: 8 is committed                   <--  8 is written: node.onAppended returns the acknowledgement
+//   apply 8, while 9 is still being written
+//
+// This is safe because the messages that promise durability, votes and acknowledgements, are not sent until their write
+// has ended: the node returns them from `onAppended`. If a write fails, the driver stops for good.
+//
+// Two cases do wait. Writes after a received snapshot count as finished only once the state machine has installed it
+// (`#store`). And the leader of two voters saves the commit of a configuration change before it sends more (`#held`).
 
 import { type Index, type MemberId, type Term, asError, invariant, NO_TERM } from '../../base/index.js'
 import {
@@ -32,11 +49,11 @@ export interface RaftObserver {
   onReadIndex(context: Uint8Array, index: Index): void
   onLeadership(leader: MemberId, term: Term): void
   /**
-   * Streams the snapshot together with its state. The receiver of the call reports the result once, with
-   * `reportSnapshot`.
+   * Called to send a MsgSnap together with the state that it stands for. The observer must report the result exactly
+   * once, with `reportSnapshot`.
    */
   onSnapshotMessage(message: raftpb.Message): void
-  /** The log now begins with this snapshot, durably. Resolves once the state machine holds its state. */
+  /** Called when a received snapshot is durable in the log. Resolves once the state machine holds its state. */
   installSnapshot(snapshot: raftpb.Snapshot): Promise<void>
   /** The log failed. Nothing may be acknowledged any more, and the process has to exit. */
   onFatal(error: Error): void
@@ -56,11 +73,14 @@ type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send' | 'carries'>
  * their clients.
  */
 const CATCHING_UP_MS = 2000
-/** Longest such rest. A turn that took longer shows a stall of the machine, not the amount of work. */
+/** Longest rest during `CATCHING_UP_MS`. A turn that took longer shows a stall of the machine, not much work. */
 const REST_MS_MAX = 50
-/** Pause between feeding one read replica and the next. */
+/** Pause between sending new entries to one read replica and to the next. */
 const FEED_MS = 2
-/** Unfinished writes from which a follower drops appends. Each heartbeat adds one while its disk is stalled. */
+/**
+ * Number of unfinished log writes at which a follower drops appends. Without a limit they would pile up while its disk
+ * is stalled, since each heartbeat adds one.
+ */
 const WRITES_MAX = 4096
 
 export class RaftDriver {
@@ -85,11 +105,17 @@ export class RaftDriver {
   #appendsInFlight = 0
   /** The newest unfinished write that commits a configuration change. */
   #savingChange: AppendJob | undefined
-  /** The rest of the `Ready` of that write, if it has to wait. Consensus stands still meanwhile. */
+  /**
+   * The rest of a `Ready` that waits for the write `#savingChange`. Meanwhile Raft gets no ticks, and no further
+   * `Ready` is taken.
+   */
   #held: Ready | undefined
   /** The last append or installation that waits for a received snapshot to reach the state machine. */
   #installing: Promise<void> | undefined
-  /** Snapshots that are not installed yet. `#installing` outlasts them for as long as later writes overlap. */
+  /**
+   * Number of received snapshots that are not installed yet. `#installing` cannot tell this, because it stays set for
+   * as long as later writes overlap.
+   */
   #uninstalled = 0
   #idle: (() => void) | undefined
 
@@ -120,7 +146,7 @@ export class RaftDriver {
     this.commitTimes = new CommitTimes(options.clock)
   }
 
-  /** Whether consensus leads. `LeaderTracker` learns of a change with the next `Ready`. */
+  /** Whether the Raft node is leader right now. `LeaderTracker` learns of a change only with the next `Ready`. */
   get isLeader(): boolean {
     return this.node.role === 'leader'
   }
@@ -151,7 +177,7 @@ export class RaftDriver {
     this.pump()
   }
 
-  /** Steps messages from other members, in order. They are frozen from here on. */
+  /** Passes messages from other members to Raft, in order. The caller must not change them afterwards. */
   step(messages: readonly raftpb.Message[]): void {
     if (this.#stopped) return
     try {
@@ -171,20 +197,23 @@ export class RaftDriver {
     this.pump()
   }
 
-  /** The member that forwards a proposal may not know the limits of the others, as etcd and earlier releases do not. */
+  /**
+   * Reports whether the entries of a forwarded proposal are small enough to be sent to the other members. The sender
+   * may not have checked: etcd and earlier releases do not know the size limits of the others.
+   */
   #isCarried({ entries }: raftpb.Message): boolean {
     for (let i = 0; i < entries.length; i++) if (this.#peers.carries?.(entries[i]!.data.length) === false) return false
     return true
   }
 
-  /** A message to `id` was lost. */
+  /** Tells Raft that a message to member `id` was lost. */
   reportUnreachable(id: MemberId): void {
     if (this.#stopped) return
     this.node.reportUnreachable(id)
     this.pump()
   }
 
-  /** The process of `id` seems to have ended. */
+  /** Tells Raft that the process of member `id` seems to have ended. */
   reportGone(id: MemberId): void {
     if (this.#stopped) return
     this.node.reportGone(id)
@@ -205,14 +234,17 @@ export class RaftDriver {
     this.pump()
   }
 
-  /** Ends a read from the log on the disk. `onWrong` is called before consensus goes on, if it cannot use the result. */
+  /**
+   * Gives Raft the entries that it asked to read from disk for a lagging follower. If it cannot use them, `onWrong` is
+   * called before Raft continues.
+   */
   onEntriesRead(read: EntryRead, entries: readonly LogEntry[], onWrong: () => void): void {
     if (this.#stopped) return
     if (!this.node.onEntriesRead(read, entries)) onWrong()
     this.pump()
   }
 
-  /** Asks consensus to transfer the leadership to `target`, which may be an operator's choice. */
+  /** Asks Raft to transfer the leadership to `target`. `isChosen` means that an operator has chosen the target. */
   transferLeader(target: MemberId, isChosen = false): void {
     if (this.#stopped) return
     this.node.transferLeader(target, isChosen)
@@ -228,9 +260,9 @@ export class RaftDriver {
   }
 
   /**
-   * Proposes a batch. Returns the term that consensus has bound it to (`RawNode.proposalTerm`); undefined when
-   * consensus refuses it, because no leader is known or a leadership transfer is under way, and while a leader waits
-   * for its disk.
+   * Proposes a batch, and returns the only term in which it can enter the log, or NO_TERM if that is unknown
+   * (`RawNode.proposalTerm`). Returns undefined if the batch is refused, for example because no leader is known, a
+   * leadership transfer is under way, or this leader waits for its disk.
    */
   propose(data: readonly Uint8Array[]): Term | undefined {
     return this.#pace?.isBehind() === true ? undefined : this.#propose(() => this.node.propose(data))
@@ -256,8 +288,8 @@ export class RaftDriver {
   }
 
   /**
-   * Carries out everything that consensus has ready. A nested call returns at once, since the running pump repeats
-   * until nothing is left. At the scheduler's deadline the rest waits for a slice.
+   * Carries out everything that Raft has ready. A nested call returns at once, since the running pump repeats until
+   * nothing is left. When the scheduler's time is used up, the rest is scheduled for later.
    */
   pump(): void {
     if (this.#pumping || this.#stopped || this.#continueScheduled) return
@@ -326,8 +358,9 @@ export class RaftDriver {
     }
     if (ready.append?.commitsConfChange === true) {
       this.#savingChange = ready.append
-      // The other of two voters may leave for good once it hears of the commit, and nobody else could remind this one.
-      // Larger clusters do not wait, since they go on without the leader's disk.
+      // With two voters, the commit must be on this disk before the other voter hears of it. That voter may be removed
+      // by the change and leave for good. If this member then crashed and forgot the commit, it would wait for a quorum
+      // of two forever. Larger clusters do not wait, since they go on without the leader's disk.
       if (this.isLeader && this.node.confState().voters.length === 2) {
         this.#held = { ...ready, softState: undefined, append: undefined }
         return this.#append(ready.append)
@@ -389,7 +422,7 @@ export class RaftDriver {
     )
   }
 
-  /** Jobs become durable in call order, and the promises settle in that order. */
+  /** Writes a job to the log. Jobs become durable in call order, and the promises settle in that order. */
   #store(job: AppendJob): Promise<void> {
     const { snapshot } = job
     if (snapshot === undefined) {
@@ -408,7 +441,7 @@ export class RaftDriver {
     this.#restsUntilMs = this.#clock.monotonicMs() + CATCHING_UP_MS
   }
 
-  /** Makes all later writes wait until `last` has settled. */
+  /** Keeps later writes from being reported as finished until `last` has settled. */
   #afterInstalling(last: Promise<void>): Promise<void> {
     this.#installing = last
     const forget = (): void => {
@@ -451,7 +484,7 @@ const both = async (first: Promise<void>, second: Promise<void>): Promise<void> 
   await Promise.all([first, second])
 }
 
-/** Consensus rejects snapshots without metadata. */
+/** Converts a snapshot for the log. It has metadata, because Raft rejects a snapshot without. */
 function logSnapshot({ metadata, data }: raftpb.Snapshot): LogSnapshot {
   const { index, term, confState } = metadata!
   return { index, term, confState: confState!, data }

@@ -1,4 +1,4 @@
-// Creates consensus and the retention of its log from the recovered log and backend.
+// Creates the Raft node and its `LogRetention` from the log and the backend that a start has recovered.
 
 import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
 import { NO_INDEX, NO_TERM } from '../../base/index.js'
@@ -14,15 +14,18 @@ const PROPOSERS = 3
 /** Size of the applied entries that stay in memory while the disk keeps the older ones. */
 const TAIL_BYTES = 256 * 1024
 
-/** Memory for the log. */
+/** Memory limits for proposals and Raft log entries. */
 export interface LogMemory {
-  /** Bytes of this member's proposals without a result. */
+  /** Limit on the bytes of this member's pending proposals. */
   readonly proposalBytes: number
-  /** Share of the log in memory. */
+  /** Limit on the bytes of applied entries in memory. */
   readonly logBytes: number
   /** Returns the memory that the log may hold now. */
   readonly allowedLogBytes?: () => number
-  /** Lowers the size of the log between two snapshots while the key index has borrowed that memory. */
+  /**
+   * Returns the bytes that the log may grow between two snapshots. A restart reads those entries into memory, so the
+   * limit is lower while the key index has borrowed that memory.
+   */
   readonly unlentLogBytes?: (logBytes: number) => number
 }
 
@@ -35,7 +38,10 @@ export const followerLogBytes = ({ logBytes, proposalBytes }: LogMemory): number
 export const uncommittedBytesMax = ({ proposalBytes }: LogMemory): number =>
   Math.min(DEFAULT_LIMITS.maxUncommittedBytes, PROPOSERS * proposalBytes)
 
-/** Returns the widest window to one follower. It must fit into the queue of the link, and into the follower's log. */
+/**
+ * Returns the limit on unacknowledged bytes sent to one follower. They must fit into the send queue of the connection,
+ * and into the follower's memory for the log.
+ */
 const inflightBytesMax = ({ proposalBytes }: LogMemory): number =>
   Math.min(DEFAULT_LIMITS.maxInflightBytes, Math.ceil(proposalBytes / 3))
 
@@ -44,7 +50,7 @@ interface Recovered {
   readonly applied: AppliedPoint
 }
 
-/** The applied index is that of the backend; the configuration belongs to the same index. */
+/** Creates the Raft node. It starts at the backend's applied index, with the membership as of that index. */
 export function startNode(
   { started, applied, membership, random }: Recovered & { readonly membership: Membership; readonly random: Random },
   options: {

@@ -7,13 +7,13 @@ import type { EntryRead, EntrySource } from '../../core/raft/index.js'
 import type { Clock, LogStorage, Logger, PeerNetwork } from '../../env/index.js'
 import type { RaftDriver } from './raft-driver.js'
 
-/** Size of a log that is sent even if the store is smaller: installing a snapshot has a fixed cost. */
+/** Up to this many bytes of log are sent even if a snapshot would be smaller, since installing one has a fixed cost. */
 const CHEAP_BYTES = 16 * 1024 * 1024
-/** Factor by which the rest of the log must exceed a snapshot before a member that reads it gets the snapshot. */
+/** A member that is catching up from the log switches to a snapshot once the rest is this many times as large. */
 const SWITCH_FACTOR = 2
-/** Time after its last read for which a member counts as catching up. */
+/** A member counts as catching up for this long after entries were last read from disk for it. */
 const READING_MS = 30_000
-/** Age beyond which no entry is kept for a member that does not read. */
+/** Longest time for which entries stay on disk for a member that is not catching up. */
 const KEEP_MS = 3600_000
 
 export interface StoredLogOptions {
@@ -30,13 +30,13 @@ export interface StoredLogOptions {
   readonly driver: () => Pick<RaftDriver, 'node' | 'onEntriesRead'>
   /** Returns the index of the oldest snapshot whose receiver may need the entries after it; Infinity without one. */
   readonly snapshotIndex: () => number
-  /** Returns the members for which the disk has space to keep segments. */
+  /** Tells for which lagging members the disk has space to keep old WAL segments. */
   readonly spaceFor: () => 'all' | 'catching up' | 'none'
 }
 
 /** State of another member, as far as this one knows it. */
 interface Other {
-  /** Index that it has probably reached. */
+  /** Estimate of the last index in that member's log. */
   index: Index
   /**
    * Rises by one at each `observe` without a link to the member, and falls by one at each with a link. While it is
@@ -98,7 +98,10 @@ export class StoredLog implements EntrySource {
     })
   }
 
-  /** Estimates how far the others are, since a follower may lead when one of them returns. Called periodically. */
+  /**
+   * Estimates how far the other members' logs reach. Followers do so too, since one may be leader by the time an absent
+   * member returns. Called periodically.
+   */
   observe(): void {
     const { clock, driver, membership } = this.#options
     const { node } = driver()
@@ -116,7 +119,7 @@ export class StoredLog implements EntrySource {
     }
   }
 
-  /** Tells the log which entries to keep. Called before it releases or removes any. */
+  /** Tells the log which entries lagging members still need. Called before it releases or removes segments. */
   keep(): void {
     const { driver, log, snapshotIndex, spaceFor } = this.#options
     const space = spaceFor()
@@ -126,7 +129,7 @@ export class StoredLog implements EntrySource {
       if (id !== node.id && match !== NO_INDEX) this.#otherOf(id).index = match
     const wanted = snapshotIndex() === Infinity ? [] : [toIndex(snapshotIndex())]
     for (const [id, { index, absence }] of this.#others) {
-      // Only the leader knows that a member with a link lags.
+      // A follower assumes that connected members are up to date. Only the leader knows their real progress.
       const lags = absence > 0 || !this.#isLinked(id) || node.role === 'leader'
       if (this.#isReading(id) || (space === 'all' && lags && index >= this.#aged && this.serves(id, index, true)))
         wanted.push(index)

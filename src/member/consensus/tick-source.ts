@@ -11,7 +11,7 @@ export class TickSource {
   readonly #tickMs: number
   readonly #onTick: () => void
   #timer: Timer | undefined
-  /** Due time of the next tick; the timer's first call sets the phase. */
+  /** Time at which the next tick is due; undefined until the timer has fired once. */
   #nextMs: number | undefined
 
   constructor(clock: Clock, tickMs: number, onTick: () => void) {

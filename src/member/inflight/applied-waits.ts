@@ -1,4 +1,4 @@
-// Short waits until everything committed so far is applied.
+// Lets a call wait, for up to a second, until this member has applied all entries that it knows to be committed.
 
 import type { StateMachine } from '../../core/apply/index.js'
 import { type Index, RingQueue } from '../../base/index.js'

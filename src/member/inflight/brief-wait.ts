@@ -1,4 +1,5 @@
-// The wait of a serializable read for a revision that its client may have just seen at another member.
+// Lets a serializable read wait briefly for a revision that this member lacks. The client may have just seen that
+// revision at another member.
 //
 // The read passes the read barrier once. After that, a revision that is still missing did not exist when the call began.
 //
@@ -8,7 +9,10 @@
 import type { Clock, Timer } from '../../env/index.js'
 import type { ReadWaiter } from '../api.js'
 
-/** The Node.js client takes a member for silent after 400 ms (client/failover/probes.ts), so the wait ends earlier. */
+/**
+ * Limit of the wait. It is below the 400 ms after which the Node.js client suspects a member of being unresponsive
+ * (client/failover/probes.ts).
+ */
 const BRIEF_WAIT_MS = 250
 
 /** Lets a read continue when the barrier has passed or failed, or after `BRIEF_WAIT_MS`, whichever comes first. */

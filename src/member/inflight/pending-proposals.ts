@@ -1,5 +1,5 @@
-// Proposals on their way through the log: the waiter and deadline of each request id, and the proposals not yet
-// accepted by consensus. waiting-writes.ts decides when the held and following ones go on.
+// The table of this member's proposals that have no result yet: their waiters, deadlines and stages. Those in the
+// stages `held` and `following` are not offered to Raft until waiting-writes.ts releases them.
 //
 // The order of a member's proposals:
 // 1. A proposal is applied at most once.
@@ -16,10 +16,12 @@
 //                      |         v          |
 //                      +------- lost -------+
 //
-// Nobody reports the loss of a proposal: a link is reset, a leader drops it, or its result is hidden in a snapshot. But
-// proposals travel in order, so one counts as lost once another that was sent later is applied. That frees its place in
-// flight, and proves nothing: only `onTermStart` proposes a sent or lost one again.
-// Rejected: freeing a place when its caller leaves, or after some time. Under overload both happen to every proposal.
+// A proposal can vanish without notice: a connection is reset, a leader drops it, or its result is hidden in a
+// snapshot. But proposals travel in order, so one counts as `lost` once a later one is applied. It then no longer
+// counts against the in-flight limit. This is only a guess, so it is not proposed again until `onTermStart` has proof.
+//
+// Rejected: to stop counting a proposal when its caller leaves, or after some time. Under overload both happen to every
+// proposal, so the limit would have no effect.
 
 import type { KindDurations } from './request-durations.js'
 import { type ApplyOutcome, refused } from '../../core/apply/index.js'
@@ -30,7 +32,7 @@ import type { ProposalWaiter } from '../api.js'
 import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
 import { type Tally, WaitingWrites } from './waiting-writes.js'
 
-/** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
+/** Proposals up to `SMALL_BYTES` count as small. Larger ones must leave `SMALL_PART` of `bytesMax` free for them. */
 const SMALL_BYTES = 64 * 1024
 const SMALL_PART = 1 / 8
 /** Proposals and bytes at which a batch ends, so that a long queue is proposed in several turns. */
@@ -39,7 +41,7 @@ const BATCH_BYTES = 4 * 1024 * 1024
 
 const anySize = (): boolean => true
 
-/** Returns a waiter that reports a failure as a refusal. Without a requester the proposal is always wanted. */
+/** Returns a waiter that passes both results and failures to `done`. `requester`, if given, can cancel the proposal. */
 export const waiterFor = (requester: Requester | undefined, done: (outcome: ApplyOutcome) => void): ProposalWaiter => ({
   reason: requester?.reason,
   get canceled() {
@@ -57,8 +59,8 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
  *
  * A proposal that was lost with its leader is proposed again, but never one that may be in the log: see `onTermStart`.
  *
- * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner needs other memory for new ones while `full`,
- * and for those that `takesReserve` names.
+ * Bounds: `countMax` proposals and `bytesMax` encoded bytes. `add` does not enforce them: if `full` or `takesReserve`
+ * is true, the caller must refuse the proposal, or account for its memory elsewhere.
  */
 export class PendingProposals {
   readonly waiting: WaitingWrites = new WaitingWrites({
@@ -66,10 +68,10 @@ export class PendingProposals {
     release: (pending) => this.#enqueue(pending),
     fail: ({ id }, status) => this.fail(id, status),
   })
-  /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
+  /** All proposals, in order of arrival. Completed ones are removed when they reach the head. */
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
-  /** In the order in which consensus accepted them. */
+  /** The proposals in flight, in the order in which Raft accepted them. */
   readonly #sent = new RingQueue<Pending>()
   readonly #lost = new RingQueue<Pending>()
   readonly #timeoutMs: number
@@ -113,7 +115,7 @@ export class PendingProposals {
     return sizeBytes > SMALL_BYTES && largeBytes > 0 && largeBytes + sizeBytes > this.#bytesMax * (1 - SMALL_PART)
   }
 
-  /** Number of proposals that are neither held nor lost. */
+  /** Number of proposals that count against the in-flight limit: all but the waiting and the lost ones. */
   get inFlightCount(): number {
     return this.#count - this.waiting.all.count - this.#lostCount
   }
@@ -123,19 +125,19 @@ export class PendingProposals {
     return this.#sent.length > 0
   }
 
-  /** Bytes of the proposals that are not held. */
+  /** Bytes of the pending proposals, without those in `waiting`. */
   get releasedBytes(): number {
     return this.#bytes - this.waiting.all.bytes
   }
 
-  /** Whether proposals wait for consensus. */
+  /** Whether there are proposals for `handOver` to give to Raft. */
   get hasUnsent(): boolean {
     return this.#unsent.length > 0
   }
 
   /**
-   * `id` is higher than all earlier ones. `data` becomes frozen. `durations` records the time until the result, and
-   * whether consensus accepted the proposal.
+   * Adds a proposal. `id` must be higher than all earlier ones, and `data` must not change afterwards. `durations`
+   * records the time until the result, and whether Raft accepted the proposal.
    */
   add(
     id: bigint,
@@ -170,9 +172,10 @@ export class PendingProposals {
   }
 
   /**
-   * Passes the next batch of waiting proposals to `propose`, in order of arrival. `propose` returns the term to which
-   * consensus bound the batch, NO_TERM when that is unknown, or undefined when it refused; then all of them keep
-   * waiting, and the result is false. A proposal whose size `carries` rejects fails as too large.
+   * Passes the next batch of unsent proposals to `propose`, in order of arrival. `propose` returns the only term in
+   * which the batch can enter the log, or NO_TERM if that is unknown. If it returns undefined, Raft has refused the
+   * batch: the proposals stay queued, and the result is false. A proposal whose size `carries` rejects fails as too
+   * large.
    */
   handOver(
     propose: (batch: readonly Uint8Array[]) => Term | undefined,
@@ -205,8 +208,8 @@ export class PendingProposals {
   }
 
   /**
-   * The first entry of `term` and all entries before it are applied. A proposal bound to an earlier term that has no
-   * result by now can no longer enter the log, so it is proposed again.
+   * Called when the first entry of `term` and all before it are applied. A proposal that could enter the log only in an
+   * earlier term, and has no result by now, is certainly lost. It is proposed again.
    */
   onTermStart(term: Term): void {
     const lost: Pending[] = []
@@ -222,7 +225,7 @@ export class PendingProposals {
     for (const pending of this.#sent.drain()) if (pending.stage === 'sent') this.#sent.push(pending)
   }
 
-  /** `id` is applied; its result follows later. */
+  /** Notes that proposal `id` is applied, so that it is not proposed again while its result is delayed. */
   onApplied(id: bigint): void {
     const pending = this.#find(id)
     if (pending?.waiter === undefined) return
@@ -245,7 +248,7 @@ export class PendingProposals {
     }
   }
 
-  /** The state was replaced by a snapshot, which may contain any accepted proposal. */
+  /** Called when a snapshot has replaced the state. It may contain any accepted proposal, so none may be repeated. */
   onInstalled(): void {
     for (let i = 0; i < this.#byAge.length; i++) this.#byAge.at(i).boundTo = NO_TERM
   }
@@ -254,7 +257,7 @@ export class PendingProposals {
     for (let i = batch.length - 1; i >= 0; i--) this.#unsent.unshift(batch[i]!)
   }
 
-  /** Returns true when a waiter of this member received the result. */
+  /** Passes the result to the waiter of proposal `id`. Returns false if nobody on this member waits for it. */
   resolve(id: bigint, outcome: ApplyOutcome): boolean {
     const waiter = this.#take(id, true)
     waiter?.onApplied(outcome)

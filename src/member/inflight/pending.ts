@@ -5,8 +5,8 @@ import type { ProposalWaiter } from '../api.js'
 import type { KindDurations } from './request-durations.js'
 
 /**
- * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
- * waits only for the held proposals before it.
+ * First stage of a proposal. `unsent`: it goes to Raft with the next batch. `held`: it adds data, and waits for the
+ * in-flight limit or for space. `following`: it adds none, and waits only because earlier writes of its connection do.
  */
 export type FirstStage = 'held' | 'following' | 'unsent'
 export type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
@@ -34,13 +34,13 @@ export class Pending {
   waiter: ProposalWaiter | undefined
   /** Encoded request, kept until the waiter is called because it may have to be proposed again. */
   data: Uint8Array | undefined
-  /** Whether consensus has accepted it. */
+  /** Whether Raft has ever accepted this proposal. */
   taken = false
   /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
   boundTo: Term = NO_TERM
   /** `none` before it is added, and once it is completed. */
   stage: Stage = 'none'
-  /** Its connection, if it had to wait. */
+  /** Address of the client's connection. Set only if the proposal had to wait. */
   peer: string | undefined = undefined
 
   constructor(
@@ -59,7 +59,7 @@ export class Pending {
   }
 }
 
-/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
+/** Drops the completed proposals at the head of a queue. Others reach the head within one request timeout. */
 export function dropCompleted(queue: RingQueue<Pending>): void {
   while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
 }

@@ -1,5 +1,25 @@
-// Puts requests into the log: checks and encodes them, proposes one batch per turn, and passes the results to their
-// waiters.
+// Takes a write from `Member.propose` to Raft, and its result back to the caller. Raft returns no result for a
+// proposal. So each request gets an id, which travels in its log entry. Every member applies that entry, and the one
+// that finds the id among its pending proposals answers the client.
+//
+//   submit    sets the id and the user, and encodes the request; refuses it if it is too large, or memory is full
+//   flush     gives Raft the requests of this turn as one batch, so that they share a log write
+//   resolve   passes the state machine's result to the waiter
+//   tick      fails requests that have timed out; those that Raft has accepted may still be applied later
+//
+// A proposal cannot be taken back from Raft. Under overload, a long queue there would be full of writes whose clients
+// have given up. So only a limited number is in flight, and further writes are _held_ here (waiting-writes.ts). They
+// are also held while a throttle waits for space in the quota or on the disk (admission.ts).
+//
+// A proposal can be lost with its leader, but repeating it on suspicion could apply it twice. It is repeated only when
+// the log proves the loss:
+//
+//   1. A and B are proposed in term 4, and can enter the log only in that term. The leader replicates A, and dies.
+//   2. A leader of term 5 is elected. Its log may or may not have A and B, so both keep waiting.
+//   3. A is applied, and answered.
+//   4. The first entry of term 5 is applied (`onTermStart`). No entry of term 4 can follow, so B is proposed again.
+//
+// pending-proposals.ts has the stages of a proposal, and the guarantees about their order.
 
 import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
@@ -52,7 +72,7 @@ export interface ProposerOptions {
   readonly requestBytesMax: number
   /** Maximum size of the proposals in flight. Default 256 MiB. */
   readonly bytesMax?: number | undefined
-  /** Memory for proposals that wait beyond that size. */
+  /** Further memory that waiting proposals may use once `bytesMax` is reached. */
   readonly overflow?: Allowance | undefined
   /** Returns the number of committed entries that are not applied. */
   readonly backlog?: () => number
@@ -73,12 +93,12 @@ export class Proposer {
   readonly #waiting: WaitingWrites
   readonly #bytesMax: number
   readonly #throttles: Admission['throttles']
-  /** Guard that has last made a proposal wait. */
+  /** The reason for which a proposal was last made to wait. */
   #heldBy: Reason = 'compaction'
-  /** Number of completed proposals, which decays with time. */
+  /** Count of recently completed proposals, which `tick` decays exponentially. It raises the in-flight limit. */
   #completedLately = 0
   #tickedMs = 0
-  /** Id of the proposal that has last got its result, and its value at the last tick. */
+  /** Id of the proposal that got the latest result, now and at the last tick. If they are equal, none came since. */
   #resolvedId = 0n
   #tickedId = 0n
   /** Time since which proposals have been in flight without any result, or at which the last marker was sent. */
@@ -116,7 +136,7 @@ export class Proposer {
     return COPIES * (this.#pending.bytes - this.pendingBytes)
   }
 
-  /** Whether all proposals without a result are held. */
+  /** Whether no proposal is on its way to the log. Held ones do not count. */
   get isIdle(): boolean {
     return this.#pending.releasedBytes === 0
   }
@@ -133,7 +153,7 @@ export class Proposer {
     const id = ids.next()
     const data = this.#encode(id, request, caller)
     if (data.length > requestBytesMax) {
-      // etcd counts this as a success: only requests that consensus refuses have failed.
+      // etcd's duration metric counts this as a success: only requests that Raft refuses count as failed.
       durations.observe(true, 0)
       return waiter.onFailed(errors.requestTooLarge)
     }
@@ -153,7 +173,7 @@ export class Proposer {
       request.header.username = caller.name
       request.header.authRevision = caller.authRevision
     } else if (caller.kind === 'member' && authStore.enabled) {
-      // Other members recognize the permission only by a user name.
+      // The log has no way to say "the member itself", so its own requests run as the user root.
       request.header.username = ROOT
       request.header.authRevision = authStore.revision
     }
@@ -163,7 +183,8 @@ export class Proposer {
   #hasRoomFor(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
     if (!pending.full && !pending.takesReserve(sizeBytes)) return true
-    // Held proposals never crowd out the requests that free space.
+    // A request that adds no data, such as a delete, may free the space that the held writes wait for. Their memory
+    // must not be the reason to refuse it.
     if (!pending.isFullWithout(this.#waiting.held) && costOf(request) === 0) return true
     return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
   }
@@ -231,7 +252,10 @@ export class Proposer {
   }
 
   readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)
-  /** Asked when there is a leader, not in `submit`: until then the limits of the other members may be unknown. */
+  /**
+   * Reports whether an entry of this size can be sent to the other members. It is checked once there is a leader, not
+   * in `submit`, because their size limits may be unknown until then.
+   */
   readonly #carries = (sizeBytes: number): boolean => this.#options.network?.carries?.(sizeBytes) !== false
   readonly #resume = (): void => this.flush()
 
@@ -252,13 +276,13 @@ export class Proposer {
     this.#pending.onTermStart(term)
   }
 
-  /** The state was replaced by that of another member's snapshot. */
+  /** Called when a snapshot from the leader has replaced the state. */
   onInstalled(): void {
     this.#pending.onInstalled()
     this.onApplied()
   }
 
-  /** `id` is applied; `resolve` follows later. */
+  /** Notes that proposal `id` is applied, so that it is not proposed again while its `resolve` is delayed. */
   noteApplied(id: bigint): void {
     this.#pending.onApplied(id)
   }
@@ -282,8 +306,9 @@ export class Proposer {
   }
 
   /**
-   * Sends a marker, a proposal that only lists the alarms, if those in flight get no result while other writes wait or
-   * are refused. Only the result of a later proposal shows that they are lost, and frees their places.
+   * Sends a marker, a proposal that only lists the alarms, if the proposals in flight get no result while other writes
+   * wait or are refused. They may be lost, yet count against the in-flight limit. Only the result of a later proposal
+   * reveals such a loss, and the limit lets no ordinary write through.
    */
   #maybeSendMarker(nowMs: number): void {
     const pending = this.#pending

@@ -8,10 +8,10 @@ import type { AlarmSet, Membership } from '../../core/apply/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 
-/** Shares of the quota from which compactions hurry, and from which writers may have to wait. */
+/** Fractions of the quota: above the first a running compaction is sped up, and above the second writes may wait. */
 const HURRY_FROM = 0.7
 const WAIT_FROM = 0.8
-/** Bytes that writers may add during one compaction near the quota, relative to the room that is left. */
+/** Fraction of the remaining quota that writes may use without waiting during one compaction. */
 const ALLOWANCE = 1 / 4
 
 export interface QuotaThrottleOptions {
@@ -49,7 +49,7 @@ export class QuotaThrottle {
     return false
   }
 
-  /** Called periodically, also on members that have no writers to slow. */
+  /** Speeds up a compaction near the quota. Called periodically, since a member without clients never runs `admits`. */
   tick(): void {
     const { store, quotaBytes } = this.#options
     if (store.isCompacting && store.storedBytes >= HURRY_FROM * quotaBytes) store.hurryCompaction()

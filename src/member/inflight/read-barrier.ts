@@ -1,5 +1,20 @@
-// Linearizable reads: all readers of one turn share one read index. They continue when consensus has confirmed it and
-// the state machine has applied up to it (Raft thesis 6.4; etcd server/etcdserver/read).
+// Makes reads linearizable without writing to the log (Raft thesis 6.4; etcd server/etcdserver/read). This member's
+// state may be stale, even if it believes that it leads. So a reader first waits here for two things: Raft returns a
+// read index, which is the commit index of a leader that a quorum has confirmed; and this member applies up to it.
+//
+// Readers share that round trip in batches, and one batch at a time asks for an index:
+//
+//   #gathering --ask Raft--> #asking --index arrives--> #confirmed --index is applied--> #released
+//
+// A reader must never join a batch that has already asked:
+//
+//   1. Reader A arrives. Its batch asks, and the leader notes its commit index, 7.
+//   2. A put commits as entry 8, and another member acknowledges it.
+//   3. Reader B arrives, and must see that put.
+//   4. The answer 7 arrives. It is right for A. B would miss the put, so it waits for the next batch.
+//
+// For the same reason each request has a new id, and a late answer to an earlier batch is ignored. Asking again for the
+// same batch is safe, since all of its readers arrived before the first request.
 
 import { type Index, RingQueue, invariant } from '../../base/index.js'
 import {
@@ -44,8 +59,9 @@ const RETRY_MS = 500
 /** Batches that take longer are reported, as in etcd. */
 const LONG_MS = 100
 /**
- * Limit for polling on behalf of a single reader. Responses between members in one machine or rack usually arrive
- * within it. Longer polling would cost more processor time than the wake-up costs the reader.
+ * Longest time for which the event loop polls, instead of sleeping, while a single reader waits for its read index.
+ * Responses within one machine or rack usually arrive in this time. Longer polling would cost more processor time than
+ * the wake-up costs the reader.
  */
 const BUSY_POLL_MS = 0.3
 /** Weight of the last round trip in the moving average. */
@@ -79,7 +95,7 @@ export class ReadBarrier {
   #isReleasing = false
   #waiting = 0
   #scheduled = false
-  /** Whether the last batch was confirmed before `ask` returned, because there is no other voter. */
+  /** Whether the last batch was confirmed before `#send` returned, because there is no other voter. */
   #isAnsweredAtOnce = false
   /** Moving average of the time until consensus confirms a batch. */
   #roundMs = 0
@@ -99,7 +115,7 @@ export class ReadBarrier {
     driver: Pick<RaftDriver, 'readIndex'>
     /** Counts batches without a response within half a second. */
     slow: Counter
-    /** Called before the readers of the batch continue. */
+    /** Reports a batch that took longer than `LONG_MS`, before its readers continue. */
     onLong?: ((barrier: LongBarrier) => void) | undefined
     /** Polls for the response to a lone reader; undefined disables busy polling. */
     busyPoll?: BusyPoll | undefined
@@ -174,7 +190,7 @@ export class ReadBarrier {
     }
   }
 
-  /** Another leader was elected, and pending confirmations of the old one are lost. */
+  /** Fails the batch that waits for its read index, because its request was lost with the old leader. */
   onLeaderChanged(): void {
     const batch = this.#asking
     this.#asking = undefined
@@ -253,7 +269,7 @@ export class ReadBarrier {
     if (this.#asking?.waiters.length === 1 && this.#roundMs < BUSY_POLL_MS) this.#busyPoll?.begin(BUSY_POLL_MS)
   }
 
-  /** Updates the average, and returns the current time. */
+  /** Adds the batch's round trip to the moving average `#roundMs`, and returns the current time. */
   #noteRound(batch: Batch): number {
     this.#busyPoll?.end()
     const nowMs = this.#clock.monotonicMs()

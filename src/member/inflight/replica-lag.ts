@@ -51,7 +51,7 @@ export class ReplicaLag {
     driver.readIndex(encodeContext(id))
   }
 
-  /** Handles a read index from consensus; ignores those of readers. */
+  /** Handles a read index from Raft. Answers to requests that `measure` did not make are ignored. */
   onReadIndex(context: Uint8Array, index: Index): void {
     const id = decodeContext(context)
     if (id === undefined) return

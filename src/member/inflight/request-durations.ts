@@ -14,7 +14,7 @@ export class KindDurations {
     this.#create = create
   }
 
-  /** Creates each of the two histograms with its first request. */
+  /** Records a duration. The histograms for successes and for failures are each created at their first use. */
   observe(success: boolean, seconds: number): void {
     if (success) (this.#succeeded ??= this.#create(true)).observe(seconds)
     else (this.#failed ??= this.#create(false)).observe(seconds)
@@ -38,7 +38,7 @@ export class RangeDurations {
     this.#durations = new KindDurations((success) => histograms(String(success)))
   }
 
-  /** Start time of the last range, or transaction of ranges, that ended; monotonic. */
+  /** Monotonic start time of the range or read-only transaction that ended last. */
   get lastBeganMs(): number {
     return this.#lastBeganMs
   }
@@ -75,7 +75,7 @@ export class RequestDurations {
     return this.ofKind(kindOf(request))
   }
 
-  /** Reads have their own kinds: `Range` and `ReadonlyTxn`. */
+  /** Returns the durations with the label `name`: a result of `kindOf`, or `Range` or `ReadonlyTxn` for reads. */
   ofKind(name: string): KindDurations {
     let kind = this.#kinds.get(name)
     if (kind === undefined) {
@@ -88,7 +88,7 @@ export class RequestDurations {
 
 /** Returns the name under which etcd counts a request: that of its only set field, such as `Put`. */
 export function kindOf(request: etcdserverpb.InternalRaftRequest): string {
-  // The most frequent kinds.
+  // Test the most frequent kinds first, to avoid the search through all fields.
   if (request.put !== undefined) return 'Put'
   if (request.txn !== undefined) return 'Txn'
   if (request.leaseGrant !== undefined) return 'LeaseGrant'

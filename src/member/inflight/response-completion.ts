@@ -1,5 +1,5 @@
-// Reads the ranges and previous values of a write's response. Only the member where a client waits has such a waiter,
-// so other members and replays of the log read nothing.
+// A waiter that completes the response of an applied write: it reads the ranges and previous values that the client
+// asked for. It exists only on the member where the client waits, so other members and replays skip those reads.
 
 import { type AppliedResponse, type ApplyOutcome, succeeded } from '../../core/apply/index.js'
 import type { Status } from '../../env/index.js'
@@ -7,7 +7,7 @@ import type { etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter, ResultWaiter } from '../api.js'
 import type { Reads } from '../reads.js'
 
-/** Reports whether the outcome of `request` may have `reads`. */
+/** Reports whether the response to `request` may need values from the store: ranges, or previous values. */
 export const mayRead = ({ txn, put, deleteRange }: etcdserverpb.InternalRaftRequest): boolean =>
   txn !== undefined || put?.prevKv === true || deleteRange?.prevKv === true
 

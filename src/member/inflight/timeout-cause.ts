@@ -35,7 +35,7 @@ export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutFa
   }
 }
 
-/** Finds the cause with the current state of one member. */
+/** Calls `timeoutCause` with the member's current leader, membership and connections. */
 export class TimeoutCauses {
   readonly #options: TimeoutCausesOptions
 

@@ -1,5 +1,19 @@
-// Writes applied changes to the backend, one atomic batch at a time, when enough changes or enough time have
-// accumulated. Writes are durable through the log and wait for none of this; the backend only shortens recovery.
+// Writes applied changes from memory to the backend, one atomic batch at a time, when enough changes or enough time
+// have accumulated. A client's write does not wait for its batch, since the log has already made it durable. Batches
+// free memory, and shorten the part of the log that a restart has to replay.
+//
+// Applying continues while a batch is written, so there are three positions:
+//
+//                    #committed             #collected          machine.applied
+//   ---- in the backend --|-- in the running batch --|-- only in memory --|
+//                        100                        140                  155
+//
+// Each batch contains its applied index. After a crash the backend here is at exactly 100 or 140, and the log is
+// replayed from there. A call of `commit` now waits for two batches, since the running one lacks 141 to 155.
+//
+// Invariant: batches are written in order, none is skipped, and each holds whole entries. With half of entry 141 saved
+// under the index 140, a restart would apply that half twice. A batch that falls due within a large entry is therefore
+// postponed to the end of that entry, and no batch follows one that has failed.
 
 import { asError, invariant } from '../../base/index.js'
 import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
@@ -19,18 +33,18 @@ export interface CommitPacing {
   readonly allowance?: Allowance
 }
 
-/** A state of the member and the rows that hold it. */
+/** A consistent view of the backend, with the Raft snapshot (index, term and members) that describes it. */
 export interface Capture {
   readonly snapshot: LogSnapshot
   /** Holds exactly the state applied at `snapshot.index`. The caller closes it. */
   readonly view: BackendView
 }
 
-/** Longest time that rows of background work wait, milliseconds. */
+/** Longest time that changes of background work, such as a compaction, wait for a batch. */
 const BACKGROUND_MS = 100
 /**
- * Maximum share by which an interval is shorter than its setting. Members apply the same entries at the same time;
- * where they share a disk or cores, simultaneous batches would delay all of their logs.
+ * Each interval is shortened at random by up to this fraction. Members apply the same entries at the same time; where
+ * they share a disk or cores, simultaneous batches would delay all of their logs.
  */
 const SPREAD = 0.3
 
@@ -76,7 +90,7 @@ export interface CommitterOptions {
 
 export class BackendCommitter {
   readonly #options: CommitterOptions
-  /** Callers that wait for the state of the next batch. */
+  /** Callers of `capture` that wait for the next batch. */
   #captures: CaptureWaiter[] = []
   #timer: Timer | undefined
   #operations = 0
@@ -147,7 +161,7 @@ export class BackendCommitter {
     return this.unflushedBytes > unflushedBytesMax || allowance?.fits(0) === false
   }
 
-  /** Called between two entries. Begins a postponed batch at once, or a run of large entries would starve it. */
+  /** Called between two entries. Begins a postponed batch at once, before the next large entry postpones it again. */
   onEntryApplied(): void {
     if (this.#postponed === undefined) return
     this.#endPostponement()
@@ -169,7 +183,10 @@ export class BackendCommitter {
     return intervalMs - this.#options.random.below(Math.floor(intervalMs * SPREAD) + 1)
   }
 
-  /** Rows of background work are waiting. That work may depend on them, so they wait at most `BACKGROUND_MS`. */
+  /**
+   * Called when background work, such as a compaction, has changes to save. That work may be waiting for them to be
+   * written, so a batch is scheduled within `BACKGROUND_MS`.
+   */
   noteRows(): void {
     if (this.#closed || this.#failure !== undefined || this.#hasBackgroundRows) return
     this.#hasBackgroundRows = true
@@ -201,7 +218,7 @@ export class BackendCommitter {
     if (this.#closed) throw new CommitFailed('the member is closing')
     return new Promise((resolve, reject) => {
       this.#captures.push({ resolve, reject })
-      // A running batch was collected earlier; the next one starts after it.
+      // If a batch is already running, it is too old for this caller. `#goOn` starts the next one after it.
       void this.#start()
     })
   }
@@ -215,8 +232,8 @@ export class BackendCommitter {
   }
 
   /**
-   * Ends a pause. `point` is given when store, rows and backend were exchanged meanwhile, and is their applied index.
-   * Does nothing without a pause.
+   * Ends a pause, if there is one. If a snapshot has replaced the store and the backend meanwhile, `point` is its
+   * applied index and term.
    */
   resume(point?: AppliedPoint): void {
     if (point !== undefined) {
@@ -256,7 +273,7 @@ export class BackendCommitter {
   /** Starts or schedules the next batch, if there is anything to write. */
   #goOn(): void {
     if (this.#captures.length > 0) void this.#start()
-    // No rows of background work are left: the last batch had them, or a snapshot has replaced their store.
+    // Background work has nothing left to save: the last batch included it, or a snapshot has replaced the store.
     else if (!this.#isDirty()) this.#hasBackgroundRows = false
     else if (this.#hasBackgroundRows) this.#startSoon()
     else this.noteApplied(0)
@@ -272,7 +289,10 @@ export class BackendCommitter {
     this.#postponed = undefined
   }
 
-  /** Returns the running batch or starts one; during a pause or an entry, returns its end. Never rejects. */
+  /**
+   * Starts a batch unless one is running, and resolves when it ends. During a pause or a partly applied entry, it
+   * starts none, and resolves when that obstacle is gone. Never rejects.
+   */
   #start(): Promise<void> {
     if (this.#running === undefined && this.#paused !== undefined) return this.#paused.over
     if (this.#running === undefined && this.#options.machine.isMidEntry && this.#failure === undefined) {
@@ -316,7 +336,7 @@ export class BackendCommitter {
     if (snapshot !== undefined) for (const { resolve } of captures) resolve({ snapshot, view: backend.view() })
     const relieved = this.#onRelief
     this.#onRelief = undefined
-    // In a separate turn: this batch must end before the next one can begin.
+    // Continue in a later callback, because `#running` must be cleared before the next batch can begin.
     clock.soon(() => {
       this.#goOn()
       relieved?.()

@@ -99,11 +99,11 @@ async function create(provider: LogProvider, start: FirstStart): Promise<Started
 export interface RestoredLog {
   readonly clusterId: ClusterId
   readonly members: readonly MemberRecord[]
-  /** Position of the first state. */
+  /** Index and term of the snapshot with which the restored log begins. */
   readonly point: { readonly index: Index; readonly term: Term }
 }
 
-/** Position of a new cluster whose members have all been added. */
+/** Returns the index and term of a new cluster's log after its first entries, which add one member each. */
 export function pointAfter(members: readonly MemberRecord[]): RestoredLog['point'] {
   return { index: index(members.length), term: term(1) }
 }
@@ -185,10 +185,13 @@ export function recoveredCommit(recovered: RecoveredLog, applied: Index): Index 
   return index(Math.max(recovered.hardState.commit, Math.min(applied, last)))
 }
 
-/** Bytes of the field `id` when it is zero. */
+/** Encoded size of a ConfChange's first field, `id`, when it is zero. */
 const NO_ID_BYTES = 2
 
-/** Each member of a new cluster writes these entries itself, so they have the bytes of etcd 3.7: without an id. */
+/**
+ * Returns the entry that adds an initial member. Each member of a new cluster writes these entries itself, so the bytes
+ * must equal those of etcd 3.7, which omits the field `id`.
+ */
 function bootstrapEntry(member: MemberRecord, position: number): LogEntry {
   const change = confChange(raftpb.ConfChangeType.ConfChangeAddNode, member.id, encodeMemberJson(member))
   const entry = new raftpb.Entry()

@@ -10,7 +10,7 @@ import { type Started, recoveredCommit } from './bootstrap.js'
 import type { LoadedState } from './load-state.js'
 import { type LogEnd, logEndOf } from './log-end.js'
 
-/** This member cannot form a cluster. */
+/** Thrown when --force-new-cluster is used on a member that is not in its own membership. */
 class CannotStandAlone extends Error {
   override readonly name = 'CannotStandAlone'
 }
@@ -108,7 +108,10 @@ export function membersAt(membership: Membership, entries: readonly LogEntry[]):
   return copy.members()
 }
 
-/** Orders the changes so that there is a voter at every step. The removals tell the others where this log ended. */
+/**
+ * Returns the changes that leave `own` as the only member, ordered so that there is a voter at every step. Each removal
+ * carries `end`, from which the removed member can tell whether it has entries that this log lacks.
+ */
 function changesFor(own: MemberId, members: readonly MemberRecord[], end: LogEnd): raftpb.ConfChange[] {
   const self = members.find(({ id }) => id === own)
   if (self === undefined) {

@@ -34,7 +34,7 @@ export interface LoadOptions {
   readonly onFatal: (error: Error) => void
 }
 
-/** `restored`: key index already built from all revisions of the backend. */
+/** Loads the state. If the caller has already built the key index of this backend, it passes that as `restored`. */
 export async function loadState(backend: Backend, options: LoadOptions, restored?: Restore): Promise<LoadedState> {
   const { clock, logger, metrics } = options
   const rows = new RowBuffer()
@@ -44,7 +44,7 @@ export async function loadState(backend: Backend, options: LoadOptions, restored
   const lessor = new Lessor({
     minTtlSeconds: options.leaseMinTtlSeconds,
     checkpointIntervalMs: options.leaseCheckpoints ? CHECKPOINT_INTERVAL_MS : undefined,
-    // Depends on replicated state only, so that members without checkpoints of their own store the same rows.
+    // This depends on the cluster version and not on a local flag, so that all members store the same lease rows.
     persistCheckpoints: () => isAtLeast(membership.clusterVersion, 3, 6),
     expiredRetryMs: options.expiredRetryMs,
     metrics,

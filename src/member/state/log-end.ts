@@ -1,4 +1,5 @@
-// Compares the ends of logs, to tell whether a forced cluster has all that another member may have acknowledged.
+// Compares the ends of two logs. After --force-new-cluster, this tells whether the surviving member has every write
+// that a removed member may have acknowledged.
 
 import type { RecoveredLog } from '../../env/index.js'
 
@@ -27,7 +28,7 @@ export function covers(kept: LogEnd, own: LogEnd): boolean {
   return isUpToDate && (own.commit <= kept.commit || kept.term === own.term)
 }
 
-/** Returns undefined for anything but the fields of a `LogEnd`. */
+/** Validates parsed JSON as a `LogEnd`; returns undefined if it is none. */
 export function asLogEnd(value: unknown): LogEnd | undefined {
   const { index, term, commit } = (value ?? {}) as LogEnd
   return [index, term, commit].every(Number.isSafeInteger) ? { index, term, commit } : undefined

@@ -9,8 +9,8 @@ export interface SnapshotPolicy {
   /** Entries applied since the last snapshot that trigger the next (--snapshot-count). */
   readonly everyEntries: number
   /**
-   * Payload bytes applied since then that also trigger one, because a restart reads all entries after the last
-   * snapshot.
+   * Bytes of entries applied since the last snapshot that trigger the next. This bounds the memory of a restart, which
+   * reads all entries after the last snapshot.
    */
   readonly everyBytes: number
   /** Lag beyond which a member gets a snapshot (--snapshot-catchup-entries); undefined: whichever is cheaper. */
@@ -32,7 +32,8 @@ export interface LogSnapshotsOptions {
   readonly logger: Logger
   readonly lastIndex: Index
   /**
-   * Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log.
+   * Bytes of the entries after `lastIndex` that were applied before this start. If the count began at zero, each
+   * restart would delay the next snapshot, and the log would grow.
    */
   readonly bytesSinceLast?: number
   /** Protects the entries that other members need. */
@@ -128,20 +129,20 @@ export class LogSnapshots {
     await log.release(index)
   }
 
-  /** Returns why the backend was not synced, if the member can serve on without that. */
+  /** Commits and syncs the backend. If that must be skipped but the member can go on, returns the reason. */
   async #syncBackend(): Promise<string | undefined> {
     const { backend, committer, isSpaceContested } = this.#options
-    // After a commit or a sync that has met a full disk, LevelDB takes no more writes.
+    // Do not risk a full disk: after a commit or a sync has failed on one, LevelDB takes no more writes.
     const contested = isSpaceContested?.()
     if (contested !== undefined && (await contested)) return 'another program takes all free disk space'
-    // After the snapshot record, older entries are no longer in the log, so no repair of the backend may need them.
+    // The snapshot lets the log drop older entries, so their effects must be safely in the backend first.
     await committer.commit()
     try {
       await backend.sync()
       return undefined
     } catch (error) {
       if (errorCode(error) !== 'ENOENT') throw error
-      // Only this process can still read them, for the snapshot that rescues the data.
+      // Keep running: only this process can still read the deleted files, so an operator can save a snapshot from it.
       return 'files of the store are missing'
     }
   }
