@@ -1,6 +1,9 @@
 // Limits of the control group of this process.
 
-/** Each limit is the first number in its files, divided by the second if they have one. */
+/**
+ * The files that hold each controller's limits, in cgroup v1 and v2. A limit is the first number in its files, divided
+ * by the second if there is one: for `cpu`, the quota by the period.
+ */
 const FILES = {
   cpu: { v1: [['cpu.cfs_quota_us', 'cpu.cfs_period_us']], v2: [['cpu.max']] },
   memory: { v1: [['memory.limit_in_bytes']], v2: [['memory.max'], ['memory.high']] },
@@ -8,14 +11,15 @@ const FILES = {
 } as const
 
 /**
- * Returns the lowest limit of this process's cgroup and its visible ancestors, in version 1 or 2; Infinity
- * without one. That of `cpu` is in cores. `process.constrainedMemory` ignores ancestors, where systemd slices and pods have their limits. `read`
- * returns an empty text for a missing file.
+ * Returns the lowest limit of this process's cgroup and its visible ancestors, in cgroup v1 or v2; Infinity if there is
+ * none. The `cpu` limit is in cores. `read` must return an empty text for a missing file.
+ *
+ * `process.constrainedMemory` is not enough: it ignores the ancestors, where systemd slices and pods have their limits.
  */
 export const cgroupLimit = (read: (path: string) => string, controller: keyof typeof FILES): number =>
   cgroupLimitReader(read, controller)()
 
-/** Returns a function that reads `cgroupLimit` again. A file that it cannot read keeps its last text. */
+/** Returns a function that computes the current `cgroupLimit`. If a read fails, it uses that file's previous text. */
 export function cgroupLimitReader(read: (path: string) => string, controller: keyof typeof FILES): () => number {
   const groups = read('/proc/self/cgroup')
   const inV1 = new RegExp(`^\\d+:(?:[^:\\n]*,)?${controller}(?:,[^:\\n]*)?:(.*)$`, 'm')

@@ -1,21 +1,21 @@
-// Runs a program with what this process has inherited.
+// Runs a child program, and passes on the descriptors and ignored signals that this process has inherited.
 //
-// `spawn` of Node.js resets ignored signals, as under `nohup`, and makes the shared output blocking. It serves where the
-// C library cannot be called, and for a program that `posix_spawn` does not start: it has the error, or runs a script
-// without `#!` in a shell.
+// It calls `posix_spawn`, because `spawn` of Node.js resets ignored signals (such as SIGHUP under `nohup`) and makes
+// the shared output blocking. `spawn` is the fallback if the C library cannot be called or `posix_spawn` fails: it then
+// reports the error, or runs a script that lacks `#!` in a shell.
 
 import { type IOType, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { environmentBytes } from './inheritance.js'
 import { keepOnExec, spawnProgram, waitStatus } from './libc.js'
 
-/** Interval of the checks beside those at SIGCHLD, which a worker thread does not get. */
+/** Interval of polling for the child's exit. SIGCHLD alone is not enough, because a worker thread gets no signals. */
 const CHECK_MS = 500
 
 export type ProgramEnd = { readonly code: number } | { readonly signal: string }
 
 /**
- * The program shares the output and `descriptors`, but not the input.
+ * Runs the command `words` until it exits. It shares stdout, stderr and `descriptors` with this process, but not stdin.
  * @throws Error with the `code` of the system if it does not start
  */
 export function runChildProgram(
@@ -25,7 +25,7 @@ export function runChildProgram(
 ): Promise<ProgramEnd> {
   const shared = [1, 2, ...descriptors]
   shared.forEach(keepOnExec)
-  // A C string would end at a zero byte, which `spawn` refuses.
+  // `posix_spawn` would silently cut an argument at a zero byte. Leave such a command to Node.js, which refuses it.
   const args = words.some((word) => word.includes('\0')) ? undefined : words.map((word) => Buffer.from(word))
   const pid = args && spawnProgram(args, environmentBytes(env))
   return pid === undefined ? runByNode(words, env, shared) : endOf(pid)
@@ -42,7 +42,7 @@ function endOf(pid: number): Promise<ProgramEnd> {
       const [signal = `signal ${number}`] = Object.entries(constants.signals).find(([, one]) => one === number) ?? []
       resolve(number === 0 ? { code: status >> 8 } : { signal })
     }
-    // Unlike a listener, the timer keeps the process alive.
+    // The timer also keeps this process alive while the child runs. A signal listener would not.
     const timer = setInterval(check, CHECK_MS)
     process.on('SIGCHLD', check)
     check()

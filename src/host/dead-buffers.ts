@@ -1,23 +1,25 @@
-// Collects dead buffers before V8 would. It lets 64 MiB of them pile up, whatever the size of its heap, and no flag
-// changes that. Large requests leave several times their size behind, so a member with a full key index in 256 MiB would
-// be killed for its garbage. And V8 then runs a full collection, although a minor one would free most of them.
+// Garbage-collects dead (unreachable) buffers earlier than V8 would.
 //
-// Buffers that were alive at the last collection and pages that glibc keeps escape that count. So the resident memory
-// has a bound too.
+// V8 lets 64 MiB of them pile up, whatever the size of its heap, and no flag changes that. Large requests leave several
+// times their size as garbage, so a member with a full key index in 256 MiB would be killed for lack of memory. Also,
+// V8 then runs a full collection, although a minor one would free most of the buffers.
+//
+// The growth of the buffers since the last collection serves as an estimate of the dead ones. That misses older buffers
+// that have died since, and free pages that glibc retains. So the resident memory is checked too.
 
 import type { Heap } from './v8-heap.js'
 
 /** Size of dead buffers from which V8 collects by itself. */
 const V8_BYTES_MAX = 64 * 1024 * 1024
-/** Growth of the buffers that gets a minor collection, with any limit. */
+/** Growth of the buffers that triggers a minor collection, however much memory is free. */
 const YOUNG_BYTES_MAX = 8 * 1024 * 1024
-/** Size of the objects from which a full collection in one piece would pause the member for too long. */
+/** Largest JavaScript heap for which a full collection is forced. With more, the member would pause for too long. */
 const OBJECT_BYTES_MAX = 192 * 1024 * 1024
-/** Least time between two looks, so that callers may ask for each response. */
+/** Minimum time between two measurements. It makes `bound` cheap enough to call for each response. */
 const LOOK_MS = 2
-/** New buffers between two looks at the resident memory, which take system calls. */
+/** Measuring the resident memory takes system calls, so it is done only after the buffers have grown by this much. */
 const RESIDENT_LOOK_BYTES = 2 * 1024 * 1024
-/** Growth of the resident memory beyond its bound that is worth another collection. */
+/** If the resident memory stays above its limit after a collection, it must grow by this much to trigger the next. */
 const RESIDENT_GROWTH_BYTES = 16 * 1024 * 1024
 
 type Parts = Pick<Heap, 'nowMs' | 'residentBytes' | 'bufferBytes' | 'objectBytes' | 'collect' | 'trim'>
@@ -25,12 +27,13 @@ type Parts = Pick<Heap, 'nowMs' | 'residentBytes' | 'bufferBytes' | 'objectBytes
 export class DeadBuffers {
   readonly #heap: Parts
   #lookedMs = -Infinity
-  /** Least size of the buffers since the last full collection, and since the last of any kind. All above may be dead. */
+  /** Estimate of the live buffers: their lowest total size since the last full collection. Any more may be dead. */
   #liveBytes = Infinity
+  /** Lowest total size of the buffers since the last collection, minor or full. */
   #oldBytes = Infinity
-  /** Least size of the buffers since the last look at the resident memory. */
+  /** Lowest total size of the buffers since the resident memory was last measured. */
   #lookedBytes = 0
-  /** Least resident memory since it last caused a collection. */
+  /** Lowest resident memory since `#shrinkTo` last collected garbage. */
   #leastResidentBytes = 0
 
   constructor(heap: Parts) {
@@ -60,7 +63,8 @@ export class DeadBuffers {
     this.#collect('minor')
     if (!isOver) return
     if (this.#oldBytes - this.#liveBytes > limitBytes * 0.75) {
-      // Beside such a heap the dead buffers matter less than the leadership. V8 collects it in steps.
+      // A forced full collection of a large heap could pause the member until it loses the leadership. Leave such a
+      // heap to V8, which collects incrementally.
       if (heap.objectBytes() <= OBJECT_BYTES_MAX) this.#collect('major')
       this.#liveBytes = Infinity
     }
@@ -68,7 +72,7 @@ export class DeadBuffers {
     heap.trim()
   }
 
-  /** Reports whether it had to collect. */
+  /** Collects garbage if the resident memory is above `residentBytesMax` and still growing. Returns whether it did. */
   #shrinkTo(residentBytesMax: number): boolean {
     const heap = this.#heap
     const residentBytes = heap.residentBytes()

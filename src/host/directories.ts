@@ -13,14 +13,14 @@ type DirectoryState =
   | { readonly kind: 'missing' }
   | {
       readonly kind: 'directory'
-      /** Sorted. */
+      /** Names of the directory's entries, sorted. */
       readonly names: readonly string[]
       /** Permission bits in the format of `ls -l`, for example `drwx------`. */
       readonly permission: string
     }
 
 interface DiskState {
-  /** Equal for paths on one file system. */
+  /** Device number, which is the same for all paths on one file system. */
   readonly device: number
   readonly totalBytes: number
   /** Free space that this process may use. */
@@ -29,21 +29,25 @@ interface DiskState {
   readonly fileBytes: number
 }
 
+/** A directory that stays open, so that the member can tell when it has been moved or deleted. */
 export interface HeldDirectory {
-  /** Tells whether a path leads to it, by default the one by which it was opened. */
+  /** Tells whether the path `at` still leads to this directory. The default is the path by which it was opened. */
   isInPlace(at?: string): Promise<boolean>
-  /** Keeps systemd-tmpfiles out until `close`. Does nothing while another process has the lock, or without `flock`. */
+  /**
+   * Takes a shared `flock` until `close`, so that systemd-tmpfiles does not delete old files in the directory. Does
+   * nothing while another process has locked it, or if `flock` is unavailable.
+   */
   lock(): void
   close(): Promise<void>
 }
 
-/** Tells whether an entry is the member's. `path` is relative, with slashes. */
+/** Tells whether a file or directory belongs to the member's data. `path` is relative, with slashes. */
 type IsOwn = (path: string, isDirectory: boolean) => boolean
 
 export interface Directories {
   /** Rejects with the system's message when the path exists and cannot be listed, for example because it is a file. */
   inspect(path: string): Promise<DirectoryState>
-  /** Creates and removes a file there. Rejects with the system's message when that fails. */
+  /** Tests that a directory is writable by creating and removing a file. Rejects with the system's message if not. */
   probe(path: string): Promise<void>
   /** Returns the free space on the disk where the path is, or would be created. */
   freeBytes(path: string): Promise<number>
@@ -51,9 +55,12 @@ export interface Directories {
   disk(path: string): Promise<DiskState>
   /** Yields each file below a directory with its relative path and allocated bytes. Skips what vanishes meanwhile. */
   files(path: string): AsyncIterable<{ readonly path: string; readonly bytes: number }>
-  /** Closes the member's files below a directory to other users, as far as this user may. Follows no link below it. */
+  /**
+   * Removes other users' permissions from the member's files below a directory, as far as this user may change them.
+   * Does not follow symbolic links below the directory.
+   */
   closeToOthers(path: string, isOwn: IsOwn): Promise<void>
-  /** Opens a directory or file to recognise it later. Undefined if it is missing, or if the system cannot do that. */
+  /** Opens a directory or file, to detect a later move or deletion. Undefined if it is missing or cannot be tracked. */
   hold(path: string): Promise<HeldDirectory | undefined>
 }
 
@@ -108,18 +115,18 @@ export const nodeDirectories: Directories = {
       const found = await lstat(path).catch(unlessGone)
       if (found === undefined || found.isSymbolicLink() || !isOwn(name, found.isDirectory())) continue
       const mode = closedMode(found.mode)
-      // Some volumes have no modes, or belong to another user.
+      // Ignore a failure: some volumes do not support file modes, or belong to another user.
       if (mode !== undefined) await chmod(path, mode).catch(() => undefined)
       if (found.isDirectory())
         await nodeDirectories.closeToOthers(path, (below, isDirectory) => isOwn(`${name}/${below}`, isDirectory))
     }
   },
   hold: async (path) => {
-    // Windows moves no directory that has open files.
+    // Not needed on Windows, where a directory with open files cannot be moved.
     const fd = process.platform === 'win32' ? undefined : await promisify(open)(path, 'r').catch(() => undefined)
     if (fd === undefined) return undefined
     const held: HeldDirectory = {
-      // Both are read each time: some file systems renumber their inodes.
+      // The inode of the open descriptor is not cached, because some file systems renumber their inodes.
       isInPlace: async (at = path) => {
         const own = await promisify(fstat)(fd, { bigint: true })
         const found = await stat(at, { bigint: true }).catch(unlessGone)
@@ -134,15 +141,16 @@ export const nodeDirectories: Directories = {
   },
 }
 
-/** A volume's `lost+found` is closed to all but root. */
+/** Ignores a missing or forbidden path, and rethrows other errors. Only root may read a volume's `lost+found`. */
 const unlessGone = (error: unknown): undefined => {
   if (errorCode(error) !== 'ENOENT' && errorCode(error) !== 'EACCES') throw error
   return undefined
 }
 
 /**
- * Gives files that root has made in a directory of another user to that user, whose server could not read them. Only
- * commands call it: a sandbox may kill a server for `chown`.
+ * When run as root, changes the owner of the files that `isOwn` selects to the owner of their directory. A server that
+ * runs as that user could not read them otherwise. The server itself must not call this: a sandbox may kill it for
+ * `chown`.
  */
 export const giveToOwner = async (path: string, isOwn: IsOwn): Promise<void> => {
   if (process.getuid?.() !== 0) return

@@ -1,11 +1,12 @@
 // Whole-file locks that end with the process, however it ends.
 //
-// Linux: the kernel's locks, which etcd takes too, so that each keeps the other out. Releases up to 0.3.0, and a process
-// without the binding, hold only a listening abstract Unix socket whose name has the device and inode of the file, so
-// that is taken as well. Elsewhere: a file `<path>.lock` that names the process (pid-lock.ts).
+// On Linux, a lock has two parts. The kernel's locks (`flock` and `fcntl`) exclude etcd, which takes them too. A
+// listening abstract Unix socket, named after the file's device and inode, excludes the processes that take no kernel
+// lock: releases up to 0.3.0, and those that cannot call the C library. Other systems use a file `<path>.lock` that
+// names the process (pid-lock.ts).
 //
-// On SMB both kinds of the kernel's locks are ranges of bytes, and mandatory (flock(2), "CIFS details"): no other
-// descriptor could use the file, not even one of the holder. So there the lock covers only a byte that nobody uses.
+// On SMB, both kernel locks are mandatory byte-range locks (flock(2), "CIFS details"). A lock on the whole file would
+// block every other descriptor, even in the locking process. So there the lock covers only one byte that nobody uses.
 
 import { close, open } from 'node:fs'
 import { access, constants, stat, statfs } from 'node:fs/promises'
@@ -19,17 +20,19 @@ type Release = () => Promise<void>
 
 /** Types of file system that Linux reports for SMB 1, and for later versions. */
 const SMB_TYPES = [0xff534d42n, 0xfe534d42n]
-/** Types that several hosts may share, while Linux keeps the lock of a directory to itself: also NFS, FUSE and 9P. */
+/**
+ * File systems that several hosts may share, but where other hosts do not see a directory's lock: SMB, NFS, FUSE, 9P.
+ */
 const SHARED_TYPES = [...SMB_TYPES, 0x6969n, 0x65735546n, 0x01021997n]
 
 /**
  * Locks a file.
- * @throws FileLocked when it is held; any other error (no such file) unchanged.
+ * @throws FileLocked if the file is already locked. Other errors, such as a missing file, pass through.
  */
 export const lockFile = (path: string): Promise<FileLock> =>
   hasAbstractSockets ? lockInKernel(path) : lockByPidFile(path)
 
-/** libuv supports names that start with a zero byte since 1.46; earlier versions pass an empty name. */
+/** The name of an abstract socket starts with a zero byte. Before 1.46, libuv turns that into an empty name. */
 const hasAbstractSockets = ((): boolean => {
   const [major = 0, minor = 0] = (process.versions.uv ?? '').split('.').map(Number)
   return process.platform === 'linux' && (major > 1 || (major === 1 && minor >= 46))
@@ -41,7 +44,7 @@ const typeOfFileSystem = (path: string): Promise<bigint> =>
     () => 0n,
   )
 
-/** Exported for its test, which passes `typeOf`. */
+/** Takes the kernel's locks and the abstract socket for a file. Exported for its test, which passes `typeOf`. */
 export async function lockInKernel(path: string, typeOf = typeOfFileSystem): Promise<FileLock> {
   const type = await typeOf(path)
   const isSmb = SMB_TYPES.includes(type)
@@ -52,13 +55,13 @@ export async function lockInKernel(path: string, typeOf = typeOfFileSystem): Pro
       () => true,
       () => false,
     ))
-  // A plain descriptor: Node.js closes a `FileHandle` that nobody refers to, which would end the lock.
+  // Use a plain descriptor: Node.js closes a `FileHandle` when it is garbage-collected, which would end the lock.
   const fd = await promisify(open)(path, isWritable ? 'r+' : 'r')
   try {
     const outcome = isSmb ? lockFarByte(fd, isWritable) : lockOpenFile(fd)
     if (outcome === 'held') throw new FileLocked(path)
     const releaseName = await takeSocketName(path).catch((error: unknown) => {
-      // A sandbox may forbid Unix sockets.
+      // A sandbox may forbid Unix sockets. Ignore that failure if the kernel's lock was taken.
       if (error instanceof FileLocked || outcome !== 'locked') throw error
     })
     const lock = onceReleased(async () => {
@@ -85,7 +88,7 @@ async function takeSocketName(path: string): Promise<Release> {
   return () => new Promise((resolve) => server.close(() => resolve()))
 }
 
-/** For systems without abstract sockets; exported for its test. */
+/** Locks a file by means of a PID file, on systems without abstract sockets. Exported for its test. */
 export const lockByPidFile = async (path: string): Promise<FileLock> => onceReleased(await takePidLock(path))
 
 const onceReleased = (release: Release): FileLock => {

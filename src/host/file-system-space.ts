@@ -35,7 +35,7 @@ const SYSTEM: SpaceSources = {
 
 export class FileSystemSpace {
   readonly #sources: SpaceSources
-  /** Facts that last as long as a mount, by device, type and block size. */
+  /** Caches the two corrections for each mount. The key is its device, type and block size. */
   readonly #facts = new Map<string, Promise<readonly [blockBytes: number, ownsKeptBlocks: boolean]>>()
 
   constructor(sources = SYSTEM) {
@@ -59,12 +59,15 @@ export class FileSystemSpace {
     if (bsize <= PAGE_BYTES || blocks === 0) return bsize
     const output = await this.#sources.df(path).catch(() => '')
     const totalKib = Number(/\s(\d+)\s+\d+\s+-?\d+\s+\d+%\s/.exec(output)?.[1] ?? 0)
-    // Rounded, because a pool's size changes between two calls.
+    // Round the ratio to a power of two: the size of a storage pool may change between `statfs` and `df`.
     if (totalKib > 0) return Math.min(bsize, bsize * 2 ** Math.round(Math.log2((1024 * totalKib) / blocks / bsize)))
     return type === FUSE_TYPE && bsize === VIRTIOFS_BSIZE ? PAGE_BYTES : bsize
   }
 
-  /** The root of a user namespace is another user to the file system. */
+  /**
+   * Tells whether this process may use the blocks that ext4 reserves for one user. Always false in a user namespace,
+   * whose root is not root to the file system.
+   */
   async #ownsKeptBlocks(device: number): Promise<boolean> {
     const read = (name: string): Promise<string> => this.#sources.readText(`/proc/self/${name}`).catch(() => '')
     if (!/^\s*0\s+0\s+4294967295\s*$/.test(await read('uid_map'))) return false

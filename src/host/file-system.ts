@@ -68,8 +68,8 @@ const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<
 }
 
 /**
- * A read that updates the file's access time can wait for the journal, and so for a stalled disk, although its bytes are
- * in the page cache. Linux lets the owner of a file turn that off.
+ * Opens a file for reading, with O_NOATIME if possible; Linux allows that to the file's owner. Updating the access time
+ * can wait for the file system's journal, so a stalled disk would block even reads from the page cache.
  */
 const openForReads = (path: string): Promise<number> => {
   const { O_RDONLY, O_NOATIME } = fs.constants
@@ -77,7 +77,7 @@ const openForReads = (path: string): Promise<number> => {
   return process.platform === 'linux' ? openDescriptor(path, O_RDONLY | O_NOATIME).catch(openPlainly) : openPlainly()
 }
 
-/** A longer read asks for the file's size first: its length may come from a corrupt file. */
+/** Longer reads are cut to the file's size before their buffer is allocated: a length may come from corrupt data. */
 const UNCHECKED_BYTES_MAX = 1024 * 1024
 
 class NodeFile implements FileHandle {
@@ -149,7 +149,7 @@ class NodeFile implements FileHandle {
     return this.#closed
   }
 
-  /** Node.js names no file in the errors of a descriptor. This adds the name under which it was opened. */
+  /** Rethrows an error with the file's path added. Node.js omits the path when a call on a descriptor fails. */
   readonly #fail = (error: Error): never => {
     error.message += ` '${this.#path}'`
     throw error
@@ -196,7 +196,10 @@ const readAll = (fd: number, bytes: Uint8Array, position: number): Promise<numbe
 
 const COPY_BLOCK_BYTES = 1024 * 1024
 
-/** copyFile of newer Node.js calls fchown, for which systemd's `SystemCallFilter=~@privileged` kills the process. */
+/**
+ * Copies a file without `fs.copyFile`. In newer versions of Node.js that calls `fchown`, for which systemd's
+ * `SystemCallFilter=~@privileged` kills the process.
+ */
 const copy = async (from: string, to: string): Promise<void> => {
   const { O_RDONLY, O_WRONLY, O_CREAT, O_TRUNC } = fs.constants
   const source = await openDescriptor(from, O_RDONLY)
@@ -221,7 +224,7 @@ const copyBlocks = async (source: number, target: number): Promise<void> => {
     const writing = writeAll(target, block.subarray(0, count), position)
     position += count
     const reading = readAll(source, next, position)
-    // Both must end before a failure closes their descriptors.
+    // Wait for both calls even if one fails, so that the caller does not close a descriptor that is still in use.
     await Promise.allSettled([writing, reading])
     await writing
     count = await reading
@@ -239,14 +242,14 @@ const makeDirectory = async (path: string): Promise<void> => {
   }
 }
 
-/** Returns the first directory that was missing. */
+/** Creates `path` and its parents. Returns the topmost directory that it created, if any. */
 const makeDirectories = async (path: string): Promise<string | undefined> => {
   const options = { recursive: true, mode: 0o700 } as const
   try {
     return await mkdir(path, options)
   } catch (error) {
     if (!isMissing(error)) throw error
-    // Node.js reports this where the file system is read-only. The plain call fails with the real cause.
+    // On a read-only file system, a recursive `mkdir` reports ENOENT. A non-recursive one reports the real cause.
     let missing = resolve(path)
     while (!fs.existsSync(dirname(missing))) missing = dirname(missing)
     await mkdir(missing, options.mode)

@@ -1,5 +1,5 @@
-// What the process got from its parent, where Node.js has changed it before any script runs: descriptors, ignored
-// signals, and the bytes of its arguments. All of it is read from Linux; elsewhere the lists are empty.
+// Recovers the state that this process inherited from its parent, and that Node.js changes before any script runs: open
+// descriptors, ignored signals, and the raw bytes of the arguments. Works only on Linux; elsewhere it finds nothing.
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs'
@@ -7,14 +7,14 @@ import { ignoreSignal, wasActionSet } from './libc.js'
 
 /** Signals that shells and `nohup` make a program ignore, and for which Node.js has no handler of its own. */
 const OFTEN_IGNORED = ['SIGHUP', 'SIGQUIT', 'SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const
-/** Descriptors of event loops, and the files of scripts/executable/entry-code.mjs. */
+/** Matches the files that the runtime opens for itself: for event loops, and in scripts/executable/entry-code.mjs. */
 const RUNTIME_FILE = /^(?:anon_inode:\[(?:eventpoll|eventfd|io_uring)\]|\/memfd:quorate-addon)/
 
 /**
  * Returns the inherited descriptors above 2. Call it before the program opens any of its own.
  *
- * Node.js has marked them to be closed by `exec`, like its own, so they are told apart by their files. Its own pipes are
- * those with both ends here that were opened after its first event loop.
+ * Node.js sets close-on-exec on them, as on its own descriptors, so only their files tell the two apart. A pipe counts
+ * as one of Node.js if this process has both ends, and their numbers are above that of the first event loop.
  */
 export function inheritedDescriptors(): number[] {
   const open = openDescriptors()
@@ -27,8 +27,10 @@ export function inheritedDescriptors(): number[] {
 }
 
 /**
- * Ignores the signals again that were ignored at the start, where that can be told. Node.js always replaces the action
- * of SIGINT. With `infersInterrupt` it is ignored if SIGQUIT was, since a script ignores both for its background jobs.
+ * Restores the ignored signals that this process inherited and Node.js has reset, as far as they can be detected.
+ *
+ * An ignored SIGINT cannot be detected, because Node.js always replaces its action. With `infersInterrupt`, SIGINT is
+ * ignored if SIGQUIT was, since a shell script ignores both for its background jobs.
  */
 export function keepIgnoredSignals(infersInterrupt = false): void {
   const ignored = OFTEN_IGNORED.filter((signal) => process.listenerCount(signal) === 0 && wasActionSet(signal))
@@ -44,7 +46,7 @@ export function hasLostBytes(text: string): boolean {
   return given.length === 0 || !given.every((bytes) => isUtf8(bytes))
 }
 
-/** Returns the entries `NAME=value` of `env`, with the bytes that Node.js has replaced in inherited ones. */
+/** Encodes `env` as `NAME=value` entries. Inherited entries that are not valid UTF-8 get their original bytes back. */
 export function environmentBytes(env: NodeJS.ProcessEnv): Buffer[] {
   const entries = Object.entries(env).flatMap(([name, value]) => (value === undefined ? [] : `${name}=${value}`))
   const given = entries.some((entry) => entry.includes('\uFFFD')) ? startTexts('environ') : []
@@ -65,7 +67,7 @@ function openDescriptors(): { readonly fd: number; readonly file: string }[] {
     try {
       return { fd: Number(name), file: readlinkSync(`/proc/self/fd/${name}`) }
     } catch {
-      // The descriptor of the listing itself.
+      // The listing includes the descriptor that `readdirSync` used, which is closed by now.
       return []
     }
   }

@@ -1,4 +1,4 @@
-// Log lines as systemd's journal takes them, with their priority: on a standard stream (sd-daemon(3)), or as datagrams
+// Formats log lines with their priority for journald: for a standard stream (sd-daemon(3)), or as datagrams
 // (systemd.io/JOURNAL_NATIVE_PROTOCOL).
 
 import { fstatSync } from 'node:fs'
@@ -15,18 +15,21 @@ const MESSAGE_BYTES_MAX = 128 * 1024
 const MESSAGE = '\nMESSAGE\n'
 const SIZE_BYTES = 8
 
-/** Reports whether systemd has connected this descriptor to the journal. A child may inherit only the variable. */
+/**
+ * Reports whether systemd has connected `fd` to journald. It is not enough that JOURNAL_STREAM is set: a child process
+ * inherits the variable even if its output is redirected.
+ */
 export function isJournalStream(fd: number, stream = process.env['JOURNAL_STREAM']): boolean {
   if (stream === undefined) return false
   const { dev, ino } = fstatSync(fd, { bigint: true })
   return stream === `${dev}:${ino}`
 }
 
-/** Returns lines for a stream. The journal removes the prefix. Lines of the level info keep the unit's `SyslogLevel`. */
+/** Prefixes each line with `<priority>`, which journald strips. Info lines get none, so `SyslogLevel` applies. */
 export const withPriority = (text: string, level: LogLevel): Buffer =>
   Buffer.from(level === 'info' ? text : text.replace(/[^\n]+/g, `<${PRIORITIES[level]}>$&`))
 
-/** Returns one entry for the socket. The message is preceded by its size, so no text in it can become a field. */
+/** Encodes a datagram for journald. The message is length-prefixed, so its text cannot inject further fields. */
 export function journalEntry(text: string, level: LogLevel): Buffer {
   const message = Buffer.from(text.trimEnd()).subarray(0, MESSAGE_BYTES_MAX)
   const size = Buffer.alloc(SIZE_BYTES)
@@ -36,5 +39,5 @@ export function journalEntry(text: string, level: LogLevel): Buffer {
   return Buffer.concat([Buffer.from(fields), size, message, Buffer.from('\n')])
 }
 
-/** Returns the message of an entry as a line. */
+/** Extracts the log line from a datagram that `journalEntry` has encoded. */
 export const messageOf = (entry: Buffer): Buffer => entry.subarray(entry.indexOf(MESSAGE) + MESSAGE.length + SIZE_BYTES)

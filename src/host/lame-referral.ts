@@ -1,5 +1,5 @@
-// Tells "this name has no such record" from "ask somebody else". Both responses are empty, and Node.js hides the header
-// in which they differ, so the question is sent once more (RFC 1035, 4.1).
+// Tells two empty DNS responses apart: "this name has no such record", and "ask another server" (a lame referral). They
+// differ only in their header, which Node.js hides, so this file sends the query again by itself (RFC 1035, 4.1).
 
 import { randomBytes } from 'node:crypto'
 import { createSocket } from 'node:dgram'
@@ -7,12 +7,12 @@ import { isIP } from 'node:net'
 
 /** The header after its ID: recursion desired, one question, one additional record. */
 const HEADER = [1, 0, 0, 1, 0, 0, 0, 0, 0, 1]
-/** The record of EDNS that Go sends. A server that returns it does not count as lame. */
+/** The EDNS record that Go's resolver adds to a query. A response that echoes it does not count as a lame referral. */
 const OPTIONS = [0, 0, 41, 4, 208, 0, 0, 0, 0, 0, 0]
 const HEADER_BYTES = 12
 const [FLAGS_AT, ANSWERS_AT, ADDITIONAL_AT] = [2, 6, 10]
 const RESPONSE = 0x8000
-/** Authoritative, truncated, recursion available, and the error code. */
+/** Header bits that rule out a lame referral: authoritative, truncated, recursion available, and any error code. */
 const NOT_LAME = 0x068f
 
 /**

@@ -13,7 +13,7 @@ export function lookupError(name: string, reason: string, server?: string): Erro
   return Object.assign(new Error(`lookup ${name}${on}: ${reason}`), { code })
 }
 
-/** Returns at least one address. */
+/** Resolves a host name with `getaddrinfo`. Returns at least one address, or rejects. */
 export async function lookupWithLibc(name: string): Promise<string[]> {
   const found = await lookup(name, { all: true }).catch(({ code, message }: NodeJS.ErrnoException) => {
     throw lookupError(name, code === 'ENOTFOUND' ? NO_SUCH_HOST : message)

@@ -1,6 +1,6 @@
-// System calls that Node.js lacks, one typed function for each. Only this file sees the binding, koffi's build for the
-// platform. It is optional and loads at the first call. Without it, without a symbol, and on other systems than Linux,
-// a function says so in its result, and its caller does without.
+// System calls that Node.js lacks, with one typed function for each. They call the C library through koffi, an optional
+// native package ("the binding") that only this file loads, at the first call. If the binding or a symbol is missing,
+// or the system is not Linux, a function reports that in its result, and its caller must manage without.
 //
 // No call blocks, and none takes a callback: that would need memory that is both writable and executable.
 
@@ -26,7 +26,7 @@ const LOCAL_FLAGS_AT = 12
 const SA_RESTORER = 0x04000000
 /** Offset of `sa_flags` in `struct sigaction` on x64. */
 const SA_FLAGS_AT = 136
-/** More than any structure that is passed here. */
+/** Size of a buffer that is large enough for any C structure in this file. */
 const STRUCT_BYTES = 512
 
 /** Offset that no file reaches. */
@@ -58,9 +58,9 @@ export function datagramSocket(path: string): DatagramSocket | undefined {
 }
 
 /**
- * Locks an open file until it is closed, in both ways of etcd: with `flock`, as on its database, and with `fcntl`, as
- * on the segments of its log. The second is a read lock, which needs no permission to write and excludes etcd's as
- * well. `unsupported` means that the file system or the process has neither kind.
+ * Locks an open file until it is closed. Takes both kinds of lock that etcd uses: `flock` (for its database) and
+ * `fcntl` (for its WAL segments). The latter is a read lock, which needs no write permission and still conflicts with
+ * etcd's. Returns `unsupported` if neither kind is available.
  */
 export function lockOpenFile(fd: number): LockOutcome {
   return outcomeOf([
@@ -114,7 +114,7 @@ export function wasActionSet(signal: NodeJS.Signals): boolean | undefined {
   return (action.readUInt32LE(SA_FLAGS_AT) & SA_RESTORER) !== 0
 }
 
-/** Unlike a listener, this action passes to other programs. */
+/** Sets a signal's action to SIG_IGN. Child programs inherit that, whereas they would not inherit an empty listener. */
 export const ignoreSignal = (signal: NodeJS.Signals): void =>
   void bind('long signal(int, long)')?.(constants.signals[signal], SIG_IGN)
 
@@ -130,9 +130,9 @@ export function isReady(fd: number, call: 'read' | 'write'): boolean | undefined
   return count === undefined || count < 0 ? undefined : count > 0
 }
 
-/** Stops the echo of a terminal, and returns a function that undoes only that. Undefined if it could not. */
+/** Turns off a terminal's echo. Returns a function that restores that one setting, or undefined on failure. */
 export function hideEcho(fd: number): (() => void) | undefined {
-  /** Returns the previous bit. */
+  /** Sets the terminal's ECHO flag to `bit`, and returns its previous value. */
   const setEcho = (bit: number): number | undefined => {
     const settings = Buffer.alloc(STRUCT_BYTES)
     if (bind('int tcgetattr(int, void *)')?.(fd, settings) !== 0) return undefined
@@ -145,8 +145,8 @@ export function hideEcho(fd: number): (() => void) | undefined {
 }
 
 /**
- * Starts a program of the PATH without input, and returns its process ID; undefined if it could not. Signals stay
- * ignored, except for the two that Node.js ignores by itself, and SIGQUIT, as in Go.
+ * Starts a program from the PATH, with /dev/null as its input. Returns its process ID, or undefined on failure. The
+ * program inherits ignored signals, except SIGPIPE and SIGXFSZ, which Node.js ignores by itself, and SIGQUIT, as in Go.
  */
 export function spawnProgram(args: readonly Uint8Array[], env: readonly Uint8Array[]): number | undefined {
   const spawn = bind('int posix_spawnp(void *, const void *, const void *, const void *, const void **, const void **)')
@@ -179,7 +179,7 @@ export function waitStatus(pid: number): number | undefined {
   return found === 0 ? undefined : status.readInt32LE()
 }
 
-/** Ends the process without waiting for its threads. Returns only without the binding. */
+/** Ends the process without waiting for its threads. Does nothing if the C library cannot be called. */
 export const exitAtOnce = (code: number): void => void bind('void _exit(int)')?.(code)
 
 /** Returns the free pages of the C library's heap to the system. Does nothing without glibc. */
@@ -191,7 +191,7 @@ const checked = (result: number, what: string): number => {
   throw Object.assign(new Error(`${what}: ${code}`), { code })
 }
 
-/** Functions by their prototype. A library is loaded once for the process, and so are these. */
+/** Cache of the C functions, by prototype. It is global because the C library is loaded once for the whole process. */
 const bound = new Map<string, Call | undefined>()
 let binding: { readonly koffi: typeof Koffi; readonly libc: Koffi.LibraryHandle } | 'missing' | undefined
 
@@ -205,7 +205,7 @@ function declare(prototype: string): Call | undefined {
   try {
     if (binding === undefined) {
       binding = 'missing'
-      // The package `koffi` only chooses among these builds, and has an install script.
+      // Load the platform's build directly. The package `koffi` only selects that build, and has an install script.
       const koffi = createRequire(import.meta.url)(`@koromix/koffi-linux-${process.arch}`) as typeof Koffi
       binding = { koffi, libc: koffi.load(null) }
     }

@@ -6,9 +6,9 @@ import { JOURNAL_SOCKET, type LogLevel, isJournalStream, journalEntry, messageOf
 import { type DatagramSocket, datagramSocket, isReady } from './libc.js'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 
-/** Accepts whole lines. */
+/** A destination of the server's log. Each `write` passes whole lines. */
 export interface LogOutput {
-  /** Lines that the output did not take. */
+  /** Number of lines that were lost because they could not be written. */
   readonly droppedLines?: number
   write(text: string, level: LogLevel): void
   close(): Promise<void>
@@ -20,8 +20,8 @@ export class LogOutputFailed extends Error {
 }
 
 /**
- * Opens an output. While it takes lines, they are written before `write` returns, so that the last lines of a dying
- * process are not lost.
+ * Opens a target of `--log-outputs`. Unless the target is full, lines are written before `write` returns, so that the
+ * last lines of a dying process are not lost.
  */
 export const openOutput = (target: string, rotation: RotationOptions | undefined): LogOutput => {
   if (target === 'stderr' || target === 'stdout') return new QueuedOutput(standardStream(target))
@@ -51,16 +51,16 @@ const OPEN_ERRORS: Readonly<Record<string, string>> = {
 
 /** Maximum of bytes kept for an output that does not accept them; further lines are dropped. */
 const UNWRITTEN_MAX = 1024 * 1024
-/** Bytes that a pipe with any room takes without blocking. */
+/** Largest write that cannot block after `poll` has reported a pipe as writable. */
 const PIPE_BYTES = 4096
 const RETRY_MS = 20
-/** Retries for which the end of the process waits for a slow reader. */
+/** Number of attempts to write the queued lines on close or exit. It limits the wait for a slow reader. */
 const LAST_RETRIES = 50
 
 /** The destination of an output. */
 interface Sink {
   encode(text: string, level: LogLevel): Buffer
-  /** Returns the number of bytes that it took. Never waits. */
+  /** Writes without waiting for a reader, and returns the number of bytes written. */
   write(bytes: Buffer): number
   /** Undefined for a standard stream, which stays open. */
   readonly close?: () => void
@@ -69,13 +69,14 @@ interface Sink {
 const plain = (text: string): Buffer => Buffer.from(text)
 
 /**
- * Other programs may share a pipe or socket, so it must stay blocking: each write first asks whether there is room.
- * Without the C library, a reader that stalls stops the program, as it stops etcd.
+ * Returns a sink for stdout or stderr. A pipe or socket must stay in blocking mode, because other programs may share
+ * it. To avoid blocking, each write calls `poll` first. If the C library cannot be called, a stalled reader blocks the
+ * program, as it blocks etcd.
  */
 function standardStream(name: keyof typeof STANDARD): Sink {
   const fd = STANDARD[name]
   const encode = isJournalStream(fd) ? withPriority : plain
-  // Windows has no `poll`, and may refuse to describe a file that is open only for appending.
+  // Skip `fstat` where there is no `poll`: on Windows it may fail for a file that is open only for appending.
   const found = isReady(fd, 'write') === undefined ? undefined : fstatSync(fd)
   const asksFirst = found !== undefined && (found.isFIFO() || found.isSocket())
   const write = (bytes: Buffer): number => {
@@ -83,18 +84,19 @@ function standardStream(name: keyof typeof STANDARD): Sink {
     if (isReady(fd, 'write') === false) throw Object.assign(new Error(`${name} is full`), { code: 'EAGAIN' })
     return writeSync(fd, bytes.subarray(0, PIPE_BYTES))
   }
-  // In a program that embeds a member, creating the stream of Node.js makes the descriptor non-blocking.
+  // Accessing `process.stdout` or `process.stderr` creates the stream. In a program that embeds a member, that makes
+  // the descriptor non-blocking.
   if (!asksFirst) void process[name]
   return { encode, write }
 }
 
-/** Differs: without the journal's socket, lines go to standard error; etcd does not start. Exported for its test. */
+/** Differs: without journald's socket, lines go to standard error; etcd does not start. Exported for its test. */
 export function openJournal(path: string): LogOutput {
   let socket: DatagramSocket | undefined
   try {
     socket = existsSync(path) ? datagramSocket(path) : undefined
   } catch {
-    // A sandbox may forbid Unix sockets.
+    // A sandbox may forbid Unix sockets. Fall back to standard error.
   }
   if (socket === undefined) return openOutput('stderr', undefined)
   const write = (bytes: Buffer): number => {
@@ -102,7 +104,7 @@ export function openJournal(path: string): LogOutput {
       socket.send(bytes)
     } catch (error) {
       if (errorCode(error) === 'EAGAIN') throw error
-      // As in etcd, an entry that the journal refuses goes to standard error.
+      // As in etcd, an entry that journald refuses goes to standard error.
       writeSync(STANDARD.stderr, messageOf(bytes))
     }
     return bytes.length
@@ -121,7 +123,10 @@ function openFile(path: string): number {
   }
 }
 
-/** Never waits for a reader. An error cannot be reported anywhere, so the lines wait, and the server continues. */
+/**
+ * An output that queues and retries the lines that it cannot write at once, so that a slow reader does not block the
+ * server. Write errors are retried too, since there is nowhere to report them.
+ */
 class QueuedOutput implements LogOutput {
   droppedLines = 0
   readonly #sink: Sink
@@ -147,7 +152,7 @@ class QueuedOutput implements LogOutput {
     this.#flush()
     if (this.#unwrittenBytes === 0 || this.#retry !== undefined) return
     this.#retry = setInterval(() => this.#flush(), RETRY_MS).unref()
-    // Other listeners close the standard streams.
+    // Flush before the other `exit` listeners run, because they close the standard streams.
     process.prependListener('exit', this.#finish)
   }
 
@@ -158,7 +163,7 @@ class QueuedOutput implements LogOutput {
     this.#sink.close()
   }
 
-  /** Returns true if lines wait for a reader that may yet take them. */
+  /** Writes the queued lines. Returns true if some remain only because the reader is slow, so a retry may help. */
   #flush(): boolean {
     try {
       for (let line = this.#unwritten[0]; line !== undefined; line = this.#unwritten[0]) {

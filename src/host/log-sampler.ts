@@ -1,9 +1,6 @@
 // Limits repeated log lines, like etcd: a flood of one message must not fill disks or slow down the server.
 
-/**
- * Number of lines per second with the same level and message that are written in full, and the interval of those
- * written after that.
- */
+/** Each second, the `FIRST` lines with the same level and message are written, and then one in every `THEREAFTER`. */
 const FIRST = 100
 const THEREAFTER = 100
 const WINDOW_MS = 1_000

@@ -1,9 +1,9 @@
 // Time stamps of log lines: `2006-01-02T15:04:05.000000Z0700` in Go's notation, local time, six decimals.
 
-/** Maximum difference between the fine clock and the wall clock before the fine clock is set again. */
+/** `FineWallClock` synchronises itself with the system's wall clock again when they differ by more than this. */
 const DRIFT_MAX_MS = 2
 
-/** Wall-clock time in milliseconds with fractions, from the wall clock and the monotonic clock. */
+/** A wall clock with fractions of a millisecond, which `Date.now` lacks. It takes them from the monotonic clock. */
 export class FineWallClock {
   readonly #wallMs: () => number
   readonly #monotonicMs: () => number

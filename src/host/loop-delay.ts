@@ -1,26 +1,26 @@
-// Measures the delay of this process' event loop: how late a timer of `RESOLUTION_MS` would fire. No such timer runs,
-// since it would be most of an idle member's wake-ups. Its samples follow from the time for which each turn was busy.
+// Measures the event loop's delay: how late a timer with a period of `RESOLUTION_MS` would fire. A real timer would
+// cause most of an idle member's wake-ups, so this one is simulated from the time for which each turn was busy.
 
 import { createHistogram, performance } from 'node:perf_hooks'
 import type { LoopDelay } from '../env/index.js'
 import { nextWakeUpMs } from './system-clock.js'
 
-/** A stall may be measured shorter by up to this time. */
+/** Period of the simulated timer. A stall of the event loop may be underestimated by up to this time. */
 const RESOLUTION_MS = 5
 const MICROSECONDS = 1e6
 
 export const loopDelay = (): LoopDelay => new TurnDelay()
 
 class TurnDelay implements LoopDelay {
-  /** Samples above zero, in microseconds. */
+  /** Histogram of the delays above zero, in microseconds. `#punctual` counts the others. */
   readonly #late = createHistogram({ figures: 2 })
   #lateMaxMs = 0
   #lateSumMs = 0
   #punctual = 0
   readonly #timing = performance.nodeTiming
-  /** When the timer would fire next. */
+  /** Time at which the simulated timer is due next. */
   #dueMs = performance.now() + RESOLUTION_MS
-  /** End of the last turn, and the loop's total time asleep then. */
+  /** Time at which the last turn ended. `#sleptMs` is the event loop's total idle time at that moment. */
   #endMs = performance.now()
   #sleptMs = this.#timing.idleTime
   #isClosed = false
@@ -57,13 +57,16 @@ class TurnDelay implements LoopDelay {
     this.#isClosed = true
   }
 
-  /** An immediate without a reference runs in the next turn, and does not keep the loop from sleeping until then. */
+  /**
+   * Runs once in each turn. Its `setImmediate` is unreferenced, so that the event loop can still sleep between turns.
+   */
   readonly #onTurn = (): void => {
     if (this.#isClosed) return
     setImmediate(this.#onTurn).unref()
     const nowMs = performance.now()
     const sleptMs = this.#timing.idleTime
-    // A process that was stopped or throttled in its sleep seems to have slept on, but its timers are overdue.
+    // If the process is stopped or throttled while it sleeps, Node.js counts that as idle time. To report it as a
+    // delay, take the sleep to have ended when the next periodic timer was due, at the latest.
     if (nowMs >= this.#dueMs) this.#sample(Math.min(this.#endMs + sleptMs - this.#sleptMs, nextWakeUpMs()), nowMs)
     this.#endMs = nowMs
     this.#sleptMs = sleptMs

@@ -24,7 +24,7 @@ export const defaultHost = (): { readonly address: string } | { readonly error: 
   try {
     interfaces = networkInterfaces()
   } catch (error) {
-    // A sandbox may forbid netlink.
+    // Listing the interfaces needs a netlink socket, which a sandbox may forbid.
     return { error: `could not list the network interfaces: ${errorText(error)}` }
   }
   for (const [family, name] of [
@@ -50,7 +50,7 @@ export const defaultInterface = (table: string): string | undefined => {
   return best?.name
 }
 
-/** The same for /proc/net/ipv6_route; ignores the loopback's unreachable default route. */
+/** Returns the interface of the IPv6 default route in /proc/net/ipv6_route. Skips the loopback's unreachable route. */
 export const defaultInterface6 = (table: string): string | undefined => {
   for (const row of table.split('\n')) {
     const fields = row.trim().split(/\s+/)

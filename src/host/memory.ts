@@ -9,10 +9,10 @@ import { DeadBuffers } from './dead-buffers.js'
 import { Slack } from './slack.js'
 import { V8Heap } from './v8-heap.js'
 
-/** Part of V8's default `heap_size_limit` that belongs to the old generation, at least. */
+/** The old generation gets at least this fraction of V8's default `heap_size_limit`. */
 const OLD_PART = 0.95
 
-/** `share` is the part of the process that one server may take. */
+/** Describes this process's memory to a server. `share` is the fraction of it that the server may use. */
 export function processMemory(share = 1): ProcessMemory {
   const machineBytes = totalmem()
   const groupLimit = cgroupLimitReader(readText, 'memory')
@@ -37,7 +37,7 @@ export function processMemory(share = 1): ProcessMemory {
   }
 }
 
-/** Like `process.memoryUsage`, which throws without /proc. */
+/** Like `process.memoryUsage`, but also works without /proc, where that function throws. */
 export function memoryUsage(): Omit<NodeJS.MemoryUsage, 'arrayBuffers'> {
   try {
     return process.memoryUsage()

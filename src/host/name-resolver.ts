@@ -1,5 +1,5 @@
-// Looks up names as Go's own resolver does: in the hosts file, and with the name servers of resolv.conf. No lookup holds
-// a thread, so each name waits only for itself.
+// Looks up names as Go's own resolver does: in the hosts file, and with the name servers of resolv.conf. No lookup
+// occupies a thread, so a slow one does not delay the others.
 //
 // Rejected: `dns.lookup` for all names. It runs `getaddrinfo` on two threads at most, and cannot be cancelled: two names
 // that get no response hold up all others. It remains for the sources that only the C library knows.
@@ -19,13 +19,13 @@ import { candidatesOf, hostsKey, parseDnsSettings, parseHostSources, parseHosts 
 export interface NameResolverOptions {
   /** Directory of `hosts`, `resolv.conf` and `nsswitch.conf`. */
   readonly directory?: string
-  /** `address:port`, in place of the servers of resolv.conf. */
+  /** Name servers as `address:port`, which override those of resolv.conf. */
   readonly servers?: readonly string[]
   readonly hostName?: string
   readonly lookupWithLibc?: (name: string) => Promise<string[]>
 }
 
-/** Result of asking for one name: its records, or Go's text for their absence. */
+/** Result of a DNS query for one name. If there are no records, `reason` says why, in the words of Go's resolver. */
 interface Answer<T> {
   readonly records: readonly T[]
   readonly reason: string
@@ -34,11 +34,11 @@ interface Answer<T> {
   readonly isEmpty?: boolean
 }
 
-/** `isOwn`: the candidate is the name itself. */
+/** An answer during a search. `isOwn` is true if it is for the name as given, without a search domain. */
 type SearchAnswer<T> = Answer<T> & { readonly isOwn: boolean }
 
 interface Query<T> {
-  /** Number of the records' type. */
+  /** DNS record type, such as 1 for A. */
   readonly type: number
   readonly send: (resolver: Resolver, name: string) => Promise<T[]>
 }
@@ -91,13 +91,14 @@ export class NameResolver {
     const answers = await this.#search(name, this.#settings().asksIpv6 ? [IPV4, IPV6] : [IPV4])
     const found = [answers.at(-1)!.records, listed].find(({ length }) => length > 0)
     if (found !== undefined) return [...found]
-    // After a timeout the C library would wait for the same servers, on one of its two threads.
+    // Let the C library try the other sources of nsswitch.conf, but not after a timeout: it would wait for the same
+    // name servers again, and block one of the two threads for lookups.
     if (hasOthers && answers.every(({ reason }) => reason !== TIMEOUT)) return libc(name)
     const { reason, server } = failureIn(answers)
     throw lookupError(name, reason, reason === NO_SUCH_HOST ? undefined : server)
   }
 
-  /** @throws Error with Go's text when there is no record. */
+  /** Returns the SRV records of `name`, by priority. Rejects with the message of Go's resolver if there are none. */
   async services(name: string): Promise<ServiceRecord[]> {
     const answers = await this.#search(name, [SERVICES])
     const { records } = answers.at(-1)!
@@ -115,24 +116,31 @@ export class NameResolver {
     return this.#hosts().lines.flatMap(([listed, ...names]) => (sameIp(listed!, address) ? names : []))
   }
 
-  /** Other systems have no such files, multicast DNS has no server, and Node.js cannot ask one with a zone. */
+  /**
+   * Tells whether only the C library can resolve `name`. That holds on systems other than Linux, for multicast DNS, and
+   * if a name server has an IPv6 zone (`%eth0`), which Node.js cannot query.
+   */
   #needsLibc(name: string): boolean {
     if (process.platform !== 'linux' && this.#options.directory === undefined) return true
     const isMulticast = /\.local\.?$/i.test(name) && this.#sources().some((source) => source.startsWith('mdns'))
     return isMulticast || this.#settings().servers.some((server) => server.includes('%'))
   }
 
-  /** Returns the answers for the candidates of `name`, up to the first with records. A failure does not end the search. */
+  /**
+   * Tries `name` with and without the search domains, even after a failure, until it finds records. Returns all
+   * answers.
+   */
   async #search<T>(name: string, queries: readonly Query<T>[]): Promise<SearchAnswer<T>[]> {
     const answers: SearchAnswer<T>[] = []
     for (const candidate of candidatesOf(name, this.#settings())) {
       const ask = (isWary: boolean) => Promise.all(queries.map((query) => this.#ask(candidate, query, isWary)))
       let parts = await ask(false)
-      // Most hosts lack one kind of address, which is no reason for more queries.
+      // An empty response may be a lame referral, and checking that takes more queries. Check only if no query found a
+      // record: most hosts simply lack either an IPv4 or an IPv6 address.
       if (parts.some(({ isEmpty }) => isEmpty) && parts.every(({ records }) => records.length === 0))
         parts = await ask(true)
       const records = parts.flatMap(({ records }) => records)
-      // A name is absent only if it has no record of any kind.
+      // Report "no such host" only if every query says so. If one has failed, the name may exist.
       const worst = parts.find(({ reason }) => reason !== NO_SUCH_HOST) ?? parts[0]!
       answers.push({ ...worst, records, isOwn: candidate === name })
       if (records.length > 0) break
@@ -141,8 +149,8 @@ export class NameResolver {
   }
 
   /**
-   * Asks one server after the other, until one knows the records or that there are none. Unless `isWary`, an empty
-   * response counts as the latter. Never rejects.
+   * Asks the name servers in turn, until one returns records or says that there are none. An empty response counts as
+   * "none", unless `isWary` is set and it proves to be a lame referral. Never rejects.
    */
   async #ask<T>(name: string, query: Query<T>, isWary: boolean): Promise<Answer<T>> {
     const settings = this.#settings()
@@ -151,7 +159,7 @@ export class NameResolver {
     let answer: Answer<T> = { records: [], reason: 'no name server', server: '' }
     for (const server of Array.from({ length: settings.attempts }, () => servers).flat()) {
       try {
-        // A resolver that is used again shortens its timeout to the speed of earlier responses.
+        // Create a resolver for each query: a reused one shortens its timeout to fit earlier responses.
         const resolver = new Resolver({ timeout: settings.timeoutMs, tries: 1 })
         resolver.setServers([server])
         return { records: await query.send(resolver, name), reason: NO_SUCH_HOST, server }
@@ -175,8 +183,9 @@ export const systemResolver = /* @__PURE__ */ new NameResolver()
 export const lookupHost = async (name: string): Promise<string> => (await systemResolver.addresses(name))[0]!
 
 /**
- * Returns the answer that explains a failed search: that for the name itself, as in Go. Differs: if a server has failed
- * for an earlier candidate, the name may exist, and a bootstrap must not take its member for absent.
+ * Selects the answer to report for a failed search. As in Go, it is the answer for the name without a search domain.
+ * Differs: a server's failure for an earlier search domain is reported instead. The name may then exist, and a
+ * bootstrap must not conclude that the member of that name is absent.
  */
 const failureIn = (answers: readonly SearchAnswer<unknown>[]): Answer<unknown> =>
   answers.find(({ isOwn, reason }) => isOwn || (reason !== NO_SUCH_HOST && reason !== TIMEOUT))!

@@ -1,5 +1,6 @@
-// NODE_OPTIONS in the executable. Hosts set the variable for other programs and other versions of Node.js, so the
-// executable takes only the options that tune its own, and passes the whole variable on to the programs that it runs.
+// Filters NODE_OPTIONS for the standalone executable. A host sets the variable for other programs and other versions of
+// Node.js. So the executable applies only the options that tune its built-in Node.js, and passes the unfiltered
+// variable on to the programs that it runs.
 //
 // scripts/executable/entry-code.mjs swaps the names NODE_OPTIONS and nODE_OPTIONS before Node.js starts. The value of
 // the host is therefore always in nODE_OPTIONS. To apply options, the program executes itself again with both set.
@@ -10,21 +11,24 @@ import { hasLostBytes, inheritedDescriptors, keepIgnoredSignals } from './inheri
 import { keepOnExec } from './libc.js'
 
 const GIVEN = 'nODE_OPTIONS'
-/** Value of `GIVEN` in a process that only shows that Node.js starts with some options. It contains no option. */
+/**
+ * Value of nODE_OPTIONS that marks a trial: a child process that only tests whether Node.js starts with some options.
+ */
 const TRIAL = 'trial'
 /** Options that load code from the disk, let a debugger run it, or forbid what the program must do. */
 const REFUSED =
   /^(?:-r|--(?:require|import|(?:experimental-)?loader|inspect(?:-brk|-wait)?|snapshot-blob|permission|no-addons))(?:[= ]|$)/
-/** The commonest options, which need no trial. */
+/** Common options that are known to work, so no trial process has to test them. */
 const HARMLESS = /^--(?:max-(?:old|semi)-space-size=\d{2,7}|no-warnings|no-deprecation|enable-source-maps)$/
 
-/** Starts the executable again with the options that it can use. Returns if there are none, or they are applied. */
+/** Re-executes this program with the usable part of NODE_OPTIONS. Returns only if there is nothing (more) to apply. */
 export function applyNodeOptions(): void {
   if (embeddedFiles() === undefined) return
   const { [GIVEN]: given, NODE_OPTIONS: applied, ...env } = process.env
-  // A signal, unlike an exit, writes no profile or report.
+  // This is a trial process, and it has started. End it by a signal: a normal exit could write a profile or report.
   if (applied !== undefined && given === TRIAL) process.kill(process.pid, 'SIGKILL')
-  // A second start would take replaced bytes for valid text. This one refuses them.
+  // Do not re-execute if an argument is invalid UTF-8. The new process would get U+FFFD and accept it as valid text,
+  // whereas this process can still refuse the argument.
   if (applied !== undefined || given === undefined || process.argv.some(hasLostBytes)) return
   const environmentFor = (options: readonly string[], original: string) => ({
     ...env,
@@ -34,7 +38,7 @@ export function applyNodeOptions(): void {
   const descriptors = inheritedDescriptors()
   const usable = usableOptions(given, (options) => {
     const { error, signal } = spawnSync(process.execPath, { env: environmentFor(options, TRIAL), stdio: 'ignore' })
-    // A sandbox may forbid the trial.
+    // A successful trial kills itself. If it cannot run at all, as in a sandbox, assume that the options work.
     return error !== undefined || signal === 'SIGKILL'
   })
   if (usable.length === 0) return
@@ -52,14 +56,14 @@ export function usableOptions(text: string, starts: (options: readonly string[])
   return allowed.reduce<string[]>((usable, option) => (starts([...usable, option]) ? [...usable, option] : usable), [])
 }
 
-/** Returns the names of the host's options that this process has not applied. Values may be secret. */
+/** Lists the options in the host's NODE_OPTIONS that were not applied. Omits their values, which may be secret. */
 export function ignoredNodeOptions(env = process.env): string[] {
   const applied = optionsIn(env['NODE_OPTIONS'] ?? '')
   const given = embeddedFiles() === undefined ? [] : optionsIn(env[GIVEN] ?? '')
   return given.filter((option) => !applied.includes(option)).map((option) => plain(option).replace(/[= ].*/s, ''))
 }
 
-/** Returns the variables as the parent of this process has set them. */
+/** Returns the environment variables as the parent process set them, with the unfiltered NODE_OPTIONS. */
 export function inheritedEnvironment(): NodeJS.ProcessEnv {
   if (embeddedFiles() === undefined) return process.env
   const { [GIVEN]: given, ...env } = process.env

@@ -1,4 +1,5 @@
-// Explains a data directory that belongs to another user, as a volume of etcd's image does: that image runs as root.
+// Advises the operator when the data directory belongs to another user. That is common for a volume that etcd's
+// container image has used, because that image runs as root.
 
 import { stat } from 'node:fs/promises'
 import { dirname, join, resolve, sep } from 'node:path'
@@ -11,7 +12,7 @@ export async function ownerAdvice(error: unknown, directories: readonly string[]
   if (directory === undefined) return undefined
   const { path, owner, isClosed } = await nearestVisible(denied)
   if (owner === uid) return undefined
-  // A directory above the data may be shared, so it must keep its owner.
+  // Never advise `chown` on a parent of the data directory, which other programs may share.
   const before = isIn(path, directory) ? '' : `${isClosed ? `run chmod o+x on ${path}, ` : ''}create ${directory}, and `
   return (
     `this process runs as user ${uid}, but ${path} belongs to user ${owner}; as root, ${before}` +
@@ -27,7 +28,9 @@ function deniedPathOf(error: unknown): string | undefined {
   return code === 'EACCES' && path !== undefined ? resolve(path) : deniedPathOf(error.cause)
 }
 
-/** Finds `path`, or the closest directory above it that this user can see. `isClosed`: it may not be entered. */
+/**
+ * Finds the owner of `path`, or of its nearest visible ancestor. `isClosed` is true if this user may not enter that.
+ */
 async function nearestVisible(
   path: string,
   isClosed = false,

@@ -1,17 +1,19 @@
-// Locks by a file `<path>.lock`, for systems without abstract sockets. The file holds `PID START` (process-start.ts)
-// and is stale when no such process runs. In doubt it counts as held.
+// Locks a file by creating `<path>.lock`, on systems without abstract sockets. The lock file contains `PID START`, the
+// owner's process ID and start time (process-start.ts). It is stale if no such process runs; in doubt it is valid.
 //
-// Judging and replacing that file takes several steps, so only one process does it at a time: it creates a claim,
-// `<path>.claim-PID-START-NONCE-DIR`, and goes on only if it finds no claim of another running process. Of two
-// claimants the later one sees the earlier. The name identifies the claimant, so a claim is never incomplete, and
-// removing a stale one cannot hit its successor. Of claimants that meet, the one with the lowest name keeps its claim,
-// and the others claim again only when no claim is left: one of them goes on, however slow the machine is.
+// Checking and replacing a stale lock file is not atomic, so only one process may do it at a time. A process first
+// creates a claim, the empty file `<path>.claim-PID-START-NONCE-DIR`, and continues only if it then finds no claim of
+// another running process. If two processes claim at once, at least the later one sees the other. All information is in
+// the claim's unique name, so a claim is never half written, and removing a stale claim cannot remove a newer one. In a
+// conflict, the claim with the lowest name stays. The other processes withdraw until no claim is left, so one process
+// always succeeds, however slow the machine is.
 //
-// A copy of a directory has these files too, but nobody holds it. So a claim names the inode of its directory, DIR, and
-// `<path>.lock-dir` holds `PID START DIR`. The device number is left out, because it can change with each mount.
+// A copy of a locked directory contains these files too, but must not count as locked. So a claim includes DIR, the
+// inode of its directory, and `<path>.lock-dir` contains `PID START DIR`. The device number is left out, because it can
+// change with each mount.
 //
-// Older programs may share the directory, which fixes two things. A lock file with only a PID, and no claim, is valid.
-// And DIR cannot move into the lock file, because they would take a file with three fields for stale.
+// Older releases may use the same directory. So a lock file with only a PID, and without a claim, is valid. And DIR
+// cannot be part of the lock file, because those releases treat a file with three fields as stale.
 
 import { randomBytes } from 'node:crypto'
 import { readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
@@ -23,12 +25,12 @@ import { processStart } from './process-start.js'
 
 const CLAIM_ATTEMPTS = 20
 const CLAIM_PAUSE_MS = 50
-/** Time that a process without a claim gets to fill the file that it has created. */
+/** Time for which an empty lock file is not yet stale: an older release, which takes no claim, may be writing it. */
 const FILL_MS = 2000
 
 interface Holder {
   readonly pid: number
-  /** Start of the process; empty if unknown. */
+  /** Start time of the process, from `processStart`; empty if unknown. */
   readonly start: string
 }
 
@@ -49,7 +51,8 @@ export const takePidLock = async (path: string, pause: Pause = sleep): Promise<(
   try {
     const text = `${self.pid} ${self.start}`.trim()
     await removeStale(path, lockPath, claim, inode, pause)
-    // It comes first and goes last, so that no copy has the lock without it.
+    // Create `.lock-dir` before the lock file, and remove it afterwards. A copy of the directory that had only the lock
+    // file would appear to be locked.
     await rm(`${lockPath}-dir`, { force: true })
     await create(`${lockPath}-dir`, `${self.pid} ${self.start} ${inode}`)
     if (!(await create(lockPath, text))) throw new FileLocked(path)
@@ -63,7 +66,7 @@ export const takePidLock = async (path: string, pause: Pause = sleep): Promise<(
 }
 
 /**
- * Returns the path of the only claim of a running process.
+ * Creates this process's claim file, and returns its path once no other running process has a claim.
  * @throws FileLocked
  */
 const takeClaim = async (path: string, { pid, start }: Holder, inode: string, pause: Pause): Promise<string> => {
@@ -105,7 +108,7 @@ const takeClaim = async (path: string, { pid, start }: Holder, inode: string, pa
   }
 }
 
-/** Returns false if the file exists. */
+/** Creates a file with `text`. Returns false if the file exists already. */
 const create = async (lockPath: string, text: string): Promise<boolean> => {
   try {
     await writeFile(lockPath, `${text}\n`, { flag: 'wx', mode: 0o600 })
@@ -116,7 +119,7 @@ const create = async (lockPath: string, text: string): Promise<boolean> => {
   }
 }
 
-/** @throws FileLocked unless the file is missing or stale */
+/** Removes the lock file if it is stale. Throws `FileLocked` if it is still valid. */
 const removeStale = async (
   path: string,
   lockPath: string,
@@ -129,7 +132,8 @@ const removeStale = async (
     const isFresh = Math.abs(Date.now() - mtimeMs) < FILL_MS
     if (isFresh && (await readHolder(lockPath)) === undefined) await pause(FILL_MS)
     await mustBeStale(path, await readHolder(lockPath), inode)
-    // A process without a claim may have replaced the file meanwhile: look again at the file that is really removed.
+    // An older release, which takes no claim, may have replaced the lock file since the check. So move the file away,
+    // check it again, and put it back if it is valid.
     await rename(lockPath, claim)
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return
@@ -152,7 +156,7 @@ const mustBeStale = async (path: string, holder: Holder | undefined, inode: stri
   throw new FileLocked(path, ` by process ${holder!.pid}${remedy}`)
 }
 
-/** Returns undefined for an empty or torn file. */
+/** Reads the owner of a lock file. Returns undefined if the file is empty or partly written. */
 const readHolder = async (lockPath: string): Promise<Holder | undefined> =>
   holderIn(/^(\d+)(?: (\w+))?\n$/, await readFile(lockPath, 'latin1'))
 

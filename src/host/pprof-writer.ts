@@ -19,7 +19,7 @@ export class PprofWriter {
   readonly #format: typeof Pprof
   readonly #findSource: FindSource
   readonly #profile: Pprof.Profile
-  /** IDs by name and position. A function has one location, with the same ID. */
+  /** pprof's function IDs, by name and source position. Each function has one pprof location, with the same ID. */
   readonly #ids = new Map<string, number>()
 
   constructor(format: typeof Pprof, findSource: FindSource, startWallMs: number, durationMs: number) {
@@ -108,7 +108,7 @@ export class PprofWriter {
 
 /** pprof adds up functions of the same name, so each name begins with its module, as Go's do with their package. */
 function nameOf(functionName: string, file: string, line: number): string {
-  // V8 names a regular expression by its text, which may be made from a key.
+  // V8 names a regular expression by its pattern. Hide the pattern, because it may contain a user's key.
   if (functionName.startsWith('RegExp:')) return '(regular expression)'
   if (file === '') return functionName || '(native)'
   return `${file.replace(/^src\/|\.[cm]?[jt]s$/g, '')}.${functionName || `line${line}`}`

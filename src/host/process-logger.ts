@@ -15,7 +15,7 @@ export interface LoggingOptions {
   readonly format: 'json' | 'console'
   /** `stderr`, `stdout`, `systemd/journal` or paths; empty discards everything. */
   readonly outputs: readonly string[]
-  /** Applies to the single file among the outputs. */
+  /** Rotation of the log file; `outputs` then has only one file. */
   readonly rotation: RotationOptions | undefined
   /** Whether lines of the level error carry stack traces. */
   readonly stackTraces?: boolean
@@ -35,7 +35,7 @@ const LEVELS: Readonly<Record<LogLevel, number>> = {
 
 /** Maximum of frames in `stacktrace`, which lines of level error and above have. */
 const STACK_FRAMES = 10
-/** A line that repeats the last one's message within this time gets its caller: a stack trace costs more than the line. */
+/** A message that repeats within this time reuses its `caller` field: a stack trace costs more than the whole line. */
 const SAME_CALLER_MS = 100
 
 type PinoLogger = pino.Logger<'dpanic' | 'panic'>
@@ -93,7 +93,7 @@ export class ProcessLogger implements Logger {
     return new ProcessLogger(this.#shared, name)
   }
 
-  /** Lines that an output did not take. */
+  /** Number of lines that were lost because they could not be written, summed over all outputs. */
   get droppedLines(): number {
     return this.#shared.outputs.reduce((sum, { droppedLines = 0 }) => sum + droppedLines, 0)
   }

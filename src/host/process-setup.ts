@@ -1,4 +1,4 @@
-// Undoes defaults of Node.js that a host would notice in a program that stands in for etcd.
+// Changes defaults of Node.js, such as the process name and signal handling, so that the process behaves like etcd's.
 
 import { createRequire } from 'node:module'
 import { basename } from 'node:path'
@@ -10,15 +10,16 @@ import { setThreadName, wasActionSet } from './libc.js'
 import { invokedName, readText } from './machine.js'
 import { ignoredNodeOptions } from './node-options.js'
 
-/** Threads of a member, and a few to spare. Node.js and LevelDB abort without a word when they cannot create one. */
+/** Threads that a member needs, plus a margin. Node.js and LevelDB abort silently if they cannot create a thread. */
 const THREADS_NEEDED = 16
 
 /**
- * For programs that run until they are stopped. `ps` then shows `name` as the command, followed by the flags: scripts
- * find the server by the first, and audits read the others.
+ * Sets up the name and signals of a long-running program. `ps` then shows `name` as the command, followed by the flags.
+ * Scripts find the server by that name, and security audits read its flags.
  */
 export function setUpProcess(name = invokedName()): void {
-  // A title replaces the whole command line, and its start becomes the name of the command.
+  // `process.title` replaces the whole command line, so it must include the flags. It also overwrites the command's
+  // name, which `setThreadName` then corrects.
   if (basename(process.argv0) !== name) process.title = [name, ...process.argv.slice(2)].join(' ')
   if (!setThreadName(name) && process.platform === 'linux') process.title = name
   if (wasStartedWithoutHangUp()) process.on('SIGHUP', () => undefined)
@@ -26,8 +27,8 @@ export function setUpProcess(name = invokedName()): void {
 }
 
 /**
- * Turns the warnings of Node.js into log records. It would print them as plain text between those. Not for a program
- * that embeds a member: the warnings are that program's.
+ * Sends the warnings of Node.js to `logger`. By default they would appear as plain text among the JSON lines. Do not
+ * call this for an embedded member: the warnings belong to the program around it.
  */
 export function logRuntimeWarnings(logger: Logger): void {
   process.removeAllListeners('warning')
@@ -36,7 +37,10 @@ export function logRuntimeWarnings(logger: Logger): void {
   )
 }
 
-/** Logs the limits of the host that slow the process down or will end it. Call it before any asynchronous file call. */
+/**
+ * Logs the limits of the host that slow the process down or will end it. Call it before any asynchronous file call:
+ * that starts the thread pool, which aborts the process if the thread limit is too low.
+ */
 export function warnOfHostLimits(logger: Logger, read = readText): void {
   if (process.execArgv.includes('--jitless')) {
     logger.warn('running without a compiler, which takes more CPU time', {
@@ -55,14 +59,17 @@ export function warnOfHostLimits(logger: Logger, read = readText): void {
 }
 
 /**
- * Reports whether SIGHUP was ignored at the start, as under `nohup`. Node.js then resets its action, and otherwise
- * leaves it alone; the executable prevents that. Differs: where the reset cannot be seen, a process without a terminal
- * counts, since `nohup` leaves it none.
+ * Reports whether SIGHUP was ignored at the start, as under `nohup`, and Node.js has reset it. Node.js sets the action
+ * of SIGHUP only in that case. The standalone executable prevents the reset.
+ * Differs: where the reset cannot be detected, any process without a terminal is assumed to run under `nohup`.
  */
 const wasStartedWithoutHangUp = (): boolean =>
   embeddedFiles() === undefined && (wasActionSet('SIGHUP') ?? ![0, 1, 2].some((fd) => isatty(fd)))
 
-/** A SIGUSR1 opens the debugger until the program handles that signal. The executable disables it from the start. */
+/**
+ * Closes the debugger of Node.js unless a flag asked for it. A SIGUSR1 opens it if it arrives before the program
+ * handles that signal. The standalone executable disables that from the start.
+ */
 function closeUnaskedDebugger(): void {
   const options = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ')
   if (!process.features.inspector || /--inspect(?![-_]p)|--disable-sigusr1/.test(options)) return

@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises'
 const QUERY_TIMEOUT_MS = 30_000
 
 /**
- * Returns a text of letters and digits that is the same for the whole life of the process, or '' if the system does not
- * report it.
+ * Returns the start time of a process as opaque letters and digits, which stay the same for its whole life. Returns ''
+ * if the system does not report it.
  */
 export const processStart = async (pid: number, platform = process.platform): Promise<string> => {
   const text = await query(pid, platform).catch(() => '')
@@ -28,7 +28,7 @@ const query = async (pid: number, platform: NodeJS.Platform): Promise<string> =>
     case 'darwin':
       return outputOf('/bin/ps', ['-o', 'lstart=', '-p', String(pid)])
     case 'win32': {
-      // Seconds and their fraction do not depend on the time zone.
+      // Take only the seconds and their fraction, because they do not depend on the time zone.
       const script = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CreationDate.ToString('ssffffff')`
       return outputOf('powershell.exe', ['-NoProfile', '-NonInteractive', '-Command', script])
     }

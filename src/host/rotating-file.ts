@@ -33,7 +33,9 @@ export class RotatingFile {
   #isTorn = false
   #isClosed = false
 
-  /** As in etcd, a file that cannot be opened ends nothing: each line tries again. `onOpenFailed` is called once. */
+  /**
+   * As in etcd, a failure to open the file is not fatal: each write tries again. `onOpenFailed` gets the first error.
+   */
   constructor(path: string, options: RotationOptions, onOpenFailed: (error: Error) => void, nowMs = Date.now) {
     this.#path = path
     this.#options = options
@@ -66,7 +68,7 @@ export class RotatingFile {
     if (done > 0) this.#isTorn = done < bytes.length
   }
 
-  /** Resolves when the background work is done too. */
+  /** Closes the file, and waits until old files have been compressed and deleted. */
   async close(): Promise<void> {
     if (this.#fd !== undefined) closeSync(this.#fd)
     this.#fd = undefined
@@ -76,7 +78,7 @@ export class RotatingFile {
 
   #open(): Error | undefined {
     try {
-      // As in etcd, only a rotated file gets its directory.
+      // As in etcd, a missing log directory is created only if rotation is enabled.
       mkdirSync(dirname(this.#path), { recursive: true, mode: 0o755 })
       this.#fd = openSync(this.#path, 'a', MODE)
       this.#sizeBytes = fstatSync(this.#fd).size
@@ -94,12 +96,12 @@ export class RotatingFile {
   }
 }
 
-/** The renamed files of a log at `path`. */
+/** Names, compresses and deletes the rotated files of the log at `path`. */
 export class RotatedFiles {
   readonly #path: string
   readonly #options: RotationOptions
   readonly #nowMs: () => number
-  /** The background work, one rotation after the other. */
+  /** Chains the clean-ups that follow each rotation, so that only one runs at a time. */
   #tidying: Promise<void> = Promise.resolve()
 
   constructor(path: string, options: RotationOptions, nowMs: () => number) {
@@ -119,7 +121,7 @@ export class RotatedFiles {
     this.#tidying = this.#tidying.then(() => this.#tidy()).catch(() => undefined)
   }
 
-  /** Returns an unused name for the current file. */
+  /** Returns an unused path to which the current log file can be renamed. */
   nextPath(): string {
     const extension = extname(this.#path)
     const stem = basename(this.#path, extension)
@@ -149,7 +151,7 @@ export class RotatedFiles {
 }
 
 const openRenamed = (path: string, backup: string): number => {
-  // Missing if the previous rotation could not create a new file.
+  // The file is missing if the previous rotation renamed it, but could not create a new one.
   if (existsSync(path)) renameSync(path, backup)
   return openSync(path, 'a', MODE)
 }

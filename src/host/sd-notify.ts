@@ -24,7 +24,7 @@ export const notifyReady = async (logger: Logger, address = process.env['NOTIFY_
   logger.info('successfully notified init daemon')
 }
 
-/** While a machine boots, the queue of systemd may be full. */
+/** Sends `READY=1`. Retries while the queue of systemd's socket is full, as it may be while the machine boots. */
 async function send(socket: DatagramSocket): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
     try {

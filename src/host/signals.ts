@@ -15,9 +15,9 @@ const NAMES = { SIGINT: 'interrupt', SIGTERM: 'terminated' } as const
 type StopSignal = keyof typeof NAMES
 
 /**
- * Makes SIGINT and SIGTERM run `shutdown` once; signals during it are ignored. Then the signal is raised again with its
- * default effect, so that the parent sees it; as process 1, where that has no effect, the exit code is 0. Returns a
- * function that undoes it.
+ * Runs `shutdown` on the first SIGINT or SIGTERM, and ignores further signals meanwhile. Then raises the signal again
+ * with its default action, so that the parent sees why the process ended. That has no effect on PID 1, which exits with
+ * 0 instead. Returns a function that removes the handlers.
  */
 export const onStopSignal = (
   logger: Logger,

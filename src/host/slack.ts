@@ -1,16 +1,17 @@
-// Returns memory that holds nothing to the system. V8 runs a full collection only when its old generation has grown, so
-// a member would keep the garbage of its last burst, and glibc keeps the pages of freed blocks.
+// Returns unused memory to the operating system after a burst of work. That does not happen by itself: V8 runs a full
+// collection only when its old generation has grown, so an idle member would retain its garbage, and glibc retains the
+// pages of freed blocks.
 //
-// Under load, only those pages are returned. Rejected: collecting then too. It adds pauses and CPU time.
+// Under load, only glibc's free pages are returned. Rejected: collecting garbage then too. It adds pauses and CPU time.
 
 import type { Heap } from './v8-heap.js'
 
-/** Growth that is worth a full collection: in bytes, and relative to the objects that it visits. */
+/** Threshold for a full collection: memory has grown by this many bytes, and by `GROWTH_PART_MIN` of V8's heap. */
 const GROWTH_BYTES_MIN = 4 * 1024 * 1024
 const GROWTH_PART_MIN = 1 / 8
-/** Multiple of that growth from which a collection also shrinks the heap, and so loses optimised code. */
+/** Above this multiple of the growth threshold, a collection also shrinks V8's heap, which discards optimised code. */
 const SHRINK_GROWTH = 4
-/** Multiple of that growth that a member under load keeps, since it would take the memory again at once. */
+/** A busy member returns free pages only above this multiple of the growth threshold: it would soon need them again. */
 const LOADED_GROWTH = 6
 /** A member is under load while its thread is busy for more than this part of its time. */
 const BUSY_PART_MAX = 1 / 2
@@ -22,24 +23,35 @@ type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 
 export class Slack {
   readonly #heap: Parts
   readonly #busyPartMax: number
-  /** Resident memory beyond the server's holders after the last collection: Node.js and compiled code. */
+  /**
+   * Baseline for measuring growth: the resident memory after the last collection, minus the server's index, caches and
+   * buffers. It consists of Node.js itself and compiled code.
+   */
   #leastBytes = 0
-  /** What the holders had at that collection. What they have dropped since is new garbage. */
+  /**
+   * Size of the server's index, caches and buffers at the last collection. Bytes that they have dropped since are new
+   * garbage, and must not raise the baseline.
+   */
   #heldBytes = 0
   #state: 'lean' | 'grown' | 'collected' = 'lean'
-  /** `#leastBytes` has risen, perhaps by the garbage of work that followed the collection. */
+  /** The baseline `#leastBytes` has risen. It may include garbage from after the collection, so one more is due. */
   #hasRisen = false
 
   constructor(heap: Parts, cores = Infinity) {
     this.#heap = heap
-    // Under a CPU limit below one core, a collection stops the member until it has new quota.
+    // Under a CPU limit below one core, a collection uses up the quota and stalls the member. So wait until it is idle.
     this.#busyPartMax = cores < 1 ? IDLE_PART_MAX : BUSY_PART_MAX
   }
 
   /**
-   * Called every `UNUSED_MS`. At rest, the first call that finds growth waits for the caches to age, the second
-   * collects, and the third returns the buffers that other threads have freed meanwhile. Growth that is still
-   * there gets one more collection, once the member is idle.
+   * Returns unused memory to the system. Called every `UNUSED_MS`, with the size of the server's index, caches and
+   * buffers. After a burst of work, it takes three calls:
+   *
+   * 1. The first notices the growth, and gives the caches time to drop unused entries.
+   * 2. The second starts a garbage collection.
+   * 3. The third returns the pages of the buffers that V8's threads have freed meanwhile.
+   *
+   * If the growth is still there, one more collection follows once the member is idle.
    */
   giveBack(heldBytes: number): void {
     const heap = this.#heap
@@ -73,7 +85,7 @@ export class Slack {
     this.#heap.startCollection(shrinks)
   }
 
-  /** Returns the growth as a multiple of that which is worth a collection. */
+  /** Returns the growth of the resident memory over its baseline, as a multiple of the threshold for a collection. */
   #growth(heldBytes: number): number {
     const extraBytes = this.#heap.residentBytes() - heldBytes
     this.#leastBytes = Math.min(this.#leastBytes, extraBytes)

@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../env/index.js'
 
 /** Maximum delay of Node.js timers; longer ones would fire at once. */
 const DELAY_MAX_MS = 2 ** 31 - 1
-/** A periodic timer fires at multiples of the first of these that divides its period. */
+/** Grids that align periodic timers. A timer fires at multiples of the largest grid that divides its period. */
 const GRIDS_MS = [100, 50, 10, 1]
 /** Node.js counts whole milliseconds, so its timers may fire this much before their time. */
 const EARLY_MS = 1
@@ -29,8 +29,8 @@ interface Periodic {
 }
 
 /**
- * All periodic timers on one timer of Node.js. Waking up costs more than most of their callbacks, so they fire on a
- * common grid: with the default heartbeat, together with Raft's tick.
+ * Runs all periodic timers on one timer of Node.js. Waking up the process costs more than most callbacks, so the timers
+ * are aligned to fire together. With the default heartbeat interval, they fire with Raft's tick.
  */
 class PeriodicTimers {
   readonly #all = new Set<Periodic>()
@@ -70,13 +70,14 @@ class PeriodicTimers {
   readonly #fire = (): void => {
     this.#dueMs = Infinity
     const nowMs = performance.now()
-    // If a callback throws, the others follow at once.
+    // If a callback throws, `nextMs` keeps this value, so the remaining callbacks run without delay.
     let nextMs = nowMs
     try {
       let earliestMs = Infinity
       for (const periodic of this.#all) {
         if (periodic.dueMs <= nowMs + EARLY_MS) {
-          // Counts from now, so that a check after a stall does not follow the last one at once.
+          // Count the period from now, not from the due time. After a stall, the timer would otherwise fire twice in a
+          // row.
           periodic.dueMs = Math.round((nowMs + periodic.periodMs) / periodic.gridMs) * periodic.gridMs
           periodic.callback()
         }
@@ -91,7 +92,7 @@ class PeriodicTimers {
 
 const periodicTimers = new PeriodicTimers()
 
-/** Returns the time until which the event loop sleeps at most; Infinity without a periodic timer. */
+/** Returns the time at which the next periodic timer wakes the event loop; Infinity if there is none. */
 export const nextWakeUpMs = (): number => periodicTimers.dueMs
 
 /** The machine's clock. Its timers never keep the process alive: listeners and open files do. */
@@ -103,7 +104,7 @@ export const systemClock: Clock = {
   soon: (callback) => {
     setImmediate(callback)
   },
-  // `queueMicrotask` would create an async resource for each call.
+  // A resolved promise is cheaper than `queueMicrotask`, which creates an async resource for each call.
   afterCallback: (callback) => void RESOLVED.then(callback),
   // Resolves in the next check phase: timers and the I/O of one poll run in between.
   yieldTurn: () => new Promise((resolve) => setImmediate(resolve)),

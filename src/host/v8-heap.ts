@@ -12,11 +12,11 @@ export interface Heap {
   bufferBytes(): number
   /** Size of V8's own objects. */
   objectBytes(): number
-  /** Returns the part of the time since the last call for which the main thread was busy. */
+  /** Returns the fraction of the time since the last call for which the main thread was busy. */
   busyPart(): number
-  /** Collects at once, and stops the event loop for it. */
+  /** Runs a garbage collection synchronously, which blocks the event loop. */
   collect(type: 'minor' | 'major'): void
-  /** Starts a full collection that marks in steps. One that `shrinks` returns V8's unused pages to the system. */
+  /** Starts an incremental full collection. With `shrinks`, V8 also returns its unused pages to the system. */
   startCollection(shrinks: boolean): void
   /** Returns the pages of freed buffers to the system. glibc keeps them between blocks that are in use. */
   trim(): void
@@ -32,7 +32,7 @@ export class V8Heap implements Heap {
     return performance.now()
   }
 
-  /** Without /proc the system tells only the peak. */
+  /** Falls back to the peak resident size if /proc is missing. */
   residentBytes(): number {
     try {
       return process.memoryUsage.rss()
@@ -56,13 +56,17 @@ export class V8Heap implements Heap {
   }
 
   collect(type: 'minor' | 'major'): void {
-    // Otherwise another thread frees the buffers later, and they would still be counted.
+    // Free dead buffers within the collection. By default another thread does that later, so `bufferBytes` would still
+    // count them.
     setFlagsFromString('--no-concurrent-array-buffer-sweeping')
     this.#run(type)
     setFlagsFromString('--concurrent-array-buffer-sweeping')
   }
 
-  /** After a minor collection V8 asks whether to begin a full one, and whether that should save memory. */
+  /**
+   * After each minor collection, V8 decides whether to begin a full one, and whether to shrink the heap. So this runs a
+   * minor collection with flags that force those decisions.
+   */
   startCollection(shrinks: boolean): void {
     const flags = ['stress-incremental-marking', ...(shrinks ? ['optimize-for-size'] : [])]
     for (const flag of flags) setFlagsFromString(`--${flag}`)
@@ -79,7 +83,7 @@ export class V8Heap implements Heap {
       setFlagsFromString('--expose-gc')
       this.#collect = runInNewContext('gc') as Collect
     }
-    // Node.js 20 takes any argument for a minor collection.
+    // Pass no argument for a full collection: with any argument, Node.js 20 runs a minor one.
     if (type === 'minor') this.#collect({ type })
     else this.#collect()
   }

@@ -7,8 +7,9 @@ import { cpuLimit } from './machine.js'
 import { CPU_PERIOD_US, type FindSource, HEAP_PERIOD_BYTES, PprofWriter } from './pprof-writer.js'
 
 /**
- * Pauses on the reference machine, a virtual core of a server. The start of a CPU profile walks the heap for compiled
- * code, and the end of a heap profile collects all garbage at once.
+ * Time for which a profile blocks the event loop, measured on the reference machine (one virtual core of a server). It
+ * grows with the heap: starting a CPU profile walks the heap for compiled code, and ending a heap profile collects all
+ * garbage at once.
  */
 const PAUSES = {
   cpu: { fixedMs: 120, msPerMiB: 2.2 },
@@ -18,7 +19,7 @@ const PAUSES = {
 /** The reference machine sorts `SORTED_NUMBERS` in `SORT_MS`. */
 const SORTED_NUMBERS = 4096
 const SORT_MS = 0.3
-/** Duration of a measurement of speed: several time slices of the system's scheduler. */
+/** Duration of the benchmark in `threadSpeed`. It spans several time slices of the system's scheduler. */
 const PROBE_MS = 40
 
 /** @throws Error if this Node.js was built without the inspector. */
@@ -62,7 +63,10 @@ export async function loadProfiler(clock: Clock, findSource: FindSource): Promis
   }
 }
 
-/** `speed`: see `threadSpeed`. More of it, or of `cores`, earns nothing: one thread mostly waits for memory. */
+/**
+ * Estimates how long a profile blocks the event loop. A `speed` (see `threadSpeed`) or `cores` above 1 does not shorten
+ * the pause, because the work runs on one thread that mostly waits for memory.
+ */
 export const pauseMs = (kind: ProfileKind, heapBytes: number, speed: number, cores: number): number =>
   (PAUSES[kind].fixedMs + (PAUSES[kind].msPerMiB * heapBytes) / 2 ** 20) / Math.min(1, speed) / Math.min(1, cores)
 
@@ -82,7 +86,7 @@ function threadSpeed(clock: Clock): number {
   }
 }
 
-/** A session on its own thread responds within the call. */
+/** Calls the inspector and returns its result. A session that inspects its own thread responds synchronously. */
 function post(session: Session, method: string, parameters: object = {}): unknown {
   let outcome: unknown = new Error(`${method} got no response`)
   session.post(method, parameters, (error, result) => (outcome = error ?? result))

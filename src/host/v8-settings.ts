@@ -16,13 +16,15 @@ export const keepYoungObjectsYoung = (): void => {
 /** The first major version of V8 in which Node.js has the intermediate compiler, Maglev: Node.js 24. */
 const HAS_MAGLEV = 13
 
-/** Calls of a function before its last optimisation, at a limit of one core. V8's default is 3,000. */
+/**
+ * Number of calls after which TurboFan optimises a function, before dividing by the CPU limit. V8's default is 3,000.
+ */
 const LIMITED_CALLS = 12_000
 
 /**
- * Delays V8's optimising compiler, TurboFan, under a CPU limit below one core. It takes tens of milliseconds for one
- * function, and what it spends beyond the quota of a period stops the main thread too. Without Maglev the code would be
- * too slow meanwhile.
+ * Delays V8's optimising compiler, TurboFan, under a CPU limit below one core. Compiling one function takes tens of
+ * milliseconds, and if that uses up the CPU quota, the kernel stops the main thread too. Does nothing if V8 lacks the
+ * intermediate compiler Maglev, because the code would be too slow meanwhile.
  */
 export const optimiseLater = (cores: number): void => {
   if (cores >= 1 || Number.parseInt(process.versions.v8) < HAS_MAGLEV || isGiven(/invocation[-_]count/)) return
@@ -35,14 +37,18 @@ export const optimiseLater = (cores: number): void => {
  * so frequent that writes become slower.
  */
 const SEMI_SPACE_BYTES = 8 * 1024 * 1024
-/** The young generation grows only while collections are closer than this. V8 would let it grow at any load in time. */
+/**
+ * The young generation may grow only while collections are less than this apart. By default, any load makes it grow.
+ */
 const FREQUENT_MS = 200
 
 /**
- * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half, or at `bytesMax` for both. Its maximum size
- * is fixed when a process starts, but V8 reads the growth factor each time, after collections that many objects
- * survived. V8 may shrink it later, so the checks continue; a second step within one turn is one too many, which only
- * makes the pauses longer. A size set by a flag is kept.
+ * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half, or at `bytesMax` for both halves. Does
+ * nothing if the user has set its size by a flag.
+ *
+ * The maximum size cannot be changed in a running process. But V8 reads the growth factor whenever it wants to grow, so
+ * this sets the factor to 1 at the limit. The checks continue, because V8 may shrink the generation again. They run
+ * once per turn, so growing twice in a turn can exceed the limit, which only makes the pauses longer.
  */
 export const boundYoungGeneration = (bytesMax = (): number => Infinity): void => {
   if (isGiven(/semi[-_]space/)) return
@@ -73,12 +79,12 @@ const newSpaceBytes = (): number => {
 
 /** Minimum of bytes allocated between two full collections, if possible. */
 const STRIDE_BYTES = 128 * 1024 * 1024
-/** Minimum and maximum growth. V8's own maximum is 300. */
+/** Bounds of the heap's growth between two full collections. V8's own maximum is 300 %. */
 const GROWTH_PERCENT_MIN = 50
 const GROWTH_PERCENT_MAX = 300
 /**
- * Maximum growth while full collections are at least `CALM_MS` apart. If it always held, writes of 500 kB would take a
- * third more CPU time.
+ * Maximum growth of the heap while full collections are at least `CALM_MS` apart. Applying this cap to frequent
+ * collections too would make writes of 500 kB take a third more CPU time.
  */
 const GROWTH_PERCENT_CALM = 100
 const CALM_MS = 2000
@@ -99,21 +105,21 @@ export const boundFullCollections = (garbageBytes = (): number => Infinity): voi
     for (const { startTime } of collections.filter(isFull)) [gapMs, fullMs] = [startTime - fullMs, startTime]
     const allowed = growthPercent(getHeapStatistics().used_heap_size, garbageBytes())
     const wanted = gapMs < CALM_MS ? allowed : Math.min(allowed, GROWTH_PERCENT_CALM)
-    // Small changes are not worth a flag.
+    // Leave the flag as it is if the value changes by less than a tenth.
     if (Math.abs(wanted - percent) < percent / 10) return
     percent = wanted
     setFlagsFromString(`--heap-growing-percent=${percent}`)
   })
 }
 
-/** Returns the growth for this size of live objects. */
+/** Returns the percentage by which a heap with `bytes` of live objects may grow before the next full collection. */
 export const growthPercent = (bytes: number, garbageBytes = Infinity): number => {
   const percentOf = (growth: number): number => Math.round((100 * growth) / Math.max(bytes, 1))
   const wanted = Math.min(Math.max(percentOf(STRIDE_BYTES), GROWTH_PERCENT_MIN), GROWTH_PERCENT_MAX)
   return Math.min(wanted, Math.max(percentOf(garbageBytes), GROWTH_PERCENT_SHORT))
 }
 
-/** Calls `look` now, and after each turn with a collection: only those change the sizes that V8 reads. */
+/** Calls `look` now, and after each turn with a garbage collection. The heap sizes that V8 acts on change only then. */
 function afterCollections(look: (collections: readonly PerformanceEntry[]) => void): void {
   look([])
   new PerformanceObserver((list) => look(list.getEntries())).observe({ entryTypes: ['gc'] })
