@@ -1,11 +1,12 @@
-// Keeps what a member has heard of the cluster's backups, in memory only, and judges it.
+// Tracks the status reports of the cluster's archivers (`quorate backup run`) in memory, and derives warnings from
+// them.
 //
-// An archiver reports to the one member that it follows. Members that know anything exchange it with all others.
-// Otherwise the member that an archiver has left would warn for ever, and a rolling restart would forget a dead one.
-// A cluster without backups has no timer and no queries for this.
+// An archiver reports only to the member from which it reads, so members exchange the reports with each other.
+// Otherwise a member would warn for ever after the archiver moved to another one, and a rolling restart would lose the
+// warning about a dead archiver. The exchange begins with the first report, so it costs nothing without backups.
 //
-// A dismissal replaces an archive's last report by a marker, which spreads like a report. Merely deleting the report
-// would not do: the next exchange would bring it back.
+// `quorate backup dismiss` replaces an archive's last report by a tombstone, which spreads like a report. If the report
+// were just deleted, the next exchange would bring it back.
 
 import type { BackupListener } from '../api/grpc/index.js'
 import {
@@ -28,16 +29,20 @@ import { messageOf, quoratepeer } from '../proto/index.js'
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 const EXCHANGE_MS = 5000
-/** Maximum of archives; the one with the oldest report is dropped. */
+/** Maximum number of tracked archives. Beyond it, the archive with the oldest report is dropped. */
 const ARCHIVES_MAX = 8
-/** A healthy report outranks later ones that are not for this long: of two archivers, the healthy one counts. */
+/**
+ * A healthy report overrides later unhealthy ones for this long. So if an archive has two archivers, the healthy wins.
+ */
 const HEALTHY_LEAD_MS = 30_000
 const SILENT_MS = 5 * MINUTE_MS
-/** Time for an archiver to repeat what has failed, as when its member restarts. */
+/**
+ * Grace period before an archiver's failure is reported. It allows for a retry, such as after a restart of a member.
+ */
 const RETRY_MS = 30_000
-/** Time for an archiver that starts to catch up, and to store or verify a snapshot. */
+/** Grace period for a starting archiver to catch up, and to store or verify a snapshot. */
 const START_MS = 10 * MINUTE_MS
-/** A silent archive is forgotten after this time: sooner if another one has succeeded it. */
+/** Time without a report after which an archive is forgotten. It is shorter if another archive has replaced it. */
 const FORGET_MS = { alone: 30 * DAY_MS, succeeded: DAY_MS }
 
 const FAILURES: ReadonlyMap<string, string> = new Map([
@@ -55,7 +60,7 @@ interface BackupReportsParts {
   readonly ask: (id: MemberId, news: quoratepeer.BackupNews) => Promise<quoratepeer.BackupNews>
 }
 
-/** `BackupNews` in proto/quoratepeer describes the fields of these two. */
+/** Time of a report or snapshot. `BackupNews` in proto/quoratepeer describes the fields here and in `HeardReport`. */
 interface Heard {
   readonly stamp: number
   /** Time on this member's monotonic clock. */
@@ -92,7 +97,7 @@ export class BackupReports implements BackupListener {
     const report = parseReport(text)
     if (report === undefined) return
     const now = this.#now()
-    // The member keeps this time, because an archiver that crashes in a loop would begin it anew.
+    // The member measures how long the trouble has lasted. An archiver in a crash loop would always count from zero.
     const last = this.#reports.find(({ archive }) => archive === report.archive)
     const isLasting = last !== undefined && !isHealthy(last) && !isDismissed(last) && !isHealthy(report)
     const troubledMs = isLasting ? last.troubledMs + now.atMs - last.atMs : 0
@@ -128,8 +133,8 @@ export class BackupReports implements BackupListener {
   #dismiss(archive: string): void {
     const last = this.#reports.find((report) => report.archive === archive)
     if (last === undefined || isDismissed(last) || this.#ageMs(last) < RUNNING_MS) return
-    // The marker is dated just late enough to outrank the last report. With the present time, a member that was cut
-    // off would also dismiss the later reports that it has missed.
+    // Date the dismissal just late enough to override the last report. If it had the current time, a partitioned member
+    // would also dismiss the later reports that it has missed.
     const heard = { stamp: this.#now().stamp, atMs: last.atMs + RUNNING_MS }
     this.#keep({ archive, lagMs: undefined, reasons: [DISMISSED], ...heard, silentMs: 0, troubledMs: 0, knownMs: 0 })
   }
@@ -146,7 +151,8 @@ export class BackupReports implements BackupListener {
   #keep(report: HeardReport): void {
     const last = this.#reports.find(({ archive }) => archive === report.archive)
     if (last !== undefined) {
-      // The newer report may come from a member that has restarted, and takes the archive for a new one.
+      // Keep the earliest time at which the archive was seen. The newer report may come from a restarted member, to
+      // which the archive is new.
       const firstMs = Math.min(last.atMs - last.knownMs, report.atMs - report.knownMs)
       for (const each of [last, report]) each.knownMs = each.atMs - firstMs
       if (rankOf(report) < rankOf(last)) return
@@ -202,18 +208,20 @@ export class BackupReports implements BackupListener {
 
   #tick(): void {
     this.#forget()
-    // An archiver cannot report without a leader, nor to a process that is suspended.
+    // Count silence only while an archiver could report: not without a leader, and in ticks, which leaves out the time
+    // for which this process was suspended.
     if (this.#parts.hasLeader()) for (const report of this.#reports) report.silentMs += EXCHANGE_MS
     for (const { id, isLearner } of this.#parts.peers()) if (!this.#asked.has(id)) void this.#ask(id, isLearner)
   }
 
-  /** Never rejects: the next tick asks again. */
+  /** Exchanges reports with one member. Never rejects: the next tick tries again. */
   async #ask(id: MemberId, isLearner: boolean): Promise<void> {
     this.#asked.add(id)
     try {
       this.#learn(await this.#parts.ask(id, this.#news()))
     } catch (error) {
-      // The archiver may follow this voter, which runs etcd or an older release. So silence proves nothing.
+      // A voter that runs etcd or an older release passes on no reports. The archiver may be connected to that voter,
+      // so its silence does not mean that it is down.
       const mayHide = !isLearner && error instanceof PeerUnavailable && error.code === Code.unimplemented
       if (mayHide) for (const report of this.#reports) report.silentMs = 0
     } finally {
@@ -224,7 +232,10 @@ export class BackupReports implements BackupListener {
 
 const isHealthy = ({ lagMs, reasons }: ArchiverReport): boolean => lagMs !== undefined && reasons.length === 0
 
-/** Two archives that were written side by side for a day are both wanted, such as a local and a remote one. */
+/**
+ * Tells whether the archive `next` has replaced the archive `silent`. It has not if both were written side by side for
+ * a day: then both are wanted, such as a local and a remote one.
+ */
 function succeeds(next: HeardReport, silent: HeardReport): boolean {
   if (isDismissed(next)) return false
   const aloneMs = next.atMs - silent.atMs
@@ -245,7 +256,7 @@ function problemOf(
       `${who} has not reported for ${durationText(ageMs)}; start it or read its log, ` +
         `or run "quorate backup dismiss ${archive}" if it is retired`,
     )
-  // It may have recovered unheard.
+  // Reports could not reach this member for a long time, so the archiver may have recovered since this one.
   if (ageMs - silentMs > SILENT_MS) return undefined
   const failures = reasons
     .filter((reason) => reason !== 'behind' && troubledMs >= (reason === 'no_snapshot' ? START_MS : RETRY_MS))

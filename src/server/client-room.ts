@@ -1,4 +1,4 @@
-// Asks the memory budget on behalf of clients, and counts the clients that a built-in limit refuses.
+// Checks the memory budget before clients get watchers, streams or connections, and counts refusals for the metrics.
 
 import { WaitingRoom } from '../env/index.js'
 import type { ServerEnvironment } from './environment.js'
@@ -6,7 +6,10 @@ import type { ClientKind } from './memory/memory-budget.js'
 
 export type RoomEnvironment = Pick<ServerEnvironment, 'memory' | 'metrics'>
 
-/** Waiting calls borrow as watchers do, which leaves some memory for streams and connections. */
+/**
+ * Budget class of each resource. Waiting reads and logins count as watchers, which are refused first, so that some
+ * memory remains for streams and connections.
+ */
 const KINDS = {
   watchers: 'watcher',
   reads: 'watcher',
@@ -25,7 +28,7 @@ export function roomCheck(env: RoomEnvironment, resource: keyof typeof KINDS): (
   }
 }
 
-/** Returns a function that counts a refusal by a built-in limit. The series exists from the first one on. */
+/** Returns a function that counts a refusal by a built-in limit. The metric's series appears with the first refusal. */
 export function refusalCounter(
   { metrics }: Pick<RoomEnvironment, 'metrics'>,
   rule: 'memory' | 'open_files' | 'flood',

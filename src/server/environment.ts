@@ -33,7 +33,7 @@ export interface StateStorage {
 
 /** Connects members of one process, without their peer ports. */
 export interface ProcessPeers {
-  /** Returns this member's end of the links. `onTraced`: see `PeerNetworkOptions`. */
+  /** Returns the Raft transport for the member `id`. `onTraced` is described in `PeerNetworkOptions`. */
   connect(id: MemberId, onTraced?: PeerNetworkOptions['onTraced']): RaftNetwork
   /** Registers the service that answers this member's peer queries. */
   answer(id: MemberId, queries: Service): void
@@ -45,21 +45,21 @@ export interface ProcessPeers {
 interface MemberHooks {
   /** Returns the parts and options from which the member is built. */
   adjust(parts: MemberParts, options: MemberOptions): [MemberParts, MemberOptions]
-  /** Delays the start of consensus. The member is already connected. */
+  /** Called when the member is connected to its peers. Raft does not start until the promise resolves. */
   beforeOpen(member: Member): Promise<void>
 }
 
 /** Reads archives of `quorate backup`, and records restores in them. */
 export interface Archives {
   /**
-   * Returns a text that changes whenever the files at `from`, a directory or a URL, do; empty without any.
+   * Returns a fingerprint of the files in the archive `from`, a directory or a URL; empty if there are none.
    * @throws Error if they cannot be listed
    */
   contentOf(from: string): Promise<string>
   /**
-   * Saves the state that `source` names as a snapshot file, with a revision above all that clients can have seen.
-   * Returns the archived revision. `checkEnd` gets the time up to which the archive is
-   * complete, before anything is written, and may throw.
+   * Writes the archive's state to a snapshot file at `path`, and returns the archived revision. The file gets a higher
+   * revision than any that clients can have seen. Before anything is written, `checkEnd` is called with the time up to
+   * which the archive is complete, and may throw.
    * @throws Error if a part that it needs is missing or corrupt
    */
   saveState(
@@ -74,7 +74,8 @@ export interface Archives {
    */
   hasOrder(from: string, id: string): Promise<boolean>
   /**
-   * Records the ID durably. Idempotent; changes neither `contentOf` nor any state of the archive.
+   * Durably records a --quorate-restore-id in the archive. Idempotent; changes neither `contentOf` nor the backed-up
+   * data.
    * @throws Error if it cannot be written
    */
   recordOrder(from: string, id: string): Promise<void>
@@ -89,11 +90,11 @@ export interface ServerEnvironment {
   readonly storage?: StateStorage
   readonly peers?: ProcessPeers
   readonly memberHooks?: MemberHooks
-  /** Replacements for the parts that have threads or a clock of their own: the network, LevelDB and bcrypt. */
+  /** A simulation replaces the network, LevelDB and bcrypt, because the real ones have their own threads or clock. */
   readonly sockets?: Sockets
   readonly openCatalogue?: DiskStoreOptions['openCatalogue']
   readonly bcrypt?: () => Promise<Bcrypt>
-  /** Wraps the gate of the clients' calls. */
+  /** Wraps the check that admits clients' calls. An embedded member uses it to track and cut watch streams. */
   readonly outerGate?: (gate: CallGate) => CallGate
   readonly directories: Directories
   readonly lookup: LookupHost
@@ -118,9 +119,10 @@ export interface ServerEnvironment {
    */
   readonly onRemoved: () => void
   /**
-   * Called when the server has closed to install a snapshot: a new one has to be opened on its data directory, and
-   * nothing may keep the old one in memory.   */
+   * Called when the server has closed to install a snapshot. The process must open a new server on the same data
+   * directory, and drop all references to the old one, so that its memory is freed.
+   */
   readonly onReopen: () => void
-  /** Delays `onFatal` of a removed member that has closed and should rejoin at its next start. Never rejects. */
+  /** Awaited before `onFatal`, when a removed member has closed and will rejoin at its next start. Never rejects. */
   readonly beforeRejoin?: () => Promise<void>
 }

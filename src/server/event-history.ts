@@ -1,21 +1,21 @@
-// Event history of the member. Each automatic step, and each change of what it waits for, goes to the log. The last
-// ones are kept for the endpoint /quorate/journal, which the status page and `quorate status` read.
+// The member's event history. It logs each automatic action (a "step"), and each change in what the member waits for.
+// The latest entries are served at /quorate/journal, which the status page and `quorate status` read.
 
 import { hexId } from '../base/index.js'
 import type { Clock, Counter, EventHistory, LogFields, Logger } from '../env/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
-/** Maximum of steps; the oldest is dropped. */
+/** Number of automatic actions that are remembered; the oldest is dropped first. */
 const STEPS_MAX = 100
 /** Maximum of waits that are reported at once. */
 const WAITS_MAX = 100
-/** Maximum of fields of a step, and of characters in a text; the rest is cut. */
+/** Limits of one entry: the number of its fields, and the characters of each text. The rest is cut off. */
 const FIELDS_MAX = 12
 const TEXT_MAX = 500
 
 /**
- * Names under which a release has reported a step or a task, by its present name. Programs may look for either, so the
- * endpoint and the metric have both.
+ * Maps the name of an action or a task to the name that an earlier release used. Programs may look for either, so the
+ * endpoint and the metric report both.
  */
 export const ALIASES: ReadonlyMap<string, string> = new Map([
   ['bootstrapping a new cluster', 'beginning a cluster'],
@@ -28,7 +28,7 @@ export interface EventHistoryParts {
   readonly metrics: Pick<MetricsRegistry, 'counters' | 'gaugeFrom'>
 }
 
-/** Response of the endpoint; times are in RFC 3339 format. */
+/** Response of /quorate/journal; times are in RFC 3339 format. */
 export interface EventHistoryBody {
   readonly name: string
   /** Member id in hex; empty until the member belongs to a cluster. */
@@ -39,7 +39,7 @@ export interface EventHistoryBody {
 }
 
 interface Entry {
-  /** Marks an entry that repeats the next one under its alias. Output for people leaves it out. */
+  /** Set on a duplicate of the next entry under its old name (`ALIASES`). Output for people omits such duplicates. */
   readonly isAlias?: true
 }
 
@@ -54,7 +54,7 @@ export class LoggedEventHistory implements EventHistory {
   readonly #parts: EventHistoryParts
   readonly #counts: (...labels: string[]) => Counter
   readonly #steps: { readonly atMs: number; readonly step: string; readonly fields: FieldTexts }[] = []
-  /** Waits by task, the longest first. */
+  /** Current waits by task, oldest first. */
   readonly #waits = new Map<string, TaskWait>()
 
   constructor(parts: EventHistoryParts) {
@@ -83,7 +83,7 @@ export class LoggedEventHistory implements EventHistory {
       return
     }
     this.#parts.logger.warn('waiting', { task, why })
-    // Another reason does not make the wait shorter.
+    // If only the reason has changed, the wait keeps its start time.
     if (known !== undefined) known.why = why
     else if (this.#waits.size < WAITS_MAX) this.#waits.set(task, { why, sinceMs: this.#parts.clock.wallMs() })
   }

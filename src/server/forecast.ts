@@ -1,5 +1,5 @@
-// Predicts the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step
-// succeeds.
+// Predicts the steps of the next start, for `quorate verify --plan`. It reads the data directory once, and then
+// simulates each step as if it succeeded.
 
 import { NO_INDEX, NO_MEMBER, clusterId, errorCode, errorText } from '../base/index.js'
 import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
@@ -24,30 +24,33 @@ import { EMPTY_DIRECTORY, type DirectorySurvey } from './bootstrap/survey.js'
 export interface ForecastStep {
   readonly kind: StartStep['kind']
   readonly description: string
-  /** Disk space of the step; undefined if it needs next to none. */
+  /** Disk space that the step needs; undefined if that is negligible. */
   readonly space: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } | undefined
   /** Rough duration on two cores and an SSD. Undefined for a step that waits for other members. */
   readonly seconds: number | undefined
 }
 
 export interface Forecast {
-  /** A server runs on the directory. The steps are those after its stop. */
+  /** A server is running on the directory. `steps` then predicts a start after that server has stopped. */
   readonly isInUse: boolean
   /** The last step is `open` or `refuse`. */
   readonly steps: readonly ForecastStep[]
   readonly warnings: readonly string[]
 }
 
-/** Bytes a second at which a store is built, and at which a start reads indexes and log. */
+/** Assumed speeds in bytes per second: of building a store, and of reading its index files at a start. */
 const BUILD_RATE = 20e6
 const LOAD_RATE = 30e6
-/** Surveys of a directory in use that must all end in a refusal: its server changes files while they are read. */
+/**
+ * Number of attempts to read a directory that is in use. A running server changes files while they are read, which can
+ * look like corruption, so a problem is reported only if every attempt finds one.
+ */
 const LIVE_SURVEYS = 10
 
 type ForecastEnvironment = DiskEnvironment & { readonly lookup: LookupHost }
 
 /**
- * Changes nothing.
+ * Predicts what a start with `config` would do. Changes nothing.
  * @throws KeyRefused for wrong keys, and errors of the disk
  */
 export async function forecastStart(config: ServerConfig, env: ForecastEnvironment): Promise<Forecast> {
@@ -114,7 +117,7 @@ async function fileProblem(config: ServerConfig, env: ForecastEnvironment): Prom
     if (config.flags['quorate-root-password-file'] !== '')
       await readRootPassword(env.fs, config.flags['quorate-root-password-file'])
     await readLimits(config, env)
-    // Automatic TLS would create files.
+    // Skip the check with auto-TLS, because it would write certificates.
     if (!peer.autoTls) await openPeerTls(config, env)
     if (!client.autoTls) await openClientTls(config, env)
     return undefined
@@ -124,7 +127,9 @@ async function fileProblem(config: ServerConfig, env: ForecastEnvironment): Prom
   }
 }
 
-/** Returns why a first start would refuse its list of members. Discovery gives the list only then. */
+/**
+ * Returns why a first start would refuse --initial-cluster. Skipped with discovery, where the list is not known yet.
+ */
 async function clusterProblem(
   { kind }: StartStep,
   config: ServerConfig,
@@ -134,7 +139,7 @@ async function clusterProblem(
   if (kind === 'join') return joinProblem(config)
   if (kind !== 'bootstrap') return undefined
   const known = new KnownCluster(config, env, () => Promise.reject(new Error('a forecast asks no member')))
-  // A name that does not resolve yet may do so at the start.
+  // Tolerate a host name that does not resolve yet: it may by the time of the real start.
   const lookup: LookupHost = (host) => env.lookup(host).catch(() => host)
   return (await newClusterProblem(config, lookup)) ?? (await seenBefore(config, plannedClusterId(config), known))
 }
@@ -148,7 +153,9 @@ const ASKS_OTHERS: readonly StartStep['kind'][] = [
   'find cluster',
 ]
 
-/** Yields each step with the survey that leads to it, up to `open` or `refuse`. */
+/**
+ * Simulates a start. Yields each step with the predicted state of the directory before it, up to `open` or `refuse`.
+ */
 export function* foresee(
   intent: Intent,
   first: DirectorySurvey,
@@ -163,7 +170,7 @@ export function* foresee(
   }
 }
 
-// The plan depends only on the kinds of these. Their ids come from other members.
+// Placeholders for results that really come from other members. The plan does not depend on their IDs.
 const NEW_CLUSTER: FirstStart = { kind: 'new', initial: [], ownName: '', token: '' }
 const RUNNING_CLUSTER: FirstStart = { kind: 'join', memberId: NO_MEMBER, clusterId: clusterId(0n), remotes: [] }
 const REPLACED: ReplacementRecord = {
@@ -208,7 +215,7 @@ function effectOf(step: StartStep, survey: DirectorySurvey, intent: Intent): Par
     case 'set database aside':
       return { database: { kind: 'missing' } }
     case 'move log': {
-      // Without its log, the survey could not relate the database to it.
+      // The database counted as `unrelated` only because its log was in another directory.
       const isState = database.kind === 'unrelated'
       const logs = { log: 'present', wal: survey.otherWal, otherWal: undefined } as const
       return { ...logs, database: isState ? { kind: 'newer', index, isInLog: true } : database }
@@ -216,7 +223,7 @@ function effectOf(step: StartStep, survey: DirectorySurvey, intent: Intent): Par
     case 'import':
     case 'finish import': {
       const next = { store: built, database: { kind: 'missing' }, isImportUnfinished: false } as const
-      // The new store is where the log begins, or later.
+      // The imported store reaches at least the beginning of the log. Reset `first`, so that the plan sees no gap.
       const continued = wal?.kind === 'read' ? { ...wal, first: NO_INDEX } : wal
       return { ...next, wal: continued }
     }

@@ -3,15 +3,20 @@ import type { MemberOptions } from '../member/index.js'
 import { GRPC_OVERHEAD_BYTES } from './memory/memory-budget.js'
 import { type RoomEnvironment, roomCheck, waitingRoomFor } from './client-room.js'
 
-/** Size at which a batch is written early, which bounds the memory of waiting changes. */
+/** Size of applied changes at which the store is committed early, which bounds the memory that they take. */
 const BATCH_BYTES = 8 * 1024 * 1024
-/** Approximate limit of the log bytes that a restart has to read. */
+/** WAL bytes between two Raft snapshots, at most. It roughly bounds what a restart has to read. */
 const SNAPSHOT_BYTES = 128 * 1024 * 1024
 
-/** Small responses in a second that do not wait for memory. Their connections still bound what stays unread. */
+/**
+ * Bytes per second of small read responses that are sent even while memory for responses is used up. Each connection
+ * still limits its unread bytes.
+ */
 const PASSING_BYTES = 2 * 1024 * 1024
 
-/** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
+/**
+ * Derives the member's options. `fileBytes` is the size of a value file, which one commit should not exceed by much.
+ */
 export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBytes = Infinity): MemberOptions {
   const { flags } = config
   const budget = env.memory
@@ -42,7 +47,7 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     },
     snapshot: {
       everyEntries: config.snapshotCount,
-      // A start holds these entries in the share of snapshots.
+      // A restart loads the entries since the last Raft snapshot, so they must fit into the memory share `snapshots`.
       get everyBytes() {
         return Math.min(SNAPSHOT_BYTES, shares.snapshots / 2)
       },
@@ -52,11 +57,12 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
       allowedLogBytes: () => accounts.raft_log.bytesMax,
-      // Each applied batch asks, so a small log does not measure the key index.
+      // This is called for each applied batch. Skip `unlentSnapshotBytes`, which measures the key index, for a small
+      // log.
       unlentLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.unlentSnapshotBytes),
     },
     largeReadBytes: shares.large_reads,
-    // Requests that are still arriving keep their share of the account.
+    // Waiting writes use the account `partial_requests`, but must leave its share to requests that are still arriving.
     proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },
     largeReadAllowance: {
       whole: accounts.send_queues,

@@ -11,7 +11,7 @@ export class Resources {
     this.#logger = logger
   }
 
-  /** Takes over `resource`, and returns it. */
+  /** Registers `resource` to be closed with this stack, and returns it. */
   use<T extends { close(): unknown } | undefined>(resource: T): T {
     if (resource !== undefined) this.defer(() => resource.close())
     return resource
@@ -21,7 +21,7 @@ export class Resources {
     this.#closers.push(close)
   }
 
-  /** Runs `open` with a stack of its own. That is closed if `open` fails, and becomes part of this one otherwise. */
+  /** Runs `open` with a nested stack. If `open` fails, its resources are closed at once; otherwise with this stack. */
   async attempt<T>(open: (resources: Resources) => Promise<T>): Promise<T> {
     const inner = new Resources(this.#logger)
     try {

@@ -1,4 +1,5 @@
-// Decides whether a member keeps etcd's database in its data directory, and how current (`--quorate-etcd-database`).
+// Decides whether a member maintains `member/snap/db` for a rollback to etcd, and how often
+// (`--quorate-etcd-database`).
 
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import { type Backend, type FileSystem, type PeerNetwork, STORE_DIRECTORIES } from '../env/index.js'
@@ -8,7 +9,7 @@ import type { DiskSpace } from './disk/disk-space.js'
 import type { ServerEnvironment } from './environment.js'
 
 export interface RollbackParts {
-  /** Undefined for a member in memory. */
+  /** Disk space of the data directory; undefined for an in-memory member. */
   readonly space: Pick<DiskSpace, 'keptFreeBytes' | 'isReplaced'> | undefined
   readonly backend: Backend
   readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
@@ -17,8 +18,8 @@ export interface RollbackParts {
 }
 
 /**
- * Called before the member is created. Returns undefined for a member in memory or an encrypted one, whose log etcd
- * cannot read.
+ * Sets up the upkeep of etcd's database file; call it before the member is created. Returns undefined for an in-memory
+ * or encrypted member, whose log etcd could not read.
  * @throws Error if the flag asks for the file nevertheless
  */
 export async function openEtcdDatabase(
@@ -48,7 +49,8 @@ export async function openEtcdDatabase(
       keptFreeBytes: (path) => space.keptFreeBytes('etcdDatabase', path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
       wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),
-      // `rsync --delete` from a restore keeps the directories, but takes the store away.
+      // Check for the store too: `rsync --delete` of restored data leaves the directories in place, but removes the
+      // store.
       isReplaced: async () => (await space.isReplaced()) || !(await hasStore(fs, memberDir)),
     },
     parts.started,
@@ -63,7 +65,9 @@ async function hasStore(fs: FileSystem, memberDir: string): Promise<boolean> {
   return STORE_DIRECTORIES.some((name) => names.includes(name))
 }
 
-/** Reports whether the cluster may roll back to etcd; undefined while the member cannot know. */
+/**
+ * Decides whether to keep etcd's database, because the cluster may still roll back to etcd. Undefined if unknown yet.
+ */
 export async function rollbackWish(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
@@ -75,7 +79,7 @@ export async function rollbackWish(
   const { clusterVersion: version = '0.0.0' } = membership
   const isAgreed = !isLowerVersion(version, OLDEST_ETCD)
   if (isAgreed && isLowerVersion(version, SERVER_VERSION)) return open(`the cluster is at version ${version}`)
-  // A member that is not connected may run etcd.
+  // Decide against the file only when all peers are connected: one that is not may still run etcd.
   const isKnown = isAgreed && others.every(({ id }) => network.activeSinceMs(id) !== undefined)
   const original = (await fs.list(memberDir)).find((name) => /^etcd(?:\.\d+)?$/.test(name))
   if (original !== undefined) return open(`${memberDir}/${original} was not removed`)

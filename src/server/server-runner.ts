@@ -1,5 +1,5 @@
-// Keeps a member running in one process: the program's, an embedding program's or a simulated one. A member that cannot
-// hold two key indexes closes to install a snapshot, and is opened again here.
+// Runs a member's server, and reopens it when needed: a member without memory for two key indexes closes itself to
+// install a snapshot. The server program, embedded members and the simulator all use this.
 
 import type { ServerConfig } from './config/index.js'
 import type { ServerEnvironment } from './environment.js'
@@ -8,17 +8,19 @@ import { Server } from './server.js'
 export interface RunnerHost {
   /** Returns the environment of the next server. Nothing in it may keep an earlier server in memory. */
   environment(config: ServerConfig): Omit<ServerEnvironment, 'onReopen'>
-  /** A server has closed by itself, and the next one opens. `opened` settles like `Server.open`. */
+  /**
+   * Called when a server has closed itself and the next one is opening. `opened` is the result of its `Server.open`.
+   */
   onReopen(opened: Promise<void>): void
 }
 
 export class ServerRunner {
-  /** Settings of every open. They hold no order that may be carried out only once. */
+  /** Configuration for each `open`, without --force-new-cluster, which must apply only once. */
   config: ServerConfig
   readonly #host: RunnerHost
   /**
-   * Orders for the first open. A cluster that is forced again loses the members that have joined it, and their writes.
-   * Orders with an ID need not be here: the member records them.
+   * Settings for the first successful `open` only. Forcing a new cluster again would remove the members that have
+   * joined since, and lose their writes. --quorate-force-once need not be here, because the member records its ID.
    */
   #orders: Pick<ServerConfig, 'forceNewCluster'> | undefined
   #server: Server | undefined
@@ -30,12 +32,14 @@ export class ServerRunner {
     this.#host = host
   }
 
-  /** The server that is open or opens; undefined before `open`, after `close`, and after a failed start. */
+  /**
+   * The current server, which may still be opening; undefined before `open`, after `close`, and after a failed start.
+   */
   get server(): Server | undefined {
     return this.#server
   }
 
-  /** Like `Server.open`. It may be called again after `close` or a failure, which keeps the orders. */
+  /** Opens a new server. May be called again after `close`, or after a failure, which leaves `#orders` in effect. */
   async open(signal?: AbortSignal): Promise<void> {
     const config = { ...this.config, ...this.#orders }
     const server: Server = new Server(config, {

@@ -1,5 +1,5 @@
-// A server with its configuration: opens all parts in order and closes them in reverse. Apart from main.ts this is the
-// only directory that knows all others.
+// One complete server: opens its parts in order, and closes them in reverse. Apart from main.ts, src/server is the only
+// place that knows all other modules.
 
 import { FIRST_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId } from '../base/index.js'
@@ -27,7 +27,7 @@ import { StartReport } from './start-report.js'
 import { StoreMemory } from './memory/store-memory.js'
 
 const DIAL_CHECK_MS = 1_000
-/** Time that a restarted member gives the others to start too, before it responds to HTTP without a leader. */
+/** Time that a restarted member waits for its peers to start, before it serves monitoring on the client port anyway. */
 const LEADERLESS_MS = 3_000
 
 export class Server {
@@ -43,7 +43,7 @@ export class Server {
   #closing: Promise<void> | undefined
   readonly #expiry = new CertificateExpiry()
   #wiring: MemberWiring | undefined
-  /** State of a server that serves clients; undefined before. */
+  /** Set once the server serves clients. */
   #serving: { readonly channel: LocalChannel; readonly config: ServerConfig; readonly health: HealthSource } | undefined
 
   constructor(config: ServerConfig, env: ServerEnvironment) {
@@ -81,7 +81,7 @@ export class Server {
   async #open(): Promise<void> {
     const [given, report, eventHistory] = [this.#config, this.#report, this.#eventHistory]
     const [indexes, resources, { signal }] = [this.#indexes, this.#resources, this.#stop]
-    // Everything that the flags can get wrong comes before the first change of the data directory.
+    // Everything that can fail because of a wrong flag comes first, before the data directory is changed.
     const rootPasswordFile = given.flags['quorate-root-password-file']
     const rootPassword = rootPasswordFile === '' ? undefined : await readRootPassword(this.#env.fs, rootPasswordFile)
     const limits = await readLimits(given, this.#env)
@@ -104,8 +104,9 @@ export class Server {
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
-    // A member that cannot dial the others may never become ready: `quorate status` needs the cause. In a new
-    // cluster, members that merely have not started yet leave the client port unread, as in etcd.
+    // A member that cannot dial its peers may never become ready. Serve monitoring on the client port then, so that
+    // `quorate status` can show the cause. In a new cluster, a refused connection only means that a peer has not
+    // started yet, so the port stays unanswered, as in etcd.
     const lateMs = wiring.member.cluster.firstContact.isBlank ? Infinity : env.clock.monotonicMs() + LEADERLESS_MS
     const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
@@ -122,7 +123,9 @@ export class Server {
     report.ready(ports.client, ports.http)
   }
 
-  /** Ends a start at its next safe point, then the connections of clients, then everything else. Idempotent. */
+  /**
+   * Aborts any start at its next safe point, then closes the clients' connections, then everything else. Idempotent.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -172,17 +175,17 @@ export class Server {
     return this.#wiring?.member.isLeader ?? false
   }
 
-  /** See `MemberWiring.promotion`. */
+  /** State of a joining learner's promotion to a voter; undefined if it is not waiting for one. */
   get promotion(): Promotion | undefined {
     return this.#wiring?.promotion
   }
 
-  /** See `Member.revokeExpiredLeases`. */
+  /** Starts revoking expired leases now. Returns false if there are none, or if this member does not lead a quorum. */
   revokeExpiredLeases(): boolean {
     return this.#wiring?.member.revokeExpiredLeases() ?? false
   }
 
-  /** Called often during long work on the data directory, which a stop ends here. */
+  /** Called often during long work on the data directory. Throws to abort that work if the server is stopping. */
   #noteProgress(): void {
     this.#stop.signal.throwIfAborted()
     this.#report.progress()
@@ -203,7 +206,10 @@ export class Server {
     return { ...page, problems: [...problemsFrom(facts, this.#env.clock.wallMs()), ...(wiring?.problems ?? [])] }
   }
 
-  /** Monitoring is served from the beginning: an import may take longer than a supervisor waits for a response. */
+  /**
+   * Returns the sources of the health and metrics endpoints. They work during the start too, because an import may take
+   * longer than a supervisor waits for a response.
+   */
   #monitoring(): MonitoringDeps {
     const { clock, logger, metrics } = this.#env
     const starting = startingHealth(clock, () => this.#report.movedMs)
@@ -225,7 +231,7 @@ export class Server {
   }
 }
 
-/** Returns undefined without tracing, whose code is then not loaded. */
+/** Sets up distributed tracing. If it is disabled, returns undefined without loading its code. */
 async function openTracing(config: ServerConfig, env: ServerEnvironment): Promise<Tracing | undefined> {
   const { enabled, address, serviceName, instanceId, samplesPerMillion } = config.tracing
   if (!enabled) return undefined
@@ -237,7 +243,7 @@ async function openTracing(config: ServerConfig, env: ServerEnvironment): Promis
 }
 
 /**
- * Returns undefined without an audit log, whose code is then not loaded.
+ * Opens the audit log. If it is disabled, returns undefined without loading its code.
  * @throws StartFailed
  */
 async function openAudit({ audit, name }: ServerConfig, env: ServerEnvironment): Promise<Audit | undefined> {

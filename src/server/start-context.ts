@@ -15,7 +15,7 @@ import type { StartReport } from './start-report.js'
 import type { StoreMemory } from './memory/store-memory.js'
 
 export interface StartContext {
-  /** Configuration with the ports that the system has chosen, and the members that DNS has named. */
+  /** The configuration, with port 0 replaced by the bound port, and with any members found in SRV records. */
   readonly config: ServerConfig
   /** Environment with the file system of the data directory, and a signal that aborts when the server closes. */
   readonly env: ServerEnvironment

@@ -8,7 +8,7 @@ import { VersionTooLow } from '../member/index.js'
 import { ImportRefused } from './import/index.js'
 import { BboltCorrupt, OriginMismatch, WalCorrupt } from '../storage/index.js'
 
-/** The start fails with a log line of this message and these fields. */
+/** An error that ends the start. Its message, fields and level become the final log line. */
 export class StartFailed extends Error {
   override readonly name = 'StartFailed'
   readonly level: 'warn' | 'fatal' | 'panic'
@@ -40,7 +40,7 @@ export class DiscoveryFailed extends Error {
   }
 }
 
-/** etcd's refusal of an empty member that a running member knows. */
+/** etcd's error for a member that starts without data, although the running cluster knows that it has served before. */
 export class AlreadyBootstrapped extends Error {
   readonly remedy: string
 
@@ -50,7 +50,7 @@ export class AlreadyBootstrapped extends Error {
   }
 }
 
-/** Remedy for a member in memory that has served before. Only members inside another program are in memory. */
+/** Advice for an embedded in-memory member that tries to rejoin its cluster after a restart. */
 export const NEEDS_DATA_DIR =
   "a member in memory loses its data when it stops, and cannot rejoin: give it the option dataDir, and initialClusterState 'auto'"
 
@@ -58,7 +58,7 @@ export const NEEDS_DATA_DIR =
 export const isDataLost = (error: unknown): error is Error =>
   error instanceof AlreadyBootstrapped || error instanceof DiskLost || error instanceof EntriesLost
 
-/** Converts any error of a start to the form in which etcd reports it. Most causes share one message. */
+/** Converts any error of a start to a log line like etcd's, which says `discovery failed` for most causes. */
 export function startFailure(error: unknown): StartFailed {
   if (error instanceof StartFailed) return error
   if (error instanceof KeyRefused) return new StartFailed('missing or wrong encryption key', { error })
@@ -74,7 +74,7 @@ export function startFailure(error: unknown): StartFailed {
     return new StartFailed(text, { ...error.fields, error }, 'warn', advice)
   }
   if (error instanceof AlreadyBootstrapped) return new StartFailed('discovery failed', { error, remedy: error.remedy })
-  // The message of this error is the whole line.
+  // This error is logged as the message itself, not in a field `error`.
   if (error instanceof VersionTooLow) return new StartFailed(error.message, {}, 'panic')
   return new StartFailed('discovery failed', { error })
 }

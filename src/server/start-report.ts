@@ -1,4 +1,4 @@
-// Log lines of the server's start and stop, in etcd's words and order, for which scripts and test frameworks wait.
+// Logs the server's start and stop in etcd's words and order, because scripts and test frameworks wait for these lines.
 
 import { BUILD, hexId, formatMs } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
@@ -6,7 +6,7 @@ import type { Clock, Logger } from '../env/index.js'
 import type { Member, Started } from '../member/index.js'
 import type { ServicePort } from '../net/index.js'
 
-/** Properties of the machine for the start line. */
+/** Properties of the machine for the log line `starting an etcd server`. */
 export interface MachineFacts {
   /** Version of Node.js, for example `v20.20.2`. */
   readonly nodeVersion: string
@@ -32,7 +32,7 @@ export class StartReport {
     this.progress()
   }
 
-  /** Time of the last progress on this member's own data; undefined while it only waits for other members. */
+  /** Time of the start's last progress, for `/livez`; undefined while the member only waits for other members. */
   get movedMs(): number | undefined {
     return this.#movedMs
   }
@@ -41,7 +41,7 @@ export class StartReport {
     this.#movedMs = this.#clock.monotonicMs()
   }
 
-  /** The next step may take any time, since it depends on other members. */
+  /** Notes that the start now waits for other members. That may take any time, and does not count as a stall. */
   waiting(): void {
     this.#movedMs = undefined
   }
@@ -51,7 +51,7 @@ export class StartReport {
     this.#logger.info(`configuring ${endpoint} listeners`, { [`listen-${endpoint}-urls`]: urlTexts(urls) })
   }
 
-  /** Replaces the configuration by `config`, which may have discovered members. */
+  /** Logs `starting an etcd server`. Uses `config` from now on, since it may include discovered members. */
   starting(config: ServerConfig, { nodeVersion, os, arch, processors }: MachineFacts, hasLog: boolean): void {
     this.#config = config
     this.#logger.info('starting an etcd server', {
@@ -84,12 +84,13 @@ export class StartReport {
       'local-server-version': SERVER_VERSION,
       'cluster-version': member.state.membership.clusterVersion?.replace(/\.\d+$/, '') ?? 'to_be_decided',
     })
-    // On a first start the members are still in the log, with one entry for each. A joining member has none.
+    // Count the members. On a first start they are not applied yet, but the log has one entry for each. A joining
+    // member has no entries either, and uses --initial-cluster.
     const known = member.state.membership.members().length || recovered.entries.length
     this.#electionAdvance(memberId, known || this.#config.initialCluster.size)
   }
 
-  /** Only for a member that has files. */
+  /** Logs etcd's lines about purging old snap and WAL files. Call it only for a member with a data directory. */
   purging(): void {
     const { walDir, snapDir, flags } = this.#config
     for (const { dir, suffix, max } of [
@@ -116,7 +117,7 @@ export class StartReport {
     })
   }
 
-  /** Other members and monitoring are served, clients not yet. */
+  /** Logs that peers and metrics are being served. Clients follow later, with `ready`. */
   serving(memberId: bigint, peerPort: ServicePort): void {
     const config = this.#config
     this.#logger.info('now serving peer/client/metrics', {
@@ -149,7 +150,7 @@ export class StartReport {
     }
   }
 
-  /** Call it when the clients are disconnected and the member has stopped. */
+  /** Logs the end of peer traffic. Call it when the clients are disconnected and the member has stopped. */
   stopping(): void {
     for (const address of this.#peerAddresses) {
       this.#logger.info('stopping serving peer traffic', { address })

@@ -1,6 +1,6 @@
-// Runs bcrypt on as many threads as the process has processors. Node.js' pool cannot grow, and the log and the store
-// need it too, so it takes only the first hashes. While more wait, worker threads start, and end when they are idle.
-// They take only memory that nobody needs: when others need it, a worker ends after its hash.
+// Runs bcrypt on as many threads as the process has processors. The thread pool of Node.js cannot grow, and the WAL and
+// the store need it too, so it runs at most two hashes. If more hashes queue up, worker threads start; they end when
+// idle. Workers use only spare memory: when the member needs that memory, a worker ends after its current hash.
 //
 // Their memory is reported under the holder `connections`.
 
@@ -9,9 +9,9 @@ import type { Worker } from 'node:worker_threads'
 import type { Bcrypt } from '../../core/auth/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 
-/** Hashes on the four threads of the pool while no worker runs. Beside workers it takes one. */
+/** Maximum of concurrent hashes in the four-thread pool of Node.js. While workers run, the pool takes only one. */
 const POOL_HASHES = 2
-/** Hashes that may wait without a new worker, whose start takes as long as a hash. */
+/** Number of hashes that may queue before a new worker starts. Starting a worker takes as long as one hash. */
 const WAITING_HASHES = 2
 const IDLE_MS = 1000
 /** Estimated memory of a worker. */
@@ -29,18 +29,18 @@ interface HashThreadsOptions {
   readonly processors: number
   readonly clock: Clock
   readonly logger: Logger
-  /** Returns the memory that nobody needs, beside `heldBytes`; negative if the workers have too much. */
+  /** Returns the memory that is free for more workers; negative if the workers must give some back. */
   readonly spareBytes: () => number
 }
 
 export class HashThreads implements Bcrypt {
   readonly #options: HashThreadsOptions
   readonly #pool: Bcrypt
-  /** The last one is used first, so that the others can end. */
+  /** Stack of idle workers. The most recently used one is reused first, so that surplus workers time out. */
   readonly #idle: { readonly worker: Worker; readonly timer: Timer }[] = []
-  /** Workers that are idle or hash. */
+  /** Number of started workers, idle or busy. */
   #count = 0
-  /** False while a worker starts, and for good when one has failed. */
+  /** Whether another worker may start: not while one is starting, and never again after one has failed. */
   #mayStart = true
   #heldBytes = 0
 
@@ -67,12 +67,12 @@ export class HashThreads implements Bcrypt {
   }
 
   async verify(password: string, hash: string | Uint8Array): Promise<boolean> {
-    // A view would be sent with its whole buffer.
+    // Send the hash as a string: for a `Uint8Array`, `postMessage` would copy the whole underlying buffer.
     const text = Buffer.from(hash).toString()
     return (await this.#onWorker<boolean>('verifySync', password, text)) ?? this.#pool.verify(password, hash)
   }
 
-  /** Returns undefined if no worker is idle, or if it fails. */
+  /** Runs a bcrypt function on an idle worker. Returns undefined if there is none, or if the worker fails. */
   async #onWorker<T>(...call: unknown[]): Promise<T | undefined> {
     const { worker, timer } = this.#idle.pop() ?? {}
     if (worker === undefined) return undefined
@@ -90,7 +90,8 @@ export class HashThreads implements Bcrypt {
     this.#mayStart = false
     const require = createRequire(import.meta.url)
     const { Worker } = require('node:worker_threads') as typeof import('node:worker_threads')
-    // The executable has no files. It tells the path under which the process has loaded the library.
+    // In the standalone executable, a worker has no module file to load. There the module exports `libraryPath`, from
+    // which this process has loaded the native library.
     const { libraryPath } = require('@node-rs/bcrypt') as { libraryPath?: string }
     const workerData = libraryPath === undefined ? { modulePath: require.resolve('@node-rs/bcrypt') } : { libraryPath }
     const resourceLimits = { codeRangeSizeMb: 16 }

@@ -14,7 +14,10 @@ const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member',
 const PAUSE_MS = 100
 /** Pause while waiting for members whose release has no authentication. Each attempt adds a log entry. */
 const UPGRADE_PAUSE_MS = 1000
-/** Auth revision after the last step. Any change of users or roles, or disabling authentication, raises it further. */
+/**
+ * Auth revision after root is created and has its role. A higher one shows that somebody else has changed users or
+ * roles, or has disabled authentication.
+ */
 const LAST_REVISION = FIRST_REVISION + 2
 const TASK = 'create the user root'
 
@@ -29,12 +32,13 @@ export interface InitialAuthParts {
 }
 
 /**
- * Resolves when clients may be served: authentication is on, or the cluster has users or roles of its own, which stay
- * as they are. Waits while there is no quorum. Rejects only with the file's `refusal`, if root would need it.
+ * Creates the user root and enables authentication, unless the cluster has users or roles of its own. Resolves when
+ * clients may be served, and waits while there is no quorum. Rejects only with `file.refusal`, if root would have to be
+ * created with an unusable password.
  *
- * Every member with the flag takes the missing steps, which are idempotent: during a rolling update the leader may not
- * have the flag yet. While a member's release has no authentication, the cluster is open to everybody anyway, and the
- * update needs this member to be ready. It then resolves at once, and continues until the last such member is replaced.
+ * Every member with the flag takes the missing steps, which are idempotent, because during a rolling update the leader
+ * may not have the flag yet. If some member runs a release without authentication, this resolves early and retries in
+ * the background: the cluster is open to everybody anyway, and the rolling update waits for this member to be ready.
  */
 export const openInitialAuth = (parts: InitialAuthParts, file: RootPassword): Promise<void> =>
   new Promise((serve, refuse) => void settle(parts, file, serve).then(serve, refuse))
@@ -42,7 +46,8 @@ export const openInitialAuth = (parts: InitialAuthParts, file: RootPassword): Pr
 async function settle(parts: InitialAuthParts, file: RootPassword, serve: () => void): Promise<void> {
   const { member, authStore, clock, eventHistory } = parts
   let pauseMs = PAUSE_MS
-  // Without a quorum, a member that knows the users and roles still serves the calls that need no quorum.
+  // Check the local state first. If authentication is already set up, the member must not wait for a quorum here, since
+  // it can serve some calls without one.
   while (!member.isClosing && !isSettled(authStore)) {
     try {
       if (await takeSteps(parts, file)) break
@@ -54,7 +59,7 @@ async function settle(parts: InitialAuthParts, file: RootPassword, serve: () => 
       serve()
     } catch (error) {
       if (error === file.refusal) throw error
-      // A learner joins a cluster that has settled this.
+      // A learner may not make these calls. It need not either: the cluster that it joined has set up authentication.
       if (isRefusal(error, errors.notSupportedForLearner) || isSettled(authStore)) break
       eventHistory.waits(TASK, errorText(error))
     }
@@ -69,7 +74,7 @@ const isSettled = (authStore: InitialAuthParts['authStore']): boolean =>
 const isRefusal = (error: unknown, status: Status): boolean => error instanceof CallFailed && error.status === status
 
 /**
- * Returns false if a member does not support authentication.
+ * Creates root, grants its role and enables authentication. Returns false if a member does not support authentication.
  * @throws CallFailed, StartFailed
  */
 async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts, file: RootPassword): Promise<boolean> {
@@ -77,7 +82,7 @@ async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts,
   const { authStatus, userAdd, userGrantRole, authEnable } = AuthService.methods
   const call = <Req, Res>(method: MethodDescriptor<Req, Res, 'unary'>, request: Req): Promise<Res> =>
     channel.unary(AuthService, method, request, { origin: ORIGIN, caller: MEMBER })
-  // The response comes through the log: after it, `authStore` is as new as the request.
+  // AuthStatus goes through the Raft log, so `authStore` is up to date once the call returns.
   await call(authStatus, new etcdserverpb.AuthStatusRequest())
   if (isSettled(authStore)) return true
   if (refusal !== undefined && authStore.userNames().length === 0) throw refusal
@@ -88,7 +93,7 @@ async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts,
     if (isRefusal(error, errors.notCapable)) return false
     if (!isRefusal(error, errors.userExists)) throw error
   }
-  // Hashing the password takes long enough for another member to finish.
+  // Check again: another member may have finished the setup while the password was hashed.
   if (isSettled(authStore)) return true
   if (!authStore.isRoot(ROOT))
     await call(userGrantRole, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user: ROOT, role: ROOT }))

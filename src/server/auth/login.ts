@@ -25,7 +25,7 @@ type LoginEnvironment = Pick<
 >
 
 /**
- * The caller has to close the tokens. `authRevision` is called at each login, not before.
+ * Creates the token keeper, which the caller must close, and the hasher. `authRevision` is not called before a login.
  * @throws Error with etcd's message when the tokens cannot be set up
  */
 export async function openLogin(
@@ -67,7 +67,7 @@ async function openTokens(
   }
 }
 
-/** Blocks for the duration of a hash. Each member chooses another salt, as in etcd 3.4. */
+/** Hashes a password synchronously, which blocks the event loop. Each member picks its own salt, as in etcd 3.4. */
 function hashNow(password: string, cost: number): Uint8Array {
   const bcrypt = createRequire(import.meta.url)('@node-rs/bcrypt') as Pick<typeof import('@node-rs/bcrypt'), 'hashSync'>
   return storedHash(bcrypt.hashSync(password, cost))

@@ -8,11 +8,11 @@ import { StartFailed } from '../start-failed.js'
 const FILE_BYTES_MAX = 64 * 1024
 
 export interface PasswordFile {
-  /** The text that an editor shows, without the blank lines around it. */
+  /** The file's text as an editor shows it: decoded, and without the blank lines around it. */
   readonly password: string
-  /** The password that releases up to 0.3.0 stored: every byte but a last line end. */
+  /** The password as releases up to 0.3.0 read it: the whole file, except for a final line break. */
   readonly released: string
-  /** Why root must not be created with `password`. A cluster that has its users does not mind. */
+  /** Set if `password` is unusable. The error is thrown only if root has yet to be created. */
   readonly refusal: StartFailed | undefined
 }
 

@@ -1,5 +1,5 @@
-// Compares --quorate-root-password-file with the password of root. The file only sets the password of a cluster without
-// users, so old volumes, a restored archive or `user passwd` leave a file with which nobody can log in.
+// Reports when --quorate-root-password-file does not match the password of root. The file sets the password only in a
+// cluster without users. So with old volumes, after a restore or after `user passwd`, logins with the file may fail.
 
 import { type AuthStore, type PasswordHasher, ROOT } from '../../core/auth/index.js'
 import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.js'
@@ -68,7 +68,7 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
   const check = (): void => {
     if (state !== 'idle') return
     state = 'checking'
-    // A file that is being replaced, or a full queue of hashes, leaves the last result until the next check.
+    // The check can fail while the file is being replaced, or the hash queue is full. Keep the previous result then.
     compare().then(report, () => report(differs))
   }
   check()

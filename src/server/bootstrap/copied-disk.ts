@@ -1,5 +1,6 @@
-// Tells a copy of a member's disk, such as a staging machine, from a member that has moved. A copy that healed itself
-// would remove the original from its cluster. Both have the same data, so only the flags can tell; in doubt it is a move.
+// Distinguishes a member that has moved from a copy of its disk, such as on a staging machine. Self-healing must not
+// run on a copy: it would remove the original member from its cluster. The data is the same in both cases, so only the
+// flags can tell them apart. In doubt, the member counts as moved.
 
 import { hexId } from '../../base/index.js'
 import { computeMemberId } from '../../proto/index.js'
@@ -15,7 +16,10 @@ export interface StatedCluster {
   readonly urls: readonly string[]
 }
 
-/** Returns undefined if the flags leave the member's URLs or its peers open. With `auto` and `join` it may move freely. */
+/**
+ * Reads the `StatedCluster` from the flags. Returns undefined if they do not list the member's URLs and its peers, and
+ * with the states `auto` and `join`, in which a member may move freely.
+ */
 export function statedCluster(config: ServerConfig): StatedCluster | undefined {
   const { initialCluster, initialClusterState: state, discovery } = config
   const hasFixedList =
@@ -29,14 +33,18 @@ export function statedCluster(config: ServerConfig): StatedCluster | undefined {
   }
 }
 
-/** Returns the refusal to carry out a replacement, if the flags name neither the old member's URLs nor another member. */
+/**
+ * Returns an error if the replacement must not go ahead, because the data directory looks like a copy: the flags name
+ * neither the old member's URLs nor any other member of its cluster.
+ */
 export function copyRefusal(
   stated: StatedCluster | undefined,
   { oldId, peerUrls, others, otherNames }: ReplacementRecord,
 ): Error | undefined {
   if (stated === undefined) return undefined
   const { ownUrls, token, names, urls } = stated
-  // After `member update`, the flags may keep the first URLs. The ID and the names then still match.
+  // After `member update`, the flags may still have the member's original URLs. Those still yield its ID, and the names
+  // of the other members still match.
   const isOwn = peerUrls.some((url) => ownUrls.includes(url)) || computeMemberId(ownUrls, token) === oldId
   const namesOther = otherNames?.some((name) => names.includes(name)) ?? names.length > 1
   if (isOwn || namesOther || others.some((other) => other.urls.some((url) => urls.includes(url)))) return undefined

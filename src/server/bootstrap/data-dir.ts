@@ -11,41 +11,41 @@ import type { DiskStep, StartStep } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 
 export interface DataDir {
-  /** The data is on a disk. No other program reads data in memory, and no later process finds it. */
+  /** False if the data is only in memory, where no other program can read it, and no later process finds it. */
   readonly isOnDisk: boolean
-  /** File system for the member's data. It seals the data of an encrypted member. */
+  /** File system for the member's data. With encryption at rest, it encrypts and decrypts the files. */
   readonly fs: FileSystem
-  /** Their `sync` also ties a store to the log (storage/store-mark.ts). */
+  /** The store directories. Their `sync` also records which log a store belongs to (storage/store-mark.ts). */
   readonly stores: BackendDirectories
-  /** Disk space and its reserves; undefined in memory. */
+  /** Tracks the free disk space and the reserve files; undefined if the data is in memory. */
   readonly space: DiskSpace | undefined
-  /** Begins to receive a snapshot from an etcd member. Undefined in memory, which has no such members beside it. */
+  /** Begins to receive a snapshot from an etcd member. Undefined for an in-memory member, which has no etcd peers. */
   readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
-  /** Origin of the data, as the last survey has found it, or as a new log has recorded it. */
+  /** The state from which the cluster began, empty or restored. Set by `survey`, and when a log is created. */
   readonly origin: Origin
-  /** The last survey has found nothing that a leader or a restore has written. */
+  /** True if the last `survey` found no data that a leader or a restore has written. */
   readonly wasBlank: boolean
 
   /** Creates missing directories, and checks that they are writable. */
   prepare(): Promise<void>
   hasLog(): Promise<boolean>
   survey(): Promise<DirectorySurvey>
-  /** Returns the space that a step needs, and the free space there. Undefined if it needs none to speak of. */
+  /** Returns the disk space that a start-up step needs, and the free space. Undefined if the need is negligible. */
   needs(step: StartStep, survey: DirectorySurvey): Promise<(Needs & { readonly freeBytes: number }) | undefined>
   /**
-   * Keeps programs without encryption out of an encrypted member's directory. Call it before a step that writes sealed
-   * data (`seals` in plan.ts).
+   * Makes etcd and releases without encryption refuse the directory of an encrypted member. Call it before a step that
+   * writes encrypted data (`seals` in plan.ts).
    */
   guard(): Promise<void>
   change(step: DiskStep, survey: DirectorySurvey): Promise<void>
 
   /** Tells whether the log is complete from the index to its end. */
   logReaches(from: Index): Promise<boolean>
-  /** `startMax`: see `openWal`. `origin` is for a log that has to be created. */
+  /** Returns the means to open or create the WAL. `startMax` is passed to `openWal`; a new WAL records `origin`. */
   log(startMax: Index | undefined, origin: Origin): LogProvider
   /** Ends the conversion to encryption, and watches the key file from then on. Store and log must be open. */
   watchKeys(resources: Resources): Promise<void>
-  /** Closes the files to other users: etcd and earlier releases leave some open. */
+  /** Removes other users' permissions from the data files. etcd and earlier releases leave some of them accessible. */
   closeToOthers(): Promise<void>
   openVersionMark(): Promise<VersionMark | undefined>
 }

@@ -8,7 +8,7 @@ import { StartFailed } from '../start-failed.js'
 
 type DataDirParts = Pick<ServerEnvironment, 'directories' | 'fs' | 'logger'>
 
-/** The entry that belongs into a data directory; etcd warns of all others, its own `fixtures` included. */
+/** The only name that is expected in a data directory. etcd warns of all others, even of its own `fixtures`. */
 const MEMBER = 'member'
 const PROXY = 'proxy'
 const RECOMMENDED = 'rwx------'
@@ -50,7 +50,7 @@ export async function identifyDataDir({ dataDir }: ServerConfig, { directories, 
  */
 export async function prepareDataDir(config: ServerConfig, parts: DataDirParts): Promise<void> {
   await makeDirectory(config.dataDir, 'access data directory', parts)
-  // The directory of an encrypted member fails this test on purpose (`ENCRYPTION_GUARD`).
+  // Skip an encrypted member, whose `ENCRYPTION_GUARD` makes this write test fail on purpose, to keep etcd out.
   if (!(await isEncrypted(parts.fs, config.memberDir))) {
     await makeDirectory(config.memberDir, 'access member directory', parts)
   }
@@ -63,12 +63,15 @@ export async function prepareDataDir(config: ServerConfig, parts: DataDirParts):
   await failAs('write to WAL directory', () => parts.directories.probe(config.walDir))
 }
 
-/** etcd keeps its data in `member/snap`, so operators give that directory a disk. The store is not on it. */
+/**
+ * Tells whether `member/snap` is on another disk than `member`. Operators arrange that because etcd has its database
+ * there, but quorate's store is in `member/store` and would not use that disk.
+ */
 export async function isSnapApart(
   { memberDir, snapDir }: ServerConfig,
   { directories }: Pick<DataDirParts, 'directories'>,
 ): Promise<boolean> {
-  // A start reports a directory that it cannot reach with etcd's message.
+  // Ignore an inaccessible directory here: another check of the start reports it, with etcd's message.
   const disks = await Promise.all([memberDir, snapDir].map((path) => directories.disk(path))).catch(() => [])
   return disks[0]?.device !== disks[1]?.device
 }
@@ -100,8 +103,8 @@ async function failAs(purpose: string, work: () => Promise<void>): Promise<void>
 }
 
 /**
- * Returns the `*.damaged` paths that lead to a directory in use. Self-healing up to 0.7.0 renamed a link in this way, and
- * the operator may have made the link again.
+ * Returns the `*.damaged` paths that are links to the live snap or WAL directory, and so hold no old data. If that
+ * directory was a symbolic link, self-healing up to 0.7.0 renamed the link, and the operator may have created it again.
  */
 export async function liveAliases(
   { snapDir, walDir }: Pick<ServerConfig, 'snapDir' | 'walDir'>,

@@ -58,9 +58,9 @@ export type DiskEnvironment = Pick<
 >
 
 export interface DiskOptions {
-  /** Called often during long work. It ends the work by throwing. */
+  /** Called often during long work, such as an import. It may throw to abort the work. */
   readonly onProgress: () => void
-  /** Default: no memory limit. */
+  /** Builds the key index within the memory limit. By default, no limit applies. */
   readonly indexes?: IndexBuilder
   readonly openCatalogue?: DiskStoreOptions['openCatalogue']
   /** Size of a log segment. Default: etcd's, or less on a small disk. */
@@ -78,9 +78,11 @@ export class DiskDataDir implements DataDir {
   readonly #env: DiskEnvironment
   readonly #options: DiskOptions
   readonly #encryption: MemberEncryption | undefined
-  /** Mark for the member's stores; undefined without a readable log. */
+  /** Identity and origin of the WAL, which are recorded in each store directory. Undefined without a readable WAL. */
   #mark: StoreMark | undefined
-  /** Origin of a restored database. It takes a pass over the file, so the surveys of one start share it. */
+  /**
+   * Caches the origin of a restored etcd database. Computing it reads the whole file, and a start runs `survey` often.
+   */
   #restored: Promise<Origin> | undefined
 
   private constructor(
@@ -103,7 +105,7 @@ export class DiskDataDir implements DataDir {
   }
 
   /**
-   * Reads the keys, if there are any. Writes nothing.
+   * Reads the encryption keys, if the flags name any. Writes nothing.
    * @throws KeyRefused
    */
   static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
@@ -164,7 +166,7 @@ export class DiskDataDir implements DataDir {
       const { snapshot } = await readWal(this.fs, walDir, snapDir, this.#env, from)
       return (snapshot?.index ?? 0) <= from
     } catch (error) {
-      // The start reports the error when it opens the log.
+      // No need to report the corruption here: the start runs into it again when it opens the WAL.
       if (error instanceof WalCorrupt) return false
       throw error
     }
@@ -196,7 +198,7 @@ export class DiskDataDir implements DataDir {
 
   async closeToOthers(): Promise<void> {
     await this.#env.directories.closeToOthers(this.#config.memberDir, ownIn('member'))
-    // `snapDir` may be a link.
+    // `snapDir` needs its own call: it may be a symbolic link, which the call above does not follow.
     await this.#env.directories.closeToOthers(this.#config.snapDir, ownIn('snap'))
   }
 
@@ -234,8 +236,9 @@ export class DiskDataDir implements DataDir {
   }
 
   /**
-   * Gives up a missing journal only if the log replaces it. Releases up to 0.8.0 did not ensure that, and their store
-   * must stay such that the journal can be put back, or the values salvaged.
+   * Inspects a store. If LevelDB's log file is missing, repairs the store without it, but only if the WAL can replay
+   * the lost writes. Releases up to 0.8.0 did not always keep enough of the WAL. Their store must then stay untouched,
+   * so that the operator can put the file back, or salvage the values.
    */
   async #surveyRepairedStore(directory: StoreDirectory): Promise<StoreSurvey | undefined> {
     try {
@@ -246,9 +249,9 @@ export class DiskDataDir implements DataDir {
     }
   }
 
-  /** Returns the highest index that a store would have after a repair. */
+  /** Returns the highest applied index that a store would have after a repair. Tries the repair on a temporary copy. */
   async #repairedIndex(): Promise<Index> {
-    // A container may have no other writable directory.
+    // Put the copy inside the store's directory: a container may have no other writable one.
     const openCatalogue = (path: string): Promise<Backend> => openLevelCopy(path, { at: `${path}/trial` })
     let highest = NO_INDEX
     for (const directory of STORE_DIRECTORIES) {
@@ -265,7 +268,8 @@ export class DiskDataDir implements DataDir {
   async #surveyStore(directory: StoreDirectory, more?: Partial<DiskStoreOptions>): Promise<StoreSurvey | undefined> {
     const { fs } = this
     const usual = `${this.#config.memberDir}/${directory}`
-    // The encrypted copy is the store once the plain one has been renamed (storage/values/sealed-store.ts).
+    // A crash may have interrupted the conversion to encryption. Once the unencrypted store is renamed to `.plain`, the
+    // encrypted copy in `.sealing` is the valid one (storage/values/sealed-store.ts).
     const isReplaced = !(await fs.exists(usual)) && (await fs.exists(`${usual}.plain`))
     const path = isReplaced ? `${usual}.sealing` : usual
     if ((await fs.list(path)).length === 0) return undefined
@@ -303,7 +307,7 @@ export class DiskDataDir implements DataDir {
       try {
         return await open()
       } catch (error) {
-        // A store that this process has open would never become free.
+        // Do not wait for ever if this process itself has the store open: the lock would never become free.
         if (!(error instanceof BackendLocked) || (error.isHere && isLong)) throw error
       }
       if (isLong && !isReported)

@@ -1,5 +1,5 @@
-// Carries out the steps of a start that work on the data directory alone, and tells what each of them needs. Every step
-// is durable when it resolves, and leaves a directory from which the plan continues after a crash at any write.
+// Runs the start-up steps that need only the data directory, and estimates their disk space. Each step is durable when
+// it resolves. After a crash at any of its writes, plan.ts can tell from the directory how to continue.
 
 import { SERVER_VERSION } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
@@ -35,7 +35,7 @@ import { removeRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
-  /** Encryption of a member with keys; then `fs` is its file system. */
+  /** Set if encryption at rest is on. `fs` is then the encrypting file system. */
   readonly encryption: MemberEncryption | undefined
   readonly logReaches: LogReaches
   /** etcd's database stays in `member/snap` after an import. */
@@ -103,10 +103,11 @@ export async function runDiskStep(
       return finishImport(directory, keepsDatabase, importParts)
     case 'upgrade':
     case 'encrypt': {
-      // Opening converts the store, and its lock keeps other processes away from the log.
+      // Opening the store upgrades or encrypts it. It stays open while the WAL is converted, because its lock keeps
+      // other processes away.
       const { backend, directory: slot } = await openNewest(parts, parts.logReaches)
       try {
-        // An encrypted copy has no mark yet.
+        // A newly encrypted store lacks the file that names its WAL (storage/store-mark.ts). `sync` writes it.
         await directories.sync(slot)
         await encryption?.convertLog(appliedIndexOf(backend))
       } finally {
@@ -117,7 +118,7 @@ export async function runDiskStep(
 }
 
 /**
- * Keeps a running etcd from losing its database.
+ * Runs `work` with etcd's database locked, so that no files are moved away from a running etcd.
  * @throws FileLocked
  */
 async function whileLocked(fs: FileSystem, path: string, work: () => Promise<void>): Promise<void> {
@@ -132,12 +133,12 @@ export interface Needs {
   readonly workBytes: number
 }
 
-/** Space for the catalogue of a new store and for errors of the estimate. */
+/** Adds a margin to an estimated size: for the LevelDB files of a new store, and for errors of the estimate. */
 const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 1024
 
 /**
- * Returns undefined for a step that needs no space to speak of. Changes nothing. `isSnapApart`: `member/snap` is on
- * another disk than the store.
+ * Estimates the disk space that a start-up step needs; undefined if it is negligible. Changes nothing. `isSnapApart`
+ * says that `member/snap` is on another disk than the store.
  * @throws BboltCorrupt
  */
 export async function needsOf(
@@ -160,7 +161,8 @@ export async function needsOf(
       (volume) => storeBytesOf(volume, encryption !== undefined),
       (error: unknown) => {
         if (!(error instanceof BboltCorrupt) || inUse === undefined) throw error
-        // A running etcd reuses pages while they are read. The size of its file is an upper bound.
+        // The database of a running etcd can look corrupt, because etcd reuses pages while they are read here. Use the
+        // file's size as an upper bound.
         return withSource(fs, source, async ({ sizeBytes }) => sizeBytes)
       },
     )
@@ -189,7 +191,8 @@ export async function needsOf(
       return needs(bytes, bytes)
     }
     case 'encrypt': {
-      // Store, log and kept files are replaced one after the other, and each copy frees its original.
+      // The store, the WAL and the other files are encrypted one after the other, and each original is deleted once it
+      // is copied. So the peak is less than their sum.
       const isPlain = store.kind === 'found' && !store.isSealed
       const bytes = isPlain ? storeBytesOf(store.volume, true) : 0
       const freedBytes = isPlain ? await bytesIn(fs, `${memberDir}/${store.directory}`, /./) : 0
@@ -205,7 +208,7 @@ export async function needsOf(
 export async function bytesIn(fs: FileSystem, dir: string, names: RegExp): Promise<number> {
   let bytes = 0
   for (const name of (await fs.list(dir)).filter((name) => names.test(name))) {
-    // A running server may have removed it meanwhile.
+    // Ignore errors: a running server may have removed the file since it was listed.
     bytes += await withSource(fs, `${dir}/${name}`, async ({ sizeBytes }) => sizeBytes).catch(() => 0)
   }
   return bytes

@@ -76,7 +76,7 @@ export function clusterWithId(
   return Promise.any(asked).catch(() => undefined)
 }
 
-/** Returns the origin for the log of a joining member: that of the fastest member that lists it. */
+/** Returns the origin for a joining member's new log: the one reported by the first peer that lists this member. */
 export function originToJoin(
   start: FirstStart & { kind: 'join' },
   timeoutMs: number,
@@ -90,7 +90,10 @@ export function originToJoin(
   return Promise.any(start.remotes.flatMap(({ urls }) => urls).map(ask)).catch(() => 'unknown' as const)
 }
 
-/** Hides the member lists of other origins. After a restore under the old token, they have the same cluster ID. */
+/**
+ * Wraps `fetch`, so that a response from a member of another origin counts as a failure (412). The cluster ID is not
+ * enough to tell: a cluster that was restored with the old token has the old ID.
+ */
 export const withinOrigin =
   (fetch: FetchPage, own: () => Origin): FetchPage =>
   async (...request) => {

@@ -28,8 +28,8 @@ export async function membersFromDns(
 ): Promise<MembersFromDns> {
   const { name, advertisePeerUrls, discovery, tls, startFields } = config
   const { srvDomain: domain, srvName: serviceName } = discovery
-  // Without its own CA, a cluster uses certificates of public CAs. SRV records can be forged, so the
-  // certificates have to contain the domain, not the host.
+  // Without a peer CA, certificates of public CAs are trusted. A forged SRV record could name any host with such a
+  // certificate, so a peer's certificate must contain the discovery domain, not just its host name.
   const certified = domain === '' || tls.peer.trustedCaFile !== '' ? undefined : domain
   // Differs: etcd forgets the domain after the first start, and the members can no longer connect to each other.
   if (hasLog || domain === '') return { config, peerNames: { serverName: undefined, otherName: certified } }
@@ -57,7 +57,7 @@ export async function membersFromDns(
 }
 
 /**
- * Registers this member and waits for the others.
+ * Registers this member with the discovery service, waits for the others, and returns the initial cluster.
  * @throws DiscoveryFailed when the cluster is full
  */
 export async function registeredMembers(
@@ -83,7 +83,7 @@ export async function registeredMembers(
 }
 
 /**
- * Opens the discovery service for a member that finds its cluster by itself.
+ * Opens the discovery service for a member with --initial-cluster-state=auto or join.
  * @throws Error when the TLS files cannot be used
  */
 export async function openDiscovery(
@@ -91,7 +91,7 @@ export async function openDiscovery(
   { clock, logger }: Pick<ServerEnvironment, 'clock' | 'logger'>,
 ): Promise<DiscoveryView> {
   const { discovery, initialCluster, initialClusterToken } = config
-  // The id only names the entry, as for members in the state `new`.
+  // Compute the ID as in the state `new`. It only names the entry in the service; the member's real ID will differ.
   const [own] = initialMembers(
     [...initialCluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) })),
     initialClusterToken,

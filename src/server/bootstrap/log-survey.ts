@@ -1,11 +1,11 @@
-// Describes a log for the survey of a data directory. Changes nothing, and decides nothing.
+// Reads a WAL and summarises it for survey.ts, which inspects the data directory at start-up. Changes nothing.
 
 import { type ClusterId, type Index, type MemberId, NO_INDEX, type Origin } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
 import { type LogEnd, logEndOf } from '../../member/index.js'
 import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/index.js'
 
-/** `corrupt` includes a bad record that records of a later write follow. */
+/** Result of inspecting a WAL. A bad record that later writes follow is not a torn write, so it counts as `corrupt`. */
 export type FoundLog = ReadLog | { readonly kind: 'corrupt'; readonly error: WalCorrupt }
 
 export interface ReadLog {
@@ -13,14 +13,14 @@ export interface ReadLog {
   readonly clusterId: ClusterId
   readonly memberId: MemberId
   readonly origin?: Origin
-  /** Index of the snapshot that it begins with. */
+  /** Index of the Raft snapshot with which the log begins. */
   readonly first: Index
   readonly end: LogEnd
-  /** Writer of its last entry. `bootstrap` includes a restore. The log of a join begins without entries. */
+  /** Source of the log's last entry. A restore counts as `bootstrap`. `nobody` means no entries, as early in a join. */
   readonly lastWriter: 'nobody' | 'bootstrap' | 'leader'
   /**
-   * `joining`: a leader has reached the member, and has committed nothing in its log. `blank`: no term is recorded, so
-   * a join or a bootstrap was interrupted.
+   * `member`: the log has committed entries. `joining`: a leader has contacted the member, but nothing is committed
+   * yet. `blank`: not even a term is recorded, so a join or a bootstrap was interrupted.
    */
   readonly stage: 'blank' | 'joining' | 'member'
   /** Remains of a write that a crash has torn. */
@@ -28,8 +28,8 @@ export interface ReadLog {
 }
 
 /**
- * Reads the log in `directory` as a start would for a state at `applied`. Returns undefined if there is none.
- * `recovered` holds the entries, so it should not be kept.
+ * Reads the WAL in `directory` as a start would if the store had the applied index `applied`. Returns undefined if
+ * there is no WAL. Do not hold on to `recovered`, which has all entries in memory.
  * @throws KeyRefused
  */
 export async function findLog(

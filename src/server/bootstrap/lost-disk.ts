@@ -1,12 +1,13 @@
 // Keeps a member that has lost its disk from taking part under its old ID (docs/internals/membership.md).
 //
-// While its log is blank, consensus hears only from members that do not know this ID as a voter that has served. Without
-// messages it grants no vote, wins no election and acknowledges nothing. A member says what it knows in its handshake,
-// ahead of its messages. etcd and releases before 0.6.0 are asked for their member list at their first message.
+// Such a member has forgotten its votes and the entries that it acknowledged. So while its log is empty, a peer's Raft
+// messages are delivered only after that peer has confirmed that it does not know this ID as a voter that has served.
+// Without messages, the member grants no vote, wins no election and acknowledges nothing. A peer confirms that in its
+// handshake. etcd and releases before 0.6.0 do not, so their member list is fetched at their first message.
 //
 // Differs: etcd asks only at its start, and votes if nobody has responded then.
 //
-// Rejected: a blank member that waits for all others. A majority could then no longer bootstrap a cluster.
+// Rejected: an empty member waits for all others. A majority could then no longer bootstrap a cluster.
 
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, PeerReceiver } from '../../env/index.js'
@@ -34,14 +35,14 @@ export interface LostDiskParts {
   readonly logger: Logger
   /** Requests the member list of another member; undefined if that fails. */
   membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined>
-  /** Called once. No message is delivered afterwards. */
+  /** Called once if the member must not take part with its empty log. No message is delivered afterwards. */
   onLost(error: Error): void
 }
 
 export class LostDiskCheck {
   readonly #parts: LostDiskParts
   readonly #cleared = new Set<MemberId>()
-  /** Newest message of each type, from each member that is being asked. */
+  /** Messages that wait while their sender's member list is fetched: the newest of each type, by sender. */
   readonly #held = new Map<MemberId, Map<number, raftpb.Message>>()
   readonly #failures = new Map<MemberId, number>()
   #isOver = false
@@ -50,7 +51,7 @@ export class LostDiskCheck {
     this.#parts = parts
   }
 
-  /** Returns the receiver for the network. */
+  /** Wraps `receiver`, so that it gets messages only from checked peers while the log is empty. */
   guard(): PeerReceiver<raftpb.Message> {
     const { receiver, log } = this.#parts
     if (!log.isBlank) return receiver
@@ -88,7 +89,10 @@ export class LostDiskCheck {
     else if (this.#parts.log.isBlank) this.#cleared.add(from)
   }
 
-  /** Returns the messages that wait for the response. After a failure they are dropped, and the next one asks again. */
+  /**
+   * Starts fetching a peer's member list, unless that is under way, and returns the buffer for its waiting messages. If
+   * the request fails, they are dropped, and the peer's next message causes a new request.
+   */
   #ask(id: MemberId): Map<number, raftpb.Message> {
     if (this.#held.has(id)) return this.#held.get(id)!
     const held = new Map<number, raftpb.Message>()

@@ -31,18 +31,14 @@ export interface StartCheckParts extends Pick<ServerEnvironment, 'clock' | 'logg
 }
 
 /**
- * Longest time to wait for names of the initial cluster to resolve: DNS entries of other members often appear together
- * with them.
+ * Longest wait for the host names in --initial-cluster to resolve. A name often appears only when its member starts.
  */
 const RESOLVE_LIMIT_MS = 30_000
 const RESOLVE_RETRY_MS = 1_000
 
 /** Timeout of asking another member whether it already knows this one. */
 const KNOWN_LIMIT_MS = 1_000
-/**
- * Time for which `runningCluster` waits for the remaining members, whose names may be slow to resolve, once the
- * requests to enough members for a quorum have ended.
- */
+/** Extra time that `runningCluster` waits for slow peers, once the requests to enough peers for a quorum have ended. */
 const MINORITY_LIMIT_MS = 3_000
 const CLUSTER_LIMIT_MS = 10_000
 
@@ -91,8 +87,8 @@ export async function planNew(
   const plan = newClusterOf(config)
   const initial = initialMembers(plan.initial, plan.token)
   const own = initial.find(({ name }) => name === config.name)!
-  // A member that has lost its data must not return under the same id, as it may vote twice. Its successor has a new
-  // id by now.
+  // A member that has lost its data must not return under its old ID, because it could vote twice. If it was replaced
+  // earlier, the cluster knows it under a new ID, so compare the peer URLs too.
   const known = await runningCluster(config, parts)
   const planned = plannedClusterId(config)
   const isSame = known?.clusterId === planned
@@ -103,7 +99,7 @@ export async function planNew(
     await memory?.remember(hexId(known!.clusterId), undefined)
     throw new AlreadyBootstrapped(twin.id, remedyForEmpty(twin.id, known!.members))
   }
-  // A cluster that has had a leader, and knows that this member has never started, is waiting for it.
+  // If a working cluster lists this member as never started, the member is just late, and may start without data.
   const isAwaited = twin !== undefined && known!.members.some(({ clientUrls }) => clientUrls.length > 0)
   const seen = isAwaited ? undefined : memory && (await seenBefore(config, planned, memory))
   if (seen !== undefined) throw new Error(seen)
@@ -112,9 +108,9 @@ export async function planNew(
 }
 
 /**
- * Asks the other members for their cluster, and returns the first description in the order of their URLs. It waits for
- * slow name lookups until the members that are left cannot form a quorum, and then for `MINORITY_LIMIT_MS`: their names
- * must not hold up the majority.
+ * Asks the other members for their cluster, and returns the first description in the order of their URLs. Slow DNS
+ * lookups for a minority must not hold up the start. So once the pending members are too few for a quorum, it waits at
+ * most `MINORITY_LIMIT_MS` more.
  */
 async function runningCluster(
   config: ServerConfig,
@@ -147,8 +143,8 @@ export const plannedClusterId = ({ initialCluster, initialClusterToken }: Server
   computeClusterId(initialMembers(listOf(initialCluster), initialClusterToken).map(({ id }) => id))
 
 /**
- * Returns the refusal for a member that has seen its cluster running. Differs: etcd bootstraps an empty cluster once
- * the other members are stopped.
+ * Returns an error message if this member, which has no data, has seen its cluster running and so must not bootstrap.
+ * Differs: etcd bootstraps an empty cluster once the other members are stopped.
  */
 export async function seenBefore(
   { dataDir }: ServerConfig,
@@ -188,10 +184,7 @@ export async function planJoin(config: ServerConfig, parts: StartCheckParts): Pr
   return { kind: 'join', memberId, clusterId: existing.clusterId, remotes }
 }
 
-/**
- * Finds the id of this member in the running cluster. The list and the cluster have to contain the same members, which
- * their URLs identify.
- */
+/** Finds this member's ID in the running cluster, whose members must match --initial-cluster by their peer URLs. */
 async function ownIdIn(existing: ExistingCluster, config: ServerConfig, parts: StartCheckParts): Promise<MemberId> {
   const refuse = (why: string): never => {
     throw new Error(`error validating peerURLs ${describe(existing)}: ${why}`)

@@ -47,13 +47,16 @@ export interface OpenParts {
   readonly dataDir: DataDir
   readonly report: Pick<StartReport, 'step'>
   readonly indexes: StoreMemory
-  /** Called when the state has rows for the store. */
+  /** Called when the state machine has changes that must be written to the store. */
   readonly onRows: () => void
 }
 
 type LoadEnvironment = Pick<ServerEnvironment, 'clock' | 'logger' | 'metrics' | 'onFatal'>
 
-/** `start` creates the log with `origin`, or completes one without content. `resources` gets all that was opened. */
+/**
+ * Opens the store and the log, and loads the state. If the log is missing or empty, it is initialised from `start`, and
+ * a new one records `origin`. Everything that is opened is added to `resources`.
+ */
 export async function openData(
   start: FirstStart,
   origin: Origin,
@@ -68,7 +71,8 @@ export async function openData(
   report.step('bootstrapping cluster')
   report.step('bootstrapping storage')
   const started = await startLog(dataDir.log(await logStartMax(dataDir.stores, opened), origin), start)
-  // The member closes the log when it stops. This is for a start that fails before there is one.
+  // The member closes the log when it stops. Register the log here too, in case the start fails before the member
+  // exists.
   resources.use(started.log)
   report.step('bootstrapping raft')
   const store = await catchUpStore(stores, opened, started.recovered.snapshot)
@@ -83,10 +87,11 @@ export async function openData(
   indexes.use(restored, state.lessor)
   resources.use(state.store)
   checkRecovered(started, state)
-  // Marks the store before any entry is applied to it.
+  // Record in the store which log it belongs to (storage/store-mark.ts), before any entry is applied to it.
   await dataDir.stores.sync(store.directory)
-  // The store may be ahead of the commit index on disk, so raise that index. A Raft snapshot at the store's index lets
-  // older entries be removed, but a start accepts the snapshot only if its index is committed.
+  // The store's applied index may be ahead of the commit index in the WAL, so raise the commit index. Otherwise the
+  // next start would reject a Raft snapshot at the applied index as uncommitted, although older entries may be gone by
+  // then.
   const { hardState } = started.recovered
   if (state.applied.index > hardState.commit)
     await started.log.append({ ...hardState, commit: state.applied.index }, [])
@@ -95,9 +100,7 @@ export async function openData(
   return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
 }
 
-/**
- * Returns a function that loads the state of a received snapshot. It calls the same `onRows` as the state before it.
- */
+/** Returns a function that loads the state of a received snapshot. Pass the same `onRows` as to `openData`. */
 export const snapshotLoader =
   (config: ServerConfig, env: LoadEnvironment, indexes: StoreMemory, onRows: () => void) =>
   async (backend: Backend, restored: Restore): Promise<LoadedState> => {
@@ -149,7 +152,9 @@ function checkRecovered({ recovered }: Started, { applied }: LoadedState): void 
   if (applied.index > last) throw new Error(`${has}, but the log ends at index ${last}`)
 }
 
-/** Adds the kept files and the remedies to the error of a lost state. Returns other errors unchanged. */
+/**
+ * Adds advice, and the names of any `*.broken` files, to the error of an unusable store. Leaves other errors unchanged.
+ */
 export async function withRemedies(
   error: unknown,
   { memberDir }: Pick<ServerConfig, 'memberDir'>,

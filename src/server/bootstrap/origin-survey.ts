@@ -1,8 +1,10 @@
-// Finds the origin of a data directory, and whether its store, its log and etcd's database share it. Changes nothing.
+// Finds the origin of a data directory, which is the state from which its cluster began. Checks that the store, the WAL
+// and etcd's database agree on it, since entries must not be applied to another state. Changes nothing.
 //
-// A marked store needs the log that its mark names; `verify`, a salvage and the way back to etcd check that too. A
-// freshly restored database needs a log with its origin and one of its members, in which no leader has written yet.
-// etcd's tools record no origin: the first start computes it from the database, and only the mark keeps it.
+// A store names its WAL in a marker file, its "mark", and needs that WAL; `verify`, a salvage and a rollback to etcd
+// check that too. A freshly restored database needs a WAL that has its origin, belongs to one of its members, and has
+// no entries of a leader yet. etcd's tools record no origin, so the first start computes it from the database, and only
+// the mark stores it.
 
 import { type MemberId, NO_INDEX, type Origin, originsDiffer } from '../../base/index.js'
 import { type FileSystem, STORE_DIRECTORIES, type StoreDirectory } from '../../env/index.js'
@@ -22,7 +24,7 @@ import {
 import type { EtcdDirectory } from '../import/index.js'
 import type { FoundLog, ReadLog } from './log-survey.js'
 
-/** `originOf`, perhaps with a remembered result. */
+/** Computes the origin of an etcd database, like `originOf`. It may return a cached result. */
 export type OriginOf = (database: EtcdDatabase) => Promise<Origin>
 
 interface Surveyed {
@@ -31,7 +33,7 @@ interface Surveyed {
   readonly log: FoundLog | undefined
   /** quorate has run on this data directory. */
   readonly hasRun: boolean
-  /** etcd has run since, so an import will replace the store. */
+  /** etcd has run on the directory after quorate, so an import will replace the store. */
   readonly isLeftBehind: boolean
 }
 
@@ -44,7 +46,9 @@ interface Restored {
   readonly isUnopened: boolean
 }
 
-/** Such a copy replaces all of etcd's data, but leaves the old store. */
+/**
+ * Opening of a remedy. Copying a restored member over a data directory replaces etcd's files, but not the old store.
+ */
 const IF_COPIED = 'If you have copied a restored member over this one'
 
 export async function surveyOrigin(
@@ -54,7 +58,7 @@ export async function surveyOrigin(
   originOf: OriginOf,
 ): Promise<Origin | OriginMismatch> {
   if (log === undefined) return 'unknown'
-  // An interrupted import has marked a store that does not count yet.
+  // Without a usable store, look in all store directories: an interrupted import may have recorded the origin in one.
   const slots = store === undefined ? STORE_DIRECTORIES : [store]
   const marks = (await Promise.all(slots.map((slot) => readMarks(fs, `${memberDir}/${slot}`)))).flat()
   if (log.kind === 'corrupt') return marks[0]?.origin ?? 'unknown'
@@ -63,7 +67,8 @@ export async function surveyOrigin(
     ? `${IF_COPIED}, or etcd last ran on this log and ${databasePath}, move only ${storePath} away, and keep it. Otherwise correct --data-dir or --wal-dir, or mount the right disk`
     : undefined
   const mismatch = store && (await storeMismatch(fs, storePath, walDir, log, advice))
-  // The member may have joined its cluster again under etcd, with a new ID and a log without an origin.
+  // Tolerate a mismatch if the member has rejoined the same cluster while it ran etcd. It then has a new ID, and a log
+  // without an origin.
   const hasRejoined = isLeftBehind && marks.every((mark) => mark.log.clusterId === log.clusterId)
   if (mismatch !== undefined && !hasRejoined) return mismatch
 
@@ -78,17 +83,18 @@ export async function surveyOrigin(
       'Otherwise, to keep the store, move that database away; to use the database, restore into empty directories'
     return new OriginMismatch(state, partText(storePath, marked), remedy)
   }
-  // Restored data needs the log of a restore, even if that records no origin.
+  // A log that records no origin may still show that its cluster began empty. Restored data must not use such a log.
   const logged = log.origin ?? (emptyUntil === NO_INDEX ? 'unknown' : 'empty')
   if (originsDiffer(origin, logged) || restored?.memberIds?.includes(log.memberId) === false)
     return new OriginMismatch(state, partText(walDir, logged, log))
-  // The log of an earlier restore may have the same IDs, and the same origin or none.
+  // A database that was never opened cannot belong to a log that a leader has written. This catches the log of an
+  // earlier restore, which may have the same IDs, and the same origin or none.
   if (restored?.isUnopened === true && !hasRun && log.lastWriter === 'leader')
     return new OriginMismatch(`${state} and was never used`, `${walDir} holds the log of a cluster that has run`)
   return log.origin ?? origin
 }
 
-/** `emptyUntil` is the result of `emptyBeginningOf`. */
+/** Describes etcd's database if it is freshly restored. `emptyUntil` is the result of `emptyBeginningOf`. */
 async function findRestored(
   fs: FileSystem,
   path: string,
@@ -104,12 +110,12 @@ async function findRestored(
     const isBeforeWrites = index <= emptyUntil || (log.first === index && log.lastWriter === 'bootstrap')
     if (index === NO_INDEX || !(hasNewMembers || isBeforeWrites)) return undefined
     const origin = await originOf(database)
-    // An etcd that was killed during its bootstrap leaves such a database too.
+    // An etcd that was killed during its bootstrap leaves an empty database that only looks restored.
     if (origin === 'empty' && log.first !== index) return undefined
     const memberIds = hasNewMembers ? members.map(({ id }) => id) : undefined
     return { origin, memberIds, isUnopened: database.file.meta.txid === WRITTEN_TXID }
   }).catch((error: unknown) => {
-    // The survey of the database, or its import, reports that.
+    // Corruption is reported elsewhere: by `surveyDatabase`, or by the import.
     if (error instanceof BboltCorrupt) return undefined
     throw error
   })

@@ -1,11 +1,12 @@
-// Keeps a member down that has bootstrapped alone, in the place of the first member of a restored cluster. It has a
-// quorum by itself, so after each restart it would take writes until the others reach it again.
+// Stops a member from starting again if it has bootstrapped an empty cluster of one, although a restored cluster lists
+// it. That happens when the first member of that cluster loses its data. It has a quorum by itself, so after each
+// restart it would accept writes until the other members reach it.
 
 import { ORIGIN_RUNBOOK } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
 import { OTHER_ORIGIN_FILE } from '../../storage/index.js'
 
-/** Durable when it resolves. The file is empty, so it needs no block of a full disk. */
+/** Durably creates the marker file that blocks later starts. It is empty, so this works on a full disk too. */
 export async function recordOtherOrigin(fs: FileSystem, memberDir: string): Promise<void> {
   const path = `${memberDir}/${OTHER_ORIGIN_FILE}`
   if (!(await fs.exists(path))) await (await fs.open(path, 'create')).close()

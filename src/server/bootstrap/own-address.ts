@@ -22,7 +22,7 @@ export const STEADY_MS = 10_000
 export interface AddressFacts {
   readonly listed: readonly string[]
   readonly advertised: readonly string[]
-  /** Listed URLs of the other members. */
+  /** Peer URLs of the other members in the member list. */
   readonly taken: readonly string[]
   readonly atListed: readonly Occupant[]
   readonly atAdvertised: readonly Occupant[]
@@ -34,7 +34,10 @@ export type AddressStep =
   | { readonly kind: 'refuse' | 'wait'; readonly why: string }
   | { readonly kind: 'update'; readonly urls: readonly string[] }
 
-/** Decides for a member whose listed URLs differ from its advertised ones. `keep` and `refuse` are final. */
+/**
+ * Decides what to do when a member's URLs in the member list differ from those that it advertises. After `keep` or
+ * `refuse`, the member stops checking.
+ */
 export function decide({ listed, advertised, taken, atListed, atAdvertised, links }: AddressFacts): AddressStep {
   const [old, own] = [listed.join(', '), advertised.join(', ')]
   if (atListed.includes('twin')) {
@@ -46,18 +49,20 @@ export function decide({ listed, advertised, taken, atListed, atAdvertised, link
   }
   const dialed = links.flatMap(({ dialedAt }) => dialedAt ?? [])
   const isAside = isSame(listed, advertised.map(respelled))
-  // A proxy or NAT may let the others through, and not the member itself.
+  // Count the peers' connections too: behind a proxy or NAT, they may reach a URL that the member itself cannot.
   const isListedReached = atListed.includes('self') || dialed.some((url) => url === '' || listed.includes(url))
   if (isListedReached && !isAside) return { kind: 'keep' }
   if (atListed.includes('etcd'))
     return { kind: 'wait', why: `an etcd member answers at ${old}, and may be this member` }
-  // etcd members dial only listed URLs. With them, and alone, the member's own dial is the only evidence.
+  // etcd members dial only URLs in the member list. So without a connected quorate peer, the member can test its
+  // advertised URLs only by dialling them itself.
   const isOwnReached = links.some(({ isEtcd, works }) => works && !isEtcd)
     ? dialed.some((url) => advertised.includes(url))
     : atAdvertised.includes('self')
   if (!isOwnReached && !isAside) return { kind: 'wait', why: `it is reached neither at ${old} nor at ${own}` }
   if (!advertised.some((url) => taken.includes(url))) return { kind: 'update', urls: advertised }
-  // Members that have swapped addresses would wait for each other: a URL may be listed only once.
+  // A URL may be listed only once, so two members that have swapped addresses would wait for each other for ever. Break
+  // the deadlock by first listing another spelling of the new address.
   if (atListed.includes('member')) return { kind: 'update', urls: advertised.map(respelled) }
   return { kind: 'wait', why: `the member list has ${own} for another member` }
 }
@@ -83,9 +88,9 @@ export class OwnAddress {
   readonly #host: AddressHost
   #timer: Timer | undefined
   #isOver = false
-  /** The listed URLs when the member had caught up. */
+  /** This member's URLs in the member list when it first caught up. They reveal a later change by somebody else. */
   #found: readonly string[] | undefined
-  /** The URLs that it proposed last; a proposal that timed out may still take effect. */
+  /** The URLs that this member proposed last. Even a proposal that timed out may still take effect. */
   #proposed: readonly string[] | undefined
   #steadySinceMs: number | undefined
 
@@ -121,8 +126,8 @@ export class OwnAddress {
     const isAside = isSame(listed, advertised.map(respelled))
     if (this.#found !== undefined && !isSame(listed, this.#found) && !isAside) return this.#end(undefined)
 
-    // Check the URLs even before this member has caught up. A process on a copied data directory must find the original
-    // (its twin) early, because it catches up only once the original is down.
+    // Check the URLs even before this member has caught up. If this process runs on a copied data directory, it catches
+    // up only once the original member is down, and could no longer detect the original then.
     const occupants = (urls: readonly string[]) => Promise.all(urls.map((url) => survey.occupantOf(url)))
     const [atListed, atAdvertised] = await Promise.all([occupants(listed), occupants(advertised)])
     if (this.#isOver || !isSame(this.#host.entry()?.listed ?? [], listed)) return
@@ -136,7 +141,7 @@ export class OwnAddress {
     }
     const nowMs = clock.monotonicMs()
     this.#steadySinceMs ??= nowMs
-    // Members go one by one, because raft drops a membership change while another one is under way.
+    // Stagger the members by their position in the list: Raft drops a membership change while another is under way.
     if (nowMs - this.#steadySinceMs < STEADY_MS + entry.pos * ROUND_MS) return
     this.#proposed = step.urls
     const refusal = await this.#host.update(step.urls)
@@ -149,7 +154,7 @@ export class OwnAddress {
   }
 }
 
-/** Starts an `OwnAddress`, if the flags ask for one. */
+/** Starts updating the member's peer URLs after a move. Needs the state `auto` or `join`, and explicit peer URLs. */
 export function keepOwnAddress(
   config: ServerConfig,
   {

@@ -1,5 +1,6 @@
-// Chooses the next step of a start (docs/internals/membership.md). Pure: flags, a survey and what earlier steps learnt
-// go in, one step comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
+// Chooses the next step of a member's start-up (docs/internals/membership.md). It is a pure function of the flags, the
+// state of the data directory (the "survey"), and the results of earlier steps. The rules are tried in the order of
+// `RULES`, and the first that returns a step wins.
 
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
@@ -18,13 +19,13 @@ export interface Intent extends Pick<
   ServerConfig,
   'initialClusterState' | 'forceNewCluster' | 'selfHealing' | 'memberDir' | 'snapDir' | 'walDir'
 > {
-  /** Name of the file that records the order of `--quorate-force-once`. */
+  /** With `--quorate-force-once`, the name of the file which records that its ID has been used. */
   readonly forceOrder?: string | undefined
   readonly stated?: StatedCluster | undefined
   readonly hasKeys: boolean
   /** The flags have `--quorate-restore-from`. */
   readonly restores: boolean
-  /** The member has a data directory and peer ports. */
+  /** The member has a data directory and peer ports, both of which a replacement needs. */
   readonly canBeReplaced: boolean
   /** Time of the start in Unix milliseconds. */
   readonly nowMs: number
@@ -50,7 +51,7 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
   }
 }
 
-/** Results of the steps of this start that no survey shows. */
+/** Results of the earlier steps of this start that cannot be read from the data directory. */
 export interface Learnt {
   /** Corruption that a step has run into. */
   readonly corruption?: Error | undefined
@@ -60,13 +61,15 @@ export interface Learnt {
    * `no learner slot`: like `forbidden`, with `--max-learners` as the cause.
    */
   readonly replacement?: 'not begun' | 'refused' | 'forbidden' | 'no learner slot' | undefined
-  /** The member was removed from a cluster that may lack some of its data. */
+  /**
+   * Set if the member was removed from a cluster that may lack some of its data. The start is refused with this error.
+   */
   readonly loss?: Error | undefined
   /** The cluster was asked whether it still has this member. */
   readonly isMember?: boolean
   /** The log belongs to a bootstrap that can never have a leader. */
   readonly isBootstrapLost?: boolean
-  /** Identity of a member without a log. */
+  /** For a member without a log: the identity with which to create one, once a bootstrap or join has determined it. */
   readonly start?: FirstStart | undefined
   readonly isRestored?: boolean
   readonly isImported?: boolean
@@ -97,20 +100,29 @@ export type StartStep =
   | { readonly kind: 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
   | { readonly kind: 'begin replacement'; readonly corruption: Error }
   | { readonly kind: 'replace'; readonly record: ReplacementRecord }
-  /** `record`: undefined for the log of a lost bootstrap. */
+  /** Moves the member's old data away. `record` is undefined if the data is only the log of a failed bootstrap. */
   | { readonly kind: 'set data aside'; readonly record: ReplacementRecord | undefined }
   | { readonly kind: 'restore'; readonly start: FirstStart & { readonly kind: 'new' } }
-  /** `start`: undefined for a member with a log that is not joining. `order` is recorded once the member is forced. */
+  /**
+   * Opens the data; the last step. `start` is undefined for an ordinary restart. `order` names the file of
+   * --quorate-force-once, which is written after the new cluster has been forced.
+   */
   | {
       readonly kind: 'open'
       readonly start: FirstStart | undefined
       readonly isForced: boolean
       readonly order: string | undefined
     }
-  /** `remedy` is left out where the error names it. `isRepeat`: corruption came back soon after a replacement. */
+  /**
+   * Ends the start with `error`. `remedy` is omitted if the error includes one. `isRepeat` means that the data is
+   * corrupt again soon after a replacement.
+   */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
 
-/** Returns what the success of a step teaches, for the run and the forecast. Each adds the responses of other members. */
+/**
+ * Returns the facts that follow from the success of a step. Its callers, run.ts and ../forecast.ts, add the facts that
+ * depend on the responses of other members.
+ */
 export function learntAfter({ kind }: StartStep): Learnt {
   switch (kind) {
     case 'check membership':
@@ -155,7 +167,7 @@ export function nextStep(flags: Intent, survey: DirectorySurvey, learnt: Learnt 
   return intent.hasKeys && survey.keyring === 'missing' && seals(intent, step) ? { kind: 'create keyring' } : step
 }
 
-/** Tells whether a step of an encrypted member writes data. */
+/** Tells whether a step writes data that must be encrypted, if the member has encryption keys. */
 export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: StartStep): boolean =>
   ['import', 'finish import', 'encrypt', 'restore', 'open'].includes(kind) ||
   (restores && (kind === 'find cluster' || kind === 'bootstrap'))
@@ -166,7 +178,10 @@ export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initi
 
 const refuse = (error: Error, remedy?: string): StartStep => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
 
-/** An older copy of the data is no remedy beside other members: it would vote with a log that lacks their writes. */
+/**
+ * Remedy for a member with unusable data. It advises against going back to an older copy while other members have data,
+ * because the member would then vote with a log that lacks acknowledged writes.
+ */
 export const REPLACE_BY_HAND =
   'start all other members that have their data; when they have a quorum, remove the member from its cluster and add it ' +
   'again with an empty data directory; if they cannot have one, force a new cluster from the one with the most recent log; ' +
@@ -179,7 +194,7 @@ const openOrder = ({ forceOrder }: Intent, { orders }: DirectorySurvey): string 
 const hasHistory = ({ log, wal }: DirectorySurvey): boolean =>
   log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
 
-/** Rule: the directory must be free, readable with the given keys, and without leftovers. */
+/** Rule: no other process may use the directory, encrypted data needs keys, and temporary files are removed first. */
 function access(
   { hasKeys, memberDir }: Intent,
   { inUse, keyring, hasLeftovers }: DirectorySurvey,
@@ -192,7 +207,10 @@ function access(
   return hasLeftovers ? { kind: 'clean up' } : undefined
 }
 
-/** Rule: the log in `--wal-dir` is never replayed over a state that belongs to the one in `member/wal`. */
+/**
+ * Rule: refuse the start if the data belongs to a log in `member/wal`, but `--wal-dir` holds a different log. Otherwise
+ * the wrong entries would be replayed over the data.
+ */
 function twoLogs(
   { memberDir, walDir }: Intent,
   { wal, otherWal, store, database }: DirectorySurvey,
@@ -218,13 +236,19 @@ const logText = (log: FoundLog): string =>
     ? 'corrupt'
     : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
 
-/** Rule: entries are applied only to the state from which their log began. Both are sound, so nothing is healed. */
+/**
+ * Rule: refuse the start if the log and the data have different origins, because entries may be applied only to the
+ * state from which their log began. Neither is corrupt, so self-healing does not apply.
+ */
 function oneOrigin({ memberDir }: Intent, { origin, hasMetOtherOrigin }: DirectorySurvey): StartStep | undefined {
   if (hasMetOtherOrigin && origin === 'empty') return refuse(otherOriginRefusal(memberDir))
   return origin instanceof Error ? refuse(origin) : undefined
 }
 
-/** Rule: a new data directory cannot know that an order was carried out, so the order is void before a store is built. */
+/**
+ * Rule: a new or just restored data directory cannot tell whether --quorate-force-once was already carried out. So its
+ * ID is recorded as used, before a store is built and the directory no longer looks new.
+ */
 function forgottenOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefined {
   const name = openOrder(intent, survey)
   return name !== undefined && survey.isNewDirectory ? { kind: 'record order', name } : undefined
@@ -242,14 +266,14 @@ const NO_LEARNER_SLOT =
 function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   if (learnt.loss !== undefined) return refuse(learnt.loss)
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
-  // A forced cluster continues with the data as it is.
+  // --force-new-cluster keeps the data as it is, so it cancels a pending replacement.
   if (intent.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
   if (!intent.canBeReplaced) return undefined
-  // The cluster has removed the old member, so the flags no longer matter.
+  // The cluster has already removed the old ID, so the replacement continues even if self-healing is now off.
   if (record?.stage === 'replaced') return { kind: 'set data aside', record }
   if (learnt.replacement === 'no learner slot') return refuse(new Error(NO_LEARNER_SLOT))
   if (learnt.replacement === 'forbidden') {
-    // A blank log must never vote, so this error does not suggest --quorate-self-healing=false.
+    // A member that has lost its whole log must never vote, so do not suggest --quorate-self-healing=false.
     if (wal?.kind === 'read' && wal.lastWriter !== 'leader') return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)
     return refuse(
       new Error(
@@ -261,7 +285,8 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
   const isPending = record?.stage === 'replacing' && record.reason !== 'empty'
   const copy = isPending ? copyRefusal(intent.stated, record) : undefined
   if (isPending && copy !== undefined) {
-    // An operator may have exchanged the data since, or repaired it. Corruption that remains is found and refused again.
+    // The directory looks like a copy of another machine's, so it is not replaced. It may still start if the operator
+    // has exchanged or repaired the data since. Any remaining corruption is found and refused again.
     const isUnsafe = wal?.kind === 'read' && wal.memberId === record.oldId && record.reason !== 'damaged'
     return isUnsafe || learnt.replacement === 'refused' ? refuse(copy) : undefined
   }
@@ -273,7 +298,7 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
 /** Rule: etcd's database becomes the store if it holds the newer state, or the only one. */
 function etcdFiles(intent: Intent, survey: DirectorySurvey, { corruption, isImported }: Learnt): StartStep | undefined {
   const { store, database, log } = survey
-  // An import mends no other corruption than the store's, and a second one would end like the first.
+  // An import can repair only a corrupt store. It is tried only once, since a second one would have the same result.
   if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreFileCorrupt))) return undefined
   if (survey.isImportUnfinished)
     return corruption === undefined && survey.wal?.kind !== 'corrupt' ? { kind: 'finish import' } : undefined
@@ -299,7 +324,10 @@ function etcdFiles(intent: Intent, survey: DirectorySurvey, { corruption, isImpo
   }
 }
 
-/** Tells whether a log that a leader has written, and etcd's database, both end before the store. */
+/**
+ * Tells whether the log has lost its last entries: a leader has written to it, yet it ends before the store's applied
+ * index, and etcd's database is not ahead of the store either.
+ */
 const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
   wal?.kind === 'read' &&
   store.kind === 'found' &&
@@ -309,8 +337,8 @@ const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
   database.index <= store.index
 
 /**
- * A disk that corrupts a member's data twice within a day will do it again, and needs an operator. Empty members are
- * exempt, since volumes are lost as often as somebody deletes them.
+ * Minimum time between two self-healings. A disk that corrupts data twice within a day will do it again, and needs an
+ * operator. Joining with an empty disk does not count, since people may delete volumes at any rate.
  */
 const REPEAT_MS = 24 * 60 * 60_000
 
@@ -320,7 +348,7 @@ export const isRepeat = (record: ReplacementRecord | undefined, nowMs: number): 
   record.reason !== 'empty' &&
   nowMs - record.beganMs < REPEAT_MS
 
-/** Rule: a corrupt member is replaced if it can be, and a member never starts from scratch beside its own data. */
+/** Rule: a corrupt member is replaced if possible. A member that has data but cannot find its log does not start. */
 function consistency(intent: Intent, survey: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   const { store, log, record } = survey
   const corruption = learnt.corruption ?? corruptionIn(intent, survey)
@@ -343,7 +371,7 @@ function consistency(intent: Intent, survey: DirectorySurvey, learnt: Learnt): S
   return refuse(new Error(`${has}there is no log in ${walDir}; ${advice}`))
 }
 
-/** Returns the reason why the log does not continue the store, or cannot build it again. */
+/** Returns an error if the state cannot be recovered: a file is corrupt, or the log and the store have a gap. */
 function corruptionIn(
   { walDir }: Intent,
   { store, database, log, wal, receivedIndex }: DirectorySurvey,
@@ -358,14 +386,17 @@ function corruptionIn(
       `the store holds everything up to index ${applied}, but the log ends at index ${wal.end.index}`,
     )
   }
-  // Without a store, the survey has read the log from the index of etcd's database. The log may then begin before
-  // `wal.first`, which therefore proves no gap.
+  // If there is only etcd's database, the log was read from that database's index. It may have entries before
+  // `wal.first` too, so a gap cannot be inferred.
   const isExact = store.kind === 'found' || database.kind === 'missing'
   if (!isExact || wal.first <= applied || wal.first === receivedIndex) return undefined
   return store.kind === 'corrupt' ? store.error : new SnapshotLost(applied, wal.first)
 }
 
-/** Rule: data is converted only when nothing refuses the start. The encrypted copy has the current format. */
+/**
+ * Rule: cut a torn write off the log, then encrypt or upgrade the data. This follows the checks, so that a refused
+ * start leaves the data unchanged. Encrypting also upgrades the store's format.
+ */
 function conversion(
   { hasKeys }: Intent,
   { store, log, wal, keyring }: DirectorySurvey,
@@ -376,7 +407,10 @@ function conversion(
   return store.kind === 'found' && store.needsUpgrade ? { kind: 'upgrade' } : undefined
 }
 
-/** Rule: a member with nothing to force records the order at once, so that it does not carry it out after joining. */
+/**
+ * Rule: a member without data records the ID of --quorate-force-once as used. Otherwise it would join a cluster now,
+ * and force a new one at its next start.
+ */
 function voidOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefined {
   const name = openOrder(intent, survey)
   return name === undefined || hasHistory(survey) ? undefined : { kind: 'record order', name }
@@ -395,14 +429,16 @@ function firstStart(intent: Intent, survey: DirectorySurvey, { start, isRestored
   return refuse(new Error(NOTHING_TO_FORCE))
 }
 
-/** Returns the identity in the log of a member that an operator has added. The other members dial it. */
+/**
+ * Returns the identity in the log of an interrupted join. It needs no peer addresses: the other members dial this one.
+ */
 function unfinishedJoin({ initialClusterState }: Intent, { wal }: DirectorySurvey): FirstStart | undefined {
   if (wal?.kind !== 'read') return undefined
   const isJoin = wal.stage === 'joining' || (wal.stage === 'blank' && initialClusterState === 'existing')
   return isJoin ? { kind: 'join', memberId: wal.memberId, clusterId: wal.clusterId, remotes: [] } : undefined
 }
 
-/** Returns the identity that a cluster has given to this member. */
+/** Returns the new identity that the cluster has given this member in a replacement or an automatic join. */
 function joinOf({ canBeReplaced, forceNewCluster }: Intent, { record }: DirectorySurvey): FirstStart | undefined {
   if (record?.stage !== 'joining' || !canBeReplaced || forceNewCluster) return undefined
   return { kind: 'join', memberId: record.newId, clusterId: record.clusterId, remotes: record.others }

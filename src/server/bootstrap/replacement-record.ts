@@ -15,9 +15,12 @@ type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]
 
 /**
- * Corrupt data (`damaged`) cannot be opened. Different data can, but must not be used for long. A log that has lost
- * acknowledged entries must not be used: a vote of this member could elect a leader without the same entries. An empty
- * member joins a running cluster; its record begins with the lost disk, and `oldId` is unknown.
+ * Reason for a replacement:
+ *
+ * - `damaged`: the data is corrupt and cannot be opened.
+ * - `different`: the data differs from that of the other members. It can be opened, but must not be used for long.
+ * - `lost`: the log has lost acknowledged entries. It must not be used: its vote could elect a leader that lacks them.
+ * - `empty`: a member without data joins a running cluster. It does not know its `oldId`.
  */
 export type RebuildReason = 'damaged' | 'different' | 'lost' | 'empty'
 const REASONS: readonly unknown[] = ['damaged', 'different', 'lost', 'empty'] satisfies RebuildReason[]
@@ -41,7 +44,7 @@ export interface ReplacementRecord {
 
 const pathIn = (directory: string): string => `${directory}/${REPLACEMENT_FILE}`
 
-/** Returns undefined if there is no valid record. */
+/** Reads `rebuild.json`. Returns undefined if it is missing or invalid. */
 export async function readRecord(fs: FileSystem, directory: string): Promise<ReplacementRecord | undefined> {
   if (!(await fs.exists(pathIn(directory)))) return undefined
   return decodeRecord(Buffer.from(await fs.readFile(pathIn(directory))).toString())

@@ -1,7 +1,8 @@
-// Gets a member's data ready and opens it: survey, plan, run, and again until the data is open or the start is refused
-// (docs/internals/membership.md).
+// Prepares a member's data and opens it. A loop inspects the data directory (survey.ts), chooses one step (plan.ts) and
+// runs it, until the data is open or the start is refused (docs/internals/membership.md).
 //
-// A failed step frees its space. A stop signal ends waits at once, and long steps at their next slice.
+// A failed step frees the disk space that it took. A stop signal ends waits at once, and long steps when they next
+// yield.
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
@@ -30,7 +31,7 @@ export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
   readonly rebuild: SelfReplacement
   readonly known?: KnownCluster
-  /** Cluster formation of a member that finds its cluster by itself. */
+  /** Bootstraps or finds the cluster. Set only with --initial-cluster-state=auto or join. */
   readonly formation: Formation | undefined
   /** Archive of `--quorate-restore-from`, if the flag is given. */
   readonly firstState: FirstState | undefined
@@ -41,10 +42,13 @@ type StepEnvironment = Pick<
   'clock' | 'directories' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
 >
 
-/** Result of a step: the opened data, or new facts for the plan. With `isUnchanged`, the last survey is used again. */
+/** Result of a step: the opened data, or new facts for the plan. `isUnchanged` saves reading the directory again. */
 type Outcome = { readonly data: OpenData } | { readonly learnt: Learnt; readonly isUnchanged?: boolean }
 
-/** `resources` gets the store and the log. A failure leaves nothing open. */
+/**
+ * Runs start-up steps until the store and the log are open, and adds both to `resources`. A failure leaves nothing
+ * open.
+ */
 export async function bootstrap(
   config: ServerConfig,
   env: StepEnvironment,
@@ -124,7 +128,8 @@ async function run(
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNew : planJoin
       const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }, parts.known))
-      // Nobody else bootstraps a cluster of one member, so it reads the archive by itself.
+      // With the state `new`, only a cluster of one member can be restored. It has no `Formation` that would read the
+      // archive, so read it here.
       while (start.kind === 'new' && (await firstState?.describe()) === UNREAD) {
         await untilAborted(signal, firstState!.read('bootstrap a cluster'))
       }
@@ -168,10 +173,11 @@ async function open(
     parts,
     resources,
   )
-  // The next start would set the forced data aside. Not earlier: if the data cannot be opened, the replacement goes on.
+  // Cancel the replacement, or the next start would set the data of the forced cluster aside. This comes after opening
+  // the data, so that the replacement continues if that fails.
   if (isForced && survey.record?.stage === 'replaced') await dataDir.change({ kind: 'cancel replacement' }, survey)
-  // The order is recorded after it was carried out. A crash in between repeats it, which is harmless, because no member
-  // can have joined yet.
+  // Record the ID of --quorate-force-once only after the cluster was forced. A crash in between forces it again, which
+  // is harmless, because no member can have joined yet.
   if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)
   else if (config.flags['quorate-force-once'] !== '')
     env.logger.info('the order to force a new cluster is done', { id: config.flags['quorate-force-once'] })
@@ -191,7 +197,8 @@ function learnFrom(error: unknown, { kind }: StartStep, { logger }: StepEnvironm
     logger.warn('removing a log without content', { error })
     return { learnt: { isBootstrapLost: true } }
   }
-  // No restart mends these. Other errors, such as a wrong `--wal-dir`, are left to the operator.
+  // Only these errors count as corruption, which no restart fixes. Others, such as a wrong `--wal-dir`, need an
+  // operator.
   const isCorrupt = [StoreFileCorrupt, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
   const readsData = ['import', 'finish import', 'upgrade', 'encrypt', 'open'].includes(kind)
   if (!isCorrupt || !readsData) throw error
@@ -226,7 +233,10 @@ async function withSpace<T>(
   }
 }
 
-/** Lets etcd and earlier releases use the directory after a first start with keys that has failed. */
+/**
+ * Removes a keyring that has encrypted nothing, after the first start with keys has failed. It would keep etcd and
+ * earlier releases from using the directory.
+ */
 async function removeUnusedKeyring(dataDir: DataDir, { logger }: StepEnvironment): Promise<void> {
   try {
     const survey = await dataDir.survey()

@@ -1,7 +1,8 @@
-// Describes a data directory for the plan of a start (docs/internals/membership.md). Changes no data, and decides
-// nothing.
+// Inspects a data directory. From the result, the "survey", plan.ts chooses the next start-up step
+// (docs/internals/membership.md).
 //
-// LevelDB recovers its own files when it is opened, so `verify --plan` gives it a temporary copy.
+// It changes no data, except that LevelDB recovers its files when it is opened. So `verify --plan` opens a copy of
+// those.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, type Origin } from '../../base/index.js'
@@ -45,11 +46,13 @@ export interface DirectorySurvey {
   /** An interrupted start or transfer has left temporary files. */
   readonly hasLeftovers: boolean
   /**
-   * `unused`: it has sealed nothing. `converting`: plain files may be left, or the keys that would tell are missing.
+   * State of encryption at rest. `unused`: the keyring exists, but nothing is encrypted yet. `converting`: unencrypted
+   * files may be left, or that cannot be checked without the keys.
    */
   readonly keyring: 'missing' | 'unused' | 'converting' | 'complete'
   /**
-   * `misplaced`: it is in `member/wal`, and `--wal-dir` names another directory. `moving`: see ../import/log-move.ts.
+   * Location of the WAL. `misplaced`: it is in `member/wal`, but `--wal-dir` names another directory. `moving`: its
+   * move to `--wal-dir` was interrupted (../import/log-move.ts).
    */
   readonly log: 'missing' | 'present' | 'misplaced' | 'moving'
   /** The log in `--wal-dir`, while `log` is `present`. */
@@ -57,20 +60,22 @@ export interface DirectorySurvey {
   /** A log in `member/wal`, while `--wal-dir` names another directory. */
   readonly otherWal: FoundLog | undefined
   readonly store: StoreState
-  /** The origin that the log and the state share, or the error that names both. */
+  /** The origin of the log and the data, or an error if their origins differ. */
   readonly origin: Origin | OriginMismatch
-  /** The member was alone, and exited when a restored one dialled it (other-origin.ts). */
+  /** This member bootstrapped alone, and exited when a member of a restored cluster dialled it (other-origin.ts). */
   readonly hasMetOtherOrigin: boolean
-  /** There is a log, but no server has run on the data directory: it is empty beside `--wal-dir`, or just restored. */
+  /**
+   * There is a log, but no server has run on the data directory: it was just restored, or only `--wal-dir` has files.
+   */
   readonly isNewDirectory: boolean
-  /** Index of a snapshot whose store was received, and waits for the log to begin with it. */
+  /** Index of a snapshot that was received into a store directory, but is not installed yet. */
   readonly receivedIndex: Index | undefined
-  /** `unknown`: the log, which tells how the database relates to the store, is corrupt. */
+  /** etcd's database, compared with the store. `unknown` if the log, which that comparison needs, is corrupt. */
   readonly database: DatabaseSurvey | { readonly kind: 'unknown'; readonly error: WalCorrupt }
-  /** An import has kept etcd's files and was interrupted before its end. */
+  /** An import was interrupted after it had saved etcd's original files. */
   readonly isImportUnfinished: boolean
   readonly record: ReplacementRecord | undefined
-  /** Names of the files that record orders. */
+  /** Names of the `order.*` files, which record one-time requests such as --quorate-force-once. */
   readonly orders: readonly string[]
 }
 
@@ -106,9 +111,9 @@ export const EMPTY_DIRECTORY: DirectorySurvey = {
 }
 
 export interface SurveyParts {
-  /** File system without a sealer. */
+  /** The raw file system, which does not decrypt. */
   readonly fs: FileSystem
-  /** Encryption of a member with keys. */
+  /** Set if the member has keys for encryption at rest. */
   readonly encryption: { readonly fs: FileSystem; readonly isConverted: boolean; reread(): Promise<void> } | undefined
   /** Resolves with undefined for a directory without a store. Waits while another process has the store open. */
   readonly surveyStore: (slot: StoreDirectory) => Promise<StoreSurvey | undefined>
@@ -125,11 +130,11 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   if (hasKeyring && encryption === undefined && (await isLogSealed(plain, directory))) {
     return { ...EMPTY_DIRECTORY, keyring: 'converting' }
   }
-  // A log on its own disk may have outlived its keyring: this throws KeyRefused then.
+  // An encrypted log on its own disk may have outlived the keyring. Reading the log throws `KeyRefused` in that case.
   if (!hasKeyring && encryption !== undefined) await surveyLog(plain, walDir, snapDir)
 
   const stores = await surveyStores(parts)
-  // The process that had the store open may have changed the keyring.
+  // `surveyStores` may have waited for another process to close the store, and that one may have changed the keyring.
   await encryption?.reread()
   const fs = readOnly(encryption?.fs ?? parts.fs)
   const logs = await surveyLogs(fs, directory, stores)
@@ -164,8 +169,8 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
 }
 
 /**
- * Reads the logs after the store and etcd's database. Beside a running server, a log that was read first could seem to
- * end before them.
+ * Inspects etcd's database and then the logs. The logs must be read last, also after the store: if a server is running,
+ * a log that was read first could seem to end before the data's applied index.
  */
 async function surveyLogs(
   fs: FileSystem,
@@ -190,7 +195,7 @@ async function surveyLogs(
 interface Stores {
   readonly state: StoreState
   readonly applied: AppliedPoint | undefined
-  /** Snapshot for which a store was built or received that does not count yet. */
+  /** Position of a snapshot whose store was built or received, but is not installed yet. */
   readonly received: AppliedPoint | undefined
   /** A store is encrypted, or too corrupt to tell. */
   readonly maySeal: boolean
@@ -235,7 +240,7 @@ async function logStateOf(fs: FileSystem, { memberDir, walDir }: EtcdDirectory):
   return (await hasWal(fs, walDirIn(memberDir))) ? 'misplaced' : 'missing'
 }
 
-/** Every program that writes the log holds the lock of its last segment. */
+/** Returns an error if another process uses the WAL. Any program that writes a WAL locks its last segment. */
 async function holderOf(fs: FileSystem, walDir: string): Promise<FileLocked | undefined> {
   const last = (await fs.list(walDir)).findLast(isSegment)
   try {
@@ -247,7 +252,10 @@ async function holderOf(fs: FileSystem, walDir: string): Promise<FileLocked | un
   }
 }
 
-/** The conversion seals the store, then the log, then the rest. Without a log, any file may be a sealed one. */
+/**
+ * Tells whether any file outside the store may be encrypted. The conversion encrypts the store, then the log, then the
+ * rest, so it is enough to check the log. Without a log, any data file may be encrypted.
+ */
 async function hasSealedFiles(fs: FileSystem, directory: EtcdDirectory, survey: DirectorySurvey): Promise<boolean> {
   const { memberDir, snapDir } = directory
   const { log, database, record } = survey
@@ -267,7 +275,8 @@ const isLogSealed = (fs: FileSystem, { walDir, snapDir }: EtcdDirectory): Promis
   )
 
 /**
- * Returns a file system that refuses changes. It skips renames, by which readers of the log set corrupt files aside.
+ * Returns a file system that throws on any change. Renames are silently skipped instead, because the code that reads
+ * the log renames corrupt files.
  */
 function readOnly(fs: FileSystem): FileSystem {
   const refuse = (path: string): never => {

@@ -10,10 +10,10 @@ import type { Settings } from './settings.js'
 const KINDS = ['write', 'read', 'lease', 'auth', 'admin', 'status', 'denied']
 const OPTIONS = ['kinds', 'prefixes', 'read-percent', 'rotation', 'buffer-bytes'] as const
 const BUFFER_BYTES_MIN = 128 * 1024
-/** Longest path of a Unix socket on all systems; Node.js would cut a longer one silently. */
+/** Longest path of a Unix socket that works on all systems. Node.js would silently truncate a longer one. */
 const SOCKET_PATH_BYTES_MAX = 103
 
-/** Returns the error of the first wrong flag. */
+/** Validates the audit flags. Returns the error message for the first invalid one. */
 export const auditRule = (settings: Settings): string | undefined => {
   const config = read(settings)
   return config.ok ? undefined : `--quorate-audit-${config.error}`

@@ -11,7 +11,7 @@ const INVALID = 'auth: invalid auth options'
 const JWT_TTL_NS = 5 * MINUTE_NS
 const JWT_OPTIONS: ReadonlySet<string> = new Set(['sign-method', 'pub-key', 'priv-key', 'ttl'])
 
-/** Adds etcd's log lines about the value to `lines`. */
+/** Parses the value of `--auth-token`, and appends to `lines` the warnings and errors that etcd logs for it. */
 export const parseAuthToken = (text: string, lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
   const options = optionsOf(text, lines)
   if (options === undefined) return refuse(lines)

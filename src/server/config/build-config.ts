@@ -18,7 +18,8 @@ const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
 const LARGE_QUOTA_BYTES = 8 * 1024 ** 3
 const RECOMMENDED_REQUEST_BYTES = 10 * 1024 * 1024
 /**
- * Each commit syncs and delays the syncs of the log, so fewer are better. Only the time of a restart depends on them.
+ * Default interval between commits of the store. It is longer than etcd's, because the sync of each commit delays those
+ * of the WAL. No data is at risk: a restart only has more of the WAL to replay.
  */
 const BACKEND_BATCH_INTERVAL_NS = 2000 * MILLISECOND_NS
 const PROGRESS_NOTIFY_MIN_NS = 100 * MILLISECOND_NS
@@ -32,7 +33,7 @@ export interface ConfigParts {
   readonly retention: Retention
 }
 
-/** Adds the log lines about the values to `lines`. */
+/** Builds the `ServerConfig`, and appends to `lines` the log lines about values that are unusual or were adjusted. */
 export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerConfig => {
   const { settings, logging, authToken, cluster, retention } = parts
   const name = settings.get('name')
@@ -132,7 +133,10 @@ const clusterState = (text: string): ServerConfig['initialClusterState'] =>
 /** Converts to a delay that timers support: at least 0, at most 24 days. */
 const timerMs = (nanoseconds: number): number => Math.min(2 ** 31 - 1, Math.max(0, nanoseconds / MILLISECOND_NS))
 
-/** With the gate `SetMemberLocalAddr`: the first advertised IP address that other machines can reach. */
+/**
+ * Returns the source address for connections to peers, if the feature gate `SetMemberLocalAddr` is on. It is the first
+ * advertised IP address that other machines can reach.
+ */
 const peerLocalAddress = (settings: Settings, lines: DeferredLine[]): string | undefined => {
   if (!isGateOn(resolveGates(settings.get('feature-gates')), 'SetMemberLocalAddr')) return undefined
   const urls = settings.get('initial-advertise-peer-urls')
@@ -173,7 +177,10 @@ const orDefault = (
   return initial
 }
 
-/** etcd uses the defaults of its gRPC library: 5 minutes, and 2 h with 20 s unless both values are positive. */
+/**
+ * Reads the gRPC keepalive flags. As in etcd, values that are not positive fall back to the defaults of Go's gRPC: a
+ * minimum time of 5 minutes, and an interval of 2 h with a timeout of 20 s. The last two fall back together.
+ */
 const keepalive = (
   settings: Settings,
 ): Pick<ServerConfig, 'grpcKeepaliveMinTimeMs' | 'grpcKeepaliveIntervalMs' | 'grpcKeepaliveTimeoutMs'> => {
@@ -253,7 +260,7 @@ const tlsConfig = (settings: Settings): TlsConfig => ({
   selfSignedValidityYears: settings.get('self-signed-cert-validity'),
 })
 
-/** Reads the flags that both sides have; those of the peer port begin with `peer-`. */
+/** Reads the TLS flags that exist for both the client port and the peer port, whose flags begin with `peer-`. */
 const sharedFiles = (settings: Settings, prefix: '' | 'peer-') => ({
   certFile: settings.get(`${prefix}cert-file`),
   keyFile: settings.get(`${prefix}key-file`),

@@ -8,8 +8,8 @@ import { type Settings, isBooleanFlag } from './settings.js'
 import { suggestionFor } from './suggestion.js'
 
 /**
- * Applies `argv`, which excludes the program's name, to `settings`. Returns the first argument that is not a flag
- * (`stray`), or the exit of the process.
+ * Applies `argv`, which excludes the program's name, to `settings`. Stops at the first argument that is not a flag, and
+ * returns it as `stray`. Returns an `ExitOutcome` for `--help` or an invalid flag.
  */
 export const parseCommandLine = (
   argv: readonly string[],
@@ -46,7 +46,10 @@ const badValue = (name: FlagName, value: string, error: string): string =>
 
 const refuse = (message: string, advice = usage()): ExitOutcome => exit(2, { stderr: `${message}\n${advice}` })
 
-/** The first line is etcd's. A suggestion replaces the usage, which would push it off the screen. */
+/**
+ * Reports an unknown flag in etcd's words. If a similar flag exists, suggests it and omits the long usage text, which
+ * would push the suggestion off the screen.
+ */
 function refuseUnknown(name: string): ExitOutcome {
   const documented = FLAG_GROUPS.flatMap(({ shown, flags }) => (shown ? Object.keys(flags) : []))
   const meant = suggestionFor(name, [...documented, 'config-file', 'version', 'help'])

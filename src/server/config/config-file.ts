@@ -21,8 +21,8 @@ const URL_KEYS: readonly (readonly [FlagName, string])[] = [
 ]
 
 /**
- * Applies the file to `settings`, and adds a log line for each unknown key. Returns an error for `failed to
- * verify flags`, or the exit of the process.
+ * Applies the file to `settings`, and adds a warning to `lines` for each unknown key. On failure, returns either an
+ * error text to log as `failed to verify flags`, or an `ExitOutcome` where etcd exits in another way.
  */
 export const applyConfigFile = (
   bytes: Uint8Array,
@@ -45,7 +45,7 @@ export const applyConfigFile = (
   if (dialect === 'released') lines.push(...differenceLines(reading.value, readingOf(bytes, 'etcd')))
   const texts = new Map<FlagName, string>()
   for (const entry of entries) store(entry, settings, texts)
-  // A template leaves a key without a value where its variable is unset.
+  // A key without a value often comes from an unset variable in a template. Mark it as set, so that it gets a warning.
   for (const flag of FLAG_NAMES) if (isOwnText(flag) && hasNull(content, flag)) settings.markSet(flag)
   const gates = texts.get('feature-gates')
   if (gates !== undefined && gates !== '') {
@@ -77,7 +77,7 @@ function readingOf(bytes: Uint8Array, dialect: Dialect): Parsed<Reading> {
   return file.ok ? parsed({ ...file.value, ...readDocument(file.value.content) }) : file
 }
 
-/** Returns a warning for each key that etcd reads otherwise. */
+/** Returns a warning for each key whose value etcd would parse differently from the dialect `released`. */
 function differenceLines(released: Reading, etcd: Parsed<Reading>): DeferredLine[] {
   if (!etcd.ok) return []
   const valuesOf = ({ entries }: Reading) =>
@@ -122,7 +122,7 @@ const store = ({ target, value }: FileEntry, settings: Settings, texts: Map<Flag
       case 'list':
         return settings.putChecked(flag, value === '' ? [] : value.split(','))
       case 'choice':
-        // etcd checks this key by the other rules and treats an empty value as the default.
+        // Unlike the flag, the file's key is checked only later (validate.ts), and empty means the default, as in etcd.
         if (value === '') return
         break
       case 'choices':

@@ -12,9 +12,9 @@ const DEFAULT_PEER = 'http://localhost:2380'
 const DEFAULT_CLIENT = 'http://localhost:2379'
 
 /**
- * Where the default would advertise `localhost` for a listener on all interfaces, advertises the host's address, and
- * sets the member's name in the default of --initial-cluster. Like etcd, it compares values and not whether they were
- * given.
+ * Adjusts the defaults that depend on other flags. If a port listens on 0.0.0.0, its advertised URL gets the host's
+ * address instead of `localhost`. The default of --initial-cluster gets the member's name. As in etcd, a flag that is
+ * explicitly set to its default value is adjusted too.
  */
 export const fillDefaultCluster = (settings: Settings, host: DefaultHost, lines: DeferredLine[]): void => {
   let used = false

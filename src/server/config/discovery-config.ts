@@ -28,8 +28,8 @@ const limitMs = (nanoseconds: number): number =>
   Math.min(TIMER_MAX_MS, Math.max(0, Math.round(nanoseconds / MILLISECOND_NS)))
 
 /**
- * Returns no user without a password, as in etcd. Differs: etcd documents `user:password` and takes all of it for the
- * name.
+ * Returns the login for the discovery service. As in etcd, a user without a password is ignored.
+ * Differs: `user:password` works here. etcd documents that form, but takes the whole text as the name.
  */
 const userOf = (text: string, password: string): DiscoveryConfig['user'] => {
   if (text === '') return undefined

@@ -23,7 +23,7 @@ const UNITS: Readonly<Record<string, bigint>> = {
   h: 3_600_000_000_000n,
 }
 
-/** Nanoseconds of `text`; errors carry Go's text (`time: invalid duration "abc"` and its kin). */
+/** Parses a Go duration to nanoseconds. Errors have Go's text, such as `time: invalid duration "abc"`. */
 export const parseDuration = (text: string): Parsed<number> => {
   const invalid = failed(`time: invalid duration ${quote(text)}`)
   const negative = text.startsWith('-')

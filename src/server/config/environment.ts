@@ -10,13 +10,13 @@ export interface EnvironmentResult {
   readonly lines: readonly DeferredLine[]
   /** Error of the last invalid value in the order of the flag names, as etcd reports it. */
   readonly error: string | undefined
-  /** Line with which the process exits if a variable and its flag were both given. */
+  /** Fatal log line if a variable and its flag were both given. The process must then exit. */
   readonly conflict: DeferredLine | undefined
 }
 
 const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
 
-/** Differs: etcd also prints the values of these variables. */
+/** Flags whose variables are logged with a redacted value. Differs: etcd logs the value. */
 const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', 'discovery-user'])
 /** Matches the name or value of an unknown variable that may be a secret. `@` ends the password in a URL. */
 const MAY_BE_SECRET = /pass|pasw|psw|pw|sig=|secret|token|jwt|key|cred|auth|user|login|root|admin|private|@/i

@@ -6,7 +6,7 @@ import type { Settings } from './settings.js'
 
 const INTERVAL_MIN_MS = 100
 
-/** Returns undefined for a wrong value. */
+/** Returns the flag's value in milliseconds, or `auto`; undefined if it is invalid. */
 export function etcdDatabaseMs(settings: Settings): number | 'auto' | undefined {
   const text = settings.get('quorate-etcd-database')
   if (text === 'auto') return text
@@ -15,7 +15,7 @@ export function etcdDatabaseMs(settings: Settings): number | 'auto' | undefined 
   return ms === 0 || ms >= INTERVAL_MIN_MS ? ms : undefined
 }
 
-/** Returns the error of a wrong value. */
+/** Returns an error message if the flag is invalid, or conflicts with encryption at rest. */
 export function etcdDatabaseRule(settings: Settings): string | undefined {
   const ms = etcdDatabaseMs(settings)
   const given = `--quorate-etcd-database is ${quote(settings.get('quorate-etcd-database'))}`

@@ -47,7 +47,7 @@ export const gateEffect = (name: keyof typeof GATES): Effect => GATES[name].effe
 
 export type GateName = keyof typeof GATES
 
-/** Settings of whole stages. */
+/** Special gates that switch all alpha or all beta features at once. */
 const STAGE_GATES = { AllAlpha: 'ALPHA', AllBeta: 'BETA' } as const
 
 export interface FeatureGate {
@@ -85,7 +85,7 @@ export const resolveGates = (settings: ReadonlyMap<string, boolean>): readonly F
     enabled: settings.get(name) ?? settings.get(stage === 'ALPHA' ? 'AllAlpha' : 'AllBeta') ?? initial,
   }))
 
-/** The text of the start line: only gates that were set, sorted. */
+/** Formats the gates that were set, sorted, for the log line `starting an etcd server`. */
 export const formatGates = (settings: ReadonlyMap<string, boolean>): string =>
   [...settings.keys()]
     .sort(compareText)

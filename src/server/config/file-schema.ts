@@ -9,18 +9,18 @@ import { isRemovedFlag } from './flags-removed.js'
 import { INTEGER_RANGES } from './go-number.js'
 import { compareText } from './go-text.js'
 
-/** Key without a flag. */
+/** A key of the configuration file that has no command-line flag. */
 type FileOnlyKey = 'client-transport-security.allowed-cn'
 
 interface Leaf {
-  /** Setting that gets the value; undefined only checks its type. */
+  /** Setting that receives the value. If undefined, the value is only checked for its type. */
   readonly target: FlagName | FileOnlyKey | undefined
   /** Go's name of the type, for error messages. */
   readonly type: string
 }
 type Branch = Map<string, Leaf | Branch>
 
-/** Value for a flag or a key. It has the type that the flag's kind has in a file. */
+/** A value from the configuration file, already checked for its type, and the setting that it is for. */
 export interface FileEntry {
   readonly target: FlagName | FileOnlyKey
   readonly value: boolean | number | string | readonly string[]
@@ -52,10 +52,10 @@ const CONFIG_JSON_KEYS = new Set([
   'feature-gates',
 ])
 
-/** Keys of the two security maps whose flag exists only for the other side. */
+/** Keys of `client-transport-security` that have a flag only in their peer variant. */
 const KEYS_WITHOUT_FLAG: readonly (readonly [path: string, leaf: Leaf])[] = [
   ['client-transport-security.allowed-cn', { target: 'client-transport-security.allowed-cn', type: '[]string' }],
-  // The client port does not compare addresses.
+  // Has no effect: the client port never compares a certificate's names with the client's address.
   ['client-transport-security.skip-client-san-verification', { target: undefined, type: 'bool' }],
 ]
 
@@ -110,10 +110,10 @@ export interface UnknownKey {
   readonly nearest: string | undefined
 }
 
-/** Longer keys are not compared with others. */
+/** An unknown key that is longer than this gets no "did you mean" suggestion. */
 const COMPARED_MAX = 100
 
-/** Paths of keys that a flag sets; where two flags do, the older one is left out. */
+/** The file key of each flag, for suggestions. Deprecated and removed flags are left out. */
 const PATHS = FLAG_NAMES.filter((flag) => rowOf(flag).successor === undefined && !isRemovedFlag(flag)).flatMap(
   (flag) => {
     const path = fileKeyOf(flag)
@@ -121,7 +121,9 @@ const PATHS = FLAG_NAMES.filter((flag) => rowOf(flag).successor === undefined &&
   },
 )
 
-/** Paths by the names that a user might write: the key, its whole path, or its flag. The last of equal names wins. */
+/**
+ * Maps each name that a user might write (a key, its full path, or its flag) to the path to suggest. Later ones win.
+ */
 const NAMES: readonly (readonly [name: string, path: string])[] = [
   ...PATHS.map(({ path }) => [path.replace(/^.*\./, ''), path] as const),
   ...KEYS_WITHOUT_FLAG.map(([path]) => [path, path] as const),
@@ -132,19 +134,19 @@ const NAMES: readonly (readonly [name: string, path: string])[] = [
 const unknownKey = (path: readonly string[], key: string, value: unknown, branch: Branch): UnknownKey => {
   const fullPath = [...path, key].join('.')
   if (key.length > COMPARED_MAX) return { path: fullPath, nearest: undefined }
-  // The first of equally near names wins, so keys of the same map come first.
+  // List the keys of the enclosing map first, because `nearestName` prefers the first of equally similar names.
   const keys = [...branch.keys()].filter((name) => !isRemovedFlag(name))
   const neighbours = keys.map((name) => [name, [...path, name].join('.')] as const)
   const names = new Map([...NAMES, ...neighbours])
   const near =
     nearestName(key, [...keys, ...names.keys()]) ??
-    // A part of a name is enough where there are few.
+    // A nested map has few keys, so there a substring is enough for a suggestion.
     (path.length > 0 && key.length > 3 ? keys.find((name) => name.includes(key)) : undefined)
   const owner = value instanceof Map ? ownerOf(value) : undefined
   return { path: fullPath, nearest: near === undefined ? owner : names.get(near) }
 }
 
-/** Returns the name of the map that has keys of `value`. */
+/** Guesses which top-level section was meant by an unknown one: the first that shares a key with `value`. */
 const ownerOf = (value: ReadonlyMap<unknown, unknown>): string | undefined =>
   [...SCHEMA].find(([, known]) => known instanceof Map && [...value.keys()].some((key) => known.has(String(key))))?.[0]
 

@@ -8,7 +8,7 @@ export const FLAGS_MARKER = '<!-- flags -->'
 
 type Flag = readonly [name: string, row: FlagRow]
 
-/** Markdown between the two markers. */
+/** Returns the Markdown that goes between the two `FLAGS_MARKER` lines. */
 export function flagDocs(): string {
   const groups = Object.fromEntries(FLAG_GROUPS.map(({ title, flags }) => [title, Object.entries(flags)]))
   const { Deprecated: renamed = [], Removed: removed = [], Ignored: ignored = [], ...current } = groups

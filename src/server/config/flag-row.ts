@@ -1,10 +1,10 @@
-// Row of the flag table, and the types that follow from it.
+// Types and helpers for defining a flag: one row of the table in flag-table.ts.
 
 import type { ListenUrl } from './urls.js'
 
 /** Effect of a flag on the server. */
 export type Effect =
-  /** `limit`: missing features or requirements, for the documentation; empty for none. */
+  /** The flag works. `limit` describes any restriction for the documentation, and is usually empty. */
   | { readonly state: 'works'; readonly limit: string }
   /** Accepted and checked, but without effect; `reason` tells the operator why. */
   | { readonly state: 'inert'; readonly reason: string }
@@ -13,7 +13,7 @@ export type Effect =
 export interface KindValues {
   readonly bool: boolean
   readonly string: string
-  /** Bytes, as a number or with a unit; checked with the other rules. */
+  /** A size in bytes, with an optional unit. It stays a text here, and is parsed during validation. */
   readonly size: string
   readonly int: number
   readonly int64: number
@@ -25,11 +25,11 @@ export interface KindValues {
   readonly duration: number
   /** Sorted by text. */
   readonly urls: readonly ListenUrl[]
-  /** Texts of URLs, or the single `*`; sorted. */
+  /** CORS origins: sorted URLs, or a single `*`. */
   readonly origins: readonly string[]
-  /** Sorted, without repetitions. */
+  /** A comma-separated list, sorted and without duplicates. */
   readonly set: readonly string[]
-  /** Order and repetitions kept. */
+  /** A comma-separated list as given, with its order and any duplicates. */
   readonly list: readonly string[]
   readonly choice: string
   /** Comma-separated choices; repetitions of the flag accumulate. */
@@ -46,7 +46,7 @@ type Successor = { readonly flag: string } | { readonly gate: string }
 
 export interface FlagRow<K extends FlagKind = FlagKind> {
   readonly kind: K
-  /** Default in the flag's own syntax, which `-h` shows; empty if the value needs no text. */
+  /** Default value as it would be written on the command line, and as `-h` shows it; may be empty. */
   readonly initial: string
   readonly effect: Effect
   /** One sentence for `-h` and for the documentation. */

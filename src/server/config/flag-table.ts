@@ -42,7 +42,7 @@ export type FlagValues = { readonly [N in FlagName]: FlagValue<N> }
 
 export interface FlagGroup {
   readonly title: string
-  /** Whether `-h` lists it. */
+  /** Whether `-h` lists this group. */
   readonly shown: boolean
   readonly flags: Readonly<Record<string, FlagRow>>
 }
@@ -71,7 +71,7 @@ export const isFlagName = (name: string): name is FlagName => Object.hasOwn(tabl
 
 export const rowOf = (name: FlagName): FlagRow => table[name]
 
-/** `ETCD_` and the name in capitals. */
+/** Returns the environment variable of a flag, such as `ETCD_DATA_DIR` for `data-dir`. */
 export const variableOf = (name: FlagName): string => `ETCD_${name.toUpperCase().replaceAll('-', '_')}`
 
 /** Key in the configuration file; undefined when the flag cannot be set there. */
@@ -80,5 +80,5 @@ export const fileKeyOf = (name: FlagName): string | undefined => {
   return fileKey === null ? undefined : (fileKey ?? name)
 }
 
-/** Tells whether a flag is not etcd's, and takes a text that is empty by default. */
+/** Tells whether a flag is a `--quorate-*` flag whose default is empty. */
 export const isOwnText = (name: FlagName): boolean => name.startsWith('quorate-') && rowOf(name).initial === ''

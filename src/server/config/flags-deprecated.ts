@@ -8,7 +8,7 @@ import { memberFlags } from './flags-member.js'
 import { featureFlags, tracingFlags } from './flags-operation.js'
 import { securityFlags } from './flags-security.js'
 
-/** The old name of a flag: same grammar, default and effect. */
+/** Defines a deprecated name for the flag `name`, with the same type, default and effect. */
 const renamed = <K extends FlagKind>(name: string, now: FlagRow<K>, fileKey?: string): FlagRow<K> =>
   row(now.kind, now.initial, now.effect, `Old name of --${name}.`, {
     successor: { flag: name },
@@ -84,10 +84,10 @@ export const deprecatedFlags = {
   'experimental-stop-grpc-service-on-defrag': gated('StopGRPCServiceOnDefrag'),
 } as const
 
-/** These two families write versions without `v` in their warning. */
+/** Matches the flags whose deprecation warning in etcd says "3.6" instead of "v3.6". */
 const WITHOUT_V = /^experimental-(?:compact-hash|enable-distributed|distributed-tracing)/
 
-/** The warning of 3.6 for the use of an old flag. */
+/** Returns the warning that etcd 3.6 logs for a deprecated flag. */
 export const deprecationText = (
   name: string,
   successor: { readonly flag: string } | { readonly gate: string },

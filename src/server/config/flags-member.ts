@@ -3,7 +3,9 @@
 import { WORKS, inert, limited, row } from './flag-row.js'
 
 const NO_BBOLT = 'the store is not a bbolt database'
-/** Versions of Node.js that support the option; on others the start is refused. */
+/**
+ * Names the versions of Node.js that support --socket-reuse-port. On others, a member with that flag does not start.
+ */
 export const REUSE_PORT_NEEDS = 'needs Node.js 22.12, or 23.1 and later'
 
 export const memberFlags = {

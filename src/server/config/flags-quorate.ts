@@ -1,4 +1,4 @@
-// Flags that etcd does not have. Their names start in a way that no name of etcd's ever will.
+// Flags that etcd does not have. They begin with `quorate-`, so they cannot clash with future flags of etcd.
 
 import { WORKS, row } from './flag-row.js'
 

@@ -1,11 +1,11 @@
-// Flags of etcd 3.4 to 3.6 whose feature was removed. Deployment tools still pass them with their defaults, which ask
-// for nothing and are accepted. Another value is refused on the command line. In the environment and the configuration
-// file it is logged as an error and ignored: etcd 3.7 starts with it, and Kubespray sets ETCD_ENABLE_V2=true.
+// Flags of etcd 3.4 to 3.6 whose feature was removed. Deployment tools still pass them with their default values, so
+// those are accepted. Any other value is refused on the command line. In the environment and the configuration file it
+// is only logged as an error, because etcd 3.7 starts with it, and Kubespray sets ETCD_ENABLE_V2=true.
 // Differs: etcd 3.7 refuses the defaults on the command line too.
 
 import { type FlagKind, type FlagRow, inert, row } from './flag-row.js'
 
-/** `why` completes the refusal of another value. */
+/** Defines a removed flag. `why` appears in the error message for any value but the default. */
 const removed = <K extends FlagKind>(kind: K, initial: string, why: string): FlagRow<K> =>
   row(kind, initial, inert(why), 'Only the default is supported.')
 

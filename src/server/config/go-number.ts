@@ -11,7 +11,7 @@ export const parseBoolean = (text: string): boolean | undefined =>
 
 export type IntegerError = 'syntax' | 'range'
 
-/** Digits by the prefix of their base, as `BigInt` reads it. */
+/** Valid digits for each base, by the prefix that `BigInt` expects. */
 const DIGITS: Readonly<Record<string, RegExp>> = {
   '0b': /^[01]+$/,
   '0o': /^[0-7]+$/,
@@ -47,15 +47,15 @@ export const parseInteger = (text: string, type: IntegerType): number | IntegerE
 }
 
 const parseMagnitude = (body: string): bigint | undefined => {
-  // Go allows one separator after the prefix.
+  // Go allows one underscore after the base prefix, as in `0x_ff`.
   const [prefix = '', letter = 'o'] = /^0(?=.)([xXoObB])?_?/s.exec(body) ?? []
   const base = prefix === '' ? '' : `0${letter.toLowerCase()}`
   let digits = body.slice(prefix.length)
   if (/^_|__|_$/.test(digits)) return undefined
   digits = digits.replaceAll('_', '')
-  // A bound on work: more digits than any type holds are out of range whatever they are.
   if (DIGITS[base]?.test(digits) !== true) return undefined
   const significant = digits.replace(/^0+(?=.)/, '')
+  // More than 64 digits are out of range for every type, so skip the work of converting them.
   if (significant.length > 64) return 2n ** 65n
   return BigInt(base + significant)
 }

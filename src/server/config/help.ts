@@ -3,7 +3,7 @@
 import { BUILD } from '../../base/index.js'
 import { FLAG_GROUPS } from './flag-table.js'
 
-/** Version that the server reports to clients, tools and other members: that of scripts/etcd-suite.mjs. */
+/** etcd version that the server reports to clients, tools and peers. scripts/etcd-suite.mjs uses the same version. */
 export const SERVER_VERSION = '3.7.3'
 
 /** quorate's own version, in `--version` and `quorate version`. */
@@ -100,7 +100,7 @@ export interface RuntimeNames {
   readonly arch: string
 }
 
-/** Tools parse the first four lines, so their labels are etcd's, regardless of the runtime. */
+/** Returns the output of --version. Tools parse its first four lines, so they keep etcd's labels, even "Go Version". */
 export const versionText = ({ nodeVersion, os, arch }: RuntimeNames): string =>
   `etcd Version: ${SERVER_VERSION}\nGit SHA: quorate\nGo Version: node ${nodeVersion}\nGo OS/Arch: ${os}/${arch}\n` +
   BUILD_LINES

@@ -1,4 +1,4 @@
-// Warns of settings that have no effect, although their author relies on them to protect or keep the data.
+// Warns of settings that are ignored, although the operator may rely on them to secure or preserve the data.
 
 import { FLAG_NAMES, fileKeyOf, variableOf } from './flag-table.js'
 import { type DeferredLine, line } from './outcome.js'
@@ -8,7 +8,7 @@ import type { Settings } from './settings.js'
 const BITNAMI_PASSWORDS = ['ETCD_ROOT_PASSWORD', 'ETCD_ROOT_PASSWORD_FILE']
 const BITNAMI_VARIABLES = [...BITNAMI_PASSWORDS, 'ALLOW_NONE_AUTHENTICATION']
 
-/** Names each `--quorate-` flag of the command line, and each such variable, beside a configuration file. */
+/** Returns a warning for each `--quorate-*` flag or variable that is ignored because there is a configuration file. */
 export const besideFileLines = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLine[] =>
   FLAG_NAMES.filter((name) => name.startsWith('quorate-')).flatMap((name) => {
     const given = [commandLine.isSet(name) ? `--${name}` : [], env[variableOf(name)] ? variableOf(name) : []].flat()
@@ -16,7 +16,7 @@ export const besideFileLines = (commandLine: Settings, env: NodeJS.ProcessEnv): 
     return given.map((setting) => line('warn', `${setting} is ignored because of the configuration file; ${remedy}`))
   })
 
-/** Says what a set-up for Bitnami's image lacks. Each warning ends when its remedy is applied. */
+/** Returns warnings if the environment is meant for Bitnami's etcd image, and the equivalent flags are not set. */
 export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir: string): DeferredLine[] {
   const lines: DeferredLine[] = []
   const password = BITNAMI_PASSWORDS.find((variable) => env[variable])
@@ -34,7 +34,7 @@ export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir
   return lines
 }
 
-/** Names OpenTelemetry's variables, which etcd's tracing reads. Their values may hold a collector's credentials. */
+/** Warns that `OTEL_*` variables, which etcd reads, are ignored. Omits their values, which may hold credentials. */
 export function openTelemetryLines(settings: Settings, env: NodeJS.ProcessEnv): DeferredLine[] {
   const variables = Object.keys(env).filter((name) => name.startsWith('OTEL_') && (env[name] ?? '') !== '')
   if (variables.length === 0 || !settings.get('enable-distributed-tracing')) return []

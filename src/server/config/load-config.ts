@@ -26,7 +26,7 @@ import type { Dialect } from './yaml-document.js'
 
 /** Properties of the machine and the build on which the outcome depends. */
 export interface Platform extends RuntimeNames {
-  /** Called only after the flags were found to be valid. */
+  /** Finds the address of the default route's interface. Called only if the flags are valid. */
   readonly defaultHost: () => DefaultHost
 }
 
@@ -37,10 +37,13 @@ export const UNKNOWN_PLATFORM: Platform = {
   defaultHost: () => ({ error: 'could not find default route' }),
 }
 
-/** `readOperatorFileNow` of files/. */
+/** Reads a file of at most `bytesMax` synchronously, like `readOperatorFileNow` in src/files. */
 type ReadFile = (path: string, bytesMax: number) => Uint8Array
 
-/** Parsing takes many times the size in memory. A file with every key and its help has about 30 KiB. */
+/**
+ * Size limit of the configuration file, because parsing takes many times its size in memory. A file with every key and
+ * its help text has about 30 KiB.
+ */
 const FILE_BYTES_MAX = 1024 * 1024
 const RAFT_TIMEOUT_MIN_NS = 5 * SECOND_NS
 
@@ -71,16 +74,17 @@ export const loadConfig = (
     return loading.refuse(errorText(error))
   }
   const outcomeIn = (dialect: Dialect): ConfigOutcome => {
-    // With a file, only the syntax of the command line is checked.
+    // Start from new `Settings`: with a configuration file, the flags on the command line are ignored.
     const fromFile = new Loading(argv, new Settings(), besideFileLines(settings, env))
     return fromFile.applyFile(path, bytes, dialect) ?? fromFile.finish(platform, env)
   }
-  // A member must not change its data directory, or any other value, with an upgrade.
+  // Parse the file as releases up to 0.3.0 did, and as etcd does only if that fails. Otherwise an upgrade could change
+  // the meaning of a working file, such as its data directory.
   const released = outcomeIn('released')
   return released.kind === 'run' ? released : outcomeIn('etcd')
 }
 
-/** Steps after the command line, with the log lines that they produce. */
+/** Runs the loading steps that follow the parsing of the command line, and collects their log lines. */
 class Loading {
   readonly #settings: Settings
   #logging: LoggingConfig | undefined
@@ -122,7 +126,7 @@ class Loading {
     const lines = this.#lines
     const logging = this.#logging!
     this.#logRunning()
-    // Without some of these flags a start restores more, or protects less.
+    // Warn of empty values, which switch a feature off: the member might restore more, or protect less, than intended.
     for (const flag of FLAG_NAMES.filter((name) => isOwnText(name) && settings.isSet(name))) {
       if (settings.get(flag) === '') lines.push(line('warn', `--${flag} is empty, as from an unset variable`))
     }
@@ -140,7 +144,7 @@ class Loading {
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }
 
-  /** Exits with code 1 and the log line with the error of the flags. */
+  /** Returns the outcome for invalid flags: log `error`, and exit with code 1. */
   refuse(error: string): ExitOutcome {
     this.#logRunning()
     this.#lines.push(line('warn', 'failed to verify flags', { error }))
@@ -182,7 +186,7 @@ class Loading {
     }
   }
 
-  /** Returns the values that etcd parses during its start, or the fatal line. */
+  /** Parses the flags that etcd parses only while it starts. Returns a fatal log line if one is invalid. */
   #startValues(platform: Platform): Pick<ConfigParts, 'authToken' | 'cluster' | 'retention'> | DeferredLine {
     const settings = this.#settings
     const failedStart = (error: string): DeferredLine => line('fatal', 'discovery failed', { error })

@@ -22,7 +22,7 @@ const LEVELS: ReadonlyMap<string, LoggingConfig['level']> = new Map([
 
 const MEGABYTE = 1024 * 1024
 
-/** Returns the logger's settings, an error for `failed to verify flags`, or the exit of the process. */
+/** Returns the logger's settings. On failure, returns an error to log, or an `ExitOutcome` where etcd panics. */
 export const loggingConfig = (settings: Settings): LoggingConfig | { readonly error: string } | ExitOutcome => {
   const logger = settings.get('logger')
   if (logger === 'capnslog') return { error: '--logger=capnslog is removed in v3.5' }
@@ -139,7 +139,7 @@ const parseJson = (text: string): Parsed<unknown> => {
     return parsed(JSON.parse(text) as unknown)
   } catch (error) {
     const message = errorText(error)
-    // V8 reports the token that it expected where the text ends.
+    // Use Go's message for truncated JSON. V8 may report it as a missing token at the end of the text.
     const isCutOff = /end of JSON input/.test(message) || Number(/at position (\d+)/.exec(message)?.[1]) >= text.length
     return failed(isCutOff ? 'unexpected end of JSON input' : message)
   }

@@ -17,7 +17,7 @@ export function parseSize(text: string): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
-/** Returns the error of a wrong value. */
+/** Returns an error message if the flag is not a size, or is too small. */
 export function memoryRule(settings: Settings): string | undefined {
   const text = settings.get('quorate-memory-limit')
   const bytes = text === '' ? 0 : parseSize(text)

@@ -24,7 +24,7 @@ export const newClusterProblem = async (
   return duplicateUrl(cluster)
 }
 
-/** The same check for joining an existing cluster. Only its members can tell whether the list is right. */
+/** Like `newClusterProblem`, for joining an existing cluster. The URLs are compared later, with its member list. */
 export const joinProblem = ({ name, initialCluster, discovery }: ServerConfig): string | undefined => {
   if (!initialCluster.has(name)) return noOwnName(name)
   const duplicate = duplicateUrl(initialCluster)
@@ -86,7 +86,7 @@ const mismatch = (
 
 const canonical = (url: ListenUrl): string => `${url.scheme}://${canonicalHost(url.hostname)}:${url.port}${url.path}`
 
-/** Does not resolve `localhost`, which is another machine for every member, or socket files, which have no address. */
+/** Replaces a URL's host name by its address. Skips `localhost`, which differs for every member, and Unix sockets. */
 const resolved = async (url: ListenUrl, lookup: LookupHost): Promise<string> => {
   if (isUnix(url) || url.hostname === 'localhost' || isIp(url.hostname)) return url.text
   return `${url.scheme}://${joinHostPort(await lookup(url.hostname), url.port)}`

@@ -1,12 +1,13 @@
-// Generates the interface `FlagOptions`, which offers the flags as options of a program, with their help texts.
+// Turns the flags into options for programs that embed a member: generates the interface `FlagOptions`, and converts
+// such options back to arguments.
 
 import { unknownOption } from '../../base/index.js'
 import type { FlagRow } from './flag-row.js'
 import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
 
-/** Groups with a replacement in the API, or that only make sense for a separate process. */
+/** Flag groups that get no options: the embedding API replaces them, or they make sense only for a separate process. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Removed', 'Ignored'])
-/** The option `logger` replaces the flags for the format and the destination of the log, but not this one. */
+/** The only logging flag that becomes an option. The option `logger` replaces the others. */
 const LOG_LEVEL: FlagName = 'log-level'
 
 export const optionName = (flag: string): string => flag.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
@@ -19,7 +20,7 @@ const OPTIONS: ReadonlyMap<string, FlagName> = new Map(
     .map((flag) => [optionName(flag), flag]),
 )
 
-/** Returns the source file. */
+/** Returns the source text of ../embed/flag-options.ts. */
 export const optionTypes = (): string => {
   const fields = [...OPTIONS].map(([name, flag]) => {
     const row = rowOf(flag)

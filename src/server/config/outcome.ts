@@ -10,7 +10,7 @@ export interface DeferredLine {
   readonly fields: LogFields
 }
 
-/** Start the server. */
+/** Outcome of a valid configuration: the server should start. */
 export interface RunOutcome {
   readonly kind: 'run'
   readonly config: ServerConfig
@@ -20,7 +20,7 @@ export interface RunOutcome {
   readonly lines: readonly DeferredLine[]
 }
 
-/** Write the given outputs in the order of the fields, and exit. */
+/** Outcome that ends the process. The caller writes `earlyLines`, `lines`, `stderr` and `stdout`, in that order. */
 export interface ExitOutcome {
   readonly kind: 'exit'
   readonly code: number

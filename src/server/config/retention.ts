@@ -2,16 +2,17 @@ import { HOUR_NS, MILLISECOND_NS, parseDuration } from './duration.js'
 import { type Parsed, failed, parsed } from './go-number.js'
 import type { CompactionPolicy } from './server-config.js'
 
-/** Value of --auto-compaction-retention, with the number that the start line prints as a duration. */
+/** Parsed value of --auto-compaction-retention. */
 export interface Retention {
   readonly policy: CompactionPolicy
-  /** Nanoseconds, or revisions in revision mode. */
+  /** Nanoseconds, or revisions in revision mode. The start-up log prints it as a duration in both cases. */
   readonly raw: number
 }
 
 /**
- * A plain number means hours or revisions. Anything else is a duration, whose nanoseconds count as revisions in
- * revision mode. Differs: etcd accepts a negative period and then busy-loops; it is refused here.
+ * Parses --auto-compaction-retention. A plain number means hours, or revisions in revision mode. Anything else is a
+ * duration, whose nanoseconds count as revisions in revision mode.
+ * Differs: etcd accepts a negative period and then busy-loops; it is refused here.
  */
 export const parseRetention = (mode: string, text: string): Parsed<Retention> => {
   const problem = (why: string) => failed(`error parsing CompactionRetention: ${why}`)

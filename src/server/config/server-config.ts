@@ -14,7 +14,7 @@ export type AuthTokenConfig =
       readonly kind: 'jwt'
       /** Signing method as given; checked when the tokens are set up, after the files were read. */
       readonly signMethod: string
-      /** Paths; empty if not given. */
+      /** Paths of the JWT key files; empty if not given. */
       readonly publicKeyFile: string
       readonly privateKeyFile: string
       readonly ttlMs: number
@@ -32,10 +32,10 @@ export interface AuditConfig {
 }
 
 export interface TlsFiles {
-  /** Paths; empty if not given. */
+  /** Paths of the certificate and its key; empty if not given. */
   readonly certFile: string
   readonly keyFile: string
-  /** Certificate for outgoing connections, if it is another one. */
+  /** Certificate for outgoing connections, if it differs from `certFile`. */
   readonly clientCertFile: string
   readonly clientKeyFile: string
   readonly trustedCaFile: string
@@ -53,7 +53,7 @@ export interface TlsFiles {
 export interface TlsConfig {
   readonly client: TlsFiles
   readonly peer: TlsFiles
-  /** Go's names in the order given; empty leaves the choice to the runtime. */
+  /** Cipher suites by their Go names, in the order given. If empty, the runtime chooses. */
   readonly cipherSuites: readonly string[]
   readonly minVersion: 'TLSv1.2' | 'TLSv1.3'
   readonly maxVersion: 'TLSv1.2' | 'TLSv1.3'
@@ -81,7 +81,7 @@ export interface DiscoveryConfig {
   readonly keepaliveTimeoutMs: number
   readonly insecureTransport: boolean
   readonly skipVerify: boolean
-  /** Paths; empty if not given. */
+  /** Paths of the TLS files for the discovery service; empty if not given. */
   readonly certFile: string
   readonly keyFile: string
   readonly caFile: string
@@ -110,7 +110,7 @@ export interface LoggingConfig {
 
 interface TracingConfig {
   readonly enabled: boolean
-  /** Target of the collector for gRPC. */
+  /** gRPC address of the OpenTelemetry collector. */
   readonly address: string
   readonly serviceName: string
   /** Name of this member in traces; empty for none. */
@@ -120,7 +120,9 @@ interface TracingConfig {
 }
 
 export interface ServerConfig {
-  /** The value of each flag. The other properties are derived from flags; where one exists, read it instead. */
+  /**
+   * The raw value of each flag. Prefer the properties below where one exists: they include defaults and adjustments.
+   */
   readonly flags: FlagValues
   readonly name: string
   readonly dataDir: string
@@ -135,7 +137,7 @@ export interface ServerConfig {
   readonly electionTicks: number
   readonly failsOverFast: boolean
   readonly snapshotCount: number
-  /** Undefined unless the flag is given. */
+  /** Value of --snapshot-catchup-entries; undefined unless the flag is given. */
   readonly snapshotCatchUpEntries: number | undefined
 
   /** Timeout of a request through consensus: 5 s and two election timeouts. */
@@ -147,7 +149,7 @@ export interface ServerConfig {
   readonly minLeaseTtlSeconds: number
 
   readonly listenPeerUrls: readonly ListenUrl[]
-  /** Serve gRPC, and HTTP/1.1 if `listenClientHttpUrls` is empty. */
+  /** URLs that serve gRPC. They also serve HTTP/1.1, unless --listen-client-http-urls is set. */
   readonly listenClientUrls: readonly ListenUrl[]
   readonly advertisePeerUrls: readonly ListenUrl[]
   /** Whether --initial-advertise-peer-urls was given, rather than defaulted or derived from the host's address. */
@@ -173,7 +175,7 @@ export interface ServerConfig {
   readonly restoreToTimeMs: number | undefined
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
-  /** Greatest age of `member/snap/db`; 0: no such file. */
+  /** Maximum age of etcd's database `member/snap/db` before the member refreshes it; 0 if no such file is kept. */
   readonly etcdDatabaseMs: number | 'auto'
 
   /** Longest time between two commits of the store. */

@@ -37,7 +37,7 @@ export class Settings {
    * Sets a flag from text, as on the command line and in the environment. Returns etcd's error for an invalid value.
    */
   setText(name: FlagName, text: string): string | undefined {
-    // Node.js decodes invalid UTF-8 to this character, so that a path would name another file.
+    // Node.js turns invalid UTF-8 into U+FFFD. Refuse it, because a path would silently refer to another file.
     if (text.includes('\ufffd')) return 'not UTF-8'
     const value = parseValue(rowOf(name), text, this.#values.get(name))
     if (!value.ok) return value.error
@@ -50,7 +50,7 @@ export class Settings {
     this.putChecked(name, value)
   }
 
-  /** Like `put`, for a value that was checked against the row's kind. */
+  /** Like `put`, but untyped: the caller must have checked that the value fits the flag's kind. */
   putChecked(name: FlagName, value: unknown): void {
     this.#values.set(name, value)
     this.#explicit.add(name)
@@ -109,7 +109,7 @@ const parseValue = (row: FlagRow, text: string, current: unknown): Parsed<unknow
       return urls.ok ? parsed(urlTexts(urls.value)) : urls
     }
     case 'set':
-      // The default is an empty list, but an empty flag is a list of one empty text.
+      // An empty default (`current` is undefined) gives `[]`, but an explicitly empty flag gives `['']`.
       return parsed(text === '' && current === undefined ? [] : sortedUnique(text.split(',')))
     case 'list':
       return parsed(text === '' && current === undefined ? [] : text.split(','))

@@ -40,7 +40,7 @@ export const CIPHER_SUITES: ReadonlySet<string> = new Set([
   ...RSA.map((suite) => `TLS_RSA_WITH_${suite}`),
 ])
 
-/** Returns etcd's error for the start. */
+/** Checks the TLS and listener flags. Returns etcd's error message for the first problem. */
 export const startProblem = (settings: Settings): string | undefined =>
   cipherProblem(settings) ?? peerTlsProblem(settings) ?? clientListenProblem(settings) ?? allowedNamesProblem(settings)
 
@@ -73,11 +73,14 @@ const clientListenProblem = (settings: Settings): string | undefined => {
   if (metrics !== undefined && none) {
     return 'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url'
   }
-  // An incomplete pair is detected when the files are read.
+  // A certificate without its key, or the reverse, is detected later, when the files are read.
   return undefined
 }
 
-/** Without a configured certificate the names do not matter: a generated one is not checked against them. */
+/**
+ * Refuses allowed common names together with allowed host names. Skipped without a certificate file, because neither
+ * list applies to a generated certificate.
+ */
 const allowedNamesProblem = (settings: Settings): string | undefined => {
   const clash = (certificate: string, names: readonly string[], hosts: readonly string[]): string | undefined =>
     certificate === '' || names.length === 0 || hosts.length === 0
@@ -98,7 +101,7 @@ export const unsupported = (settings: Settings, nodeVersion: string): string | u
     ? `not supported: --socket-reuse-port ${REUSE_PORT_NEEDS}`
     : undefined
 
-/** Supported from 22.12 on, except in 23.0. Unknown versions count as new ones. */
+/** Node.js has `reusePort` from 22.12 on, except in 23.0. An unknown version is assumed to have it. */
 const hasReusePort = (nodeVersion: string): boolean => {
   const match = /^v(\d+)\.(\d+)/.exec(nodeVersion)
   if (match === null) return true

@@ -7,7 +7,7 @@ import { quote } from './go-text.js'
 import { type DeferredLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
-/** Moves the values of the given flags. Returns the error if a flag and its successor were both given. */
+/** Copies each deprecated flag's value to the flag or gate that replaces it. Returns an error if both were given. */
 export const applySuccessors = (settings: Settings): string | undefined => {
   const gates = settings.get('feature-gates')
   const merged = new Map(gates)
@@ -35,7 +35,10 @@ export const applySuccessors = (settings: Settings): string | undefined => {
   return undefined
 }
 
-/** Returns the error if removed flags ask for their feature. Call it when `settings` hold only the command line. */
+/**
+ * Returns an error if a removed flag has a value other than its default. Call it before the environment is applied,
+ * since such a value is tolerated there.
+ */
 export const removedFlagsProblem = (settings: Settings): string | undefined => {
   const problems = FLAG_NAMES.filter(isRemovedFlag).flatMap((name) => unsupportedValue(settings, name) ?? [])
   return problems.length === 0 ? undefined : problems.join('; ')

@@ -1,6 +1,6 @@
 import { nearestName } from '../../base/index.js'
 
-/** Shorter words are contained in too many names. */
+/** Minimum length of a word for a suggestion by substring. Shorter words occur in too many names. */
 const PART_LENGTH_MIN = 4
 
 /** Returns the flag or command that `given` probably means: a name with a typo, or a part of only one name. */

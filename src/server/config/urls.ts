@@ -7,7 +7,7 @@ export { canonicalHost, isIp, joinHostPort, splitHostPort } from '../../base/ind
 
 type Scheme = 'http' | 'https' | 'unix' | 'unixs'
 
-/** One URL of a flag's list. Frozen. */
+/** A parsed URL from a flag such as --listen-peer-urls. It is shared, and never changed. */
 export interface ListenUrl {
   readonly scheme: Scheme
   /** Everything between `//` and the path, without user: `127.0.0.1:2379`, `[::1]:2379`, empty for `unix:///run/x`. */
@@ -18,7 +18,7 @@ export interface ListenUrl {
   readonly port: string
   /** Path of a unix socket; empty for other schemes. */
   readonly path: string
-  /** Canonical text, which is sorted, published and hashed. */
+  /** Canonical text of the URL. It is used for sorting, in the member list, and for computing member IDs. */
   readonly text: string
 }
 
@@ -30,7 +30,7 @@ export const socketPath = (url: ListenUrl): string => url.host + url.path
 
 export const urlTexts = (urls: readonly ListenUrl[]): string[] => urls.map((url) => url.text)
 
-/** Parses a URL as the lists accept it. Errors have etcd's text. */
+/** Parses one listen or advertise URL. Errors have etcd's text. */
 export const parseListenUrl = (input: string): Parsed<ListenUrl> => {
   const text = input.trim()
   const generic = parseUrl(text)

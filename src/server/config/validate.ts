@@ -15,15 +15,15 @@ export const UNSET_ADVERTISE = '--advertise-client-urls is required when --liste
 
 const ELECTION_MAX_MS = 50_000
 
-/** A member must not be removed while it restarts. */
+/** Minimum of --quorate-remove-after, so that a member is not removed while it merely restarts. */
 const REMOVE_AFTER_MIN_NS = 10_000 * 1_000_000
 
-/** A replica measures its lag five times a second. */
+/** Minimum of --quorate-learner-max-lag. A read replica measures its lag only every 200 ms. */
 const LAG_MIN_NS = 500 * 1_000_000
 
 const MILLION = 1_000_000
 
-/** Adds the warnings of the rules to `lines`. Returns the error of the first broken rule. */
+/** Validates the settings. Returns the error of the first broken rule, and appends warnings to `lines`. */
 export const validate = (settings: Settings, advertiseMissing: boolean, lines: DeferredLine[]): string | undefined =>
   listenRules(settings, lines) ??
   advertiseRules(settings, advertiseMissing) ??
@@ -109,7 +109,7 @@ const expectationRule = (settings: Settings): string | undefined => {
       ? undefined
       : '--quorate-expect contradicts --discovery-endpoints: the discovery service has the size'
   }
-  // A part of the records looks like all of them.
+  // A member cannot tell whether DNS has all SRV records yet, so the operator must give their number.
   if (settings.get('discovery-srv') !== '') {
     return expected < 2 ? '--quorate-expect must be the number of SRV records, at least 2' : undefined
   }
@@ -145,7 +145,7 @@ const restoreRule = (settings: Settings): string | undefined => {
   if (state === 'auto' || state === 'join') return undefined
   const cluster = parseCluster(settings.get('initial-cluster'))
   const isFound = settings.get('discovery-srv') !== '' || settings.get('discovery-endpoints').length > 0
-  // Otherwise the initial members could start from different states.
+  // With the state `new`, members do not compare what they restore, so several could start from different data.
   return state === 'new' && !isFound && (!cluster.ok || cluster.value.size < 2)
     ? undefined
     : '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
@@ -186,7 +186,8 @@ const replicaRules = (settings: Settings): string | undefined => {
   if (state !== 'auto' && state !== 'join') return undefined
   const needs = `--quorate-learner-reads with --initial-cluster-state=${state} needs`
   if (settings.get('max-learners') < 2) return `${needs} --max-learners of at least 2, the same on all members`
-  // Initial members vote. Discovery and the default list could make this member one of them.
+  // A read replica must not be an initial member, since those are voters. With discovery or the default
+  // --initial-cluster, it could become one.
   const listed = settings.get('initial-cluster')
   const cluster = parseCluster(listed)
   const initialMembers = cluster.ok

@@ -2,7 +2,7 @@
 
 import { CST, type Document, Lexer, type ScalarTag, type YAMLError, isMap, isScalar, visit } from 'yaml'
 
-/** The fields of `Lexer` that decide about indentation. They are private, so a test compares the result with etcd. */
+/** Internals of `Lexer` that control indentation. They are private and may change, so a test compares with etcd. */
 interface LexerState extends Record<LexerStep, () => Generator<string, unknown>> {
   /** Indentation that a line needs in order to continue the current value. */
   indentNext: number
@@ -35,8 +35,8 @@ export function lenientLexer(): Lexer {
 export const isTolerated = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated')
 
 /**
- * Tells whether an error lies after a map that has ended for good: at its brace, or since its first line is indented.
- * etcd stops reading there.
+ * Tells whether a syntax error lies after the end of the top-level map, where etcd stops reading. That map ends at its
+ * closing brace, or at a line that is indented less than its first key.
  */
 export function isAfterEnd({ contents }: Document.Parsed, { code, pos: [at] }: YAMLError, text: string): boolean {
   if (code !== 'UNEXPECTED_TOKEN' || !isMap(contents) || at < contents.range[1]) return false
@@ -45,7 +45,7 @@ export function isAfterEnd({ contents }: Document.Parsed, { code, pos: [at] }: Y
   return columnOf(at) < columnOf(contents.range[0])
 }
 
-/** Resolves every plain text that may be a number. It must precede the other tags. */
+/** YAML tag that parses unquoted numbers by Go's rules. It must precede the other tags. */
 export const GO_NUMBER: ScalarTag = {
   identify: () => false,
   default: true,
@@ -54,7 +54,7 @@ export const GO_NUMBER: ScalarTag = {
   resolve: (text) => numberOf(text) ?? text,
 }
 
-/** Go's forms: an integer of 64 bits with a prefix in any case, or else a finite float. */
+/** Parses a number as Go's YAML parser does: a 64-bit integer with an optional base prefix, or else a finite float. */
 function numberOf(text: string): bigint | number | undefined {
   if (text.startsWith('.') && /(?<!\d)_|_(?!\d)/.test(text)) return undefined
   const plain = text.replaceAll('_', '')
@@ -68,14 +68,14 @@ function numberOf(text: string): bigint | number | undefined {
   return isFloat && Number.isFinite(Number(plain)) ? Number(plain) : undefined
 }
 
-/** Changes the values that etcd reads otherwise. There, a merge key (`<<`) overrides the keys before it. */
+/** Adjusts the values that etcd parses differently. For example, its merge key (`<<`) overrides the keys before it. */
 export function adaptValues(document: Document, text: string): void {
   visit(document, {
     Scalar: (_, node) => {
       const [start, end] = node.range ?? [0, 0]
       if (typeof node.value !== 'string') return
       if (node.type === 'QUOTE_DOUBLE') node.value = quotedValue(text.slice(start, end))
-      // A block at the end of the file gets no line end that the file lacks.
+      // If the file ends inside a block scalar without a newline, `yaml` adds one, but etcd does not.
       else if (
         node.type?.startsWith('BLOCK') &&
         end === text.length &&
@@ -95,7 +95,7 @@ export function adaptValues(document: Document, text: string): void {
   })
 }
 
-/** Each blank line after an escaped line end is a line end of the value. */
+/** Decodes a double-quoted string. As in etcd, each blank line after a backslash at a line's end becomes a newline. */
 function quotedValue(quoted: string): string {
   const source = quoted.replace(/\\(?:\n([ \t\n]*)|[^])/g, (escape, blanks?: string) =>
     blanks?.includes('\n') ? blanks.replace(/[ \t]/g, '').replaceAll('\n', '\\n') : escape,

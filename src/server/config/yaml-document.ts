@@ -17,13 +17,16 @@ import { type Parsed, failed, parsed } from './go-number.js'
 import { GO_NUMBER, adaptValues, isAfterEnd, isTolerated, lenientLexer } from './yaml-dialect.js'
 import { decodeYaml } from './yaml-text.js'
 
-/** Releases up to 0.3.0 followed the specification where etcd does not. A file that they read keeps its meaning. */
+/**
+ * Rules for parsing YAML. `etcd` imitates etcd's parser. `released` follows the specification, as releases up to 0.3.0
+ * did, so that the files that they accepted keep their meaning.
+ */
 export type Dialect = 'etcd' | 'released'
 
 export interface YamlFile {
   /** Maps as `Map`, integers as bigint; null for an empty file. */
   readonly content: unknown
-  /** Line from which on the file is ignored. */
+  /** Number of the first ignored line, if etcd would stop reading before the end of the file. */
   readonly ignoredLine?: number | undefined
   /** Returns the line of the key at this path, or of the merge key that may override it. */
   readonly placeOf: (path: readonly string[]) => { readonly line: number; readonly isMerge: boolean }
@@ -33,8 +36,8 @@ export interface YamlFile {
 const ALIASES_MAX = 100
 
 /**
- * Limit of the tokens of a configuration file, besides comments and blanks. One with every key has about 800. Each may
- * be an error, which costs 2 KiB: a log of 1 MiB would take 1 GiB.
+ * Limit of the tokens in a configuration file, without comments and blanks. A file with every key has about 800. Each
+ * token may cause a parse error that takes 2 KiB, so parsing a log file of 1 MiB by mistake would take 1 GiB.
  */
 const TOKENS_MAX = 10_000
 
@@ -45,7 +48,7 @@ const WORDS: Partial<Record<YAMLError['code'], string>> = {
   BAD_DQ_ESCAPE: 'found unknown escape character',
 }
 
-/** YAML 1.2 writes octal numbers in this form; etcd accepts both. */
+/** YAML tag for the octal form of YAML 1.2, such as `0o17`. etcd accepts it beside `017`. */
 const OCTAL: ScalarTag = {
   identify: () => false,
   default: true,
@@ -57,7 +60,9 @@ const OCTAL: ScalarTag = {
   },
 }
 
-/** `isStrict` refuses what etcd drops in silence: repeated keys, further documents, and text after the end. */
+/**
+ * Parses a YAML file. `isStrict` refuses what etcd silently drops: duplicate keys, further documents, trailing text.
+ */
 export function parseYaml(bytes: Uint8Array, dialect: Dialect, { isStrict = false } = {}): Parsed<YamlFile> {
   const failure = (why: string) => failed(`error converting YAML to JSON: ${why}`)
   const text = decodeYaml(bytes)
@@ -91,7 +96,7 @@ function documentsOf(text: string, dialect: Dialect, isStrict: boolean, lines: L
     lines.addNewLine(0)
     let count = 0
     for (const lexeme of (dialect === 'etcd' ? lenientLexer() : new Lexer()).lex(text)) {
-      // A strict file has a far lower limit of its size.
+      // `isStrict` needs no token limit, because its callers accept only much smaller files.
       if (!isStrict && /^[^\s#]/.test(lexeme) && ++count > TOKENS_MAX)
         throw new Error(`the file is larger than ${TOKENS_MAX} tokens`)
       yield* parser.next(lexeme)

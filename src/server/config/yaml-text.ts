@@ -8,9 +8,10 @@ type Unit = { readonly code: number; readonly size: number } | { readonly why: s
 type ReadUnit = (bytes: Uint8Array, at: number) => Unit
 
 /**
- * Decodes the file and converts every line break of YAML 1.1 to `\n`: a parser that knows fewer of them would read the
- * rest of the file as a comment. Invalid bytes are refused with etcd's message. Differs: the message also has the
- * position.
+ * Decodes the file, and converts every kind of YAML 1.1 line break to `\n`. Otherwise the parser, which knows fewer
+ * kinds, could miss the end of a comment and ignore the rest of the file. Invalid bytes are refused with etcd's
+ * message.
+ * Differs: the message also has the position.
  */
 export const decodeYaml = (bytes: Uint8Array): Parsed<string> => {
   const { readUnit, start } = encodingOf(bytes)
@@ -39,7 +40,7 @@ export const decodeYaml = (bytes: Uint8Array): Parsed<string> => {
 
 const LF = 0x0a
 const CR = 0x0d
-/** Next line, line separator, paragraph separator. */
+/** Unicode line breaks that YAML 1.1 accepts too: next line, line separator and paragraph separator. */
 const OTHER_BREAKS: ReadonlySet<number> = new Set([0x85, 0x2028, 0x2029])
 
 const isBreak = (code: number): boolean => code === LF || code === CR || OTHER_BREAKS.has(code)
@@ -81,7 +82,7 @@ const utf8: ReadUnit = (bytes, at) => {
   return { code, size: form.size }
 }
 
-/** `low` and `high`: positions of the two bytes of a code unit. */
+/** Returns a UTF-16 decoder. `low` and `high` give the byte order: the offsets of the two bytes in a code unit. */
 const utf16 =
   (low: number, high: number): ReadUnit =>
   (bytes, at) => {

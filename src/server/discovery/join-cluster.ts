@@ -24,7 +24,7 @@ export interface DiscoveryParts {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Contents of a discovery service, as read by a member that does not wait for the others. */
+/** The current contents of a discovery service for one cluster. The list may still be incomplete. */
 export interface Registered {
   /** Number of members that bootstrap the cluster. They are the first ones of the list. */
   readonly size: number
@@ -33,7 +33,8 @@ export interface Registered {
 }
 
 /**
- * Registers this member if it is not, also when the cluster is full: later members find it by its entry.
+ * Registers this member unless it already is, and lists all members. It registers even if the cluster is full, so that
+ * later members can find the cluster through its entry.
  * @throws Error if the discovery service does not respond or has no valid size
  */
 export async function registerAndList(request: Registration, service: DiscoveryService): Promise<Registered> {
@@ -97,7 +98,7 @@ class Joining {
     return members.text(size)
   }
 
-  /** @throws JoinRefused when other members have taken all slots */
+  /** Reads the cluster's size and its registered members. Throws `JoinRefused` if it is full without this member. */
   async #checkStatus(): Promise<{ size: number; members: RegisteredMembers; revision: number }> {
     const size = await this.#size()
     const members = new RegisteredMembers()
@@ -156,7 +157,8 @@ class Joining {
           if (members.length >= size) break
         }
       } catch (error) {
-        // The connection was lost, or the history since then was compacted; the current entries replace it.
+        // The watch has lost its connection, or its revision was compacted. List the members again, and watch from
+        // there.
         logger.warn('failed to wait for peers from discovery service', { error })
         await this.#pause('wait for peers')
         revision = await this.#retrying('cluster status check', () => this.#refresh(members))
@@ -185,7 +187,7 @@ class Joining {
     }
   }
 
-  /** Retries until the discovery service responds. A refusal is final. */
+  /** Retries `run` until the discovery service responds. `JoinRefused` is not retried. */
   async #retrying<T>(step: string, run: () => Promise<T>): Promise<T> {
     for (;;) {
       try {

@@ -59,7 +59,7 @@ async function join(
 ): Promise<string> {
   const { endpoints, dialTimeoutMs, user } = access
   const service = openService(access, clock)
-  // A failed login is not retried. Without a user, `joinCluster` waits for the discovery service.
+  // Log in now, so that a failed login ends the start. `joinCluster` would retry it for ever.
   if (user !== undefined) await service.open(dialTimeoutMs)
   const logger = withFields(outer, {
     'discovery-token': request.token,
@@ -80,7 +80,7 @@ async function join(
 /** Discovery service for a member that polls it. */
 export interface DiscoveryView {
   /**
-   * Registers this member if it is not.
+   * Registers this member unless it already is, and returns all registered members.
    * @throws Error if the discovery service does not respond or has no valid size
    */
   read(): Promise<Registered>
@@ -94,7 +94,7 @@ export function viewService(request: Registration, access: DiscoveryAccess, cloc
 }
 
 /**
- * Connects with the first call.
+ * Creates a client of the discovery service, which connects at its first call.
  * @throws Error when the TLS files cannot be used
  */
 function openService(access: DiscoveryAccess, clock: Clock): RemoteDiscoveryService {

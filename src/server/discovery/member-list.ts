@@ -9,7 +9,7 @@ import type { DiscoveryEntry } from './service.js'
 
 const ROOT = '/_etcd/registry'
 
-/** Joins tokens like paths, as etcd does, so that `..` in a token means the same for all members. */
+/** Key of the cluster's size. Keys are joined like paths, as in etcd, so that a token with `..` yields etcd's keys. */
 export const sizeKey = (token: string): string => posix.join(ROOT, token, '_config/size')
 export const membersPrefix = (token: string): string => posix.join(ROOT, token, 'members')
 export const memberKey = (token: string, id: MemberId): string => posix.join(membersPrefix(token), hexId(id))

@@ -49,7 +49,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
     const { MaintenanceService: service, StatusRequest } = etcdserverpb
     const logIn = (endpoints: Endpoints): Promise<unknown> =>
       endpoints.any(service, service.methods.status, new StatusRequest(), { timeoutMs }).catch((error: unknown) => {
-        // Some versions of etcd return their status only to `root`, but have checked the user by then.
+        // Some versions of etcd allow Status only for root. That error still shows that the login has worked.
         if (!hasCode(error, 'PERMISSION_DENIED')) throw error
       })
     await this.#call(logIn, timeoutMs)
@@ -108,7 +108,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
     dialTimeoutMs = this.#options.requestTimeoutMs,
   ): Promise<T> {
     const { clock, endpoints, linkTo, requestTimeoutMs: timeoutMs } = this.#options
-    // The starting server keeps the process alive.
+    // This client need not keep the process alive: the starting server does that.
     const stayAwake = () => (): void => undefined
     try {
       return await run(
@@ -121,7 +121,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
   }
 }
 
-/** Throws etcd's error, which is "context deadline exceeded" also if there is no connection. */
+/** Rethrows an error in etcd's words, in which a failed connection is "context deadline exceeded". */
 const rethrow = (error: unknown): never => {
   const text = errorText(error)
   throw new Error(text.startsWith('no connection to ') ? `context deadline exceeded (${text})` : text, { cause: error })
@@ -132,6 +132,6 @@ const entryOf = (bytes: Uint8Array): DiscoveryEntry => {
   return { key: Buffer.from(key).toString().trim(), value: Buffer.from(value).toString().trim(), createRevision }
 }
 
-/** A deletion has a key and no value. */
+/** Decodes a watch event. For a deletion, the entry's value is empty. */
 const changedEntryOf = (bytes: Uint8Array): DiscoveryEntry =>
   entryOf(mvccpb.EventCodec.decode(bytes, 0, bytes.length).kv ?? EMPTY_BYTES)

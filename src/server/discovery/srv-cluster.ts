@@ -71,7 +71,7 @@ async function nodesOf(service: string, scheme: string, query: SrvQuery, resolve
         failure = errorText(error)
         continue
       }
-      // An empty own name is numbered like the other members.
+      // Other members get numbers as names. So does this one, if its --name is empty.
       const name = match === undefined || query.ownName === '' ? String(unnamed++) : query.ownName
       if (match === undefined || match.scheme === scheme) nodes.push(`${name}=${scheme}://${address}`)
       else failure = mismatch(`${scheme}://${address}`, service, match)

@@ -1,5 +1,5 @@
-// Metrics of the disk space that a member's files take, by kind, and of the space that is left. A timer gathers them in
-// the thread pool, so a collection never waits for the disk.
+// Metrics of the disk space that a member's files use, by kind, and of the free space. A timer gathers them in the
+// background, so a scrape of /metrics never waits for the disk.
 
 import { FILE_USES, type FileUse, factsOfPath } from '../../storage/index.js'
 import type { ServerConfig } from '../config/index.js'
@@ -7,10 +7,10 @@ import type { ServerEnvironment } from '../environment.js'
 import type { DiskSpace } from './disk-space.js'
 
 const GATHER_MS = 5000
-/** Periods between two scans of a member that writes nothing. Old segments and the operator's files still change. */
+/** An idle member scans its files only once in this many periods. Old WAL segments and other files may still change. */
 const IDLE_PERIODS = 12
 
-/** Adds up the allocated blocks. Files that vanish meanwhile count as empty. */
+/** Adds up the allocated size of the member's files, by kind. Files that vanish during the scan count as empty. */
 export async function diskUse(
   { memberDir, walDir }: Pick<ServerConfig, 'memberDir' | 'walDir'>,
   { directories }: Pick<ServerEnvironment, 'directories'>,
@@ -28,7 +28,7 @@ export async function diskUse(
   return use
 }
 
-/** Returns the function that ends the gathering. */
+/** Starts updating the disk metrics. Returns a function that stops it. */
 export function gatherDiskMetrics(config: ServerConfig, env: ServerEnvironment, space: DiskSpace): () => void {
   const { clock, logger, metrics } = env
   const used = metrics.gauges('quorate_disk_used_bytes', "Disk space of the member's files.", ['kind'])
@@ -54,7 +54,7 @@ export function gatherDiskMetrics(config: ServerConfig, env: ServerEnvironment, 
     const writtenBytes = space.data.writtenBytes + space.log.writtenBytes
     idlePeriods = writtenBytes === seenBytes ? idlePeriods + 1 : 0
     seenBytes = writtenBytes
-    // Files are removed some time after the write that makes them needless.
+    // Scan once more after the writes have stopped, because obsolete files are removed with a delay.
     if (idlePeriods <= 1 || idlePeriods % IDLE_PERIODS === 0) gather()
   })
   return () => timer.cancel()

@@ -1,4 +1,5 @@
-// The disks of a data directory and of its log, and writes that fall back on their reserves.
+// Tracks the free space on the disks of the data directory and the WAL. If a write finds a disk full, it shrinks that
+// disk's reserve file and retries (disk.ts). Some sizes are in "units": 1/32 of the disk, and at most 64 MiB.
 
 import { NoRoomForCopy, snapDirIn } from '../../storage/index.js'
 import { EMPTY_BYTES, errorCode, errorText } from '../../base/index.js'
@@ -26,22 +27,22 @@ import { Disk, type DiskSpaceParts } from './disk.js'
 import { HeldDirectories } from './held-directories.js'
 import { WriteSlots } from './write-slots.js'
 
-/** Space of a new name in a directory. */
+/** Disk space to allow for one new directory entry. */
 const NAME_BYTES = 16 * 1024
-/** Largest table that LevelDB makes of its log, at a start or when its write buffer is full. */
+/** Size of the largest table into which LevelDB converts its log, when it opens or its write buffer is full. */
 const TABLE_BYTES = 8 * 1024 * 1024
-/** Free space, in units, that each call of LevelDB gets beyond what it is known to write. */
+/** Safety margin of free space for each LevelDB call, as a fraction of `Disk.unitBytes`. */
 const SLACK_UNITS = 1 / 64
-/** Deletes a row that never exists. */
+/** A write without effect: it deletes a row that never exists. */
 const NO_CHANGE: BackendRow = { bucket: 'meta', key: EMPTY_BYTES, value: undefined }
-/** A member that ends for lack of space can delete no key, so only the operator can make room. */
+/** Advice for when the reserve is used up. The member exits then, so deleting keys is no longer an option. */
 const REMEDY =
   'enlarge the disk or delete other files; of the data directory only *.broken, *.damaged and member/etcd may be deleted'
 
 type DiskConfig = Pick<ServerConfig, 'memberDir' | 'walDir' | 'encryptionKeys'>
 
 export class DiskSpace implements DiskRoom {
-  /** Repeats a write that finds the disk full, with space from the reserve. */
+  /** File system that retries a write to a full disk, after freeing space from the reserve file. */
   readonly fs: FileSystem
   /** Disk of the store, and of the log unless that has its own. */
   readonly data: Disk
@@ -65,7 +66,9 @@ export class DiskSpace implements DiskRoom {
     this.fs = this.#guardFiles(this.#parts.fs)
   }
 
-  /** Measures the disks, and frees the space that a start needs. No reserve changes before this call. */
+  /**
+   * Measures the disks, and frees the little space that a start needs. The reserve files are not touched before this.
+   */
   async open(): Promise<void> {
     const { memberDir, walDir } = this.#config
     const deviceOf = async (path: string): Promise<number | undefined> =>
@@ -78,14 +81,14 @@ export class DiskSpace implements DiskRoom {
     for (const disk of this.disks) await disk.ensureFree(NAME_BYTES)
   }
 
-  /** Resolves when the reserves no longer change. */
+  /** Stops using the reserve files, and waits for any change to them that is under way. */
   async close(): Promise<void> {
     this.#isOpen = false
     for (const disk of this.disks) await disk.idle()
     await this.#held.close()
   }
 
-  /** From now on, `fs` changes nothing while one of these directories is moved or replaced. */
+  /** Watches these directories. While one is moved or replaced, `fs` changes no files (held-directories.ts). */
   async hold(paths: readonly string[]): Promise<void> {
     for (const path of paths) await this.#held.hold(path)
   }
@@ -98,7 +101,7 @@ export class DiskSpace implements DiskRoom {
     return this.#held.isReplaced()
   }
 
-  /** Tells whether the directories were replaced as by a restore, which leaves neither `snap` nor the log. */
+  /** Tells whether all data was moved away, as for a restore: either `member`, or both `snap` and the WAL directory. */
   async isWhollyReplaced(): Promise<boolean> {
     const [{ memberDir, walDir }, held] = [this.#config, this.#held]
     if (await held.hasMoved(memberDir)) return true
@@ -148,7 +151,7 @@ export class DiskSpace implements DiskRoom {
     for (const disk of this.disks) await disk.refill(dataBytes)
   }
 
-  /** Disk space of one byte of a tombstone's row. */
+  /** Factor from the size of a tombstone's row to the disk space that it takes. */
   get tombstoneGrowth(): number {
     return KEY_COPIES[this.#config.encryptionKeys === '' ? 'plain' : 'encrypted']
   }
@@ -161,15 +164,17 @@ export class DiskSpace implements DiskRoom {
     this.data.unflushedBytes = bytes
   }
 
-  /** Returns the free space at `path` that `use` must leave: the part that the reserve file does not hold. */
+  /**
+   * Returns the free space that writes of the kind `use` must leave on the disk of `path`, besides the reserve file.
+   */
   keptFreeBytes(use: DiskUse, path: string): number {
     const disk = this.#diskOf(path)
     return Math.max(0, DISK_USES[use].leaves(disk) - disk.reserveBytes)
   }
 
   /**
-   * Opens the catalogue of a store. LevelDB writes past `fs` and takes no write after a failed one, so its space is
-   * freed before each call.
+   * Opens the LevelDB database of a store, and wraps it to free disk space before each write. Retrying after ENOSPC is
+   * not possible: LevelDB bypasses `fs`, and refuses all writes once one has failed.
    */
   async openCatalogue(open: () => Promise<Backend>): Promise<Backend> {
     const { data } = this
@@ -180,18 +185,19 @@ export class DiskSpace implements DiskRoom {
     await ensureFree(tableBytesMax)
     const catalogue = await open().catch((error: unknown) => {
       if (error instanceof NoRoomForCopy) return this.#repeat(error, data.path, error.neededBytes, open)
-      // No measurement has shown this lack of space.
+      // A user's disk quota does not show in the free space, so `ensureFree` could not foresee that error.
       if (!isOverQuota(error)) throw error
       return this.#repeat(error, data.path, tableBytesMax, open)
     })
-    /** Bytes that are only in LevelDB's log, at most. */
+    /** Upper bound of the bytes in LevelDB's log that it has yet to copy into a table. */
     let loggedBytes = 0
     const sync = async (): Promise<void> => {
       await ensureFree(loggedBytes)
       loggedBytes = 0
       await this.#changeCatalogue(async () => {
         await catalogue.sync()
-        // The new log takes its first block now. By the next commit, another program may be taking all free ones.
+        // Make LevelDB's new log allocate its first block now. By the next commit, another program may have taken all
+        // free blocks.
         if (data.isTight) await catalogue.write([NO_CHANGE])
       })
     }
@@ -216,7 +222,10 @@ export class DiskSpace implements DiskRoom {
     }
   }
 
-  /** LevelDB creates and removes files by path, so it would destroy a store that has taken the place of its own. */
+  /**
+   * Runs a change of LevelDB, unless an operator has put another store in the place of this one. LevelDB creates and
+   * removes files by path, so it would destroy that store.
+   */
   #changeCatalogue(change: () => Promise<void>): Promise<void> {
     return this.#slots.run('other', async () => {
       for (const name of (await this.#held.isReplaced()) ? STORE_DIRECTORIES : []) {
@@ -235,7 +244,10 @@ export class DiskSpace implements DiskRoom {
     return this.#isOfLog(path) ? this.#log : this.data
   }
 
-  /** A sync is never repeated: after a failed one the data may be gone. Neither is a copy, which is never urgent. */
+  /**
+   * Wraps `fs` to retry changes that find the disk full. A sync is never retried, because the data may be lost once one
+   * has failed. Neither is a copy, which is never urgent.
+   */
   #guardFiles(fs: FileSystem): FileSystem {
     const named = <T>(path: string, work: () => Promise<T>): Promise<T> =>
       work().catch((error: unknown) => this.#repeat(error, path, NAME_BYTES, work))
@@ -257,7 +269,7 @@ export class DiskSpace implements DiskRoom {
     }
   }
 
-  /** A repeated write covers all of its bytes again, so nothing depends on what the failed one left. */
+  /** Wraps a file to count and retry its writes. A retry writes all bytes again, so a partial write does no harm. */
   #guardFile(path: string, file: FileHandle): FileHandle {
     const [disk, isOfLog] = [this.#diskOf(path), this.#isOfLog(path)]
     const guarded =
@@ -284,7 +296,9 @@ export class DiskSpace implements DiskRoom {
     }
   }
 
-  /** Repeats `work`, which has failed with `error`, while the disk is full and the reserve lasts. */
+  /**
+   * Retries `work`, which has failed with `error`, with more space from the reserve each time, until that is used up.
+   */
   async #repeat<T>(error: unknown, path: string, bytes: number, work: () => Promise<T>): Promise<T> {
     const disk = this.#diskOf(path)
     for (let hasReserve = true; this.#isOpen && isDiskFull(error);) {
@@ -293,7 +307,7 @@ export class DiskSpace implements DiskRoom {
         const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice: ${isOverQuota(error) ? 'raise the disk quota' : REMEDY}`
         throw Object.assign(new Error(`${message}: ${path} needs ${bytes} bytes, ${state}`, { cause: error }), { code })
       }
-      // Another write may have released the last of it just now, so one more attempt follows in any case.
+      // Try once more even if the reserve is empty: a concurrent write may have just freed the last of it.
       hasReserve = await disk.release(bytes, isOverQuota(error))
       try {
         return await work()

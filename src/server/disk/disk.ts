@@ -1,11 +1,11 @@
-// One file system that holds files of a member, and the member's reserve on it
-// (docs/internals/storage.md).
+// Tracks the space on one of the member's file systems, and manages its reserve there (docs/internals/storage.md).
 //
-// The reserve is a file without data. Other programs cannot take its space, and the member shortens it whenever one of
-// its own writes needs that space. So the reserve counts as available; env/disk-budget.ts divides that space.
+// The reserve is a filler file, which keeps other programs from taking the last free space. The member shrinks it when
+// one of its own writes needs that space, so it counts as available. env/disk-budget.ts divides the available space, in
+// "units" of 1/32 of the disk, and at most 64 MiB. The part that is left for new data is the "headroom".
 //
-// The quota of a user or a group does not show in the free space. Once a write has met it, nothing counts as free, and
-// the reserve measures what is available: it grows as far as it can, until it has proved that there is room again.
+// The disk quota of a user or a group does not show in the free space. Once a write has exceeded such a quota, the free
+// space counts as zero. The member then keeps trying to grow the reserve, to find out when there is space again.
 
 import { dirname } from 'node:path'
 import { SerialQueue } from '../../base/index.js'
@@ -31,11 +31,13 @@ const KIB = 1024
 const MIB = 1024 * KIB
 /** Size of one durable write to the reserve: it delays a write of the log by about a millisecond. */
 const PIECE_BYTES = 256 * KIB
-/** Headroom, in units, below which the disk is tight, and above which it no longer is. */
+/** `isTight` turns on when the space for new data falls below `from` times `unitBytes`, and off at `until` times. */
 const TIGHT_UNITS = { from: 4, until: 6 }
-/** Time in which a program that keeps filling the disk is expected to write again. */
+/** Wait between two measurements that check whether another program is filling the disk. */
 const CONTEST_MS = 100
-/** Another program is about to fill the disk if it would take the rest in this many periods like the last one. */
+/**
+ * Another program is about to fill the disk if, at its current rate, it needs fewer periods of `CONTEST_MS` than this.
+ */
 const FILLING_PERIODS = 16
 
 export interface DiskSpaceParts {
@@ -45,11 +47,11 @@ export interface DiskSpaceParts {
 }
 
 export class Disk implements DiskSizes {
-  /** Space that the tombstones of all live keys will take here. */
+  /** Disk space that would be needed to delete all live keys, which writes a tombstone for each. */
   tombstoneBytes = 0
-  /** Changes that the store will write here soon. */
+  /** Size of the applied changes that the store has not written yet. */
   unflushedBytes = 0
-  /** Both follow the sizes of the disk and of the data, and are read for every write. */
+  /** `unitBytes` and `workBytes` depend on the sizes of the disk and the data. Cached, since every write reads them. */
   unitBytes = diskUnitBytes(Infinity)
   workBytes = workBytesFor(0, this.unitBytes)
   /** Directory of the member on this disk. */
@@ -69,11 +71,11 @@ export class Disk implements DiskSizes {
   #isTight = false
   #isMeasuring = false
   #isAtQuota = false
-  /** Space was freed since the last refill began. Its write may still be under way. */
+  /** A write has needed space from the reserve since the last `refill`. It may not have used that space yet. */
   #hasReleased = false
   /** Buffer for the piece of the reserve that is being written. `#queue` writes one at a time. */
   #piece: ArrayBuffer | undefined
-  /** Steps that measure or change the reserve. */
+  /** Serialises the measurements and the changes of the reserve file. */
   readonly #queue = new SerialQueue()
 
   constructor(reservePath: string, parts: DiskSpaceParts) {
@@ -99,17 +101,19 @@ export class Disk implements DiskSizes {
     return DISK_USES.data.leaves(this)
   }
 
-  /** Negative when the disk is low. */
+  /** Space that is left for new data; negative if the disk is already too full. */
   get headroomBytes(): number {
     return roomFor('data', this)
   }
 
-  /** Reports whether the log should keep nothing that it can do without. */
+  /** Whether space is getting short, so that the member should keep as little WAL as possible. */
   get isTight(): boolean {
     return this.#isTight
   }
 
-  /** Assumes that each byte written since the last measurement took new space. */
+  /**
+   * Estimates the free space plus the reserve. Assumes that each byte written since the last measurement took space.
+   */
   get availableBytes(): number {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
   }
@@ -122,23 +126,26 @@ export class Disk implements DiskSizes {
     return Math.min(PIECE_BYTES, this.unitBytes / 4)
   }
 
-  /** Size of the complete reserve file. It grows in whole pieces, so that a few new keys cost no write. */
+  /** Target size of the reserve file. It is rounded to whole write blocks, so that a few new keys cause no write. */
   #fullReserveBytes(): number {
     return this.workBytes + this.tombstoneBytes - (this.tombstoneBytes % this.#pieceBytes())
   }
 
-  /** Size of a reserve which shows that a quota leaves room again. */
+  /** Size that the reserve must reach to prove that a disk quota is no longer exhausted. */
   #proofBytes(): number {
     return this.neededBytes + this.unitBytes
   }
 
-  /** Returns the bytes that `use` may take. Skips the measurement if the last one leaves more than `enoughBytes`. */
+  /**
+   * Returns the space that writes of the kind `use` may take. Measures first, unless the estimate exceeds
+   * `enoughBytes`.
+   */
   async spareBytes(use: DiskUse, enoughBytes = Infinity): Promise<number> {
     if (roomFor(use, this) <= enoughBytes) await this.measure()
     return Math.max(0, roomFor(use, this))
   }
 
-  /** Counts a write, and measures again once a quarter of the headroom may be gone. */
+  /** Counts a write. Measures the disk again once a quarter of the space for new data may have been used. */
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
     const sinceBytes = this.#writtenBytes - this.#measuredAtBytes
@@ -152,7 +159,7 @@ export class Disk implements DiskSizes {
     return this.#queue.run(() => this.#measure())
   }
 
-  /** Shortens the reserve until `bytes` are free, as far as it reaches. Never rejects. */
+  /** Shrinks the reserve file until `bytes` are free, or the file is empty. Never rejects. */
   ensureFree(bytes: number): Promise<void> {
     return this.#queue.run(async () => {
       await this.#measure()
@@ -161,8 +168,8 @@ export class Disk implements DiskSizes {
   }
 
   /**
-   * Waits for a program that is about to fill the disk. Then frees `bytes`, and reports whether another program has
-   * taken half of them a moment later.
+   * Tells whether another program takes any space that the member frees. First waits while the disk is filling fast.
+   * Then frees `bytes`, and checks a moment later whether half of them are gone.
    */
   async isContested(bytes: number, clock: Pick<Clock, 'after'>): Promise<boolean> {
     await this.#outwaitFilling(clock)
@@ -175,9 +182,9 @@ export class Disk implements DiskSizes {
   }
 
   /**
-   * Free space proves nothing while it falls fast: the last block could go in the middle of LevelDB's next write, which
-   * cannot be repeated from the reserve. Most programs stop at their first error, and then the reserve is safe to use.
-   * The wait has a limit, since a program that has not filled the disk by then is slower than it seemed.
+   * Waits while another program is about to fill the disk. It could take the last block during LevelDB's next write,
+   * which cannot be retried with the reserve. Most programs stop at their first error, and then the reserve is safe to
+   * use. The wait is limited, since a program that has not filled the disk by then is slower than it seemed.
    */
   async #outwaitFilling(clock: Pick<Clock, 'after'>): Promise<void> {
     for (let left = FILLING_PERIODS; left >= 0; left--) {
@@ -190,7 +197,10 @@ export class Disk implements DiskSizes {
     }
   }
 
-  /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */
+  /**
+   * Frees `bytes` of the reserve for a failed write. Returns false if it cannot; the last part is only for small
+   * writes.
+   */
   release(bytes: number, isForQuota = false): Promise<boolean> {
     return this.#queue.run(async () => {
       if (isForQuota) await this.#noteQuota()
@@ -200,7 +210,7 @@ export class Disk implements DiskSizes {
     })
   }
 
-  /** Takes the reserve one step towards its size for `dataBytes` of data. Never rejects. */
+  /** Resizes the reserve file towards its target for `dataBytes` of data. It may take several calls. Never rejects. */
   async refill(dataBytes: number): Promise<void> {
     this.#dataBytes = dataBytes
     this.#resize()
@@ -215,13 +225,13 @@ export class Disk implements DiskSizes {
       await this.#queue.run(() => this.#cut(this.#fullReserveBytes()))
     }
     const pieceBytes = this.#pieceBytes()
-    // Eight pieces of the smallest disk, and 8 MiB of a large one.
+    // Limit the growth per call: from eight writes on the smallest disk, to 8 MiB on a large one.
     for (let left = Math.max(8 * pieceBytes, this.unitBytes / 8); left > 0; left -= pieceBytes) {
       if (!(await this.#queue.run(() => this.#grow(pieceBytes)))) return
     }
   }
 
-  /** Resolves when the disk is no longer used. */
+  /** Resolves when no measurement or change of the reserve is pending. */
   async idle(): Promise<void> {
     await this.#queue.idle()
   }
@@ -231,7 +241,7 @@ export class Disk implements DiskSizes {
     const writtenBytes = this.#writtenBytes
     const expectedBytes = this.availableBytes
     const found = await directories.disk(this.#reservePath).catch(() => undefined)
-    // Some network and FUSE file systems report no size. Their writes go on until one fails.
+    // Some network and FUSE file systems report no size. Treat them as unlimited, so writes go on until one fails.
     const isKnown = found !== undefined && found.totalBytes > 0
     this.#totalBytes = isKnown ? found.totalBytes : Infinity
     this.#freeBytes = isKnown ? (this.#isAtQuota ? 0 : found.freeBytes) : Infinity
@@ -245,7 +255,7 @@ export class Disk implements DiskSizes {
 
   async #noteQuota(): Promise<void> {
     await this.#measure()
-    // The quota of a directory does show.
+    // A directory quota, unlike a user's, shows in the free space. So if little is free, treat it as a full disk.
     if (this.#isAtQuota || this.#freeBytes < marginBytesOf(this)) return
     this.#isAtQuota = true
     this.#parts.logger.warn('the disk quota is exceeded; the disk counts as full', { path: this.path })
@@ -256,7 +266,9 @@ export class Disk implements DiskSizes {
     this.workBytes = workBytesFor(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
   }
 
-  /** Frees little more than was asked for: a program that has filled the disk takes the rest too. */
+  /**
+   * Shrinks the reserve by only a little more than `bytes`: a program that is filling the disk would take any surplus.
+   */
   async #release(bytes: number, keptBytes = 0): Promise<boolean> {
     const before = this.#reserveBytes
     this.#hasReleased = true
@@ -273,10 +285,10 @@ export class Disk implements DiskSizes {
   async #cut(sizeBytes: number): Promise<void> {
     const { fs, logger } = this.#parts
     try {
-      // Freed blocks can be used again once the change is durable.
+      // Sync, because the file system reuses the freed blocks only once the truncation is durable.
       await this.#withFile((file) => file.truncate(sizeBytes).then(() => file.syncData()))
     } catch {
-      // A copy-on-write file system needs space to shorten a file.
+      // On a full copy-on-write file system, even truncating needs space. Delete the whole file instead.
       await fs
         .remove(this.#reservePath)
         .catch((error: unknown) => logger.warn('failed to release the reserve', { path: this.#reservePath, error }))
@@ -284,7 +296,7 @@ export class Disk implements DiskSizes {
     await this.#measure()
   }
 
-  /** Appends one piece, if it is missing and leaves the margin free. */
+  /** Grows the reserve by up to `pieceBytes`. Returns false if it is complete, or the space cannot be spared. */
   async #grow(pieceBytes: number): Promise<boolean> {
     const offset = this.#reserveBytes
     const length = Math.min(pieceBytes, (this.#isAtQuota ? this.#proofBytes() : this.#fullReserveBytes()) - offset)
@@ -293,7 +305,7 @@ export class Disk implements DiskSizes {
     try {
       const piece = (this.#piece ??= new ArrayBuffer(PIECE_BYTES))
       await this.#withFile((file) => file.writeDurably(noise(piece, length, offset), offset))
-      // A start after a power cut needs the file.
+      // Sync the new file's directory entry, so that a start after a power cut still has the reserve.
       if (offset === 0) await this.#parts.fs.syncDirectory(this.path)
       return true
     } catch (error) {

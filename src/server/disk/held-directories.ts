@@ -1,8 +1,9 @@
-// Keeps a member from changing directories that an operator has put in the place of its own, as many guides to a
-// restore do before the old process has ended. The files there have our names, so only the directory tells them apart.
+// Protects a restored data directory from the old member process. Many guides to a restore swap the directory while
+// that process still runs, and the new files have the same names as the old. So the member keeps its directories open,
+// and checks before each change that their paths still lead to them.
 //
-// Open files are not affected: they have moved with their directory. The member does not exit at once either, because a
-// supervisor would start it on a directory that is half restored.
+// Open files need no check: they have moved with their directory. The member does not exit at once after a swap,
+// because a supervisor would restart it on a directory that is half restored.
 
 import type { FileSystem, Logger } from '../../env/index.js'
 import type { Directories, HeldDirectory } from '../../host/index.js'
@@ -19,14 +20,14 @@ export class HeldDirectories {
     this.#logger = logger
   }
 
-  /** Takes the directory that is now at `path` for the member's, unless it has one. */
+  /** Opens the directory at `path`, to detect later whether it was replaced. Does not reopen a known path. */
   async hold(path: string): Promise<void> {
     const held = this.#held.has(path) ? undefined : await this.#directories.hold(path)
     if (held !== undefined) this.#held.set(path, held)
     this.lock()
   }
 
-  /** Call it now and then: a clean-up holds the same lock while it runs. */
+  /** Locks the directories against systemd-tmpfiles. Call it periodically, because it fails while that program runs. */
   lock(): void {
     for (const held of this.#held.values()) held.lock()
   }
@@ -62,7 +63,10 @@ export class HeldDirectories {
     return new Error(`cannot change ${path}: ${this.#replaced} was moved or replaced while this member was running`)
   }
 
-  /** Returns `fs` with a check before each change by path. A removal is skipped, since its file has gone already. */
+  /**
+   * Wraps `fs`, so that changes by path fail while a directory is replaced. Removals are just skipped, since the
+   * member's own file is no longer at that path.
+   */
   guard(fs: FileSystem): FileSystem {
     const checked = async <T>(path: string, change: () => Promise<T>): Promise<T> => {
       if (await this.isReplaced()) throw this.refusal(path)

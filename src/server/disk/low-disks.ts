@@ -1,4 +1,4 @@
-// The early warning of a disk that fills.
+// Reports the problem `disk-low` for each disk that is nearly full, before writes are refused.
 
 import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
 import type { DiskSpace } from './disk-space.js'

@@ -1,8 +1,8 @@
-// Finds files that the next start needs, and that somebody has removed or shortened under the running member. The
-// member holds them open, so nothing else would tell before that start. A finding stops nothing.
+// Detects data files that somebody has deleted or truncated while the member runs. The member has them open, so the
+// loss would otherwise show only at the next start. It is reported, and the member keeps running.
 //
-// A file that is shortened regains its size with the next append, and has zeros in place of the lost bytes. So each
-// round remembers a piece at the end that is not all zeros, and the next round reads it again.
+// The size alone does not reveal a truncation: the next append restores it, with zeros in place of the lost bytes. So
+// each check remembers a position near the end of the file that is not all zeros, and the next check reads it again.
 
 import { basename, dirname } from 'node:path'
 import { type MemberProblem, memberProblem } from '../../api/status/index.js'
@@ -23,7 +23,7 @@ import type { DiskSpace } from './disk-space.js'
 
 const ROUND_MS = 10_000
 const PIECE_BYTES = 32
-/** Files that a problem names. The log names all. */
+/** Maximum number of files to name in the member's status. The server's log names all of them. */
 const NAMED_MAX = 3
 
 const REMEDIES = {
@@ -39,10 +39,10 @@ interface Finding {
   readonly fault: Fault
 }
 
-/** State of a file when it was last sound. */
+/** State of a file at the last check that found it intact. */
 interface Seen {
   readonly sizeBytes: number
-  /** End of a piece that was not all zeros. */
+  /** End offset of `PIECE_BYTES` that were not all zeros. If they are zeros later, the file was truncated. */
   readonly pieceEnd: number
 }
 
@@ -63,9 +63,9 @@ export class MissingFiles {
   readonly #space: Space
   readonly #owners: Owners
   readonly #seen = new Map<string, Seen>()
-  /** Files that are appended to, or were replaced during that time. */
+  /** Open handles of the files that the member appends to, to detect their replacement. A replaced file stays here. */
   readonly #held = new Map<string, HeldDirectory>()
-  /** Store of the last round. A later one reuses the names of its files. */
+  /** The store at the last check. A new store reuses the file names, so the state of the old files must be dropped. */
   #store: FileOwner | undefined
   #found: readonly Finding[] = []
   #timer: Timer | undefined
@@ -94,21 +94,21 @@ export class MissingFiles {
     void this.check()
   }
 
-  /** Runs a round, unless one is under way. Never rejects: a disk that cannot be asked proves nothing. */
+  /** Checks the files, unless a check is under way. Never rejects: an I/O error does not prove that a file is lost. */
   check(): Promise<void> {
     return (this.#round ??= this.#check()
       .catch((error: unknown) => this.#env.logger.warn('failed to check the files of this member', { error }))
       .finally(() => (this.#round = undefined)))
   }
 
-  /** Runs a round that begins after this call, and tells whether a file is reported. */
+  /** Runs a fresh check, and tells whether any file is lost. */
   async hasAny(): Promise<boolean> {
     await this.#round
     await this.check()
     return this.#found.length > 0
   }
 
-  /** Runs a last round, since a stop is the last chance to renew a file. */
+  /** Stops the checks after a final one, which is the last chance to rewrite a lost file. */
   async close(): Promise<void> {
     this.#timer?.cancel()
     await this.hasAny()
@@ -128,10 +128,10 @@ export class MissingFiles {
     const found = await this.#find(suspects.map(({ file }) => file))
     const isReplaced = found.length > 0 && (await space.isReplaced())
     if (this.#store !== backend.current) return
-    // The next start uses the directories that have taken the place of the member's.
+    // The operator has swapped in complete new directories. The next start uses those, so nothing is missing.
     if (isReplaced && (await space.isWhollyReplaced()) && (await this.#hasData())) return this.#report([])
     this.#report(found.filter(({ file }) => file.renew === undefined))
-    // Renewing the journal may make LevelDB read a damaged table.
+    // Rewrite lost files only if all others are intact: replacing LevelDB's log may make it read a damaged table.
     if (isReplaced || this.#found.length > 0) return
     for (const { file, fault } of found) {
       await file.renew?.()
@@ -148,7 +148,7 @@ export class MissingFiles {
     return fs.exists(databaseIn(snapDirIn(memberDir)))
   }
 
-  /** Forgets all other files. */
+  /** Drops the remembered state and the handles of all files that are not in `files`. */
   async #keepOnly(files: readonly NeededFile[]): Promise<void> {
     const paths = new Set(files.flatMap(({ path, copy }) => [path, copy]))
     for (const path of this.#seen.keys()) if (!paths.has(path)) this.#seen.delete(path)
@@ -191,7 +191,7 @@ export class MissingFiles {
         found.push({ file, fault })
     }
     if (found.length === 0) return found
-    // The member's own work may have removed or cut a file since it was listed.
+    // List the needed files again: the member itself may have removed or truncated one in the meantime.
     const sizes = new Map((await this.#list()).map(({ path, sizeBytes = 0 }) => [path, sizeBytes]))
     return found.filter(({ file }) => (sizes.get(file.path) ?? -1) >= (file.sizeBytes ?? 0))
   }

@@ -1,23 +1,24 @@
-// Limits the calls that change a member's files at the same time.
+// Limits the number of concurrent calls that change a member's files.
 //
-// Each holds one of libuv's four threads, on a stalled disk for as long as the stall lasts. Log, zeros, store and reserve
-// would take all four, and so stop name lookups, signatures of tokens and reads from the page cache.
+// Each call occupies one of libuv's four threads, on a stalled disk for as long as the stall lasts. The WAL, its
+// zero-filling, the store and the reserve could take all four. That would block name lookups, the signing of tokens,
+// and even reads from the page cache.
 //
 // Rejected: a larger pool. Its size is fixed before the package's code runs, and its threads count against `TasksMax`.
 
 import type { FileHandle, FileSystem } from '../../env/index.js'
 
 const SLOTS = 3
-/** Other files leave a slot to those of the log, which may be on a disk that works. */
+/** Limit for files other than the WAL. It leaves one slot to the WAL, which may be on another, healthy disk. */
 const OTHER_SLOTS = SLOTS - 1
 
 export class WriteSlots {
   readonly #running = { log: 0, other: 0 }
-  /** Each task of a member awaits its calls, so only a few wait here. */
+  /** Calls that wait for a slot. The queues stay short, because each task awaits one call before it makes the next. */
   readonly #waiting: Record<Kind, (() => void)[]> = { log: [], other: [] }
   readonly #onEnd = { log: () => this.#end('log'), other: () => this.#end('other') }
 
-  /** Runs `call` once a slot is free. It must not wait for another slot. */
+  /** Runs `call` once a slot is free. `call` must not wait for a second slot, which could deadlock. */
   run<T>(kind: Kind, call: () => Promise<T>): Promise<T> {
     if (!this.#isFree(kind))
       return new Promise((resolve) => this.#waiting[kind].push(() => resolve(this.run(kind, async () => call()))))
@@ -27,7 +28,7 @@ export class WriteSlots {
     return done
   }
 
-  /** Returns `fs` with each change in a slot. */
+  /** Wraps `fs`, so that each call that changes a file first waits for a slot. */
   limit(fs: FileSystem, kindOf: (path: string) => Kind): FileSystem {
     const run = <T>(path: string, call: () => Promise<T>): Promise<T> => this.run(kindOf(path), call)
     return {
@@ -61,7 +62,7 @@ export class WriteSlots {
       preallocate: (sizeBytes) => this.run(kind, () => file.preallocate(sizeBytes)),
       sizeBytes: () => file.sizeBytes(),
       linkCount: () => file.linkCount(),
-      // Closing a removed file frees its blocks.
+      // `close` can wait for the disk too: closing a deleted file frees its blocks.
       close: () => this.run(kind, () => file.close()),
     }
   }

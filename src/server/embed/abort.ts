@@ -17,7 +17,7 @@ export async function startUnlessAborted(
   if (signal.aborted) await closeAtOnce()
   signal.throwIfAborted()
   const onAbort = (): void => void closeAtOnce()
-  // Many servers may share the signal, each with a listener.
+  // Many servers may share the signal. Keep Node.js from warning of too many listeners.
   setMaxListeners(0, signal)
   signal.addEventListener('abort', onAbort, { once: true })
   return () => {

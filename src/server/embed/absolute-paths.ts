@@ -1,4 +1,4 @@
-// Ties the paths of a configuration to the current directory, which the embedding program may leave at any time.
+// Makes the paths in a configuration absolute, because the embedding program may change its working directory later.
 
 import { isAbsolute, resolve, sep } from 'node:path'
 import type { ServerConfig } from '../config/index.js'
@@ -6,10 +6,13 @@ import type { ServerConfig } from '../config/index.js'
 const TLS_FILES = ['certFile', 'keyFile', 'clientCertFile', 'clientKeyFile', 'trustedCaFile', 'crlFile'] as const
 const DIRECTORIES = ['dataDir', 'memberDir', 'walDir', 'snapDir'] as const
 
-/** URLs keep their spelling, also those of sockets: clients are told them, and a socket's path has a short limit. */
+/**
+ * Returns `config` with absolute paths. The URLs of Unix sockets stay as they are, because they are advertised to
+ * clients, and an absolute path could exceed the length limit for sockets.
+ */
 export function withAbsolutePaths(config: ServerConfig, isInMemory: boolean): ServerConfig {
   const { flags, tls, discovery, authToken, audit, restoreFrom } = config
-  // A server without files also starts in a directory that has been removed.
+  // Skip the directories if the server has no files, so that it starts even if the working directory was deleted.
   const hasFiles = !isInMemory || tls.client.autoTls || tls.peer.autoTls
   return {
     ...absoluteIn(config, [...(hasFiles ? DIRECTORIES : []), 'encryptionKeys']),
@@ -27,9 +30,9 @@ const absoluteIn = <Name extends string, T extends Record<Name, string>>(setting
   ...Object.fromEntries(names.map((name) => [name, absolute(settings[name])])),
 })
 
-/** Follows no link: a certificate is often renewed by changing one. */
+/** Makes a path absolute without resolving symbolic links, since a certificate is often renewed by changing a link. */
 function absolute(path: string): string {
   if (path === '' || isAbsolute(path)) return path
-  // `resolve` would drop `link/..`, which leads to the parent of the link's target.
+  // `resolve` would drop `link/..` from the path, although it means the parent of the link's target.
   return path.split(sep).includes('..') ? resolve() + sep + path : resolve(path)
 }

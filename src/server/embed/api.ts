@@ -25,7 +25,7 @@ export interface EtcdOptions extends FlagOptions {
   readonly listenPeerUrls?: string | readonly string[] | undefined
   /** Receives the log, from the level `logLevel` on. Default: no log. */
   readonly logger?: ((line: LogLine) => void) | undefined
-  /** Closes the server at once when it aborts, so that a leader cannot resign. A start in progress fails. */
+  /** Aborting it closes the server at once, and fails a start in progress. `client.lead` has no time to resign. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -78,7 +78,7 @@ export interface Etcd extends Embedded {
   readonly endpoints: readonly string[]
 }
 
-/** Result of `startEtcd`. It is a type of its own, so that a program's stand-in for an `Etcd` needs no signal. */
+/** Result of `startEtcd`. It is separate from `Etcd`, so that a program's mock of `Etcd` need not provide `signal`. */
 export interface StartedEtcd extends Etcd {
   /**
    * Aborts with the reason when the member has stopped for good: it was removed, has failed, or was closed. The client

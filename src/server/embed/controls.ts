@@ -13,10 +13,12 @@ import type { SlowDisk } from './slow-disk.js'
 
 /** Default timeout of a call, as for clients that connect by URL. */
 const TIMEOUT_MS = 10_000
-/** Real time that one `advance` waits for revocations. Jest and Vitest give a test 5 s. */
+/** Longest real time that `advance` waits for expired leases to be revoked. Jest and Vitest give a test only 5 s. */
 const REVOCATIONS_MS_MAX = 4_000
 const REVOCATIONS_POLL_MS = 1
-/** A disk that is slower than this is not waited for: a test that stalls it would spend its time in `advance`. */
+/**
+ * `advance` does not wait for revocations if the simulated disk is slower than this, or it would use up a test's time.
+ */
 const DISK_LATENCY_MS_MAX = 500
 
 export interface ControlParts {
@@ -28,7 +30,7 @@ export interface ControlParts {
 }
 
 export interface Controls extends Embedded {
-  /** Like `close`, but ends the client in this turn: the work of `lead` is not waited for, and does not resign. */
+  /** Like `close`, but closes the client immediately, without letting `client.lead` finish its work or resign. */
   closeAtOnce(): Promise<void>
 }
 
@@ -43,7 +45,7 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Co
     disk.delayMs = delayMs
   }
   const close = async (): Promise<void> => {
-    // The client closes first, because a leader needs the member to resign.
+    // Close the client first: `client.lead` needs a running member to resign from its election.
     await client.close()
     await stop()
   }
@@ -52,7 +54,8 @@ export function createControls({ members, clock, disk, stop }: ControlParts): Co
     clock: {
       advance: async (ms) => {
         const revoked = revocationWait(members, disk)
-        // A real disk does not follow the clock: a write that the steps overtake would look like a stall.
+        // With a real disk, wait for the revocations after each step. If the clock ran ahead of a pending write, the
+        // member would take the disk for stalled.
         await clock.advance(ms, disk === undefined ? revoked : undefined)
         await revoked()
         await client.renewLeases()

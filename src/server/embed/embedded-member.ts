@@ -40,7 +40,10 @@ const SERVERS_SHARE = 0.5
 /** The event loop belongs to the embedding program, so the server must not busy-poll it. */
 const NO_BUSY_POLL: BusyPoll = { begin: () => undefined, end: () => undefined }
 const READY_POLL_MS = 20
-/** Time that a start waits for absent voters. The program may start them only after this member, and would hang. */
+/**
+ * Time that a joining member waits for its promotion while other voters are down. The program may start those only
+ * after this start has resolved, so an unlimited wait would hang.
+ */
 const ABSENT_VOTERS_MS_MAX = 5_000
 
 export interface EmbeddedParts {
@@ -101,7 +104,7 @@ export class EmbeddedMember {
     return this.#runner.server?.channel
   }
 
-  /** See `Member.revokeExpiredLeases`. */
+  /** Starts revoking expired leases, and tells whether the caller should wait (`Member.revokeExpiredLeases`). */
   revokeExpiredLeases(): boolean {
     return this.#runner.server?.revokeExpiredLeases() ?? false
   }
@@ -117,14 +120,14 @@ export class EmbeddedMember {
   }
 
   /**
-   * Resolves when the started member takes calls, which a learner refuses until its promotion. Keeps the process alive.
+   * Resolves when the started member accepts calls; a joining learner must be promoted first. Keeps the process alive.
    * @throws the reason of `signal`, which must abort when the member ends
    */
   async untilReady(signal: AbortSignal): Promise<void> {
     for (let hadVotersMs = systemClock.monotonicMs(); ;) {
       signal.throwIfAborted()
       const { server } = this.#runner
-      // The member may close during its start, to install a snapshot or to end.
+      // The server may be closed at this moment: it reopens to install a snapshot, or is ending. Keep waiting then.
       const state = server?.isServing === true && !server.isClosing ? server.promotion : 'closed'
       if (state === undefined) return
       if (state !== 'lacks voters') hadVotersMs = systemClock.monotonicMs()
@@ -196,7 +199,7 @@ export class EmbeddedMember {
   /** Stops the member and ends its pending calls, as the program `etcd` does. Idempotent. */
   async stop(): Promise<void> {
     this.#started = undefined
-    // The server's timers do not keep the process alive, and the program may wait for nothing else.
+    // Keep the process alive until the stop is complete. The server's timers do not, so Node.js could exit midway.
     const release = stayAwake()
     // The server ends the watches of network clients, but not in-process ones.
     this.#watches.cut()

@@ -29,7 +29,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<StartedEtcd>
     members: 1,
     onEnd: (reason) => {
       ended.abort(reason)
-      // The client has no other member to turn to: its live maps would stay stale, and its locks would wait for ever.
+      // Close the client too. It has no other member, so its live maps would stay stale, and its locks wait for ever.
       void closeAtOnce()
     },
   })

@@ -1,6 +1,6 @@
 // Link to a member in this process, without a socket.
 //
-// The embedding program has all permissions: it calls as a member, even with authentication enabled.
+// The embedding program has all permissions, even with authentication enabled: its calls count as the member's own.
 
 import type { LocalChannel, LocalCallOptions } from '../../api/invoker/index.js'
 import { CallFailed } from '../../api/invoker/index.js'

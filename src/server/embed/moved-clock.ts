@@ -2,7 +2,7 @@
 
 import type { Clock, Timer } from '../../env/index.js'
 
-/** One step is half a heartbeat interval. All steps together cover a slow election. */
+/** `advance` begins with up to `STEPS` small steps, of half a heartbeat interval each. That covers a slow election. */
 const STEP_MS = 50
 const STEPS = 200
 /** Event-loop turns per step: enough for a message, its response, and the effects of the response. */
@@ -11,7 +11,7 @@ const STEP_TURNS = 4
 interface MovedTimer {
   dueMs: number
   readonly fire: () => void
-  /** Timer of the underlying clock, which is replaced whenever this one advances. */
+  /** The timer on the real clock. It is rescheduled whenever `advance` moves the time. */
   real: Timer
 }
 
@@ -25,8 +25,8 @@ export class MovedClock implements Clock {
   }
 
   /**
-   * Advances the clock and resolves when everything due by then has started. The first seconds pass in steps with time
-   * for messages in between: members whose clocks jump together would elect no leader.
+   * Advances the clock, and resolves when everything due by then has started. The first seconds pass in small steps,
+   * with time for messages in between. After one large jump, all members would time out together and elect no leader.
    * @throws RangeError unless `ms` is finite and not negative
    */
   async advance(ms: number, afterStep?: () => Promise<void>): Promise<void> {

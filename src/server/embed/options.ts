@@ -30,7 +30,7 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
   const outcome = checkedConfig(given, flags, ['logger', 'signal', 'port'])
   const isInMemory = (flags.dataDir ?? MEMORY) === MEMORY
   for (const { level, message, fields } of outcome.lines) {
-    // Somebody who forgot `dataDir` must not read in the log that the data is on a disk.
+    // Skip lines that name a data directory. A user who forgot `dataDir` would conclude that the data is on disk.
     if (isInMemory && 'data-dir' in fields) continue
     if (isLogged(level, outcome.config)) logger?.({ level, message, fields })
   }
@@ -39,8 +39,8 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
 }
 
 /**
- * Checks `flags` as the server does. `written` are those that the caller chose, which an error may name. `others` are
- * the caller's options that are no flags.
+ * Validates `flags` as the server does. `written` are the options that the user gave, which an error may name. `others`
+ * are the names of valid options that are not flags.
  * @throws OptionRefused for an invalid value, TypeError for an unknown option
  */
 export function checkedConfig(flags: FlagOptions, written: FlagOptions, others: readonly string[]): RunOutcome {

@@ -9,7 +9,7 @@ export async function reset(client: LinkedClient): Promise<void> {
   await client.renewLeases()
   const { revision } = await client.deleteAll('')
   await client.compact(revision).catch((error: unknown) => {
-    // Nothing was written since the last compaction.
+    // OUT_OF_RANGE is harmless: nothing was written since the last compaction.
     if (!(error instanceof EtcdError && error.code === 'OUT_OF_RANGE')) throw error
   })
 }

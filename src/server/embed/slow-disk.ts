@@ -12,7 +12,9 @@ export class SlowDisk extends MemoryDisk {
     this.#clock = clock
   }
 
-  /** Time that a write takes now. Writes complete in order, so a delay that has ended may still hold it up. */
+  /**
+   * Time that a new write would take. It may exceed `delayMs`, because it waits for earlier writes with a longer delay.
+   */
   get latencyMs(): number {
     return Math.max(this.delayMs, this.#idleAtMs - this.#clock.monotonicMs())
   }

@@ -6,7 +6,6 @@ const WATCH = 'etcdserverpb.Watch'
 const LOST: Status = { code: Code.unavailable, message: 'transport is closing' }
 
 export class WatchStreams {
-  /** Open watch streams; other streams are not kept. */
   readonly #open = new Set<GatedStream>()
 
   inFrontOf(gate: CallGate): CallGate {

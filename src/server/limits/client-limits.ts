@@ -1,5 +1,5 @@
-// Limits of the requests per second of clients. Each client of a rule has a token bucket that holds one second's worth.
-// A client is one combination of the fields that the rule names, over all its connections to this member.
+// Limits clients' requests per second, with a token bucket for each rule and client that holds one second's worth. A
+// rule identifies a client by the fields that it names, such as user or address, across all connections to this member.
 
 import { TokenBucket, TextMap } from '../../base/index.js'
 import type { CallLimiter, Clock } from '../../env/index.js'
@@ -9,7 +9,7 @@ import { Limit } from './limit.js'
 import { type Network, contains } from './network.js'
 import { type ClientRule, RATE } from './rules.js'
 
-/** Active clients that one rule tells apart. Further ones share a bucket until idle ones are forgotten. */
+/** Maximum of token buckets for one rule. Further clients share one bucket until those of idle clients are dropped. */
 export const CLIENTS_MAX = 4096
 const OTHERS = '*'
 
@@ -26,7 +26,9 @@ class RuleBuckets {
     this.limit = new Limit(rule.name, RATE, rule.rate, () => this.busiest.rate)
   }
 
-  /** Counts a request, and returns the filled bucket of its client; undefined if the rule does not apply. */
+  /**
+   * Counts a request, and returns its client's token bucket, refilled; undefined if the rule does not match the client.
+   */
   count(client: ClientName, nowMs: number): TokenBucket | undefined {
     const { patterns, rate } = this.#rule
     let id = ''
@@ -48,7 +50,7 @@ class RuleBuckets {
     for (const [client, bucket] of this.#buckets) {
       const rate = Math.round((bucket.requests * 1000) / periodMs)
       if (rate > this.busiest.rate) this.busiest = { rate, client }
-      // After a second without a request the bucket is as full as a new one.
+      // Drop the bucket of an idle client. After a second without a request, it is as full as a new one.
       if (bucket.requests === 0) this.#buckets.delete(client)
       bucket.requests = 0
     }
@@ -73,7 +75,7 @@ export class ClientLimits {
     return this.#rules.flatMap(({ hasMatched, limit }) => (hasMatched ? [] : limit.rule))
   }
 
-  /** A refused request takes no token of any rule. */
+  /** Admits or refuses a call. It takes tokens only if all matching rules admit it. */
   readonly check: CallLimiter = ({ service, method }, request, call, caller) => {
     if (this.#rules.length === 0 || caller.kind === 'member') return undefined
     if (methodKindOf(service, method).isLimited !== true || onlyDeletes(request)) return undefined

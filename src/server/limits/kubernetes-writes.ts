@@ -1,4 +1,5 @@
-// Recognises the writes that Kubernetes needs in order to delete objects and to keep its leaders.
+// Recognises the writes that Kubernetes needs to delete objects and renew Leases. They may exceed a prefix's hard
+// limit.
 //
 // Kubernetes deletes a pod, a namespace or an object with finalizers in steps: it adds `deletionTimestamp`, updates the
 // status and the finalizers, and only then deletes the key. Other objects change on the way, such as the status of a
@@ -8,9 +9,9 @@ import { type Key, TokenBucket } from '../../base/index.js'
 import { frameOf, hasKubernetesMark, readMetadata } from '../../kubernetes/index.js'
 
 export interface Purpose {
-  /** Number of shares of a `Reserve` that the write may use. */
+  /** Number of thirds of the allowance beyond the hard limit (reserve.ts) that the write may use. */
   readonly shares: 1 | 2 | 3
-  /** Whether the write deletes or renews. */
+  /** Whether the write is part of deleting an object, or renews a Lease. */
   readonly isVital: 'yes' | 'maybe' | 'no'
 }
 
@@ -23,8 +24,8 @@ const UPDATE: Purpose = { shares: 1, isVital: 'no' }
 const KEY_BYTES_MAX = 1024
 const COMPACTION_KEY = 'compact_rev_key'
 /**
- * Bytes of compressed objects that are read at once, and in a second. A value beyond them counts as unreadable: a
- * request of one kilobyte can hold a megabyte, so a flood of them would otherwise take whole turns.
+ * Limits on decompressing objects to classify them: the burst, and the bytes per second. Beyond them, a value counts as
+ * unreadable. A request of one kilobyte can expand to a megabyte, so a flood of them would block the event loop.
  */
 export const DECOMPRESSED_BYTES_MAX = 256 * 1024
 const DECOMPRESSED_BYTES_PER_SECOND = 2 * 1024 * 1024
@@ -42,7 +43,10 @@ export class KubernetesWrites {
     this.#decompression = new TokenBucket(DECOMPRESSED_BYTES_PER_SECOND, nowMs, DECOMPRESSED_BYTES_MAX)
   }
 
-  /** Returns undefined for other clients' writes, and for new objects but leases of the system. `value` is borrowed. */
+  /**
+   * Classifies a put. Returns undefined if it gets no allowance: it is not from Kubernetes, or creates an object other
+   * than a system Lease. Does not retain `value`.
+   */
   purposeOf(key: Key, value: Uint8Array, isNew: boolean, nowMs: number): Purpose | undefined {
     if (key === COMPACTION_KEY) return RENEWAL
     if (key.length > KEY_BYTES_MAX) return undefined
@@ -58,7 +62,7 @@ export class KubernetesWrites {
 
   #mayRead(value: Uint8Array, nowMs: number): boolean {
     const frame = frameOf(value)
-    // A stream can be long and yield little.
+    // Charge at least the compressed size: a long input can take time although it expands to little.
     const cost = frame === undefined ? 0 : Math.max(frame.objectBytes, value.length)
     if (cost > this.#decompression.fill(nowMs).tokens) return false
     this.#decompression.tokens -= cost

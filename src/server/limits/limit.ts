@@ -4,7 +4,7 @@ import type { Levels } from './rules.js'
 /** A limit counts as reached for this long after a refusal, since a client may back off. */
 export const REACHED_MS = 60_000
 
-/** One resource of one rule. */
+/** State of one limit: the soft and hard level that one rule sets for one resource, such as bytes or keys. */
 export class Limit {
   readonly rule: string
   readonly resource: string
@@ -13,12 +13,14 @@ export class Limit {
   readonly used: () => number
   /** Number of refused requests. */
   refused = 0
-  /** Whether the hard level is used up or refuses requests, as of the last `update`. */
+  /** Whether the hard limit is used up or has recently refused requests, as of the last `update`. */
   isReached = false
   /** Amount in use at a refusal since the last `update`. */
   #usedAtRefusal: number | undefined
   #lastRefusal = { atMs: -Infinity, used: 0 }
-  /** It names neither the prefix nor its size, which the client may have no permission to know. */
+  /**
+   * Error for refused requests. It omits the prefix and its current size, which the client may not be allowed to know.
+   */
   readonly #refusal: Status
 
   constructor(rule: string, resource: string, levels: Levels, used: () => number) {
@@ -40,7 +42,7 @@ export class Limit {
     return this.#refusal
   }
 
-  /** A refusal for a size stops counting as soon as keys are deleted. */
+  /** Recomputes `isReached`. For a size limit, a recent refusal no longer counts once the usage has fallen. */
   update(nowMs: number): void {
     const used = this.used()
     const isRefusing = this.#usedAtRefusal !== undefined

@@ -1,5 +1,5 @@
-// The limits of --quorate-limits-file: reloads the file, and reports limits that are exceeded in the log, in metrics
-// and in the event history. These name only rules, because they must not reveal keys.
+// Enforces --quorate-limits-file. Reloads the file, and reports exceeded limits in the log, the metrics and the event
+// history. The reports name the rule instead of its prefix, because they must not reveal keys.
 
 import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
 import { type Parsed, equalBytes, errorText, failed, parsed } from '../../base/index.js'
@@ -13,15 +13,15 @@ import { type Authorize, type MeteredStore, PrefixLimits } from './prefix-limits
 import { type Rules, parseRules } from './rules.js'
 
 export const CHECK_EVERY_MS = 1000
-/** The file is parsed in one turn. */
+/** Size limit of the file. It is small because parsing blocks the event loop. */
 export const FILE_BYTES_MAX = 32 * 1024
 /** Time between two warnings of one limit. */
 const WARN_EVERY_MS = 60_000
-/** A shorter period, as after a reload, would exaggerate a burst. */
+/** Shortest period over which a rate is measured. A shorter one, as right after a reload, would exaggerate a burst. */
 const MEASURED_MS_MIN = 900
 /** Time after which a rule that has matched nothing is reported. */
 const UNMATCHED_MS = 30_000
-/** Tasks in the event history. `quorate status` finds a full prefix by the first. */
+/** Names under which reached limits appear in the event history. `quorate status` looks for `SIZE_TASK`. */
 const SIZE_TASK = 'accept more data'
 const RATE_TASK = 'accept more requests'
 
@@ -36,7 +36,7 @@ export class Limits {
   readonly #path: string
   readonly #env: LimitsEnvironment
   #rules: Rules
-  /** Content or error of the last read, and of the last one that was acted on. */
+  /** Result of the last read of the file. `#handled` is the last result that was applied, or reported as an error. */
   #seen: Parsed<Uint8Array>
   #handled: Parsed<Uint8Array>
   #isValid = true
@@ -86,7 +86,7 @@ export class Limits {
 
   readonly limiter: CallLimiter = (method, request, call, caller) => this.#clients.check(method, request, call, caller)
 
-  /** See `PrefixLimits.admit`. */
+  /** Checks a write against the limits of prefixes; see `PrefixLimits.admit`. */
   admit(request: etcdserverpb.InternalRaftRequest, authorize: Authorize): Steps<Status | undefined> | undefined {
     return this.#prefixes?.admit(request, authorize)
   }
@@ -109,7 +109,9 @@ export class Limits {
     return [...(this.#prefixes?.limits ?? []), ...this.#clients.limits]
   }
 
-  /** Acts on a content only when two reads in a row have it, since editors write files in several steps. */
+  /**
+   * Reads the file again. Applies a change only when two reads in a row agree, since editors write in several steps.
+   */
   async #reload(): Promise<void> {
     const { fs, logger } = this.#env
     this.#isReading = true

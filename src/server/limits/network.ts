@@ -9,7 +9,7 @@ const ADDRESS_BITS = 128
 export interface Network {
   /** An address of the network, in 16 bytes. */
   readonly bytes: readonly number[]
-  /** Leading bits that its addresses share. */
+  /** Prefix length of the network, counted in the 128 bits of `bytes`. */
   readonly bits: number
 }
 
@@ -25,14 +25,14 @@ export function parseNetwork(text: string): Parsed<Network> {
   return bits > ADDRESS_BITS ? failed(`has more than ${ADDRESS_BITS - skipped} bits`) : parsed({ bytes, bits })
 }
 
-/** IPv6 networks such as ::/0 contain no IPv4 address. */
+/** Tells whether `address` is in the network. An IPv6 network such as ::/0 does not match IPv4 addresses. */
 export function contains({ bytes, bits }: Network, address: string): boolean {
   const other = addressBytes(address)
   if (other === undefined || (bits < MAPPED_BITS && MAPPED.every((byte, i) => other[i] === byte))) return false
   return bytes.every((byte, i) => (byte ^ other[i]!) >> Math.min(8, Math.max(0, 8 * (i + 1) - bits)) === 0)
 }
 
-/** Ignores the zone of an IPv6 address. */
+/** Parses an IP address to 16 bytes. Ignores an IPv6 zone such as `%eth0`. */
 function addressBytes(text: string): number[] | undefined {
   const bytes = ipBytes(text.replace(/%[\w.-]+$/, ''))
   return bytes && [...(bytes.length === 4 ? MAPPED : []), ...bytes]

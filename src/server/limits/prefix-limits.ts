@@ -1,5 +1,5 @@
-// Limits of the live keys, the bytes and the writes per second below prefixes. They are decided before the proposal,
-// against the applied state: writes that are on their way through the log are not counted yet.
+// Limits the live keys, the bytes and the writes per second below key prefixes. A write is checked before it is
+// proposed, against the applied state, so other writes that are still in flight are not counted.
 
 import { type Key, TextMap, keyOf } from '../../base/index.js'
 import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.js'
@@ -13,7 +13,7 @@ import { WriteRate } from './write-rate.js'
 
 export type MeteredStore = Pick<Store, 'revision' | 'meterPrefixes' | 'meterOf' | 'stateOf'>
 
-/** Puts that are checked between two chances to pause. */
+/** Number of puts that are checked before yielding to other work. */
 const STEP = 128
 
 interface SizeLimit {
@@ -27,7 +27,7 @@ interface RateLimit {
   readonly rate: WriteRate
 }
 
-/** What a request adds below one prefix. */
+/** The keys, bytes and writes that one request adds below one prefix. */
 interface Demand {
   keys: number
   bytes: number
@@ -45,10 +45,10 @@ export class PrefixLimits {
   readonly #clock: Clock
   readonly #kubernetes: KubernetesWrites
   readonly #meters = new Map<string, PrefixMeter>()
-  /** The limits that look at requests: sizes with a hard level, and all rates. */
+  /** For each prefix, the limits that must see each write: sizes with a hard level, and all rates. */
   readonly #checked = new Map<PrefixMeter, (SizeLimit | RateLimit)[]>()
 
-  /** Replaces the store's meters with those of `rules`. */
+  /** Makes the store count the keys and bytes below the prefixes of `rules`, instead of any earlier prefixes. */
   constructor(store: MeteredStore, clock: Clock, rules: readonly PrefixRule[]) {
     this.#store = store
     this.#clock = clock
@@ -78,7 +78,7 @@ export class PrefixLimits {
     }
   }
 
-  /** Names of the rules whose prefix is counted and has no key. */
+  /** Names of the rules whose prefix has no keys. Omits prefixes that the store is still counting. */
   get unmatched(): string[] {
     return [...this.#meters].flatMap(([name, { keys, uncounted, end }]) =>
       keys === 0 && uncounted === end ? name : [],
@@ -86,8 +86,9 @@ export class PrefixLimits {
   }
 
   /**
-   * Returns the check of a client's request, which ends with its refusal or undefined; undefined if none is needed. A
-   * request takes nothing of a rate or a reserve if it is refused. Without the permission it does not count at all.
+   * Checks a client's write. Returns undefined if there is nothing to check, or else steps that end with an error
+   * status, or with undefined to admit it. A refused write uses up neither a rate limit nor an allowance. A write
+   * without permission is not counted at all.
    */
   admit({ put, txn }: etcdserverpb.InternalRaftRequest, authorize: Authorize): Steps<Status | undefined> | undefined {
     if (this.#checked.size === 0) return undefined
@@ -96,7 +97,7 @@ export class PrefixLimits {
     return puts.length === 0 ? undefined : this.#checkSteps(puts, authorize)
   }
 
-  /** Updates the rates and the reserves. Call it once a second. */
+  /** Updates the measured rates, and frees allowance that is no longer used. Call it once a second. */
   measure(periodMs: number): void {
     for (const one of [...this.#checked.values()].flat()) {
       if ('rate' in one) one.rate.measure(periodMs)
@@ -105,7 +106,10 @@ export class PrefixLimits {
     }
   }
 
-  /** A key counts once in all branches, with its largest growth. */
+  /**
+   * Checks the puts of one request. A key that several branches of a transaction put counts once, with its largest
+   * growth.
+   */
   *#checkSteps(puts: readonly etcdserverpb.PutRequest[], authorize: Authorize): Steps<Status | undefined> {
     const demands = new Map<PrefixMeter, Demand>()
     const counted = new TextMap<Key, number>()
@@ -133,11 +137,14 @@ export class PrefixLimits {
     if (met.length === 0) return undefined
     const denial = yield* authorize()
     if (denial === undefined) return this.#decide(met, puts)
-    // This member's roles may be stale, so the log decides. Beyond a limit it must not, or the write might get through.
+    // This member's roles may be stale, so a denial is normally left to the apply step. But a write beyond a limit is
+    // denied here: if the apply step permitted it, it would bypass the limit.
     return met.some(([one, demand]) => this.#exceeds(one, demand)) ? denial : undefined
   }
 
-  /** Sizes refuse only growth, so that a full prefix can still be updated and shrunk. */
+  /**
+   * Tells whether a write would exceed a hard limit. Only growth counts, so a full prefix can be updated and shrunk.
+   */
   #exceeds(one: SizeLimit | RateLimit, demand: Demand): boolean {
     if ('rate' in one) return !one.rate.hasRoom(this.#clock.monotonicMs())
     return demand[one.resource] > 0 && one.limit.used() + demand[one.resource] > one.limit.levels.hard
@@ -153,7 +160,7 @@ export class PrefixLimits {
     }
     const nowMs = this.#clock.monotonicMs()
     if (exceeded.length > 0) {
-      // Kubernetes puts one key in a request.
+      // Some writes of Kubernetes may exceed the limit. Those always have exactly one put.
       const key = keyOf(puts[0]!.key)
       const isNew = this.#store.stateOf(key) === undefined
       const purpose = puts.length === 1 ? this.#kubernetes.purposeOf(key, puts[0]!.value, isNew, nowMs) : undefined
@@ -172,7 +179,10 @@ export class PrefixLimits {
     return undefined
   }
 
-  /** Revisions and versions take a byte more now and then. That is left out, or it would refuse an equal value. */
+  /**
+   * Computes how much a put would add. Ignores that a key's encoded revision and version sometimes grow by a byte,
+   * since a full prefix would otherwise refuse a value of the same size.
+   */
   #growthOf(key: Key, put: etcdserverpb.PutRequest): { readonly isNew: boolean; readonly bytes: number } {
     const { value, lease, ignoreValue, ignoreLease } = put
     const old = this.#store.stateOf(key)

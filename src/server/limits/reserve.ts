@@ -1,32 +1,32 @@
-// The room beyond a hard limit of bytes or keys, in which Kubernetes deletes and renews (kubernetes-writes.ts).
-// The manual calls it the allowance, to tell it from the disk's reserve.
+// The allowance: the amount by which a prefix may exceed its hard limit of bytes or keys, so that Kubernetes can still
+// delete objects and renew Leases (kubernetes-writes.ts).
 //
-// Three rules keep a flood that grows existing keys from taking the room that deletions need:
+// Three rules keep a flood of growing updates from using up the allowance that deletions need:
 //
-// - The room has three shares. An ordinary update may fill the first, a deletion two, and a renewal all three.
-// - Each key has three small shares of its own in the same way, so that a few keys cannot fill the room.
-// - A write takes at most a quarter of what is left to it. A flood thus stops while smaller steps still fit, which
-//   matters where encryption hides what a write is for.
+// - The allowance has three equal shares. An ordinary update may fill one, a deletion two, and a renewal all three.
+// - Each key has a small cap, divided in the same way, so that a few keys cannot take the whole allowance.
+// - A write may take at most a quarter of what is still available to it. So a flood of large writes stops while small
+//   ones still fit. That matters if the values are encrypted, and the purpose of a write is unknown.
 //
-// The reserve counts what this member has granted. A fixed ceiling above the limit would not do: a limit is often set
-// far below what a flood has already written.
+// The allowance counts the growth that this member has granted. A fixed ceiling above the limit would not work, because
+// operators often set a limit far below what a flood has already written.
 
 import { type Key, TextMap } from '../../base/index.js'
 
-/** A share is this part of the limit, and at least `SHARE_MIN`. */
+/** Size of each third of the allowance, as a fraction of the hard limit. `SHARE_MIN` is its minimum. */
 const SHARE_OF_LIMIT = 0.02
 export const SHARE_MIN = { bytes: 256 * 1024, keys: 64 }
 export const KEY_SHARE = 16 * 1024
-/** Keys that can have a grant, for each share. */
+/** Maximum number of keys that may use each third of the allowance. */
 export const GRANTS_PER_SHARE = 4096
 const STEPS_LEFT_MIN = 4
-/** Time after which a granted write has been applied or has failed. */
+/** Time after which an admitted write can be assumed to have been applied, or to have failed. */
 export const SETTLE_MS = 10_000
-/** Grants that one `settle` looks at. */
+/** Maximum number of keys that one call of `settle` checks, which bounds its work. */
 const SETTLED_MAX = 1024
 
 interface Grant {
-  /** Amount of the key before its first grant. */
+  /** The key's usage, in bytes or keys, before it first grew beyond the limit. */
   readonly base: number
   amount: number
   atMs: number
@@ -35,7 +35,7 @@ interface Grant {
 export class Reserve {
   readonly #share: number
   readonly #amountOf: (key: Key) => number
-  /** The grant that was settled longest ago comes first. */
+  /** Allowance in use, by key. The key that `settle` has checked longest ago comes first. */
   readonly #grants = new TextMap<Key, Grant>()
   #granted = 0
 
@@ -45,7 +45,7 @@ export class Reserve {
     this.#amountOf = amountOf
   }
 
-  /** Reports whether `key` may grow by `growth`. */
+  /** Reports whether `key` may grow by `growth`, for a write that may use `shares` thirds of the allowance. */
   admits(key: Key, growth: number, shares: number): boolean {
     const grant = this.#grants.get(key)
     if (grant === undefined && this.#grants.size >= shares * GRANTS_PER_SHARE) return false
@@ -63,7 +63,7 @@ export class Reserve {
     grant.atMs = nowMs
   }
 
-  /** Takes back the grants of keys that have shrunk or are gone, and of writes that failed. Call it once a second. */
+  /** Frees the allowance of keys that have shrunk or are gone, and of writes that failed. Call it once a second. */
   settle(nowMs: number): void {
     let left = Math.min(SETTLED_MAX, this.#grants.size)
     for (const [key, grant] of this.#grants) {
@@ -78,13 +78,16 @@ export class Reserve {
     }
   }
 
-  /** Forgets all grants, because the prefix is within its limit again. */
+  /** Frees the whole allowance. Call it when the prefix is within its limit again. */
   clear(): void {
     this.#grants.clear()
     this.#granted = 0
   }
 
-  /** A key that shrinks and grows again, as a lease does with its times, needs its grant only once. */
+  /**
+   * Returns the further allowance that `key` needs to grow by `growth`. A key that shrinks and grows back, as a Lease
+   * does with its timestamps, is charged only once.
+   */
   #neededBy(key: Key, growth: number): number {
     const grant = this.#grants.get(key)
     if (grant === undefined) return growth

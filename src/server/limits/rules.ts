@@ -9,7 +9,7 @@ import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index
 import { type Dialect, parseSize, parseYaml } from '../config/index.js'
 import { type Network, parseNetwork } from './network.js'
 
-/** Every call is compared with each rule for clients. */
+/** Maximum number of rules for clients, because every call is compared with each of them. */
 export const CLIENT_RULES_MAX = 64
 export const RATE = 'requests-per-second'
 export const WRITE_RATE = 'writes-per-second'
@@ -36,16 +36,19 @@ export interface ClientRule {
 export interface Rules {
   readonly prefixes: readonly PrefixRule[]
   readonly clients: readonly ClientRule[]
-  /** Rules that hardly match what they mean. They load all the same, since a member must start with its old file. */
+  /** Warnings about rules that are probably mistaken. They are not errors, so that an existing file keeps working. */
   readonly doubts: readonly { readonly rule: string; readonly cause: string }[]
 }
 
 const CLIENT_FIELDS = ['user', 'certificate', 'address', 'agent'] as const
 const PREFIX_LIMITS = ['bytes', 'keys', WRITE_RATE] as const
-/** Names become labels of metrics and parts of errors. A slash would invite prefixes, which must not appear there. */
+/**
+ * Valid rule names. They appear in metrics and errors, which must not reveal keys. Slashes are forbidden to keep
+ * operators from naming a rule after its prefix.
+ */
 const NAME = /^[\w.-]{1,63}$/
 
-/** Addresses of clients on a Unix socket, and in the process of an embedded member. */
+/** Pseudo-addresses of clients: `@` on a Unix socket, and `process` inside the program of an embedded member. */
 const LOCAL_ADDRESSES = ['@', 'process']
 
 class WrongRule extends Error {}
@@ -56,7 +59,8 @@ export function parseRules(bytes: Uint8Array): Parsed<Rules> {
   const released = rulesIn(bytes, 'released')
   const rules = released.ok ? released : rulesIn(bytes, 'etcd')
   if (rules.ok) return rules
-  // Within { } a comma ends the value, so that the error would be about a field "0".
+  // Give a better error for a number such as `100,000`. Within { }, YAML splits it at the comma, and the error would be
+  // about an unknown field "0".
   const lines = fileText(bytes).split('\n')
   const i = lines.findIndex((line) => /^[^#]*\b(?:soft|hard)["']?: *\d+,\d/.test(line))
   return i < 0 ? rules : failed(`line ${i + 1}: a number has a comma; write it as in 100000 or 1536MiB`)
@@ -115,14 +119,14 @@ function clientRule(name: string, fields: Fields): ClientRule {
   return { name, patterns: withNetworks, rate: levelsOf(fields, RATE) }
 }
 
-/** A `*` at the end of a prefix says what a prefix means anyway. */
+/** Removes any trailing `*`, which is redundant at the end of a prefix. */
 function withoutStars(text: string): string {
   let end = text.length
   while (text[end - 1] === '*') end--
   return text.slice(0, end)
 }
 
-/** Returns the reason why `text` hardly matches anything. */
+/** Returns a warning if the pattern `text` looks like a mistake, and is unlikely to match anything. */
 function doubtOf(field: 'prefix' | keyof ClientName, text: string): string | undefined {
   const start = withoutStars(text)
   const isOpen = start !== text

@@ -1,23 +1,24 @@
-// The writes per second below a prefix, of all clients together.
+// Limits the writes per second below a prefix, for all clients together.
 //
-// When the rate is used up, Kubernetes still deletes and renews (kubernetes-writes.ts), a few times a second for each
-// key. Writes that only may be such share a second rate, so a flood of them is limited too.
+// Beyond the limit, Kubernetes may still delete objects and renew Leases (kubernetes-writes.ts), a few times a second
+// for each key. Writes whose purpose is uncertain also need a token from an extra bucket, so a flood of them is limited
+// too.
 
 import { TokenBucket, TextMap } from '../../base/index.js'
 
 import type { Key } from '../../base/index.js'
 import type { Purpose } from './kubernetes-writes.js'
 
-/** Writes beyond the rate that one key may have between two calls of `measure`; also the least second rate. */
+/** Writes per key and second that may exceed the rate limit. It is also the minimum rate of the extra token buckets. */
 export const KEY_WRITES_MAX = 10
-/** Keys that can have such writes, for each share of their purpose. */
+/** Number of different keys that may exceed the rate limit in a second, to be multiplied by `Purpose.shares`. */
 const KEYS_PER_SHARE = 4096
 
 export class WriteRate {
   /** Writes per second at the last `measure`, refused ones included. */
   measured = 0
   readonly #bucket: TokenBucket
-  /** The second rates, by the shares of the purpose. */
+  /** Extra token buckets for writes beyond the limit whose purpose is uncertain, by `Purpose.shares`. */
   readonly #spares: Readonly<Record<number, TokenBucket>>
   readonly #writesBeyond = new TextMap<Key, number>()
 
@@ -32,7 +33,7 @@ export class WriteRate {
     this.#bucket.requests += writes
   }
 
-  /** Reports whether the rate has room for the first write of a request. The others become a debt. */
+  /** Reports whether a request may pass. One token is enough: further writes of the request overdraw the bucket. */
   hasRoom(nowMs: number): boolean {
     return this.#bucket.fill(nowMs).tokens >= 1
   }

@@ -1,11 +1,12 @@
-// Refuses the deletion of a range whose tombstones do not fit: applying it would end the member, and again at each
-// replay. The refusal names a number of keys that do fit. Usually all keys fit, and then nothing is checked.
+// Refuses a range deletion whose tombstones would not fit into memory or on the disk. Applying it would crash the
+// member, and again at each replay of the log. The error says how many keys can be deleted at once. Usually there is
+// room to delete all keys, and the range is not even read.
 //
-// Memory holds the tombstones of one request until the next commit. It is too small for all of them only beside an
-// index that is nearly full. A request whose tombstones may need more than is free claims their memory.
+// The tombstones of a request stay in memory until the next commit of the store. That is a problem only if the key
+// index is nearly at its limit. A request that may need more than the free memory reserves it in the budget first.
 //
-// On the disk, a complete reserve holds the tombstones of all keys. It is incomplete on a disk that filled under a
-// release without that part, or that another program filled before the reserve was written.
+// On the disk, the reserve file normally has space for the tombstones of all keys. It may lack that if the disk filled
+// under an earlier release, or if another program filled it before the reserve was written.
 
 import { keyOf } from '../../base/index.js'
 import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.js'
@@ -15,7 +16,7 @@ import type { MemoryBudget } from './memory-budget.js'
 
 /** Keys that one request may always delete, so that an operator can make room. */
 const DELETABLE_MIN = 100
-/** Memory for each byte of rows on their way to the disk. */
+/** Bytes of memory that each byte of a tombstone's row takes until it is written. */
 const MEMORY_GROWTH = 1.5
 
 export interface DeletionLimitOptions {
@@ -32,11 +33,11 @@ export class DeletionLimit {
     this.#options = options
   }
 
-  /** Returns the check of a client's request, as `Guard.check` does. */
+  /** Checks a client's write. Returns undefined to admit it at once, or else steps that end with any refusal. */
   check(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> | undefined {
     const { deleteRange, txn } = request
     if (deleteRange === undefined && txn === undefined) return undefined
-    // Most transactions end here, without a look at the ledger.
+    // Fast path: only range deletions need the check, and most transactions have none.
     if (deleteRange?.rangeEnd.length === 0 || (txn !== undefined && !deletesRange(txn))) return undefined
     const { store, memory } = this.#options
     const freeRowBytes = memory.freeBytes / MEMORY_GROWTH
@@ -47,12 +48,12 @@ export class DeletionLimit {
     return this.#checkSteps(ranges, this.#options.denialSteps(request, caller))
   }
 
-  /** Size of the rows that fit into memory. */
+  /** Returns the total size of the tombstone rows that fit into memory. */
   #memoryRowBytes(): number {
     return this.#options.memory.deletionBytesMax / MEMORY_GROWTH
   }
 
-  /** Size of the rows that fit on the disk. */
+  /** Returns the total size of the tombstone rows that fit on the disk. */
   #diskRowBytes(): number {
     const { disk } = this.#options
     return disk === undefined ? Infinity : roomFor('deletion', disk.data) / disk.tombstoneGrowth
@@ -72,12 +73,13 @@ export class DeletionLimit {
         bytes += rowBytes
         keys.all++
         if (bytes <= roomBytes) keys.fitting++
-        // The room changes a little until the next attempt.
+        // Advise only half of what fits, because the free space may shrink before the client's next attempt.
         if (bytes <= roomBytes / 2) keys.advised++
       })
     }
     if (keys.all <= Math.max(keys.fitting, DELETABLE_MIN)) {
-      // A claim closes idle connections, which a caller without the permission must not cause.
+      // Check the permission first: reserving memory closes idle connections, which an unauthorized caller must not
+      // cause.
       if ((yield* denial) === undefined) yield* memory.deletionClaimSteps(bytes * MEMORY_GROWTH)
       return undefined
     }

@@ -1,7 +1,8 @@
-// Keeps the key index within its memory limit: warns, then refuses new keys, and at last everything that makes
-// history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
+// Keeps the key index within its memory limit. As the index grows, the member first warns, then refuses new keys, and
+// finally refuses all puts and new leases. Like the quota, this is checked before a write is proposed, so a member
+// still applies the writes that other members have accepted.
 //
-// Deletions and compactions always pass: a deleted key is no larger than a live one.
+// Deletions and compactions always pass: in the index, a deleted key is no larger than a live one.
 
 import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import { type Key, keyOf } from '../../base/index.js'
@@ -12,20 +13,20 @@ import { type MemoryBudget, mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
 
-/** Stages, and the part of the limit from which each begins. */
+/** Stages of a growing index. `STAGE_STARTS` has the fraction of the memory limit at which each begins. */
 const ROOMY = 0
 const WARNING = 1
 const NO_KEYS = 2
-/** This stage is reached only by history that is not compacted, or by keys that other members accepted. */
+/** Reached although new keys are refused: by updates that are not compacted, or by keys that other members accept. */
 const NO_PUTS = 3
 const STAGE_STARTS = [0, 0.8, 1, 1.05]
-/** A stage ends this far below its start, so that it does not flap. */
+/** A stage ends only below this fraction of its threshold, so that it does not flap. */
 const HYSTERESIS = 0.98
 
 /** Kubernetes' API server writes a revision to this key before each compaction, and does not compact if that fails. */
 const COMPACTOR_KEY = 'compact_rev_key'
 const COMPACTOR_VALUE_BYTES_MAX = 20
-/** Such puts that a full index accepts between two checks. Each API server makes one in five minutes. */
+/** Puts of `COMPACTOR_KEY` that a full index accepts between two checks. An API server makes one in five minutes. */
 const COMPACTOR_PUTS_MAX = 4
 
 const LOG_LINES = [
@@ -35,7 +36,7 @@ const LOG_LINES = [
   'the key index is far beyond its memory limit; all puts and new leases are refused',
 ]
 
-/** The way to more memory, by the origin of the limit. Only that of a cgroup can change while the member runs. */
+/** Advice for raising the memory limit, by its source. Only a cgroup's limit can change while the member runs. */
 const RAISES = {
   cgroup: "raise the memory limit of the member's container or unit",
   machine: 'restart the member with more memory',
@@ -68,7 +69,7 @@ export class IndexLimit {
     metrics.gaugeFrom('quorate_memory_key_index_ratio', ratio, () => this.#fullness)
   }
 
-  /** Status of the writes that are refused now. */
+  /** The error that refused writes get; undefined while the index accepts all writes. */
   get refusal(): Status | undefined {
     return this.#refusal
   }
@@ -77,7 +78,7 @@ export class IndexLimit {
     return this.#stage >= WARNING
   }
 
-  /** The early warning. Later stages are reported as refused writes. */
+  /** Reports `key-index-low` while the index nears its limit. A full index is reported through `refusal` instead. */
   get problems(): MemberProblem[] {
     if (this.#stage !== WARNING) return []
     const share = `${Math.floor(100 * this.#fullness)} % of its memory limit`
@@ -96,7 +97,7 @@ export class IndexLimit {
     const { bytes, heapBytes } = this.#options.size()
     const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
     const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
-    // The limit of an empty index is 0 while others have overdrawn the memory.
+    // Avoid 0 / 0: the limit of an empty index can be 0 while other parts have exceeded the memory budget.
     this.#fullness = used === limit ? 1 : used / limit
     this.#compactorPuts = 0
     const before = this.#stage
@@ -116,7 +117,7 @@ export class IndexLimit {
     else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
   }
 
-  /** Returns the check of a client's request, as `Guard.check` does. */
+  /** Checks a client's write. Returns undefined to admit it at once, or else steps that end with any refusal. */
   readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
     this.#refusal === undefined ? undefined : this.#checkSteps(request);
 
@@ -130,7 +131,7 @@ export class IndexLimit {
     return undefined
   }
 
-  /** Returns undefined if the index has got room during the check. */
+  /** Counts and returns the refusal. Returns undefined if the index has stopped being full since the check began. */
   #refuse(): Status | undefined {
     if (this.#refusal !== undefined) this.#refused++
     return this.#refusal

@@ -1,43 +1,43 @@
-// Lends each byte of a memory limit once.
+// Divides a member's memory limit among its consumers ("holders"), such as the key index and the queues.
 //
-// Every holder has an account with a floor, which nobody else gets, and a ceiling. Between the two it draws on the
-// memory that the others leave. The holder's own count of its bytes is its entry, so it releases memory by counting
-// down, and no second count can go astray. It asks `fits` or `bytesMax` in the turn in which it takes more.
+// Each holder has an account with a guaranteed minimum, its floor, and a maximum, its ceiling. Between the two it may
+// use the memory that the others leave free. It must ask `fits` or `bytesMax` in the same turn in which it takes more.
+// The ledger reads each holder's own count of its bytes, so freeing needs no call, and no second count can drift.
 //
-// A holder that cannot wait also claims memory before it needs it. A claim keeps out the lower ranks, which then drain.
-// Caches get what nobody holds or has claimed, and shrink in the call that needs their memory.
+// A holder that cannot wait for memory reserves ("claims") it ahead of time. Holders of a lower rank then stop growing,
+// and drain. Caches get the memory that is neither used nor claimed, and shrink at once when a holder needs it.
 //
-// Invariant: if every holder asks first, the floors and all bytes above them add up to the limit at most
+// Invariant: if every holder asks first, the floors plus all bytes used above them never exceed the limit
 // (memory-budget.test.ts).
 //
 // Rejected: fixed shares that add up to the limit. Most are idle at any time, and the key index would lose over half.
 
 import type { Allowance } from '../../env/index.js'
 
-/** Ranks, by what a holder does without memory. */
+/** Priority of an account. The more harm a lack of memory does, the higher the rank. */
 export const Rank = {
-  /** Its work waits. */
+  /** Without memory, the work just waits. */
   waits: 0,
-  /** It refuses a request, which a client may repeat. */
+  /** Without memory, a request is refused, which the client may retry. */
   refuses: 1,
-  /** It refuses keys or clients: the capacity that an operator plans with. */
+  /** Without memory, new keys or clients are refused. That is the capacity on which an operator relies. */
   stays: 2,
 } as const
 export type Rank = (typeof Rank)[keyof typeof Rank]
 
 export interface AccountTerms {
   readonly rank: Rank
-  /** Changes with the limit. */
+  /** Memory that is guaranteed to the account. It is updated when the memory limit changes. */
   floorBytes: number
   readonly ceilingBytes: () => number
-  /** Called often: it must not visit connections or keys. */
+  /** Returns the bytes in use. It is called often, so it must not iterate over connections or keys. */
   readonly heldBytes: () => number
 }
 
 export interface Caches {
   readonly floorBytes: () => number
   readonly ceilingBytes: () => number
-  /** Evicts what is beyond `sizeBytes`, and keeps to that limit. */
+  /** Limits the caches to `sizeBytes` in total, and evicts any excess. */
   readonly resize: (sizeBytes: number) => void
 }
 
@@ -46,10 +46,12 @@ export class Ledger {
   readonly #caches: Caches
   readonly #onAsked: () => void
   readonly #accounts: Account[] = []
-  /** Limit of the caches. They count as full. */
+  /** Current size limit of the caches. The ledger assumes that they use all of it. */
   #cacheBytes: number
 
-  /** `limitBytes`: memory of all accounts and the caches. `onAsked` is called before memory above a floor is lent. */
+  /**
+   * `limitBytes` covers all accounts and the caches. `onAsked` is called when an account asks for more than its floor.
+   */
   constructor(limitBytes: () => number, caches: Caches, onAsked: () => void) {
     this.#onAsked = onAsked
     this.#limitBytes = limitBytes
@@ -61,12 +63,17 @@ export class Ledger {
     return this.#cacheBytes
   }
 
-  /** Memory that is neither held nor a floor; negative while holders that cannot ask have taken too much. */
+  /**
+   * Memory that is neither in use nor reserved as an account's minimum. It is negative if work that cannot wait has
+   * exceeded the limit.
+   */
   get freeBytes(): number {
     return this.#leftBytes(Rank.stays) - this.#cacheBytes
   }
 
-  /** Memory that is neither held, a floor nor claimed, with the caches at their ceiling. Can be negative. */
+  /**
+   * Like `freeBytes`, but also subtracts the reservations of `claim`, and assumes caches of full size. Can be negative.
+   */
   get unclaimedBytes(): number {
     return this.#leftBytes(Rank.waits) - this.#caches.ceilingBytes()
   }
@@ -77,12 +84,12 @@ export class Ledger {
     return account
   }
 
-  /** Gives the caches what nobody holds or has claimed. */
+  /** Resizes the caches to the memory that is neither in use nor reserved. */
   balance(): void {
     this.#resizeCaches(this.#leftBytes(Rank.waits))
   }
 
-  /** Returns the most that `account` can hold beside the others. The caches make room for `wantedBytes` of it. */
+  /** Returns the most memory that `account` could use now. Shrinks the caches as needed for it to use `wantedBytes`. */
   roomFor(account: Account, wantedBytes: number): number {
     const leftBytes = this.#leftBytes(account.terms.rank, account)
     const roomBytes = leftBytes - this.#caches.floorBytes()
@@ -92,7 +99,7 @@ export class Ledger {
     return roomBytes
   }
 
-  /** Returns what the accounts but `except` leave to a holder of `rank`. */
+  /** Returns the limit minus the use or minimum of each account but `except`. Reservations count only above `rank`. */
   #leftBytes(rank: Rank, except?: Account): number {
     let leftBytes = this.#limitBytes()
     for (const account of this.#accounts) {
@@ -126,7 +133,7 @@ export class Account implements Allowance {
     return this.#claimedBytes
   }
 
-  /** The most that the holder may hold now, for one that learns a size only after it has taken the memory. */
+  /** The most memory that the account may use now. It replaces `fits` where a size is known only after allocating. */
   get bytesMax(): number {
     const { floorBytes, ceilingBytes, heldBytes } = this.terms
     return Math.min(ceilingBytes(), Math.max(floorBytes, this.#ledger.roomFor(this, heldBytes())))
@@ -143,7 +150,9 @@ export class Account implements Allowance {
     return addedBytes <= this.#ledger.unclaimedBytes
   }
 
-  /** Keeps lower ranks out of `sizeBytes`, which include what the holder has. Replaces the previous claim. */
+  /**
+   * Reserves `sizeBytes`, including the current use, against accounts of lower rank. Replaces any earlier reservation.
+   */
   claim(sizeBytes: number): void {
     this.#claimedBytes = Math.min(sizeBytes, this.terms.ceilingBytes())
   }

@@ -1,8 +1,10 @@
-// Divides a member's memory limit into shares, opens an account in the ledger for each holder, and reports their use.
+// Divides a member's memory limit among its consumers ("holders"), opens an account for each in ledger.ts, and reports
+// their use.
 //
-// Node.js and its garbage come first. Each buffer's share is a percentage of the rest, up to the size beyond which it
-// gains nothing. The key index and snapshots share what the buffers leave. Shares size the holders: floors and ceilings
-// follow from them. The ceilings overlap, since few holders are full at once; the ledger decides who gets the overlap.
+// The memory of Node.js and its garbage is subtracted first. Each buffer or cache gets a percentage of the rest as its
+// "share", up to the size beyond which it gains nothing. The key index and incoming snapshots split what remains. A
+// holder's guaranteed minimum (floor) and its maximum (ceiling) follow from its share. The ceilings add up to more than
+// the limit, since few holders are full at once; the ledger decides who gets the memory.
 
 import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
 import type { IndexSize, Steps } from '../../core/mvcc/index.js'
@@ -14,33 +16,41 @@ import { type Account, Ledger, Rank } from './ledger.js'
 const MIB = 1024 * 1024
 /** Bytes that etcd adds to max-request-bytes, for the gRPC receive limit and for splitting watch responses. */
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
-/** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */
+/** Memory of Node.js itself, with compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
 /** Size of V8's young generation, included in `NODE_BYTES`. It is cut to half of `GARBAGE_PART` if that is less. */
 const YOUNG_BYTES = 16 * MIB
-/** The young generation and LevelDB keep their sizes under a lowered limit: this part of the cut, up to 16 MiB each. */
+/**
+ * Memory that is set aside if the limit is lowered at run time, as a fraction of the reduction. It covers V8's young
+ * generation and LevelDB, up to 16 MiB each, which do not shrink.
+ */
 const UNSHRUNK = { part: 1 / 16, bytesMax: 32 * MIB }
-/** Part of the buffers' shares that the key index may borrow. */
+/** Fraction of the buffers' memory that a large key index may take over. */
 const LENT_PART = 1 / 2
-/** Part of the limit for garbage in V8's old generation. */
+/** Fraction of the memory limit that is set aside for garbage in V8's old generation. */
 const GARBAGE_PART = 1 / 16
-/** Dead buffers that remain when no memory is free, relative to that garbage. */
+/** Uncollected buffers that are tolerated even when no memory is free, as a fraction of `garbageBytes`. */
 const DEAD_PART = 1 / 2
-/** Part of V8's heap limit for key indexes: the program and garbage need the rest. */
+/** Fraction of V8's heap limit that key indexes may use. The program and garbage need the rest. */
 const INDEX_HEAP_PART = 2 / 3
 
-/** Part of the limit that clients may borrow however large the index is. */
+/**
+ * Fraction of the limit that is available to clients' connections, watchers and responses, even with a full key index.
+ */
 const CLIENTS_PART_MIN = 1 / 8
-/** Most of that part that the floors leave free: more than the largest number of watchers takes. */
+/** Cap on the memory that is planned for clients beside a full index. The maximum number of watchers needs less. */
 const CLIENTS_KEPT_BYTES_MAX = 512 * MIB
-/** Floors shrink to this part of their size at most, to fit beside a full index and its clients. */
+/**
+ * If the buffers' guaranteed minimums do not fit beside a full index and its clients, they shrink down to this
+ * fraction.
+ */
 const FLOOR_PART_MIN = 1 / 4
-/** Part of the clients' memory for responses that wait. Watchers, streams and connections get the rest. */
+/** Fraction of the clients' memory for unsent responses. Watchers, streams and connections get the rest. */
 const OUTPUT_PART = 1 / 3
 /**
- * For each kind, the part of the clients' ceiling from which it is refused, and the memory that it leaves free.
- * Large requests that a call keeps are refused first, since a few of them would keep all watchers and streams out.
- * Connections are refused last, so that an operator can still connect.
+ * Thresholds for refusing clients. A new one of each kind is refused once clients use `part` of their maximum memory,
+ * or if less than `spareBytes` is free. Large requests that stay in memory during a call are refused first, since a few
+ * of them could keep out all watchers and streams. Connections are refused last, so that an operator can still connect.
  */
 const CLIENT_KINDS = {
   request: { part: 0.8, spareBytes: 3 * MIB },
@@ -48,16 +58,20 @@ const CLIENT_KINDS = {
   stream: { part: 0.9, spareBytes: MIB / 2 },
   connection: { part: 1, spareBytes: 32 * 1024 },
 } as const
-/** Parts of the limit that are claimed ahead of their use, so that lower ranks have time to drain. */
+/** Fractions of the limit that these accounts reserve beyond their current use, so that queues drain in time. */
 const AHEAD_PARTS = { key_index: 1 / 16, partial_requests: 1 / 32, clients: 1 / 64 } as const
-/** Calls of `balance` for which a deletion keeps its claim. By then its tombstones count as `unflushed`. */
+/**
+ * Number of `balance` calls for which a deletion's memory stays reserved. By then its tombstones count as `unflushed`.
+ */
 const DELETION_BALANCES = 5
-/** Calls of `balance` for which the index grows without memory, before loans that do not return lower its limit. */
+/**
+ * If the budget stays exceeded for more `balance` calls than this, as with slow clients, the key index stops growing.
+ */
 const SHORT_BALANCES = 10
-/** Idle connections that are closed at once; the others follow at the next step or `balance`. */
+/** Maximum number of idle connections to close in one go. The rest follow at the next step or `balance`. */
 const IDLE_CLOSES_MAX = 256
 
-/** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
+/** Size of each buffer: its percentage of the memory that remains after Node.js, and its maximum in MiB. */
 const BUFFERS = {
   row_cache: [6, 96],
   row_slots: [1, 32],
@@ -73,10 +87,10 @@ const BUFFERS = {
   partial_requests: [3, 256],
 } as const
 
-/** Buffers that hold two requests of the largest size under any limit. */
+/** Buffers that must have room for two requests of --max-request-bytes, however small the memory limit is. */
 const OF_REQUESTS: readonly Holder[] = ['unflushed', 'proposals', 'partial_requests']
 
-/** Holders that are empty when no client is connected and every write is in the store. */
+/** Consumers of memory that are empty when no client is connected and every write is in the store. */
 const TRANSIENT = [
   'unflushed',
   'proposals',
@@ -91,7 +105,7 @@ const TRANSIENT = [
 export type ClientKind = keyof typeof CLIENT_KINDS
 export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
 export type Shares = Readonly<Record<Holder, number>>
-/** Holders without a share: they borrow what the key index leaves, in the account `clients`. */
+/** Consumers without a fixed part of the limit. Their account, `clients`, uses the memory that the key index leaves. */
 export type Borrower = 'watchers' | 'connections'
 type Cache = 'row_cache' | 'row_slots' | 'page_lists'
 type AccountName = Exclude<Holder, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions'
@@ -116,9 +130,12 @@ export class MemoryBudget {
   #idle: IdleConnections | undefined
   #deletionBalances = 0
   #shortBalances = 0
-  /** Dead buffers may fill the memory that is free, beyond the part of `runtime` for them. */
+  /** Size of dead buffers at which a garbage collection is forced: a fixed amount, plus all free memory. */
   readonly #deadBytesMax = (): number => this.garbageBytes * DEAD_PART + Math.max(0, this.freeBytes)
-  /** Half of the free memory stays really free, since holders may take it within a turn. */
+  /**
+   * Resident size at which a collection is forced. Garbage may fill only half of the free memory, which may be needed
+   * at any moment.
+   */
   readonly #residentBytesMax = (): number => this.limitBytes - Math.max(0, this.freeBytes) / 2
   readonly #boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax, this.#residentBytesMax)
 
@@ -146,12 +163,12 @@ export class MemoryBudget {
     return this.#config.memoryLimitBytes === undefined ? this.process.source : 'flag'
   }
 
-  /** Always the same object; its numbers change with the limit. */
+  /** Each consumer's part of the limit, in bytes. The object is updated in place when the limit changes. */
   get shares(): Shares {
     return this.#plan.shares
   }
 
-  /** Ceiling of the key index while clients borrow little: its share, and what it borrows. */
+  /** Maximum size of the key index while clients use little memory. It includes what it may take from other shares. */
   get indexMax(): IndexSize {
     return this.#plan.indexMax
   }
@@ -166,7 +183,7 @@ export class MemoryBudget {
     return this.#plan.garbageBytes
   }
 
-  /** Divides the memory again if the process has got more or less of it, and reports whether it has. */
+  /** Rereads the process's memory limit. If that has changed, recomputes the budget and returns true. */
   follow(): boolean {
     const { process, shares } = this
     const beforeBytes = process.availableBytes
@@ -194,7 +211,8 @@ export class MemoryBudget {
     const queue = (holder: Holder & keyof Floors, ceilingBytes = (): number => shares[holder]): Account =>
       open(Rank.waits, floors[holder], ceilingBytes, holder)
     const output = (): number => shares.send_queues + shares.watch_backlogs + this.#clientBytes() * OUTPUT_PART
-    // Incomplete requests are refused at their ceiling, not delayed: so that a burst passes, it is above their share.
+    // Incomplete requests cannot wait, and are refused at their maximum. Set that above their share, so that a burst
+    // fits.
     const partial = (): number => shares.partial_requests + Math.floor(shares.snapshots / 2)
     const index = (): number => this.indexMax.bytes - this.#borrowedBytes()
     return {
@@ -213,12 +231,12 @@ export class MemoryBudget {
     }
   }
 
-  /** Part of their shares that the caches may use now. */
+  /** Fraction of their full size that the caches may use now. */
   get cachePart(): number {
     return Math.min(1, this.#ledger.cacheBytes / cacheBytesOf(this.shares))
   }
 
-  /** Memory that is neither held nor a floor, with full caches. */
+  /** Memory that is neither in use nor reserved as an account's minimum. The caches count as full. */
   get freeBytes(): number {
     return this.#ledger.freeBytes
   }
@@ -230,7 +248,10 @@ export class MemoryBudget {
     return { bytes, heapBytes: this.indexMax.heapBytes }
   }
 
-  /** Most memory for the tombstones of one request: all that the index and the clients leave. Idle connections give way. */
+  /**
+   * Maximum memory for the tombstones of one request: all that the index and the clients leave, with idle connections
+   * closed.
+   */
   get deletionBytesMax(): number {
     return this.#deletionBytes(this.#idle?.closableBytes ?? 0)
   }
@@ -240,19 +261,22 @@ export class MemoryBudget {
     return Math.max(this.shares.unflushed, this.limitBytes - this.shares.runtime - heldBytes)
   }
 
-  /** Part of the share of snapshots that the key index has not borrowed. */
+  /** Memory for incoming snapshots that the key index has not taken over. */
   get unlentSnapshotBytes(): number {
     const indexBytes = this.heldBy('key_index')
     return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
 
-  /** Reports whether there is memory for one more of `kind`. Idle connections give way. */
+  /** Reports whether there is memory for one more of `kind`, after closing idle connections if necessary. */
   hasRoomFor(kind: ClientKind): boolean {
     this.closeIdleFor(kind)
     return this.#fits(kind)
   }
 
-  /** Counts idle HTTP/1.1 connections. Those that always stay are not charged, so that they keep no client out. */
+  /**
+   * Adds idle HTTP/1.1 connections to the budget. The newest ones are never closed for memory, so they are reported but
+   * not charged: otherwise they could keep new clients out.
+   */
   meterIdle(idle: IdleConnections): void {
     this.#idle = idle
     this.meter(
@@ -267,7 +291,7 @@ export class MemoryBudget {
     this.#closeIdle(() => this.#fits(kind))
   }
 
-  /** Returns false if more connections have to be closed than one call may. */
+  /** Closes the oldest idle connections until `isEnough`. Returns false if it stopped early, at `IDLE_CLOSES_MAX`. */
   #closeIdle(isEnough: () => boolean): boolean {
     const idle = this.#idle
     for (let i = 0; idle !== undefined && idle.closableBytes > 0 && !isEnough(); i++) {
@@ -283,7 +307,8 @@ export class MemoryBudget {
     const usedBytes = clients.terms.heldBytes()
     if (usedBytes >= clients.terms.ceilingBytes() * part) return false
     if (usedBytes < clients.terms.floorBytes * part) return true
-    // An index beyond its limit keeps no client out: only a client can make it smaller.
+    // Ignore the amount by which the key index exceeds its limit. It must not keep out the client that would delete
+    // keys.
     const excessBytes = Math.max(0, this.heldBy('key_index') - this.indexMax.bytes)
     return usedBytes + spareBytes <= this.#ledger.roomFor(clients, usedBytes + spareBytes) + excessBytes
   }
@@ -297,15 +322,15 @@ export class MemoryBudget {
   }
 
   /**
-   * Counts what only saves time and lives on spare memory: threads, and raised windows. It is reported as `connections`,
-   * but outside every ceiling, so that it takes no client's place.
+   * Adds optional memory to the budget that only improves speed: bcrypt threads, and enlarged HTTP/2 windows. It is
+   * reported as `connections`, but does not count towards the clients' maximum, so that it displaces no client.
    */
   meterSpare(heldBytes: () => number): void {
     this.#ledger.open({ rank: Rank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
     this.meter('connections', heldBytes, () => 0)
   }
 
-  /** Makes room for the tombstones of a request. It frees memory, so it is never refused. */
+  /** Reserves memory for the tombstones of a deletion. This never fails, since deleting keys is how memory is freed. */
   *deletionClaimSteps(sizeBytes: number): Steps<void> {
     while (!this.#closeIdle(() => sizeBytes <= this.#deletionBytes(0))) yield
     const { deletions } = this.accounts
@@ -314,10 +339,10 @@ export class MemoryBudget {
     this.#ledger.balance()
   }
 
-  /** Renews the claims, and resizes the caches. Called before each check of the key index. */
+  /** Renews the accounts' reservations, and resizes the caches. Called before each check of the key index. */
   balance(): void {
     const { accounts } = this
-    // The key index may have grown into their memory.
+    // Close idle connections if the key index has grown into the memory that they use.
     this.closeIdleFor('watcher')
     for (const name of ['key_index', 'partial_requests', 'clients'] as const)
       accounts[name].claim(accounts[name].terms.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
@@ -327,7 +352,7 @@ export class MemoryBudget {
     this.#shortBalances = this.freeBytes < 0 ? this.#shortBalances + 1 : 0
   }
 
-  /** Returns to the system what the holders have freed. */
+  /** Returns unused memory to the operating system. */
   giveBack(): void {
     this.process.giveBack?.(sum([...this.#meters.keys()].map((holder) => this.heldBy(holder))))
   }
@@ -338,8 +363,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Counts the result of `usedBytes` for `holder`, in addition to its other meters. The ledger reads `chargedBytes`,
-   * often.
+   * Registers a source of memory use for `holder`, which may have several. `usedBytes` is the amount that is reported.
+   * `chargedBytes` is the amount that counts against the limit; it is called often.
    */
   meter(holder: Exclude<Holder, 'runtime'> | Borrower, usedBytes: () => number, chargedBytes = usedBytes): void {
     this.#metersOf(holder).push({ usedBytes, chargedBytes })
@@ -351,7 +376,7 @@ export class MemoryBudget {
     return sizeBytes
   }
 
-  /** Returns the bytes of each holder that has a meter. `runtime` is the rest of the resident memory. */
+  /** Returns the memory that each consumer uses now. `runtime` is the rest of the resident memory. */
   held(): ReadonlyMap<Holder | Borrower, number> {
     const held = new Map<Holder | Borrower, number>()
     for (const [holder, meters] of this.#meters) if (meters.length > 0) held.set(holder, this.heldBy(holder))
@@ -378,13 +403,13 @@ export class MemoryBudget {
     })
   }
 
-  /** Memory that clients may borrow: what the key index and snapshots do not use. */
+  /** Memory available to clients: what the key index and snapshots do not use, but at least `CLIENTS_PART_MIN`. */
   #clientBytes(): number {
     const idleBytes = this.twoIndexesMax.bytes - this.heldBy('key_index') - this.heldBy('snapshots')
     return Math.max(idleBytes, this.limitBytes * CLIENTS_PART_MIN)
   }
 
-  /** Memory that clients have borrowed beyond their least part. The key index cannot take it back. */
+  /** Memory that clients use beyond their guaranteed part. It lowers the maximum of the key index. */
   #borrowedBytes(): number {
     const leastBytes = this.limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART)
     return Math.max(0, this.accounts.clients.terms.heldBytes() - leastBytes)
@@ -397,16 +422,17 @@ export class MemoryBudget {
   }
 }
 
-/** Returns all sizes that follow from the limit. `earlierBytes`: the highest limit so far. */
+/** Computes all sizes of the budget from the memory limit. `earlierBytes` is the highest limit so far. */
 function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) {
   const givenBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
-  // A cgroup below the minimum does not stop a start: small stores fit.
+  // Plan with the minimum even if the cgroup has less. The start is not refused, because a small store may still fit.
   const limitBytes = Math.max(givenBytes, MEMORY_BYTES_MIN)
   const garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
   const highestBytes = Math.max(limitBytes, earlierBytes)
   const unshrunkBytes = Math.min(Math.floor((highestBytes - limitBytes) * UNSHRUNK.part), UNSHRUNK.bytesMax)
   const shares = divide(limitBytes, NODE_BYTES + garbageBytes + unshrunkBytes, config)
-  // Servers that share a process also share its garbage, so the heap is divided only between several of them.
+  // Embedded members get half of the process's memory in all, but may use its whole heap, whose room for garbage they
+  // share with the program. So the heap is divided only if there are several members.
   const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
   const twoIndexesMax = { bytes: shares.key_index + shares.snapshots, heapBytes }
   const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => shares[holder as Holder]))
@@ -417,14 +443,17 @@ function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) 
   const clientBytes = Math.min(limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART), CLIENTS_KEPT_BYTES_MAX)
   const plannedBytes = indexMax.bytes + Math.ceil(clientBytes) + CLIENT_KINDS.connection.spareBytes
   const floors = floorsOf(shares, config.maxRequestBytes, limitBytes - fixedBytes - plannedBytes)
-  // Flags that size a buffer win here too: they do not take keys or clients away.
+  // If flags ask for large buffers, exceed the limit rather than reduce the capacity for keys and clients.
   const ledgerBytes = Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors)))
   return { limitBytes: givenBytes, highestBytes, garbageBytes, shares, twoIndexesMax, indexMax, floors, ledgerBytes }
 }
 
 type Floors = ReturnType<typeof floorsOf>
 
-/** Returns floors that let one request of the largest size pass, or smaller ones if they exceed `roomBytes`. */
+/**
+ * Returns the guaranteed minimum of each buffer, which lets one request of the maximum size pass. They are scaled down
+ * if their sum exceeds `roomBytes`.
+ */
 function floorsOf(shares: Shares, requestBytes: number, roomBytes: number) {
   const wanted = {
     caches: cacheBytesOf(shares) / 16,
@@ -451,7 +480,7 @@ function chargeOf(meters: readonly Meter[]): number {
 
 function divide(limitBytes: number, runtime: number, { maxRequestBytes, audit }: BudgetConfig): Shares {
   const auditBytes = audit?.bufferBytes ?? 0
-  // Flags that size a buffer win. The sum may then exceed a small limit.
+  // Buffer sizes that follow from flags are honoured, even if the shares then add up to more than a small limit.
   const usable = Math.max(limitBytes - runtime - auditBytes, (limitBytes - runtime) / 2)
   const buffers = Object.entries(BUFFERS).map(([holder, [percent, mibMax]]) => {
     const least = OF_REQUESTS.includes(holder as Holder) ? 2 * maxRequestBytes : 0

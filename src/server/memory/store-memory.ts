@@ -1,5 +1,5 @@
-// Builds key indexes within the memory budget, at a start and from a received snapshot. One that cannot fit ends with
-// an error that names the memory it needs, before the system or V8 ends the process.
+// Builds the key index within the memory budget, at a start and from a received snapshot. If it cannot fit, the build
+// fails with an error that says how much memory is needed, before the kernel or V8 kills the process.
 
 import type { Key } from '../../base/index.js'
 import type { Backend, Logger } from '../../env/index.js'
@@ -13,9 +13,12 @@ const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }
 const NO_INDEX: IndexSize = { bytes: 0, heapBytes: 0 }
 /** Part of its heap limit that V8 can fill without collecting all the time. */
 const HEAP_USABLE = 0.8
-/** Part of two indexes below which giving up the member's own gains nothing. */
+/**
+ * Closing the member frees its index for an incoming snapshot. That is not worth it below this fraction of both
+ * indexes.
+ */
 const OWN_PART_MIN = 1 / 16
-/** Temporary heap for each key of an index that is sorted at the end. */
+/** Temporary heap per key when an index is built the fast way: by collecting all keys, and then sorting them. */
 const SORTING_BYTES = 100
 
 export class StoreMemory implements IndexBuilder {
@@ -58,8 +61,8 @@ export class StoreMemory implements IndexBuilder {
   }
 
   /**
-   * Reads the index of the member's own store. Only physical limits count, so that an operator can delete keys from a
-   * store that is beyond its share.
+   * Builds the key index of the member's store. It may exceed its budget as long as it fits into the process, so that
+   * the member still starts and an operator can delete keys.
    * @throws StartFailed, CorruptStore
    */
   async load(backend: Backend): Promise<Restore> {
@@ -69,7 +72,7 @@ export class StoreMemory implements IndexBuilder {
       if (!(error instanceof DoesNotFit)) throw error
     }
     try {
-      // Slower, but without temporary memory.
+      // Try again, inserting each key at once. That is slower than sorting at the end, but needs no temporary memory.
       return await this.#scan(backend, true)
     } catch (error) {
       if (!(error instanceof DoesNotFit)) throw error
@@ -109,7 +112,7 @@ export class StoreMemory implements IndexBuilder {
       hintBytes += lengthOf(hints)
       const sorting = indexesAtOnce ? 0 : restore.index.records.size * SORTING_BYTES
       const size = add(sizeOf(restore), { bytes: sorting, heapBytes: sorting })
-      // An index that is given up remains as garbage while the next one grows.
+      // Give up the fast method early: the abandoned index remains as garbage while the second attempt builds another.
       const isTooLarge = !indexesAtOnce && size.bytes > this.#budget.shares.key_index
       if (isTooLarge || this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
     })
@@ -133,7 +136,9 @@ export class StoreMemory implements IndexBuilder {
     })
   }
 
-  /** Describes what the process lacks for indexes of this size; undefined when they fit. */
+  /**
+   * Returns an error text if key indexes of this size exceed the process's memory or V8's heap; undefined if they fit.
+   */
   #shortage(size: IndexSize): string | undefined {
     const { availableBytes, heapLimitBytes, source } = this.#budget.process
     const { bytes, heapBytes } = add(size, IDLE)
@@ -150,7 +155,9 @@ export class StoreMemory implements IndexBuilder {
   }
 }
 
-/** Ends a scan after `hintBytes`, with an index of `size`. */
+/**
+ * Aborts building an index that has reached `size` after reading `hintBytes`. The caller extrapolates the full size.
+ */
 class DoesNotFit extends Error {
   override readonly name = 'DoesNotFit'
   readonly size: IndexSize

@@ -23,13 +23,16 @@ export interface CertificatesBody {
   readonly unreadableCrls?: readonly { readonly file: string; readonly error: string }[]
 }
 
-/** Returns PEM texts: the same object until the file is replaced. */
+/** Returns the current PEM content of a file. The result is the same object until the file is replaced. */
 type Content = () => Uint8Array | readonly string[]
 
 const certificatesOf = (pem: ReturnType<Content>): X509Certificate[] =>
   certificatesIn(pem instanceof Uint8Array ? Buffer.from(pem).toString('latin1') : pem.join('\n'))
 
-/** The member starts nevertheless, as etcd does: it uses a replaced file without a restart. */
+/**
+ * Warns of certificates that have expired or are not valid yet. The member still starts, as etcd does, since it picks
+ * up a replaced file without a restart.
+ */
 export function warnOfInvalid(logger: Logger, file: string, pem: ReturnType<Content>, nowMs: number): void {
   for (const certificate of certificatesOf(pem)) {
     const cause = invalidityOf(certificate, nowMs)
@@ -55,7 +58,7 @@ export class CertificateExpiry {
     this.#lists.set(list.path, list)
   }
 
-  /** Describes what a new connection would use. A file is decoded once after each change. */
+  /** Returns the expiry of each certificate that new connections would use. Parses a file only if it has changed. */
   ends(): CertificateEnd[] {
     return [...this.#files].flatMap(([file, state]) => {
       const now = state.content()
@@ -66,7 +69,8 @@ export class CertificateExpiry {
         if (notAfter === null) return []
         return [{ file, subject: subject.replaceAll('\n', ','), serial: serialNumber.toLowerCase(), notAfter }]
       })
-      // A bundle may repeat a certificate, and a metric must not repeat its labels.
+      // Remove duplicates: a CA bundle may repeat a certificate, but two series of a metric must not have the same
+      // labels.
       state.ends = [...new Map(ends.map((end) => [`${end.serial} ${end.subject}`, end])).values()]
       return state.ends
     })

@@ -1,14 +1,17 @@
-// The one HTTP listener of the client ports, before and after the member is ready. Requests that need the member wait
-// for it, as in etcd: some clients, such as Patroni 3, leave a member after a timeout, but not after an error.
+// Receives the HTTP requests of the client ports, before and after the member is ready. Early requests that need the
+// member wait for it, as in etcd. Failing them would be worse: some clients, such as Patroni 3, move to another member
+// after a timeout, but not after an error.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Respond, send, failRequest } from '../../api/http/index.js'
 import { type Clock, Code, type Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 
-/** Requests that wait. Beyond this the oldest is refused: an unread body may hide that its client has left. */
+/** Maximum of waiting requests. Beyond it the oldest is refused, since its client may have disconnected unnoticed. */
 export const HELD_MAX = 1024
-/** Longest wait after which a request is still served if its client cannot be seen to leave. */
+/**
+ * Longest wait for a request whose unread body has paused its connection, so that a disconnect would not be noticed.
+ */
 export const UNSEEN_MS_MAX = 30_000
 const STARTING: Status = { code: Code.unavailable, message: 'the member is starting' }
 
@@ -29,7 +32,7 @@ export class ClientPages {
 
   readonly respond: Respond = (request, response) => (this.#handler ?? this.hold)(request, response)
 
-  /** Leaves a request unread until the next call of `use`. It is dropped once its client is seen to leave. */
+  /** Makes a request wait, unread, until the next call of `use`. It is dropped if its client disconnects. */
   readonly hold: Respond = (request, response) => {
     if (this.#isClosed) return void refuse(request, response, errors.stopped)
     this.#held.set(response, { request, sinceMs: this.#clock.monotonicMs() })
@@ -41,11 +44,12 @@ export class ClientPages {
     }
   }
 
-  /** Passes the requests that wait to `handler`, in their order, and all later ones. */
+  /** Passes the waiting requests to `handler` in their order, and from then on all new ones. */
   use(handler: Respond): void {
     this.#handler = handler
     for (const [response, { request, sinceMs }] of this.#take()) {
-      // Its connection is not being read, so its client may have given up long ago, and have written a newer value.
+      // On a paused connection, a disconnect goes unnoticed. The client may have given up long ago and written a newer
+      // value since, which this old request must not overwrite.
       const isPaused = !request.complete && request.readableLength >= request.readableHighWaterMark
       if (isPaused && this.#clock.monotonicMs() - sinceMs > UNSEEN_MS_MAX) void refuse(request, response, STARTING)
       else {
@@ -58,21 +62,21 @@ export class ClientPages {
     }
   }
 
-  /** Refuses the requests that wait, which would delay the stop. Idempotent. */
+  /** Refuses the waiting requests, so that they do not delay the shutdown. Idempotent. */
   close(): void {
     this.#isClosed = true
     for (const [response, { request }] of this.#take()) void refuse(request, response, errors.stopped)
   }
 
   #take(): [ServerResponse, Held][] {
-    // The response to a pipelined request does not report the end of its connection.
+    // Check the socket too: the response to a pipelined request gets no `close` event when its connection ends.
     const held = [...this.#held].filter(([, { request }]) => !request.socket.destroyed)
     this.#held.clear()
     return held
   }
 }
 
-/** Responds in the form of the gateway, whose code is loaded on demand. */
+/** Responds with 503, and an error in the format of the JSON gateway, whose code is loaded on demand. */
 const refuse = ({ headers }: IncomingMessage, response: ServerResponse, status: Status): Promise<void> =>
   import('../../api/json/index.js')
     .then(

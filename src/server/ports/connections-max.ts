@@ -2,9 +2,9 @@
 
 import { valueFilesMaxOf } from '../../storage/index.js'
 
-/** Reserved for the log, the store's catalogue and the peer port. */
+/** File descriptors that are set aside for the WAL, LevelDB and the peer port. */
 const RESERVED_FILES = 150
 
-/** Leaves at least a quarter of the files to clients, since a server without connections is useless. */
+/** Returns the maximum of connections. It is at least a quarter of the file limit, or the server would be useless. */
 export const connectionsMaxOf = (openFilesMax: number, quotaBytes: number): number =>
   Math.max(openFilesMax - RESERVED_FILES - valueFilesMaxOf(quotaBytes), Math.floor(openFilesMax / 4))

@@ -23,13 +23,15 @@ const HEALTH_KEY = Buffer.from('health')
 
 const NOT_SERVING = 'the client ports are not serving'
 
-/** Longest start without progress: the total timeout of kubeadm's startup probe. */
+/**
+ * Time without progress after which `/livez` fails during a start. It equals the timeout of kubeadm's startup probe.
+ */
 const STALLED_MAX_MS = 240_000
 
 /**
- * Returns the health before the member runs, since monitoring is served from the beginning. `/livez` succeeds as long
- * as the start makes progress, however much data it imports. `movedMs` returns the time of the last progress; undefined
- * while the member only waits for the others.
+ * Returns the health checks for a member that is still starting. `/livez` succeeds as long as the start makes progress,
+ * however much data it imports. `movedMs` returns the time of the last progress, or undefined while the member only
+ * waits for other members.
  */
 export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () => number | undefined): HealthSource => ({
   alarms: () => [],
@@ -43,7 +45,10 @@ export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () =>
   linearizableRead: () => Promise.reject(new Error('etcdserver: no leader')),
 })
 
-/** `isServing`: true from when the client ports take calls until the server begins to close. */
+/**
+ * Returns the health checks of a running member. `isServing` is true from when it accepts calls until it begins to
+ * close.
+ */
 export function memberHealth(member: Member, isServing: () => boolean): HealthSource {
   const read = (): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -65,7 +70,8 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
     serializableRead: read,
     linearizableRead: async () => {
       const { diskStall, lagRefusal } = member
-      // Differs: a read needs no disk here, so it would pass while every write fails.
+      // Differs: check for a stalled disk explicitly. A read needs no disk here, so it would pass while every write
+      // fails.
       if (diskStall !== undefined) throw new Error(diskStall)
       if (lagRefusal !== undefined) throw statusError(lagRefusal)
       await barrierOf(member, true)
@@ -74,7 +80,7 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
   }
 }
 
-/** `server` returns the version that the endpoint reports for this server. */
+/** Returns the versions for `/version`. `server` gives the server version to report. */
 function versionsOf(member: Member, server: () => string): VersionSource {
   const cluster = (): string | undefined => member.state.membership.clusterVersion
   return { server, cluster, storage: () => member.status().storageVersion || undefined }

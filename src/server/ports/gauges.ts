@@ -1,4 +1,4 @@
-// Metrics whose values are read from the running parts at each collection.
+// Metrics whose values are read from the running member at each scrape.
 
 import { hexId } from '../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
@@ -70,13 +70,13 @@ function addFacts(metrics: MetricsRegistry, config: ServerConfig, member: Member
   })
 }
 
-/** Feature gates that switch whole stages; 1 if they are set. */
+/** Describes the gates `AllAlpha` and `AllBeta` for the metric of feature gates. */
 const wholeStages = ({ flags }: ServerConfig) => [
   { name: 'AllAlpha', stage: 'ALPHA', enabled: flags['feature-gates'].get('AllAlpha') === true },
   { name: 'AllBeta', stage: 'BETA', enabled: flags['feature-gates'].get('AllBeta') === true },
 ]
 
-/** Adds a gauge whose current series `read` returns, as labels and value. Former series stay, with the value 0. */
+/** Adds a labelled gauge. `read` returns its current series at each scrape; series that have disappeared report 0. */
 function addSeries(
   metrics: MetricsRegistry,
   name: string,

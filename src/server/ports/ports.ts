@@ -1,5 +1,5 @@
-// The ports of a server. They are bound before the data directory changes, so that a taken port costs nothing, and
-// their connections wait until something serves them.
+// Binds the ports of a server. That happens first, so that a port in use fails the start before the data directory has
+// changed. Connections wait until a later stage serves them.
 
 import { Invoker } from '../../api/invoker/index.js'
 import { type ListenUrl, type ServerConfig, parseListenUrl } from '../config/index.js'
@@ -33,7 +33,7 @@ export interface Ports {
   readonly client: ServicePort
   /** Listeners of `--listen-client-http-urls`. Without any, HTTP shares `client` with gRPC. */
   readonly http: ServicePort
-  /** Listener for HTTP on `http` or `client`. */
+  /** Handler of clients' HTTP requests, on the port `http` or `client`. */
   readonly pages: ClientPages
   readonly metrics: ServicePort
   /** TLS for connections to other members. */
@@ -53,7 +53,7 @@ export async function openPorts(
   const countDropped = refusalCounter(env, 'open_files', 'connections')
   const onDropped = (): void => {
     countDropped()
-    // The client's next attempt gets its place.
+    // Close an idle connection, so that the refused client's next attempt can succeed.
     idle.closeOldest()
   }
   const bind = async (
@@ -80,7 +80,7 @@ export async function openPorts(
       if (endpoint === 'peer') logger.error('creating peer listener failed', { error })
       throw error
     }
-    // GOAWAY and endless streams end at once; calls in progress get as long as a request may take.
+    // Closing sends GOAWAY and ends long-lived streams at once. Other calls get the request timeout to finish.
     resources.defer(() => port.close(config.requestTimeoutMs))
     return port
   }
@@ -94,13 +94,14 @@ export async function openPorts(
     client: await bind('client', config.listenClientUrls, clientTls.listen),
     http: await bind('client', config.flags['listen-client-http-urls'], clientTls.listen),
     metrics: await bind('metrics', config.flags['listen-metrics-urls'], clientTls.metrics),
-    // Last, so that it closes before the ports wait for their requests.
+    // Registered last, so that it closes first. Otherwise the closing ports would wait for the requests that it has
+    // queued.
     pages: resources.use(new ClientPages(env.clock)),
     dial: peerTls.dial,
   }
 }
 
-/** Over TLS the endpoints are also available by HTTP/2, which browsers and curl choose by default. */
+/** Serves HTTP on `port`. With TLS that includes HTTP/2, which browsers and curl choose by default. */
 export function serveHttp(
   port: ServicePort,
   http: RequestListener,

@@ -30,7 +30,9 @@ export interface PeerTls {
 
 export interface ClientPortTls {
   readonly listen: TlsSettings | undefined
-  /** Like `listen`, but also compares names in certificates with addresses. */
+  /**
+   * TLS of the metrics port. Like `listen`, but also checks a client's address against the names in its certificate.
+   */
   readonly metrics: TlsSettings | undefined
 }
 
@@ -94,8 +96,8 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
 }
 
 /**
- * A configured pair takes precedence over a generated one, which has no other settings: no required certificates, no
- * lists.
+ * Returns the TLS files to use, and generates a self-signed pair for auto-TLS unless a pair is configured. With a
+ * generated pair, the flags for checking clients are ignored: required certificates, allowed names and the CRL.
  */
 async function effectiveFiles(
   side: 'client' | 'peer',
@@ -157,7 +159,7 @@ const tlsFields = (files: TlsFiles, { tls }: ServerConfig): Record<string, unkno
   'cipher-suites': tls.cipherSuites,
 })
 
-/** Content of the files, as it is now. */
+/** Functions that return the current content of the TLS files. */
 interface FilesInUse {
   readonly pair: (() => TlsMaterial) | undefined
   /** Key pair presented to other servers. */

@@ -4,7 +4,7 @@ import type { EtcdClient } from '../../client/api.js'
 import type { LogLine } from '../embed/api.js'
 import type { FlagOptions } from '../embed/flag-options.js'
 
-/** Flags that follow from `address`, `peers`, `secret` and `logger`. */
+/** Flags that the caller cannot set, because `startMember` derives them from its other options. */
 type DerivedFlag =
   | 'name'
   | 'listenClientUrls'
@@ -33,8 +33,8 @@ export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
   /** Directory that outlasts restarts. The member keeps its files in the subdirectory `quorate`. */
   readonly dataDir?: string | undefined
   /**
-   * This instance's entry in `peers`: a host, or `host:port`. Clients use that port, by default 2379, and members the
-   * next one. An instance with `peers` but no address runs no member, and is only a client.
+   * This instance's entry in `peers`: a host, or `host:port`. The port, by default 2379, is for clients, and port + 1
+   * for peer traffic. An instance with `peers` but no address runs no member, and is only a client.
    */
   readonly address?: string | undefined
   /**
@@ -44,7 +44,7 @@ export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
   readonly peers?: string | readonly string[] | undefined
   /**
    * Random text of at least 32 characters that all instances share. Whoever knows it can read and change everything.
-   * Of several, in an array or separated by commas, the first is used and all are accepted.
+   * You can give several, in an array or separated by commas. This instance then uses the first, and accepts all.
    */
   readonly secret?: string | readonly string[] | undefined
   /** Receives the log. Default: warnings and errors go to standard error. */
@@ -54,7 +54,7 @@ export interface MemberOptions extends Omit<FlagOptions, DerivedFlag> {
 }
 
 export interface Member extends AsyncDisposable {
-  /** Uses this instance's member, and the others while that one cannot serve. */
+  /** A client of this instance's member. It fails over to the other members while that one cannot serve. */
   readonly client: EtcdClient
   /** Aborts with the reason when the member has stopped for good: it was removed, keeps failing, or was closed. */
   readonly signal: AbortSignal
@@ -63,6 +63,6 @@ export interface Member extends AsyncDisposable {
    * and leases, and stops the member. Work that has not ended keeps its leadership until the TTL. Idempotent.
    */
   close(options?: { readonly graceMs?: number | undefined }): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
-  /** Lets `close` be a listener of any event: an `Event` does not fit the optional parameter. */
+  /** This overload lets you pass `close` as an event listener, whose argument would not match the type of `options`. */
   close(): Promise<void>
 }

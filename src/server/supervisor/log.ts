@@ -9,23 +9,25 @@ export type Log = (line: LogLine) => void
 
 /** The default log shows each message once in this time, since a member repeats many while a peer is down. */
 const REPEAT_MS = 60_000
-/** Bounds the messages that the default log remembers. */
+/** Maximum number of different messages that the default log remembers in order to suppress repetitions. */
 const REMEMBERED_MAX = 1000
 const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error', 'panic', 'fatal']
 
-/** The server's message about what its start waits for. */
+/** Message of the log line in which the server says what its start is waiting for. */
 export const WAITING = 'waiting'
 
-/** Lines that every start or deployment causes become `info`: a warning that needs no action teaches to ignore all. */
+/**
+ * Warnings that are lowered to `info`. Every start or deployment causes them, so users would learn to ignore warnings.
+ */
 const NO_WARNINGS: ReadonlySet<string> = new Set([
-  // The program has not chosen these settings.
+  // These two are about settings that the program has not chosen.
   'simple token is not cryptographically signed',
   'Running http and grpc server on single port. This is not recommended for production.',
   // `startMember` reports these in its own words.
   WAITING,
   'Health check error',
   'creating peer listener failed',
-  // The line `peer became inactive` says it once.
+  // These repeat while a peer is down, which the warning `peer became inactive` already reports.
   'lost TCP streaming connection with remote peer',
   'failed to get version',
   'prober detected unhealthy status',
@@ -41,7 +43,7 @@ export function logTo(logger: MemberOptions['logger']): Log {
     try {
       log(line)
     } catch (error) {
-      // The program's own bug, which must not end the supervision of its member.
+      // A bug in the program's logger must not end the supervision of its member.
       process.emitWarning(`the logger of startMember has thrown: ${errorText(error)}`)
     }
   }
@@ -56,7 +58,8 @@ function adapterOf(logger: MemberOptions['logger']): Log {
   const isPino = typeof methods.bindings === 'function'
   return ({ level, message, fields }) => {
     const method = level === 'fatal' || level === 'panic' ? 'error' : level
-    // Both would read a percent sign in the message as a placeholder, but only if an argument follows it.
+    // console and pino both read `%` as a placeholder if an argument follows the message. So only console needs it
+    // escaped.
     if (isPino) methods[method]?.(fields, message)
     else methods[method]?.(`quorate: ${message.replaceAll('%', '%%')}`, fields)
   }
@@ -67,17 +70,17 @@ function toStandardError(): Log {
   return (line) => {
     if (line.level === 'debug' || line.level === 'info') return
     const [text, nowMs] = [reasonIn(line), systemClock.monotonicMs()]
-    // Addresses have another port for each connection.
+    // Ignore digits when looking for repetitions, because each connection has a different port number.
     const kind = text.replace(/\d+/g, '')
     if (nowMs - (shownMs.get(kind) ?? -Infinity) < REPEAT_MS) return
     if (shownMs.size >= REMEMBERED_MAX) shownMs.clear()
     shownMs.set(kind, nowMs)
-    // A field may quote a client, whose line breaks must not start a forged line.
+    // Remove control characters: the text may come from a client, who could forge a log line with a line break.
     process.stderr.write(`quorate: ${text.replace(/\p{Cc}/gu, ' ')}\n`)
   }
 }
 
-/** Reads a line of the server's standard error. Text that is no log record comes from Node.js, and is an error. */
+/** Parses a line of the server's standard error. A line that is not JSON comes from Node.js, and counts as an error. */
 export function serverLine(text: string): LogLine {
   try {
     const { level, msg, ts: _ts, caller: _caller, stacktrace: _stack, ...fields } = JSON.parse(text) as Fields
@@ -86,7 +89,7 @@ export function serverLine(text: string): LogLine {
       return { level: isUsual ? 'info' : (level as LogLine['level']), message: msg, fields }
     }
   } catch {
-    // Handled below.
+    // Not JSON: return it as plain text below.
   }
   return { level: text.trim() === '' ? 'debug' : 'error', message: text, fields: {} }
 }
@@ -96,7 +99,7 @@ type Fields = Readonly<Record<string, unknown>>
 /** Returns a line as one sentence: its message, its cause and its remedy. */
 export function reasonIn({ message, fields: { error, reason, remedy } }: LogLine): string {
   const cause = [error, reason].filter((text) => typeof text === 'string')
-  // etcd's message for every failed start, which would send the reader in search of a discovery service.
+  // Omit `discovery failed`. etcd uses it for most failed starts, and it would mislead the reader.
   const subject = message === 'discovery failed' ? [] : [message]
   return [[...subject, ...cause].join(': '), ...(typeof remedy === 'string' ? [remedy] : [])].join('; ')
 }

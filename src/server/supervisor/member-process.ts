@@ -1,7 +1,7 @@
-// Keeps the member's process running (src/member-main.ts).
+// Runs the member in a child process (src/member-main.ts), and restarts it when it exits.
 //
-// A child process, because a member in the program's own would stall with its event loop, and one in a worker thread
-// would wait behind the program's password hashes in libuv's pool. Either causes elections.
+// In the program's own thread, the member would stall whenever the program blocks its event loop. In a worker thread,
+// its disk writes would queue behind the program's work in libuv's pool, such as password hashes. Both cause elections.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -33,7 +33,7 @@ export class MemberProcess {
   readonly #entry = entryPath()
   readonly #setup: MemberSetup
   readonly #log: Log
-  /** Both are fixed at the start, since the program may change its own. */
+  /** The environment and the working directory are captured now, since the program may change them before a restart. */
   readonly #env: NodeJS.ProcessEnv
   readonly #cwd = process.cwd()
   readonly #over = new AbortController()
@@ -56,12 +56,14 @@ export class MemberProcess {
     return this.#over.signal
   }
 
-  /** Whether a server of this instance has opened its ports. Before that, another process may be answering there. */
+  /**
+   * Whether the child has ever reported that it serves. Until then, a response on its ports may be another process's.
+   */
   get hasServed(): boolean {
     return this.#hasServed
   }
 
-  /** The server's last word on what its start waits for. */
+  /** The latest reason that the server has logged for waiting during its start. */
   get waitsFor(): string | undefined {
     return this.#waitsFor
   }
@@ -77,9 +79,9 @@ export class MemberProcess {
   async close(reason: unknown): Promise<void> {
     this.#over.abort(reason)
     const child = this.#child
-    // Windows has no signal that a process can handle.
+    // Closing the IPC channel tells the member to stop. A signal would not work on Windows, where it cannot be handled.
     if (child?.connected === true) child.disconnect()
-    // The member's own limit needs its event loop, which may be stuck.
+    // The member kills itself after `STOP_MS`, but not if its event loop is stuck. So kill it from here a little later.
     const timer = systemClock.after(STOP_MS + 1000, () => child?.kill('SIGKILL'))
     await this.#running
     timer.cancel()
@@ -91,9 +93,9 @@ export class MemberProcess {
     for (let failures = 0; !signal.aborted; failures++) {
       const { code, reason, servedMs = 0 } = await this.#run()
       if (signal.aborted) return
-      // Started again, it would rejoin against the will of the operator who has removed it.
+      // Do not restart a removed member: it would rejoin against the will of the operator who removed it.
       if (code === REMOVED_CODE) throw new Error('the member was removed from its cluster')
-      // A port or a directory that is in use stays so, and the caller should learn of it at once.
+      // Report a failed first start at once. Causes such as a port or a directory in use do not go away with retries.
       if (code !== null && !this.#hasServed) throw new Error(`the member cannot start: ${reason}`)
       if (servedMs >= RECOVERED_MS) failures = 0
       const pauseMs = PAUSES_MS[failures]
@@ -109,7 +111,8 @@ export class MemberProcess {
       cwd: this.#cwd,
       env: this.#env,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-      // Its own process group keeps Ctrl-C away while the child is still loading. On Windows it would open a console.
+      // A separate process group keeps Ctrl-C from killing the child while it loads. On Windows, `detached` opens a
+      // console.
       detached: process.platform !== 'win32',
       windowsHide: true,
     }))
@@ -123,7 +126,7 @@ export class MemberProcess {
     const exited = new Promise<[number | null, NodeJS.Signals | null]>((resolve, reject) => {
       child.on('exit', (...how) => resolve(how)).on('error', reject)
     })
-    // If this fails, the process has ended, and its exit says why.
+    // Ignore a failure to send: the process has ended then, and its exit gives the reason.
     if (child.pid !== undefined) child.send(this.#setup, () => undefined)
     const [[code, signal], failure] = await Promise.all([exited, this.#readLog(child)])
     return {
@@ -133,7 +136,7 @@ export class MemberProcess {
     }
   }
 
-  /** Passes on the log until it ends. Resolves with its fatal lines, which are not passed on, or else its last error. */
+  /** Forwards the child's log until it ends, except for fatal lines. Returns those, or else the last error line. */
   async #readLog({ stderr }: ChildProcess): Promise<string | undefined> {
     const fatal: string[] = []
     let lastError: string | undefined
@@ -149,10 +152,10 @@ export class MemberProcess {
   }
 }
 
-/** The entry is next to the bundled library, or in the bundle beside the compiled sources. */
+/** Finds `member.js`, the child's entry point: next to the bundled library, or in `bundle/` of a source build. */
 function entryPath(): string {
   const paths = ['member.js', '../../../bundle/member.js'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
-  // A bundler's output may have a `member.js` of its own, but not our server beside it.
+  // Check for `server.cjs` too: if the program was bundled, its output may have an unrelated `member.js`.
   const found = paths.find((path) => existsSync(path) && existsSync(path.replace(/member\.js$/, 'server.cjs')))
   if (found !== undefined) return found
   throw new Error(

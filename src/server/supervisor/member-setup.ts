@@ -19,9 +19,11 @@ import { type Address, type Topology, clientUrlOf, isLoopback, localHostOf, peer
 
 /** Options that are not flags. */
 export const OWN_OPTIONS = ['address', 'peers', 'secret', 'logger', 'signal']
-/** A server would plan with all memory of the machine or container, most of which the program needs. */
+/** Default memory limit of the member, as a fraction of the machine's or container's. The program needs the rest. */
 const MEMORY_SHARE = 1 / 4
-/** History of an hour lets a watch outlast a long outage. Without compaction, the store grows until its quota. */
+/**
+ * Default for auto-compaction, without which the store would fill its quota. An hour lets watches survive an outage.
+ */
 const RETENTION = '1h'
 
 export type PassedFlags = Omit<MemberOptions, 'address' | 'peers' | 'secret' | 'logger' | 'signal'>
@@ -39,7 +41,8 @@ export function setupOf(
     throw new OptionRefused('dataDir: a member needs a directory that outlasts restarts')
   const directory = resolve(dataDir, 'quorate')
   const [single, cluster] = [join(directory, 'single'), join(directory, 'cluster')]
-  // A lost setting must not give this instance an empty store, and with it a second leader.
+  // If `peers` is missing by mistake, this instance must not start alone with an empty store: it would win its own
+  // elections, and become a second leader.
   const wasInCluster = existsSync(cluster)
   if (topology.isSingle && wasInCluster)
     throw new OptionRefused(`peers: missing, but ${directory} belongs to a member of a cluster`)
@@ -50,7 +53,8 @@ export function setupOf(
   if (taken !== undefined) throw new TypeError(`the option ${taken} follows from address, peers and secret`)
   const flags: FlagOptions = {
     initialClusterState: 'auto',
-    // The secret already keeps clusters apart. A token that followed from it would forbid a rejoin after its change.
+    // A fixed token is enough, since the secret keeps clusters apart. A token derived from the secret would keep
+    // members from rejoining after the secret has changed.
     initialClusterToken: 'quorate-service',
     quorateMemoryLimit: Math.max(MEMORY_BYTES_MIN, Math.floor(processMemory().availableBytes * MEMORY_SHARE)),
     ...(!('autoCompactionMode' in set) && { autoCompactionRetention: RETENTION }),
@@ -87,7 +91,8 @@ function derivedFlags(
   own: Address,
   pem: (name: string) => string,
 ): Required<Omit<FlagOptions, keyof MemberOptions>> {
-  // The server binds only IP addresses, and behind NAT the machine does not have the one that the others dial.
+  // Listen on all interfaces unless the address is loopback. The server cannot bind a host name, and behind NAT the
+  // advertised address is not a local one.
   const listening = { host: isLoopback(own.host) ? localHostOf(own) : '0.0.0.0', port: own.port }
   return {
     name: own.name,

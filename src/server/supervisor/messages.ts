@@ -2,19 +2,19 @@
 // the member answers `SERVING` once. The end of the channel stops the member, however the program has ended.
 
 export interface MemberSetup {
-  /** They travel here because every user of the machine can read a command line. */
+  /** The server's flags. They are sent by IPC because every user of the machine can read a command line. */
   readonly flags: readonly string[]
   /** File that the process locks before it writes anything. */
   readonly lockPath: string
-  /** Texts to write, by path. */
+  /** Files that the member's process writes before it starts the server: their contents by path. */
   readonly files: Readonly<Record<string, string>>
 }
 
 export const SERVING = 'serving'
 
 /**
- * Exit code of a member that was removed from its cluster. The server's own is 0, but on Windows a killed process may
- * have that too. Node.js uses none above 14 and below 128.
+ * Exit code of a member that was removed from its cluster. The server normally uses 0 for that, but on Windows a killed
+ * process may exit with 0 too. Node.js itself uses no code between 15 and 127.
  */
 export const REMOVED_CODE = 64
 

@@ -19,9 +19,12 @@ import { OWN_OPTIONS, setupOf } from './member-setup.js'
 import { type Topology, clientUrlOf, localHostOf, topologyOf } from './topology.js'
 import { OTHER_SECRET, type Problem, WaitReport, problemAt } from './waiting.js'
 
-/** Interval at which a start looks at its own member, and at which an instance without one asks the others. */
+/** Intervals of polling for readiness: of the local member, and of the other members if this instance runs none. */
 const POLL_MS = { own: 50, others: 500 }
-/** When all instances stop together, the last one has no quorum. Its leases then expire by themselves. */
+/**
+ * Time limit for revoking leases on close. If all instances stop together, the last one has no quorum for that, and its
+ * leases expire later.
+ */
 const REVOKE_MS = 2000
 
 /**
@@ -34,7 +37,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   const warn = (message: string): void => log({ level: 'warn', message, fields: {} })
   const topology = topologyOf({ address, peers, secret })
   const { own, secrets } = topology
-  // An instance without a member ignores the flags, but a misspelled `address` must not pass for a missing one.
+  // Reject unknown options even without a member. Otherwise a misspelled `address` would silently run no member.
   argumentsOf(flags, OWN_OPTIONS)
   const tls = await certificatesOf(secrets, own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [])
   const child = own && new MemberProcess(setupOf(topology, own, flags, tls, warn), secrets, log)
@@ -62,15 +65,16 @@ function warnOfTopology(
   warn: (message: string) => void,
 ): void {
   if (peers.length === 2) warn('two members both have to run; list three in peers to outlast the loss of one')
-  // Either suggests that `peers` was lost. This instance would then lead beside the cluster's leader.
+  // A remote address or a secret suggests that `peers` is missing by mistake. This instance would then become a leader
+  // beside that of the real cluster.
   const isRemote = !!address && !/^(?:localhost|127\.0\.0\.1)(?::|$)/.test(address)
   if (isSingle && (isRemote || secret))
     warn('without peers, this member is alone on loopback, and shares nothing with other instances')
 }
 
 /**
- * Waits for the own member, not just for any: a deployment stops the next instance once this one is up, and a member
- * that is still catching up does not count for the quorum.
+ * Waits until the local member is ready, or any member if this instance runs none. A rolling deployment stops the next
+ * instance once this one is up, so the local member must count for the quorum by then.
  */
 async function untilServed(
   { own, peers }: Topology,
@@ -86,7 +90,8 @@ async function untilServed(
     if (own === undefined) {
       problems = await problemsOfOthers()
       if (problems.includes(undefined)) return
-      // A member waits in this case, because the others may be the ones with the wrong secret.
+      // Only an instance without a member gives up here. A member keeps waiting, since the others may have the wrong
+      // secret.
       if (problems.every((problem) => problem === OTHER_SECRET)) throw new Error('secret: all members have another one')
     } else if (child?.hasServed && (await problemAt({ ...own, host: localHostOf(own) }, tls)) === undefined) return
     if (report.isDue(systemClock.monotonicMs())) {
@@ -99,11 +104,12 @@ async function untilServed(
 
 async function connectTo({ own, peers }: Topology, { ca, client }: Certificates, signal: AbortSignal) {
   const others = peers.filter(({ name }) => name !== own?.name).map(clientUrlOf)
-  // Instances without a member begin at different ones.
+  // Rotate the list at random, so that instances without a member do not all connect to the same one.
   others.push(...others.splice(0, systemRandom.below(peers.length)))
   const endpoints = own ? [clientUrlOf({ ...own, host: localHostOf(own) }), ...others] : others
   const host = { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile }
-  // Members dial each other directly too. A proxy to the internet would fail the client only when it needs another one.
+  // `isDirect` ignores any HTTP proxy, as the members do among themselves. A proxy to the internet would break the
+  // client only later, when it fails over to another member.
   const env = { ...host, lookup: lookupWithLibc, prefersFirst: own !== undefined, isDirect: true }
   const connected = await connectWith(env, { endpoints, tls: { ca, ...client } })
   if (signal.aborted) await connected.close()
@@ -119,13 +125,13 @@ function memberOf(client: LinkedClient, child: MemberProcess | undefined, { peer
     if (closing !== undefined) return
     log({ level: 'error', message: 'the member has stopped for good', fields: { error: error.message } })
     over.abort(error)
-    // With no other member to turn to, live maps would stay stale and locks would wait for ever.
+    // Close the client if there is no other member. Its live maps would stay stale, and its locks wait for ever.
     if (peers.length === 1) void client.close()
   })
   const stop = async (graceMs: number | undefined): Promise<void> => {
     const reason = new EtcdError('CANCELLED', 'the member is closed')
     try {
-      // First, because resigning needs a quorum, and this member may be a part of the last one.
+      // Close the client before the member: resigning needs a quorum, which may depend on this member.
       await client.closeWithin({ revokeLeases: true, graceMs }, REVOKE_MS)
     } finally {
       await child?.close(reason)
@@ -133,7 +139,8 @@ function memberOf(client: LinkedClient, child: MemberProcess | undefined, { peer
     }
   }
   const close = async (options?: { readonly graceMs?: number | undefined }): Promise<void> => {
-    // Refused inside `stop`, a bad value would leave the client open for ever, and so the program running.
+    // Validate before `stop`, which runs only once. If it threw, the client would stay open and keep the program
+    // running.
     const { graceMs } = checkedClose({ graceMs: options?.graceMs })
     await (closing ??= stop(graceMs))
   }

@@ -7,26 +7,26 @@ import type { MemberOptions } from './api.js'
 
 const CLIENT_PORT = 2379
 const PORT_MAX = 65_535
-/** Anybody who can connect gets a certificate, and can test guesses of the secret against it offline. */
+/** The secret must be long: anybody who can connect sees a certificate, and can test guesses against it offline. */
 const SECRET_LENGTH_MIN = 32
 const MAKE_SECRET = `make one with: node -p "crypto.randomBytes(32).toString('hex')"`
 const HOST_NAME = /^(?!-)[a-z\d_-]+(?:\.[a-z\d_-]+)*\.?$/
 
 export interface Address {
-  /** In lower case, and without the brackets of an IPv6 address. */
+  /** Host name or IP address, in lower case and without the brackets of an IPv6 address. */
   readonly host: string
-  /** The client port. Members use the next one. */
+  /** The client port. The peer port is this plus one. */
   readonly port: number
   /** The member's name in the cluster. Equal addresses have equal names, however they were written. */
   readonly name: string
 }
 
 export interface Topology {
-  /** Undefined if this instance runs no member. */
+  /** Address of this instance's member; undefined if it runs none. */
   readonly own: Address | undefined
-  /** All members, with the own one. */
+  /** All members, including that of this instance. */
   readonly peers: readonly Address[]
-  /** Set without the option `peers`. */
+  /** True if the option `peers` was not given, so that the member runs alone. */
   readonly isSingle: boolean
   readonly secrets: readonly [string, ...string[]]
 }
@@ -42,7 +42,7 @@ export const localHostOf = ({ host }: Address): string => (isLoopback(host) && i
 
 /** @throws OptionRefused */
 export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'address' | 'peers' | 'secret'>): Topology {
-  // An environment variable that is set but empty means the same as a missing one.
+  // Treat an empty `address` as missing, since it may come from an empty environment variable.
   const own = address === undefined || address === '' ? undefined : addressOf('address', address)
   const [first, ...others] = secret === undefined ? [] : listOf('secret', secret).filter(Boolean)
   if ([first, ...others].some((each) => each !== undefined && each.length < SECRET_LENGTH_MIN))
@@ -57,7 +57,8 @@ export function topologyOf({ address, peers, secret }: Pick<MemberOptions, 'addr
     }
   }
   const listed = listOf('peers', peers)
-  // Otherwise variables that failed to be set would give each instance a cluster, and so a leader, of its own.
+  // An empty list probably comes from an unset variable. Accepting it would give each instance its own cluster and
+  // leader.
   if (!listed.some(Boolean))
     throw new OptionRefused('peers: the list is empty; leave the option out for a single member')
   if (listed.includes('')) throw new OptionRefused(`peers: entry ${listed.indexOf('') + 1} is empty`)
@@ -82,7 +83,7 @@ function checkPeers(peers: readonly Address[], own: Address | undefined): void {
   }
 }
 
-/** Trims each entry, since a value from a file often ends with a line break, and one from a template with a comma. */
+/** Splits an option at its commas. Ignores the trailing line break or comma that files and templates often leave. */
 function listOf(option: string, given: unknown): string[] {
   const list: unknown = typeof given === 'string' ? [given] : given
   if (!Array.isArray(list) || !list.every((each) => typeof each === 'string' || each === undefined))

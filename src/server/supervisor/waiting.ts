@@ -7,20 +7,20 @@ import type { Log } from './log.js'
 import { type Address, clientUrlOf } from './topology.js'
 
 const PROBE_MS = 2000
-/** A shorter wait is usual when instances start together, and is no warning. */
+/** Time before a wait is first reported. Shorter waits are normal when instances start together. */
 const PATIENCE_MS = 2000
 const REPEAT_MS = 30_000
-/** A member closes the connection right after the handshake if it does not trust the caller's certificate. */
+/** Errors that suggest that a member distrusts our certificate: it closes the connection right after the handshake. */
 const REFUSED_US = /^(?:ECONNRESET|EPIPE|ERR_SSL_.*ALERT.*)$/
 const UNKNOWN_CA = /unknown authority|unable to (?:verify|get)|self-signed/
 
 const NOT_READY = 'is not ready'
 export const OTHER_SECRET = 'has another secret'
 
-/** Why a member cannot serve this instance, in words that follow its name; undefined if it can. */
+/** Reason why a member cannot serve this instance, such as "is not ready"; undefined if it can. */
 export type Problem = string | undefined
 
-/** Never rejects. */
+/** Requests `/readyz` of a member, and returns why it cannot serve this instance, if so. Never rejects. */
 export async function problemAt(address: Omit<Address, 'name'>, { ca, client }: Certificates): Promise<Problem> {
   try {
     const { status } = await getFromMember(clientUrlOf(address), '/readyz', PROBE_MS, { ca, ...client })
@@ -51,8 +51,8 @@ export class WaitReport {
   }
 
   /**
-   * Logs the reason when it has changed, and now and then while it lasts. `problems` are those of `peers`. If all of them
-   * respond, the reason is what the own member `waitsFor`.
+   * Logs why the start is waiting: when the reason changes, and every `REPEAT_MS`. `problems` has one entry for each of
+   * `peers`. If they all respond, the reason is `waitsFor`, which the local member has reported.
    */
   tell(peers: readonly Address[], problems: readonly Problem[], waitsFor: string | undefined, nowMs: number): void {
     this.#dueMs = nowMs + PATIENCE_MS
@@ -63,7 +63,7 @@ export class WaitReport {
     if (reason === this.#last && nowMs - this.#lastMs < REPEAT_MS) return
     this.#last = reason
     this.#lastMs = nowMs
-    // A new member needs some seconds to join and to catch up.
+    // Do not warn at first if all peers respond: a new member needs some seconds to join and to catch up.
     const isUsual = missing.length === 0 && nowMs - this.#startedMs < REPEAT_MS
     this.#log({ level: isUsual ? 'info' : 'warn', message: 'waiting for the cluster', fields: { reason } })
   }

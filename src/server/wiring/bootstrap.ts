@@ -25,11 +25,11 @@ import { bootstrap } from '../bootstrap/run.js'
 import { withinOrigin } from '../bootstrap/existing-cluster.js'
 
 export interface Bootstrapped extends OpenData {
-  /** Drives self-healing. Undefined for a member in memory or without a peer port, and in a forced cluster. */
+  /** Drives self-healing. Undefined for a member in memory or without a peer port, and with --force-new-cluster. */
   readonly rebuild: SelfReplacement | undefined
-  /** Cluster formation of a member that finds its cluster by itself. */
+  /** Bootstraps or finds the cluster. Set only with --initial-cluster-state=auto or join. */
   readonly formation: Formation | undefined
-  /** Undefined without --quorate-restore-from. */
+  /** Restores a new cluster from a backup. Undefined without --quorate-restore-from. */
   readonly firstState: FirstState | undefined
   readonly known: KnownCluster
   /** Endpoints of the peer port by which other members find the cluster. */
@@ -37,7 +37,7 @@ export interface Bootstrapped extends OpenData {
 }
 
 /**
- * Writes nothing.
+ * Returns the member's storage, on disk or in memory, after checking that it suits the flags. Writes nothing.
  * @throws StartFailed, KeyRefused, and Error for flags that the environment does not support
  */
 export async function openDataDir(
@@ -71,8 +71,9 @@ export async function findMembers(
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)
   if (findsCluster(given)) {
-    // The wait for others has no limit, and health checks may use any port. Clients of gRPC wait, or use other
-    // endpoints. Responding `Unavailable` would fail their writes, which they do not retry.
+    // The member may wait for its peers without limit, so answer health checks on the client port too. gRPC calls stay
+    // unanswered, so that clients wait or use other endpoints. `Unavailable` would fail their writes, which they do not
+    // retry.
     report.waiting()
     serveWhileWaiting(given, context)
   }
@@ -96,7 +97,7 @@ export function serveWhileWaiting(
   serveHttp(ports.http, http, config, env)
 }
 
-/** Gets the member's data ready and opens it. `onRows` is called when the state has rows for the store. */
+/** Prepares the member's data and opens it. `onRows` is called when there are changes to write to the store. */
 export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<Bootstrapped> {
   const { config, env, dataDir, ports, dial, report, eventHistory, indexes, resources } = context
   const fetch = pageFetcher(config, env, dial)
@@ -115,7 +116,8 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
     const http = route(pages.set(PROBE_PATH, formation.page), notFound)
     ports.peer.serve(createWaitingServers(env, http))
   }
-  // Only members of its own origin can make this one give up its data. A blank member has none to lose.
+  // Ignore peers whose cluster began from another state (origin): they must not make this member give up its data. An
+  // empty member has nothing to lose, so it accepts any origin.
   const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)
   const rebuild = new SelfReplacement(config, env, {
     fetch: withinOrigin(fetch, origin),

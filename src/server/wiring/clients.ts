@@ -20,7 +20,7 @@ import { grpcOptions, serveHttp } from '../ports/ports.js'
 import { watchRootPassword } from '../auth/root-password.js'
 import type { StartContext } from '../start-context.js'
 
-/** Returns a channel to all services for code in the same process; undefined if the member was removed meanwhile. */
+/** Starts serving clients. Returns a channel for in-process calls, or undefined if the member was removed meanwhile. */
 export async function serveClients(
   context: StartContext,
   wiring: MemberWiring,
@@ -52,13 +52,14 @@ export async function serveClients(
     profiles?.close()
     await Promise.all([ports.client, ports.http].map((port) => port.close(config.requestTimeoutMs)))
   })
-  // Leadership is transferred first: the clients of other members must not wait for this member's clients.
+  // At shutdown, transfer the leadership first, so that the cluster does not wait while this member's clients
+  // disconnect.
   resources.defer(() => member.handOver())
   const http = ports.http.listeners.length > 0 ? undefined : ports.pages.respond
   const grpc = createGrpcServer({
     ...grpcOptions(invoker, config, env),
     http,
-    // Less than large proposals may use, so that a request that has waited is not refused.
+    // Stay below the memory for proposals, so that a large request that has waited here is not refused there.
     largeRequestBytes: env.memory.shares.proposals * 0.75,
     memory: clientMemory(env),
     onFlood: refusalCounter(env, 'flood', 'connections'),
@@ -94,7 +95,7 @@ function createProfiles({ config, env: { clock, logger, loadProfiler } }: StartC
   return new Profiles({ loadProfiler, clock, logger, heartbeatMs: config.heartbeatMs, electionMs: config.electionMs })
 }
 
-/** Records figures from the start on, for the charts of the status page. */
+/** Samples the metrics periodically from the start on, for the charts of the status page. */
 function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): RecentFigures {
   const figures = new RecentFigures(metrics)
   if (config.flags['enable-ui']) {

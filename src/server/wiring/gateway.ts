@@ -11,7 +11,7 @@ export interface GatewayWiring extends Pick<
   'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes' | 'gatheredBytes' | 'memory'
 > {
   readonly logger: Logger
-  /** Whether gRPC authenticates users by certificates. The gateway does not, and tells clients that rely on it. */
+  /** Whether gRPC takes the user from a certificate's common name. The gateway cannot, so it refuses such clients. */
   readonly usesCommonNames: () => boolean
 }
 
@@ -43,7 +43,7 @@ export class LateGateway {
     else this.#respondLater(request, response, path).catch(failRequest(response))
   }
 
-  /** Ends the calls that would last until their clients disconnect. Idempotent. */
+  /** Ends long-lived calls such as watches, which would otherwise last until their clients disconnect. Idempotent. */
   close(): void {
     this.#isClosed = true
     this.#gateway?.close()

@@ -1,4 +1,4 @@
-// Puts the services of a member behind the gate, the metrics, the logs and the traces of calls.
+// Builds the dispatcher of clients' calls: the member's gRPC services, wrapped in admission, metrics, logs and traces.
 
 import { messageOf, quoratepb } from '../../proto/index.js'
 import { CallSamples, activityReporter } from '../../telemetry/activity/index.js'
@@ -21,9 +21,14 @@ import type { Limits } from '../limits/index.js'
 import type { MemberWiring } from './member.js'
 import type { StartContext } from '../start-context.js'
 
-/** Values of `client-api-version` that always get a series: those of etcd's clients, and the one for none. */
+/**
+ * Values of the header `client-api-version` that always get a metric series: those of etcd's clients, and `unknown`.
+ */
 const USUAL_VERSION = /^(?:3\.\d\d?|unknown)$/
-/** Further values that get one. Callers choose them before any login, so the rest count as `other`. */
+/**
+ * Limits for other values of `client-api-version`, which any unauthenticated caller can choose. The rest count as
+ * `other`.
+ */
 const UNUSUAL_VERSIONS = { countMax: 32, lengthMax: 64 }
 
 /** Creates the invoker for all calls of clients. */
@@ -60,7 +65,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const identifyLater = (call: ServerCall, gaveUp: AbortSignal): Promise<Caller> =>
     member.auth.callerLater(call, gaveUp)
   const edge = createEdge(env)
-  // Services that build on others call them like a client, but do not count as clients in the metrics.
+  // The Lock and Election services call the basic ones through this inner invoker, which skips the client metrics.
   const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock, edge }
   const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
   const channel = new LocalChannel(inner, clock)
@@ -112,7 +117,10 @@ function createInspect(
   return inspectService(member, report)
 }
 
-/** Bounds the label of the version. Remembers the last counter, since consecutive clients often have the same one. */
+/**
+ * Returns a lookup of the request counter that caps the number of values of the metric label `client_api_version`. It
+ * caches the last counter, since consecutive calls often have the same version.
+ */
 function byVersion(counters: (...labels: string[]) => Counter): (type: string, version: string) => Counter {
   const last = new Map<string, { readonly version: string; readonly counter: Counter }>()
   const unusual = new Set<string>()

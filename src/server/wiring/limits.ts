@@ -6,7 +6,7 @@ import type { Limits } from '../limits/index.js'
 import { StartFailed } from '../start-failed.js'
 
 /**
- * Returns undefined without a limits file; the code of limits is then not loaded.
+ * Reads --quorate-limits-file. Without that flag, returns undefined and does not load the code for limits.
  * @throws StartFailed
  */
 export async function readLimits(

@@ -61,10 +61,10 @@ import { TraceLines } from '../../telemetry/request-log/index.js'
 import { DeletionLimit } from '../memory/deletion-limit.js'
 import { openEtcdDatabase } from '../rollback.js'
 
-/** `lacks voters`: the leader refuses the promotion until more of the other members run. */
+/** State of a learner that waits to be promoted. `lacks voters`: the leader refuses until more voters are running. */
 export type Promotion = 'pending' | 'lacks voters'
 
-/** Time for the response to a member that has reported different data, before this one closes. */
+/** Delay before a member with diverged data closes, so that it can still respond to the peer that reported it. */
 const RESPONSE_MS = 100
 
 /** The server around the member. */
@@ -99,7 +99,7 @@ export class MemberWiring {
   #missingFiles: MissingFiles | undefined
   #lostDisk: LostDiskCheck | undefined
   #staysDown = false
-  /** `SelfReplacement.finish` is running. */
+  /** True while `SelfReplacement.finish` runs, which gets a newly joined learner promoted. */
   #isJoining = false
 
   private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
@@ -164,7 +164,7 @@ export class MemberWiring {
     return linksPage(this.member, this.#opened.network, config.flags['quorate-leader-priority'], dataDir.origin)
   }
 
-  /** Problems that the member's parts have found. Anybody may ask, so this reads only what they already know. */
+  /** The member's current problems. Unauthenticated callers can request them, so this runs no new checks. */
   get problems(): MemberProblem[] {
     const { dataDir, limits } = this.#context
     return [
@@ -200,7 +200,8 @@ export class MemberWiring {
       dataDir.space && new MissingFiles(config, env, dataDir.space, { backend: this.#data.backend, log: started.log }),
     )
     this.#missingFiles?.open()
-    // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
+    // Drop the recovered entries. Raft has its own list and frees them once applied, which this reference would
+    // prevent.
     Object.assign(started.recovered, { entries: [] })
     const http = peerListener(
       network,
@@ -215,7 +216,8 @@ export class MemberWiring {
     ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
-    // The member closes before the network: should it have been elected meanwhile, it hands over while it can.
+    // Resources close in reverse order. The member closes before the network, so that it can still transfer the
+    // leadership if it was elected during the shutdown.
     const receiver = this.#receiver()
     resources.use(network)
     resources.use(member)
@@ -242,7 +244,7 @@ export class MemberWiring {
     if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
   }
 
-  /** Undefined unless this member is a learner that asks for its own promotion. */
+  /** State of this member's promotion; undefined unless it is a joining learner that asks to be promoted. */
   get promotion(): Promotion | undefined {
     const { member } = this
     if (!this.#isJoining || !member.isLearner || member.isReadReplica) return undefined
@@ -255,7 +257,7 @@ export class MemberWiring {
     const { config, env, dial, resources } = this.#context
     const { member } = this
     const receiver = receiverOf(member)
-    // Members of one process have neither handshakes nor peer ports.
+    // Skip the check for a lost disk in an in-process cluster, which has neither handshakes nor peer ports.
     if (env.peers !== undefined) return receiver
     const fetch = pageFetcher(config, env, dial)
     const urlsOf = (id: MemberId): readonly string[] =>
@@ -275,7 +277,10 @@ export class MemberWiring {
     return check.guard()
   }
 
-  /** An initial member without data exits beside a restored one, before it can elect a leader with other empty members. */
+  /**
+   * Handles a peer whose cluster began from another state (origin). If this is an empty initial member and the peer was
+   * restored, this member exits before it can elect a leader with other empty members.
+   */
   #onOtherOrigin(id: MemberId, origin: Origin, hasServed: boolean): void {
     const isJoining = this.#data.started.recovered.hardState.commit === 0
     if (this.#context.dataDir.origin !== 'empty' || isJoining) return
@@ -287,7 +292,7 @@ export class MemberWiring {
   #hasAlwaysBeenAlone(): boolean {
     const { membership } = this.member.state
     if (this.#owner.isServing) return membership.members().length === 1 && membership.removedIds().length === 0
-    // The rest of a replay may still add members. A new log has one entry for each.
+    // During the start, the member list may not be fully replayed. Use the log: a new one has an entry for each member.
     return this.#context.dataDir.wasBlank && this.#data.started.recovered.hardState.commit === 1
   }
 
@@ -380,7 +385,7 @@ export class MemberWiring {
 
   #reopen(): void {
     const { onReopen, onFatal } = this.#context.env
-    // A signal has ended the server meanwhile.
+    // Do not reopen if the server is already shutting down, as after a signal.
     if (this.#owner.isClosing) return
     void this.#owner.close().then(onReopen, onFatal)
   }
@@ -391,21 +396,22 @@ export class MemberWiring {
     const { clock, onFatal } = this.#context.env
     const end = (): void =>
       onFatal(new Error('the data of this member differs from that of all others; the next start rebuilds it'))
-    // A leader transfers its leadership as it closes.
+    // Close the server before exiting, so that a leader transfers its leadership.
     clock.after(RESPONSE_MS, () => void this.#owner.close().finally(end))
     return true
   }
 
   /**
-   * Exits the process with success, as etcd does. A member that finds its cluster by itself fails instead, so that its
-   * supervisor restarts it and it joins anew, unless an operator removed it while it served.
+   * Ends a member that was removed from its cluster. It exits with success, as etcd does. With the state `auto` or
+   * `join` it exits with an error instead, so that its supervisor restarts it and it rejoins, unless an operator
+   * removed it while it was serving.
    */
   async #endAsRemoved(): Promise<void> {
     const { config, env } = this.#context
     const hasServed = this.#owner.isServing
     if (!findsCluster(config)) return env.onRemoved()
     if (hasServed && (await this.#data.known.isRemovedByOperator(this.member))) return env.onRemoved()
-    // A signal has ended the server meanwhile.
+    // A signal may have begun a normal shutdown while the peers were asked.
     if (this.#owner.isClosing) return
     const how = hasServed ? 'by the other members' : 'before it served'
     const error = new Error(`this member was removed from its cluster ${how}; the next start joins it anew`)
@@ -429,7 +435,10 @@ export class MemberWiring {
       .finally(() => onFatal(error))
   }
 
-  /** With the feature gate, health checks fail during a defragmentation, so that load balancers avoid the member. */
+  /**
+   * Runs a defragmentation. With `StopGRPCServiceOnDefrag`, health checks fail meanwhile, so load balancers avoid this
+   * member.
+   */
   async #defragment(run: () => Promise<void>): Promise<void> {
     const { config, env } = this.#context
     const drains = isGateOn(config.gates, 'StopGRPCServiceOnDefrag')

@@ -32,7 +32,7 @@ export interface IndexGuard extends Guard {
   problems(): MemberProblem[]
 }
 
-/** Returns the guard of clients' writes against the size of the key index. Its checks also update the budget. */
+/** Returns the check that refuses writes when the key index is full. Its timer also rebalances the memory budget. */
 export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resources: Resources): IndexGuard {
   const { memory, clock, logger, metrics } = env
   const limit = new IndexLimit({
@@ -62,7 +62,7 @@ export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resourc
   }
 }
 
-/** Makes the memory follow the work: a limit is a ceiling, not a size. */
+/** Periodically evicts unused cache entries and returns free memory to the system, so that an idle member shrinks. */
 export function releaseUnused({ memory, clock }: ServerEnvironment, indexes: StoreMemory, resources: Resources): void {
   const timer = clock.every(UNUSED_MS, () => {
     indexes.ageCaches()
@@ -82,7 +82,8 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
   budget.meter('partial_requests', () => member.overflowBytes)
-  // A log beyond its share, as at a start, is reported in the share of snapshots, but is charged to the log.
+  // The in-memory Raft log can exceed its share, as at a start. The excess is reported as `snapshots`, but still counts
+  // against the account `raft_log`.
   const logBytes = (): number => member.logBytes
   budget.meter('raft_log', () => Math.min(logBytes(), shares.raft_log), logBytes)
   budget.meter(
@@ -90,7 +91,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
     () => Math.max(0, logBytes() - shares.raft_log),
     () => 0,
   )
-  // A queue grows beyond its share only by entries, whose bytes the log or the proposals are charged for.
+  // Charge the peer queues only up to their share. Any excess is entries, already charged to the log or the proposals.
   const queuedBytes = (): number => network.queuedBytes ?? 0
   budget.meter('peer_queues', queuedBytes, () => Math.min(queuedBytes(), budget.shares.peer_queues))
 }
@@ -105,7 +106,8 @@ export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: La
   )
   budget.meter('send_queues', () => gateway?.gatheredBytes ?? 0)
   budget.meter('partial_requests', () => grpc.partialBytes + (gateway?.partialBytes ?? 0))
-  // A large request is charged from its reservation on, and once only when it has become a proposal.
+  // A large request is charged to `proposals` as soon as gRPC reserves memory for it. Subtract the actual proposals, so
+  // that it is not charged twice once it becomes one.
   budget.meter(
     'proposals',
     () => 0,

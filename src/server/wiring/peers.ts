@@ -40,9 +40,11 @@ import { findsCluster } from '../bootstrap/plan.js'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024
-/** Bytes that a member may send on one stream in a round trip: 40 MB/s at 200 ms. */
+/** HTTP/2 flow-control window of a peer's stream. It allows 40 MB/s at a round-trip time of 200 ms. */
 const PEER_WINDOW_BYTES = 8 * 1024 * 1024
-/** HTTP/2 pings are the liveness check of the dialling member, so any rate is accepted. */
+/**
+ * Shortest interval between a peer's HTTP/2 pings. It is low, because peers use pings to check that a link is alive.
+ */
 const PEER_PING_MIN_MS = 100
 
 export function createNetwork(
@@ -59,7 +61,7 @@ export function createNetwork(
   const isEnough = ({ hasAccounts, hasDowngrades }: KnownEntries): boolean =>
     (hasAccounts || authStore.revision === FIRST_REVISION) &&
     (hasDowngrades || membership.downgradeTarget === undefined)
-  // Members that have all moved at once find each other by their flags.
+  // Also dial a peer at its URLs in --initial-cluster. If all members have moved at once, the member list is outdated.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
     findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
   return createPeerNetwork({
@@ -94,7 +96,7 @@ export function networkOptions(
     localAddress: config.peerLocalAddress,
     failsOverFast: config.failsOverFast,
     rank: { priority: config.flags['quorate-leader-priority'], electionMs: config.electionTicks * config.heartbeatMs },
-    // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
+    // Leave room for all pending proposals, so that none is dropped. Queuing them takes no extra copy of their bytes.
     queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
     tls,
     requestOptions: () => peerRequestOptions(tls),
@@ -132,9 +134,9 @@ export interface LinksBody {
     /** Whether the other member has dialled this one. */
     readonly dialsUs: boolean
   })[]
-  /** One sentence for each member whose origin differed from this one's at their last handshake. */
+  /** A message for each peer whose cluster began from another state (origin), as seen in their last handshake. */
   readonly originMismatches?: readonly string[]
-  /** The cluster version, while this member holds it for etcd members. */
+  /** The lower version that this member reports to keep the cluster compatible with etcd members, if it does. */
   readonly heldVersion?: string
   /** The member list, for `quorate status`: without a quorum, nobody can log in to request it. */
   readonly members?: readonly {
@@ -148,7 +150,7 @@ export interface LinksBody {
   readonly clusterId?: string
   /** Whether this member knows a leader. */
   readonly hasLeader?: boolean
-  /** Its `--quorate-leader-priority`, unless that is 0. */
+  /** This member's `--quorate-leader-priority`; omitted if it is 0. */
   readonly leaderPriority?: number
 }
 
@@ -190,7 +192,7 @@ export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
   beginSnapshot: (message, sizeBytes) => member.beginSnapshot(message, sizeBytes),
 })
 
-/** Queries that other members of this cluster may make. */
+/** Wraps the peer query service, so that it refuses removed members, and those of another cluster or origin. */
 export const queriesOf = (member: Member, queries: Service, origin: Origin): Service =>
   guardedQueries(queries, {
     memberId: member.id,
@@ -233,14 +235,14 @@ export function createPeerServers(
 const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has not joined its cluster yet' }
 
 /**
- * Refuses every call of other members while this one bootstraps or joins its cluster. After a TLS handshake they would
- * take a closed connection for a refusal of their certificate; an unanswered one would hold up those that ask all
- * members.
+ * Returns peer servers that fail every gRPC call with UNAVAILABLE, for use while this member bootstraps or joins. If it
+ * closed the connection after the TLS handshake, a peer would think that its certificate was refused. If it did not
+ * respond, it would delay peers that ask all members.
  */
 export function createWaitingServers(env: ServerEnvironment, pages: RequestListener): PeerServers {
   const ignore = (): void => undefined
   const unused = quoratepeer.VersionRequestCodec
-  // Queries are streams here too, so that no request is read.
+  // Register the unary methods as streams too, so that they fail without reading the request.
   const refusing = ({ name }: { readonly name: string }) =>
     streamMethod({
       name,

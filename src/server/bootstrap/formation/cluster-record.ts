@@ -1,8 +1,9 @@
-// The files in which a member remembers its cluster: `member/cluster.json`, and `member/place.json` of an initial
-// member. Both stay when the member's data is set aside.
+// Reads and writes the files in which a member remembers its cluster, so that it does not bootstrap a second one:
+// `member/cluster.json`, and on an initial member `member/place.json`. Both stay when the member's data is set aside.
 //
-// A member writes `cluster.json` when its own cluster has a leader, and before it acts on a response from a cluster
-// with its token. It then withdraws any agreement to bootstrap. An unmounted volume hides the file.
+// A member writes `cluster.json` when its own cluster has a leader, or when it finds a cluster with its token, before
+// it acts on that. It then withdraws any agreement to bootstrap. The file gives no protection if the volume is
+// unmounted.
 
 import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'
@@ -11,12 +12,12 @@ import { readRecord } from '../replacement-record.js'
 import { type Bootstrap, clusterIdOf } from './decide.js'
 import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.js'
 
-/** Stands for the id in a corrupt file, which still shows that there was a cluster. */
+/** Placeholder for the cluster ID if `cluster.json` is corrupt. Even a corrupt file shows that there was a cluster. */
 const UNKNOWN_CLUSTER = 'unknown'
 
 /**
- * Returns the cluster that keeps a member without data from bootstrapping, if its --initial-cluster-token is `flag`;
- * undefined if there is none. Changes nothing. `fs` must be the member's, which decrypts.
+ * Returns the record of a cluster that this member has seen, if that forbids it to bootstrap with the token `flag` (see
+ * `isBinding`). Changes nothing. `fs` must be the member's file system, because the files may be encrypted.
  */
 export async function readSeenCluster(
   fs: FileSystem,
@@ -28,8 +29,9 @@ export async function readSeenCluster(
 }
 
 /**
- * Tells whether the record keeps a member with the token `flag` from bootstrapping. An operator starts anew by giving a
- * waiting member another token. A token that was changed while the member had data is no such decision.
+ * Tells whether the record forbids a bootstrap with the --initial-cluster-token `flag`. An operator can ask for a new
+ * cluster by changing the token of a member that waits without data. Changing it while the member has data does not
+ * count as such a request.
  */
 export const isBinding = (record: Omit<ClusterRecord, 'removals'>, flag: string): boolean =>
   record.hasData || flag === record.flag || flag === record.proven
@@ -38,8 +40,8 @@ export async function readClusterRecord(fs: FileSystem, memberDir: string): Prom
   const bare = { flag: '', hasData: true, removals: new Map<string, boolean>() }
   const text = await readText(fs, `${memberDir}/${CLUSTER_FILE}`)
   if (text !== undefined) return decodeClusterRecord(text) ?? { ...bare, clusterId: UNKNOWN_CLUSTER }
-  // Earlier releases wrote no such file, but the replacement record names the cluster too. A request to join proves
-  // nothing: that cluster may never have had a leader.
+  // Earlier releases wrote no `cluster.json`, so fall back to the cluster ID in the replacement record. Ignore the
+  // record of a join that was only requested: that cluster may never have had a leader.
   const rebuild = await readRecord(fs, memberDir)
   if (rebuild === undefined || (rebuild.stage === 'replacing' && rebuild.reason === 'empty')) return undefined
   const clusterId = hexId(rebuild.clusterId)

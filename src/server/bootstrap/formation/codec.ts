@@ -9,11 +9,11 @@ import type { TokenReport } from './tokens.js'
 /** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */
 export interface ClusterRecord extends TokenReport {
   readonly clusterId: string
-  /** The member had the cluster's data when it wrote this. Otherwise it had only seen the cluster, or waited. */
+  /** True if the member had the cluster's data when it wrote the record; false if it only knew of the cluster. */
   readonly hasData: boolean
-  /** Cause of each removal, oldest first: true if the cluster removed it by itself, false if an operator did. */
+  /** Removed members by ID, oldest first. The value is true for an automatic removal, and false for an operator's. */
   readonly removals: ReadonlyMap<string, boolean>
-  /** The part of each removed member's log that the cluster has. Earlier releases record none. */
+  /** For each removed member, how much of its log the cluster is known to have. Earlier releases do not record this. */
   readonly kept?: ReadonlyMap<string, KeptLog> | undefined
 }
 
@@ -35,7 +35,7 @@ function planJson({ token, initialMembers, expected, from }: BootstrapPlan): obj
   return { token, founders: initialMembers, expected, from }
 }
 
-/** Returns undefined for anything but a probe response of this release. */
+/** Parses a response of `/quorate/place`. Returns undefined if this release does not understand it. */
 export function decodeProbeResponse(text: string): ProbeResponse | undefined {
   const value = objectOf(text)
   const stage = stageOf(value?.['stage'])

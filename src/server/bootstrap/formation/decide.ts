@@ -24,23 +24,23 @@ import { type FirstStart, initialMembers as initialRecords, quorumOf } from '../
 import { computeClusterId } from '../../../proto/index.js'
 import { type TokenReport, otherToken, provenIn, tokenMismatch } from './tokens.js'
 
-/** Peer URLs of a member slot, sorted and joined by commas. They identify it, whichever member runs there. */
+/** Identifies a slot, which is a member's address in the cluster: its peer URLs, sorted and joined by commas. */
 export type SlotUrls = string
 
 /** Cluster that a member would bootstrap. The initial members bootstrap only if all of them have the same plan. */
 export interface BootstrapPlan {
   readonly token: string
-  /** Slots of the initial members that this member knows; sorted. */
+  /** Peer URLs of each initial member that this member knows of; sorted. */
   readonly initialMembers: readonly SlotUrls[]
   /** Number of initial members that the operator expects. SRV records may show fewer. */
   readonly expected: number
-  /** State of an archive that the cluster is restored from; empty for none, `UNREAD` until it is known. */
+  /** Describes the backup to restore the cluster from. Empty if there is none, and `UNREAD` until it has been read. */
   readonly from: string
 }
 
 /**
- * Value of `from` until the archive is read, which happens last: a member that joins a cluster does not need it. Probe
- * responses carry this text, so it must not change.
+ * Value of `BootstrapPlan.from` until the backup archive is read. Reading is put off, because a member that finds a
+ * running cluster does not need the archive. Other members receive this text, so it must not change.
  */
 export const UNREAD = 'an archive that it has not read yet'
 
@@ -66,7 +66,7 @@ export type FormationStage =
       readonly hasLeader: boolean
       /** Token of the cluster. etcd members and earlier releases report none. */
       readonly token?: TokenReport | undefined
-      /** Marks a cluster in the state `new` that no member has served yet. It is not remembered. */
+      /** No member of this cluster has ever served clients. Such a cluster is not recorded in `cluster.json`. */
       readonly isUnused?: boolean
     }
 
@@ -75,7 +75,7 @@ export interface ProbeResponse {
   readonly name: string
   readonly slot: SlotUrls
   readonly stage: FormationStage
-  /** Id of a cluster that the member has seen or belonged to. It then never bootstraps. */
+  /** ID of a cluster that the member has seen or belonged to. If it is set, the member never bootstraps a new one. */
   readonly remembers?: string | undefined
   /** The member runs with `--initial-cluster-state=join`. */
   readonly onlyJoins?: boolean
@@ -83,14 +83,14 @@ export interface ProbeResponse {
 
 export type ProbeResult =
   | ProbeResponse
-  /** The slot is vacant: the name is unknown, or the connection is refused. */
+  /** No member runs at the address: the host name does not exist, or the connection is refused. */
   | { readonly absent: string }
   /** The probe failed, but a member may be there. */
   | { readonly silent: string }
 
 export type Decision =
   | { readonly kind: 'wait'; readonly why: string }
-  /** Remember the cluster durably, then decide again. `proven` is its token, if a member has proof of that. */
+  /** Record this cluster on disk, then decide again. `proven` is its token, if a member is sure of it (tokens.ts). */
   | { readonly kind: 'remember'; readonly clusterId: string; readonly proven: string | undefined }
   /** Read the archive that the cluster is restored from. */
   | { readonly kind: 'read' }
@@ -101,13 +101,14 @@ export type Decision =
   | { readonly kind: 'leave'; readonly why: string }
   | { readonly kind: 'join'; readonly clusterId: string; readonly slots: readonly SlotUrls[] }
 
-/** `seen` has the newest probe result of each other slot. */
+/** Chooses the next action of this member, which `own` describes. `seen` has the latest probe result of each peer. */
 export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
   const { stage } = own
   if (stage.kind === 'led') return wait('this member belongs to a cluster')
   const { token } = stage.kind === 'empty' ? stage.plan : stage.bootstrap.plan
   const clusters = clustersIn(seen).map((cluster) => ({ ...cluster, other: otherToken(token, cluster.reports) }))
-  // Members whose flags have this member's token belong to its deployment, even if their cluster has another.
+  // A cluster is related if it has this member's token, or if any of its members has that token in its flags. Such
+  // members belong to the same deployment as this one.
   const related = clusters.filter(({ other, reports }) => other === undefined || reports.some((r) => r?.flag === token))
   const used = related.find(({ isUsed }) => isUsed)
   if (used !== undefined && own.remembers === undefined)
@@ -122,8 +123,8 @@ export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResu
   const joinable = clusters.filter(({ other }) => other === undefined)
   if (joinable.length > 0) return whichCluster(joinable)
 
-  // A cluster with another token blocks the bootstrap unless it is certainly foreign, and has no address of an initial
-  // member.
+  // All remaining clusters have another token, which may be a mistake in the flags. So wait instead of bootstrapping,
+  // unless each cluster is provably unrelated and uses no address of an initial member.
   const initialMembers = stage.kind === 'empty' ? stage.plan.initialMembers : []
   for (const cluster of clusters) {
     const { id, slots, reports, other = '' } = cluster
@@ -165,8 +166,9 @@ export function whyNoBootstrap(
 }
 
 /**
- * Returns the reason to wait if another empty member remembers a cluster, or is an initial member that only joins. This
- * member does not remember that cluster itself, or an operator could never make all members forget it.
+ * Returns a reason to wait if another empty member remembers a cluster, or is an initial member in the state `join`.
+ * This member does not record the remembered cluster itself. Otherwise members would keep reminding each other, and an
+ * operator could never make all of them forget it.
  */
 function whyOthersRefuse(
   { token, initialMembers }: BootstrapPlan,
@@ -232,7 +234,7 @@ function whenAgreed(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<
   let lost: string | undefined
   for (const { member, response } of responses) {
     const part = participationOf(member, bootstrap, response)
-    // A member that does not respond may have begun.
+    // A member that does not respond may have created its log already, so the agreement must not be given up.
     if (part === 'unknown') return wait(`${member.slot} agreed to bootstrap a cluster, and does not respond`)
     if (part === 'never') lost ??= member.slot
     if (part === 'not yet') waits ??= member.slot
@@ -250,7 +252,8 @@ function whenBegun(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<S
       return found === part ? [member.slot] : []
     })
   if (slotsWith('begun').length >= quorum) {
-    // Another cluster has shown up since the agreement. This one continues only if it has had a leader.
+    // If this member has seen another cluster since the agreement, starting Raft would create a second one. So it
+    // continues only if the bootstrapped cluster has already had a leader.
     const id = clusterIdOf(bootstrap)
     const isLed = clustersIn(seen).some((cluster) => cluster.id === id)
     const why = isLed || own.remembers === id ? undefined : whyNoBootstrap({ remembers: own.remembers })
@@ -299,7 +302,10 @@ function clustersIn(seen: ReadonlyMap<SlotUrls, ProbeResult>): ProbedCluster[] {
   return [...clusters.values()]
 }
 
-/** Members of a lost cluster may come back beside those of the living one, so only a leader counts. */
+/**
+ * Chooses the cluster to join: the only one with a leader. Members of a lost cluster may come back and respond beside
+ * those of the live one, so a cluster without a leader does not count.
+ */
 function whichCluster(clusters: readonly ProbedCluster[]): Decision {
   const living = clusters.filter(({ hasLeader }) => hasLeader)
   const [first] = living
@@ -326,7 +332,10 @@ function difference(theirs: BootstrapPlan, ours: BootstrapPlan): string {
     : `it restores ${theirs.from || 'nothing'}, this member ${ours.from || 'nothing'}`
 }
 
-/** Returns the first start of the initial member `ownName`. Cluster id and member ids are unique to this bootstrap. */
+/**
+ * Returns the parameters for creating the log of the initial member `ownName`. Their token includes a hash of the
+ * nonces, so the cluster ID and the member IDs are unique to this bootstrap.
+ */
 export const startOf = (bootstrap: Bootstrap, ownName: string): FirstStart & { readonly kind: 'new' } => ({
   kind: 'new',
   initial: bootstrap.initialMembers.map(({ name, slot }) => ({ name, peerUrls: slot.split(',') })),

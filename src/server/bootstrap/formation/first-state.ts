@@ -1,13 +1,14 @@
-// The newest state of an archive, from which a new cluster is restored (--quorate-restore-from).
+// Restores a new cluster from a backup archive (--quorate-restore-from).
 //
-// Each initial member saves it as a file before it agrees to bootstrap, so that nothing can be missing later, and tells
-// the others what the file contains: they bootstrap only if all have the same. A member that finds a cluster never
-// reads the archive.
+// Each initial member saves the archive's state to a local file before it agrees to bootstrap, so that nothing can be
+// missing later. It tells the others the file's revision and hash, and they bootstrap only if all have the same. A
+// member that finds a running cluster never reads the archive.
 //
-// A restore to a time may be an order with an ID (--quorate-restore-id), which is carried out once. The archive records
-// it, since the next restore happens when the members have lost their disks. A member keeps its stage in an empty file:
+// A point-in-time restore can have an ID (--quorate-restore-id), so that it is carried out only once. The ID is
+// recorded in the archive, because the members will have lost their disks by the next restore. A member tracks that
+// with an empty file:
 //
-//   order.restoring.ID   it has restored under that ID; the archive learns of it once the cluster has a leader
+//   order.restoring.ID   the member was restored under that ID, and records it once the cluster has a leader
 //   order.restore.ID     the archive has the record
 //
 // A member with neither file records nothing: an operator may set the flags first, and delete the data afterwards.
@@ -24,7 +25,7 @@ import { UNREAD } from './decide.js'
 /** Pause between two checks of an archive that may still grow, and after a failed one. */
 const CHECK_EVERY_MS = 10_000
 const PROGRESS_MS = 5_000
-/** Time for which the files must stay the same, so that a copy in progress is noticed. */
+/** Time for which the archive's files must not change. It detects an archive that is still being copied. */
 const STILL_MS = 2_000
 /** An archive younger than this may change while it is read: its archiver still runs. */
 const LIVE_AGE_MS = 30_000
@@ -48,7 +49,7 @@ export class FirstState {
   readonly #env: ServerEnvironment
   readonly #parts: FirstStateParts
   readonly #path: string
-  /** Files of the archive when the state was read. */
+  /** Fingerprint of the archive's files at the time of the last read, to detect later changes. */
   #content: string | undefined
   #state = UNREAD
   #checkedMs = 0
@@ -61,7 +62,9 @@ export class FirstState {
     this.#path = `${config.memberDir}/${FIRST_STATE_FILE}`
   }
 
-  /** Describes the state that was read; `UNREAD` also when the archive has changed since. */
+  /**
+   * Describes the saved state, for comparison between members. `UNREAD` if there is none, or the archive has changed.
+   */
   async describe(): Promise<string> {
     const { clock } = this.#env
     if (this.#state === UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
@@ -72,7 +75,10 @@ export class FirstState {
     return this.#state
   }
 
-  /** Saves the newest state beside the member's data. After a failure, `task` waits, and the promise resolves later. */
+  /**
+   * Saves the archive's state to a file in the member's directory. On failure, it reports `task` as waiting, pauses,
+   * and resolves, so that the caller can try again.
+   */
   async read(task: string): Promise<void> {
     const { clock, signal } = this.#env
     const { eventHistory, onProgress } = this.#parts
@@ -111,7 +117,7 @@ export class FirstState {
       this.#state = ''
     } else {
       const archives = await this.#env.archives!()
-      // The age is taken before the archive is read, which may take minutes.
+      // Take the time now: reading the archive may take minutes, which must not count towards its age.
       const nowMs = clock.wallMs()
       let endMs = nowMs
       const revision = await archives.saveState(this.#config, this.#path, this.#env, (timeMs) => {
@@ -138,7 +144,10 @@ export class FirstState {
     )
   }
 
-  /** An archiver confirms every 10 s that nothing is missing, so the archive of an idle cluster does not age. */
+  /**
+   * Enforces --quorate-restore-max-age. The archive of an idle cluster passes too, because its archiver confirms every
+   * 10 s that nothing is missing.
+   */
   #checkAge(endMs: number, nowMs: number): void {
     const { restoreFrom, flags } = this.#config
     const restoreMaxAgeMs = flags['quorate-restore-max-age']
@@ -166,7 +175,7 @@ export class FirstState {
     return (await this.#env.archives!()).contentOf(this.#config.restoreFrom)
   }
 
-  /** Creates the store and the log of an initial member. Until it resolves, the member has none. */
+  /** Creates the store and the log of an initial member from the saved state. Neither counts until this resolves. */
   async restore(start: FirstStart & { readonly kind: 'new' }): Promise<void> {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts
@@ -187,7 +196,7 @@ export class FirstState {
     eventHistory.did(`restored ${which} state of the archive`, { from: this.#config.restoreFrom, state: this.#state })
   }
 
-  /** Records in the archive the order under which this member was restored. Call it with a leader. Never rejects. */
+  /** Records in the archive that --quorate-restore-id has been used. Call it once there is a leader. Never rejects. */
   async recordOrder(): Promise<void> {
     const { fs, logger } = this.#env
     const { memberDir, restoreFrom: from, flags } = this.#config
@@ -196,7 +205,7 @@ export class FirstState {
     try {
       if (id === '' || !(await fs.exists(unrecorded))) return
       await (await this.#env.archives!()).recordOrder(from, id)
-      // Needs no sync: after a crash the member only records the order again.
+      // The rename needs no sync: if a crash undoes it, the member just records the ID again.
       await fs.rename(unrecorded, `${memberDir}/${RECORDED_ORDER}${id}`)
       this.#parts.eventHistory.did('recorded the restore in the archive', { from, id })
     } catch (error) {
@@ -204,7 +213,7 @@ export class FirstState {
     }
   }
 
-  /** Removes the file, which only a member without data needs. */
+  /** Deletes the local copy of the archive's state, which is not needed once the member has data. */
   async forget(): Promise<void> {
     this.#state = UNREAD
     for (const path of [this.#path, `${this.#path}.part`]) await this.#env.fs.remove(path)

@@ -35,9 +35,9 @@ const CLUSTER_LIMIT_MS = 2_000
 const PAUSE_MS = 150
 const PAUSE_RANDOM_MS = 200
 const DNS_PAUSE_MS = 1_000
-/** Pause between two rounds of a running member, until its cluster has a leader. */
+/** Pause between two rounds of probes after Raft has started. They continue until the cluster has a leader. */
 const WATCH_MS = 2_000
-/** A member that has not responded by then is named in the log. Requests time out earlier, lookups of names do not. */
+/** Time after which the peers that have not responded are logged. Only a slow DNS lookup makes a probe take so long. */
 const LATE_MS = 5_000
 
 export interface FormationParts {
@@ -46,7 +46,9 @@ export interface FormationParts {
   readonly known: KnownCluster
   /** Archive that a new cluster is restored from; undefined for an empty cluster. */
   readonly firstState: FirstState | undefined
-  /** Called with each round of probes, whose responses may take any time. */
+  /**
+   * Called for each round of probes, to report that the start is waiting for other members, which may take any time.
+   */
   readonly onWaiting: () => void
 }
 
@@ -81,9 +83,9 @@ export class Formation {
   readonly #parts: FormationParts
   readonly #lister: SlotLister
   #urls: SlotUrls
-  /** Stage that probes see; undefined until the log is read. */
+  /** Stage that this member reports when it is probed; undefined until the log is read. */
   #stage: FormationStage | undefined
-  /** Contents of `place.json`. It belongs to the log if their clusters are the same. */
+  /** The bootstrap recorded in `place.json`. It applies to the current log only if the cluster IDs match. */
   #recalled: Bootstrap | undefined
   #member: Member | undefined
 
@@ -95,7 +97,7 @@ export class Formation {
     this.#urls = slotOf(config.advertisePeerUrls)
   }
 
-  /** First start in the cluster that this member bootstraps, also after a crash that left its log unfinished. */
+  /** Parameters for creating the log of the agreed bootstrap, or for completing that log after a crash. */
   get start(): FirstStart | undefined {
     return this.#recalled && startOf(this.#recalled, this.#config.name)
   }
@@ -156,16 +158,17 @@ export class Formation {
   }
 
   /**
-   * Resolves when consensus may start with the log: at once, unless this member has bootstrapped a cluster that never
-   * had a leader. Then a majority must have created their logs.
-   * @throws BootstrapLost
+   * Waits until Raft may start. That is at once, unless this member has bootstrapped a cluster that has never had a
+   * leader. In that case it waits until a majority of the initial members have created their logs.
+   * @throws BootstrapLost if that can no longer happen
    */
   async settle(started: Started): Promise<void> {
     const { clusterId, recovered } = started
     const { known } = this.#parts
     await known.adopt(started)
     const bootstrap = this.#recalled
-    // The log of a restored cluster begins with a snapshot that includes the initial members.
+    // A Raft snapshot normally proves that there was a leader. But a restored cluster begins with one, whose index is
+    // the number of initial members.
     const firstIndex = bootstrap === undefined || bootstrap.plan.from === '' ? 0 : bootstrap.initialMembers.length
     const isLed = (recovered.snapshot?.index ?? 0) > firstIndex || recovered.entries.some(({ term }) => term > 1)
     if (bootstrap === undefined || isLed || clusterIdOf(bootstrap) !== hexId(clusterId)) {
@@ -184,7 +187,7 @@ export class Formation {
     }
   }
 
-  /** Forgets a bootstrap before its log is removed. */
+  /** Deletes `place.json`, the record of the bootstrap in which this member took part. */
   async forget(): Promise<void> {
     const { fs } = this.#env
     const { memberDir } = this.#config
@@ -194,8 +197,8 @@ export class Formation {
   }
 
   /**
-   * Describes the running member from now on. Until its cluster has a leader, watches whether it still can have one;
-   * if not, calls `onLost`, and the next start bootstraps or joins anew.
+   * Answers probes from the state of the running member from now on. Until the cluster has a leader, keeps checking
+   * that it can still get one. If it cannot, calls `onLost`, and the next start bootstraps or joins anew.
    */
   async monitor(member: Member, onLost: (error: Error) => void): Promise<void> {
     const { clock, signal } = this.#env
@@ -204,7 +207,7 @@ export class Formation {
       await pause(clock, WATCH_MS, signal)
       if (signal?.aborted === true) return
       if (member.leader !== 0n || member.isClosing) continue
-      // Only the write of `cluster.json` can fail.
+      // At this stage, `#decide` rejects only if it cannot write `cluster.json`.
       const decision = await this.#decide().catch((error: Error) => void onLost(error))
       if (decision === undefined) return
       if (decision.kind === 'leave') return onLost(new BootstrapLost(decision.why))
@@ -227,9 +230,7 @@ export class Formation {
     return { name, slot: this.#urls, stage, remembers: known.seenId, onlyJoins: initialClusterState === 'join' }
   }
 
-  /**
-   * Probes the other slots and decides. A cluster in their responses is remembered durably before the decision is made.
-   */
+  /** Probes the other members and decides what to do. If they reveal a cluster, that is recorded on disk first. */
   async #decide(): Promise<Decision> {
     const others = new Set<SlotUrls>()
     let names: SlotListing['names']
@@ -260,7 +261,7 @@ export class Formation {
       late.delete(slot)
       return [slot, seen] as const
     })
-    // A running member only watches, and reports no wait.
+    // A running member probes in the background and is not held up, so it does not report slow peers.
     if (this.#member !== undefined) return new Map(await Promise.all(responses))
     const timer = clock.after(LATE_MS, () => {
       eventHistory.waits(TASK, `no response yet from ${[...late].join(' and ')}; the lookup of a name may be slow`)

@@ -2,10 +2,10 @@
 // removed its former members. The member keeps them in `member/cluster.json`, serves them as `/quorate/cluster`, and
 // fills gaps from the other members. No fact ever changes, so merging two records is a union.
 //
-//   without data   `recall`, then `remember` for a cluster that it finds
-//   with a log     `adopt`; `keep` once the cluster has had a leader; `track` while the member runs
+//   without data   call `recall`, then `remember` for a cluster that the member finds
+//   with a log     call `adopt`; then `keep` once the cluster has had a leader; then `track` while the member runs
 //
-// The leader marks an automatic removal in the context of its configuration change, which no state machine reads.
+// Members learn that a removal was automatic from the `context` of its ConfChange, which no state machine reads.
 
 import { type MemberId, SerialQueue, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
@@ -21,9 +21,9 @@ import { bootstrapToken, isBinding, readClusterRecord, readSeenCluster, writeClu
 import { type ClusterRecord, encodeClusterRecord } from './codec.js'
 import { type TokenReport, otherToken, tokenMismatch } from './tokens.js'
 
-/** Pause between two requests to the other members while a fact is missing. */
+/** Interval of asking the other members while the cluster's token, or the cause of a removal, is unknown. */
 const LEARN_EVERY_MS = 60_000
-/** Time for which a removed member asks who removed it. */
+/** Time for which a removed member keeps asking the others whether its removal was automatic. */
 const CAUSE_LIMIT_MS = 10_000
 const CAUSE_PAUSE_MS = 250
 /** Number of removals that are remembered; the oldest go first. */
@@ -39,19 +39,19 @@ export class KnownCluster implements ClusterFacts {
   readonly #config: ServerConfig
   readonly #env: KnownClusterEnvironment
   readonly #fetch: FetchPage
-  /** The record has a file. A member in memory has none. */
+  /** False for an in-memory member, which neither reads nor writes `cluster.json`. */
   readonly #isOnDisk: boolean
-  /** Cluster that keeps this member from bootstrapping. */
+  /** A cluster that this member has seen. While it is set, the member does not bootstrap a new one. */
   #seen: ClusterRecord | undefined
-  /** Cluster of this member's log. */
+  /** Record of the cluster to which this member's log belongs. */
   #own: ClusterRecord | undefined
   #ownId = ''
   /** Whether `keep` was called. From then on, `cluster.json` gets `#own` instead of `#seen`. */
   #isKept = false
-  /** Text of the file, if it is known. */
+  /** Current text of `cluster.json`, if known. It avoids writing the same text again. */
   #written: string | undefined
   readonly #writes = new SerialQueue()
-  /** Number of removed ids when all other members last responded. */
+  /** Number of removed members when all peers last responded. They are asked for causes again only after it changes. */
   #removedAsked = 0
   #timer: Timer | undefined
   #isClosed = false
@@ -63,12 +63,15 @@ export class KnownCluster implements ClusterFacts {
     this.#isOnDisk = isOnDisk
   }
 
-  /** Id of the cluster that keeps this member from bootstrapping. */
+  /** ID of a cluster that this member has seen, which forbids it to bootstrap a new one. */
   get seenId(): string | undefined {
     return this.#seen?.clusterId
   }
 
-  /** Token with which this member looks for a cluster. It rejoins its own even if its flag never had that token. */
+  /**
+   * Token of the cluster to look for. A remembered token overrides the flag, so that a member with a wrong
+   * --initial-cluster-token still rejoins its cluster.
+   */
   get token(): string {
     return this.#seen?.proven ?? this.#config.initialClusterToken
   }
@@ -86,7 +89,7 @@ export class KnownCluster implements ClusterFacts {
     }),
   ]
 
-  /** Returns the cluster that keeps a member in the state `new` from bootstrapping the one with the ID `planned`. */
+  /** For the state `new`: returns the ID of a remembered cluster that forbids bootstrapping the cluster `planned`. */
   async recallFor(planned: string): Promise<string | undefined> {
     const { memberDir, initialClusterToken } = this.#config
     const seen = this.#isOnDisk ? await readSeenCluster(this.#env.fs, memberDir, initialClusterToken) : undefined
@@ -99,13 +102,13 @@ export class KnownCluster implements ClusterFacts {
     this.#own = this.#written = undefined
     this.#isKept = false
     this.#seen = await readSeenCluster(this.#env.fs, memberDir, initialClusterToken)
-    // From now on another token in the flags is the operator's decision to start anew.
+    // Record that the data is gone. From now on, the operator can ask for a new cluster by changing the token.
     if (this.#seen?.hasData === true) await this.remember(this.#seen.clusterId, this.#seen.proven)
   }
 
   /**
-   * Remembers a cluster durably.
-   * @throws the error of the disk: the member must not continue without this memory
+   * Records in `cluster.json` that a cluster exists.
+   * @throws any error of the disk: without the record, the member could later bootstrap a second cluster
    */
   async remember(clusterId: string, proven: string | undefined): Promise<void> {
     const record = { clusterId, flag: this.#config.initialClusterToken, proven, hasData: false, removals: new Map() }
@@ -113,7 +116,10 @@ export class KnownCluster implements ClusterFacts {
     this.#seen = record
   }
 
-  /** Takes the cluster of the member's log as its own. Call it before the member is created. Idempotent; only reads. */
+  /**
+   * Loads the record of the cluster that the log belongs to. Call it before creating the member. Idempotent; only
+   * reads.
+   */
   async adopt(identity: Identity): Promise<void> {
     const clusterId = hexId(identity.clusterId)
     this.#ownId = hexId(identity.memberId)
@@ -132,7 +138,7 @@ export class KnownCluster implements ClusterFacts {
     this.#warnOfFlag()
   }
 
-  /** Makes the member's own cluster durable. Never rejects: a member with data also starts on a full disk. */
+  /** Writes the member's own cluster to `cluster.json`. Never rejects: a member with data must start on a full disk. */
   async keep(): Promise<void> {
     if (this.#own === undefined) return
     this.#isKept = true
@@ -141,10 +147,12 @@ export class KnownCluster implements ClusterFacts {
     })
   }
 
-  /** Keeps the cluster of a member that has caught up, and asks the others for missing facts until `close`. */
+  /**
+   * Saves the record, and asks the peers for its missing parts until `close`. Call it once the member has caught up.
+   */
   async track(member: RunningMember): Promise<void> {
     await this.keep()
-    // Members of one process have no peer ports.
+    // The members of an in-process cluster have no peer ports to ask.
     if (this.#isClosed || this.#env.peers !== undefined) return
     this.#timer = this.#env.clock.every(LEARN_EVERY_MS, () => void this.#fillGaps(member))
     void this.#fillGaps(member)
@@ -162,8 +170,8 @@ export class KnownCluster implements ClusterFacts {
   }
 
   /**
-   * Tells whether an operator or `quorate leave` removed this member. One member that knows is enough. If none does,
-   * the result is false, unless there are etcd members or releases that record no cause.
+   * Tells whether an operator or `quorate leave` removed this member, by asking until some member knows the cause. If
+   * none does, returns true only if there are peers that record no causes: etcd members, or earlier releases.
    */
   async isRemovedByOperator(member: RunningMember): Promise<boolean> {
     const { clock, signal } = this.#env
@@ -173,7 +181,7 @@ export class KnownCluster implements ClusterFacts {
     const deadlineMs = clock.monotonicMs() + CAUSE_LIMIT_MS
     while (isAutomatic() === undefined) {
       const asked = [...slots.values()].map((urls) => this.#learn(urls))
-      // Members that are down must not delay a response that another one has.
+      // Continue as soon as one member knows the cause, without waiting for members that are down.
       await new Promise((resolve) => {
         for (const response of asked) void response.then(() => isAutomatic() !== undefined && resolve(undefined))
         void Promise.all(asked).then(resolve)
@@ -207,22 +215,24 @@ export class KnownCluster implements ClusterFacts {
     if (!responses.includes('silent')) this.#removedAsked = removed.length
   }
 
-  /** Merges the record of another member, and returns it; undefined for a member that serves none. Never rejects. */
+  /** Fetches, merges and returns a peer's record. Undefined if it serves none, 'silent' on failure. Never rejects. */
   async #learn(urls: readonly string[]): Promise<ClusterRecord | undefined | 'silent'> {
     for (const url of urls) {
       const record = await fetchClusterRecord(url, this.#fetch).catch(() => 'silent' as const)
       if (record === undefined) return undefined
       // Another cluster may have taken over the address.
       if (record === 'silent' || record.clusterId !== this.#own?.clusterId) continue
-      // A member that has removed this one may have been forced into a cluster of its own, with the same ID. Its `kept`
-      // then describes that cluster's log, so it is not copied.
+      // A peer that has removed this member may have done so by --force-new-cluster, which keeps the cluster ID. Its
+      // `kept` would then describe another log than ours, so do not copy it.
       this.#merge(record.removals.has(this.#ownId) ? { ...record, kept: undefined } : record)
       return record
     }
     return 'silent'
   }
 
-  /** `isOwn`: the facts come from this member's log, and replace those of others. */
+  /**
+   * Adds to the record, and saves it. With `isOwn`, the new entries come from this member's log, and override old ones.
+   */
   #merge({ proven, removals, kept }: Pick<ClusterRecord, 'proven' | 'removals' | 'kept'>, isOwn = false): void {
     const own = this.#own
     if (own === undefined) return
@@ -269,7 +279,10 @@ export class KnownCluster implements ClusterFacts {
 const othersOf = ({ id, state }: RunningMember): (readonly string[])[] =>
   state.membership.members().flatMap((member) => (member.id === id ? [] : [member.peerUrls]))
 
-/** The state `new` and a restore derive the ids from the token, as etcd does. Equal ids therefore prove the flag. */
+/**
+ * Tells whether the flags yield this member's ID or its cluster's ID. That proves that --initial-cluster-token is the
+ * cluster's token, because the state `new` and a restore derive the IDs from it, as in etcd.
+ */
 function isDerivedFromFlags({ memberId, clusterId }: Identity, config: ServerConfig): boolean {
   const { advertisePeerUrls, initialCluster, initialClusterToken: token } = config
   if (computeMemberId(urlTexts(advertisePeerUrls), token) === memberId) return true

@@ -1,8 +1,8 @@
-// Lists the member slots: those of --initial-cluster, of SRV records, or of a discovery service.
+// Lists the members' peer URLs ("slots") from --initial-cluster, from SRV records, or from a discovery service.
 //
-// The first `size` members that register with a discovery service are the initial members. Nobody can change that
-// order, or bootstraps before the list is full. Later members register too, unlike in etcd. So a member that lost its
-// disk finds its cluster even after all initial members were replaced.
+// The first `size` members that register with a discovery service are the initial members. That order never changes,
+// and no member bootstraps before the list is full. Later members register too, unlike in etcd. So a member that lost
+// its disk finds its cluster even after all initial members were replaced.
 
 import { errorText } from '../../../base/index.js'
 import {
@@ -20,16 +20,16 @@ import { membersFromDns, openDiscovery } from '../found-members.js'
 import { patientLookup } from '../new-member.js'
 import type { SlotUrls } from './decide.js'
 
-/** Time for which the contents of a discovery service, or its failure, are used. */
+/** Time for which a response or an error of the discovery service is cached. */
 const DISCOVERY_PAUSE_MS = 1_000
 
 export interface SlotListing {
-  /** Slot of this member. */
+  /** Peer URLs of this member. */
   readonly own: SlotUrls
   readonly slots: readonly SlotUrls[]
-  /** Member names by slot. Only --initial-cluster has names that can be relied on. */
+  /** Member names by peer URLs. Filled only from --initial-cluster: the names of other sources are not reliable. */
   readonly names?: ReadonlyMap<SlotUrls, string>
-  /** Slots of the initial members, as far as they are known; sorted. */
+  /** Peer URLs of each initial member, as far as they are known; sorted. */
   readonly initialMembers: readonly SlotUrls[]
   /** Number of initial members. */
   readonly expected: number
@@ -77,7 +77,8 @@ export class SlotLister {
     if (problem !== undefined) throw new Error(problem)
     const slots = [...cluster.values()].map(slotOf)
     const expected = flags['quorate-expect'] || slots.length
-    // SRV records have no order that all members know.
+    // The first `expected` entries of --initial-cluster are the initial members. SRV records have no order on which all
+    // members agree, so all of them count.
     const initialMembers = discovery.srvDomain === '' ? slots.slice(0, expected) : [...slots]
     const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [slotOf(urls), name]) : [])
     return { own: slotOf(own ?? advertisePeerUrls), slots, names, initialMembers: initialMembers.sort(), expected }
@@ -96,7 +97,9 @@ export class SlotLister {
     return outcome
   }
 
-  /** Members that moved have several records, so neither names nor URLs are unique. */
+  /**
+   * Parses the records of the discovery service. Names and URLs may repeat, because a member that moved has several.
+   */
   #fromRecords(size: number, records: readonly string[]): ListingOutcome {
     const slots: SlotUrls[] = []
     for (const record of records) {

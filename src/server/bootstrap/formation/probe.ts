@@ -1,4 +1,4 @@
-// Probes a member slot: requests the stage of the member at its peer URLs.
+// Probes a peer during automatic bootstrap: asks whether it is empty, is bootstrapping, or belongs to a cluster.
 
 import { errorCode, errorText, hexId } from '../../../base/index.js'
 import { type FetchPage, clusterFrom } from '../existing-cluster.js'
@@ -8,23 +8,20 @@ import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './
 export const PROBE_PATH = '/quorate/place'
 export const CLUSTER_PATH = '/quorate/cluster'
 
-/** Timeout of a probe, counted once the peer's name is resolved. The peer is then `silent`, and is probed again. */
+/** Timeout of a probe, not counting the DNS lookup. A peer that exceeds it counts as `silent`, and is probed again. */
 const PROBE_TIMEOUT_MS = 2_000
 
 /** Error codes that prove that no member listens at an address. */
 const ABSENT: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
 
-/**
- * Probes each URL of the slot until one responds. `listedName` is its name in --initial-cluster, if it has one. Never
- * rejects.
- */
+/** Probes each URL of a peer until one responds. `listedName` is its name in --initial-cluster. Never rejects. */
 export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: string): Promise<ProbeResult> {
   let seen: ProbeResult = { absent: 'it has no address' }
   for (const url of slot.split(',')) {
     try {
       const response = await probeUrl(url, slot, fetch)
       const { name, stage } = response
-      // If the member reports no token, only its name can show that the address now belongs to another cluster.
+      // Another cluster may have taken over the address. If the peer reports no token, only its name can reveal that.
       if (stage.kind !== 'led' || stage.token !== undefined || name === '' || name === (listedName ?? name))
         return response
       throw new Error(`the member there is ${name}, not ${listedName}, and reports no token; correct --initial-cluster`)
@@ -44,7 +41,8 @@ export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: strin
 async function probeUrl(url: string, slot: SlotUrls, fetch: FetchPage): Promise<ProbeResponse> {
   const { status, body } = await fetch(url, PROBE_PATH, PROBE_TIMEOUT_MS)
   if (status === 404) {
-    // The member runs etcd or an earlier release, or has the state `new` or `existing`. It serves only with data.
+    // The peer runs etcd or an earlier release, or has the state `new` or `existing`. Such a member responds only once
+    // it belongs to a cluster, so ask for its member list.
     const [cluster, token] = await Promise.all([
       clusterFrom([url], PROBE_TIMEOUT_MS, fetch, undefined),
       fetchClusterRecord(url, fetch),
@@ -52,7 +50,7 @@ async function probeUrl(url: string, slot: SlotUrls, fetch: FetchPage): Promise<
     const clusterId = hexId(cluster.clusterId)
     if (token !== undefined && token.clusterId !== clusterId) throw new Error('the member there has just changed')
     const name = cluster.members.find(({ peerUrls }) => peerUrls.includes(url))?.name ?? ''
-    // Members publish their client URLs through the log, which takes a leader.
+    // Members publish their client URLs through Raft before they serve. If none has any, the cluster was never used.
     const isUnused = cluster.members.every(({ clientUrls }) => clientUrls.length === 0)
     return { name, slot, stage: { kind: 'led', clusterId, hasLeader: true, token, isUnused } }
   }

@@ -1,11 +1,12 @@
 // Decides which --initial-cluster-token a running cluster has. The token is not in the replicated state, so each member
 // reports what it knows (docs/internals/membership.md).
 //
-// A token is proven by `place.json` after a bootstrap with `auto`, and otherwise by a member ID or cluster ID that the
-// flags give again. Members copy proven tokens from each other at `/quorate/cluster`, and keep them.
+// A member's flag may be wrong, so a token counts as "proven" only in two cases: `place.json` recorded it in a
+// bootstrap with `auto`, or hashing the flags with it yields the real member ID or cluster ID. Members copy proven
+// tokens from each other at `/quorate/cluster`, and store them.
 //
-// Both a joining member and the leader check the token. The member ignores a cluster only if that has proven another
-// token, and none of its members has this one in its flags. After any other mismatch it waits.
+// Both a joining member and the leader check the token. The joining member ignores a cluster only if that has another
+// proven token, and none of its members has the joiner's token in its flags. After any other mismatch it waits.
 
 const DEFAULT_TOKEN = 'etcd-cluster'
 
@@ -24,9 +25,9 @@ export const provenIn = (reports: TokenReports): string | undefined =>
   reports.find((report) => report?.proven !== undefined)?.proven
 
 /**
- * Returns the cluster's token if it is not `token`. A proven token decides. Without one, the flags that most members
- * have decide; the default counts only if no member has another. A cluster accepts any token while more members report
- * nothing than agree on one.
+ * Returns the cluster's token if it differs from `token`; undefined if `token` is accepted. A proven token decides.
+ * Otherwise the most common --initial-cluster-token among the members does, where the default counts only if no member
+ * has another. If the members that report nothing outnumber those with that token, any token is accepted.
  */
 export function otherToken(token: string, reports: TokenReports): string | undefined {
   const proven = provenIn(reports)

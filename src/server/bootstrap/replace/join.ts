@@ -1,4 +1,4 @@
-// Asks a running cluster to add a member without data, or to give it its old slot (docs/internals/membership.md).
+// Asks a running cluster to add this member, which has no data, in place of any old one (docs/internals/membership.md).
 // ../replacement-record.ts describes the stages.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
@@ -12,7 +12,7 @@ import type { ReplacementRecord } from '../replacement-record.js'
 import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'
 
 const PAUSE_MS = 1_000
-/** Silence of all members after which their cluster may be gone. */
+/** If no member responds for this long, the join is given up, since the cluster may be gone. */
 const GONE_MS = 10_000
 
 const TASK = 'join the cluster'
@@ -30,8 +30,8 @@ export interface JoinParts extends ReplaceParts {
 }
 
 /**
- * Resolves when this member belongs to the cluster, or when the cluster has not responded for a while. `last` is the
- * newest record: an interrupted join continues under its id.
+ * Asks to join until the cluster has added this member, or has not responded for `GONE_MS`. `last` is the record on
+ * disk, which lets an interrupted join continue with the same member ID.
  */
 export async function joinCluster(
   existing: ExistingCluster,
@@ -57,7 +57,7 @@ export async function joinCluster(
       return
     }
     if (outcome.kind === 'removed') record = await newRecord(existing, config, parts)
-    // Another member is joining right now, and the next response tells more.
+    // "Too many requests" only means that another member is joining right now, so it is not worth reporting.
     else if (outcome.why !== errors.tooManyRequests.message) eventHistory.waits(TASK, outcome.why)
     if (outcome.kind !== 'silent') heardMs = clock.monotonicMs()
     else if (clock.monotonicMs() - heardMs >= GONE_MS) return eventHistory.waits(TASK, undefined)
@@ -81,7 +81,7 @@ const isOfSameJoin = (
   last.isVoter === (config.readReplica === undefined) &&
   last.peerUrls.join() === ownUrls(config).join()
 
-/** The new id is durable before anybody hears of it. */
+/** Picks a new member ID, and writes it to disk before any request uses it, so that a restart asks for the same ID. */
 async function newRecord(
   { clusterId }: ExistingCluster,
   config: JoinConfig,
@@ -105,7 +105,7 @@ async function newRecord(
 
 const ownUrls = ({ advertisePeerUrls }: JoinConfig): string[] => urlTexts(advertisePeerUrls).sort()
 
-/** Returns the addresses of all members that do not have one of this member's. */
+/** Returns the IDs and peer URLs of the members that share no URL with this one. */
 function othersIn({ members }: { readonly members: readonly Listed[] }, config: JoinConfig): PeerEndpoint[] {
   const own = ownUrls(config)
   const others = members.filter(({ peerUrls }) => !peerUrls.some((url) => own.includes(url)))
@@ -117,9 +117,9 @@ type Listed = Pick<MemberRecord, 'id' | 'peerUrls'>
 type JoinOutcome =
   /** This member belongs to the cluster, possibly because of an earlier request. */
   | { readonly kind: 'joined'; readonly members: readonly Listed[] }
-  /** The id was removed from the cluster. */
+  /** The requested ID was removed from the cluster, so a new one is needed. */
   | { readonly kind: 'removed' }
-  /** Not yet. `silent`: no member responds. */
+  /** The request should be repeated later. `silent` means that no member has responded. */
   | { readonly kind: 'refused' | 'silent'; readonly why: string }
 
 /** Asks all members at once: only the leader decides, and a repeated request changes nothing. */
@@ -139,17 +139,19 @@ async function requestJoin(
   request.replicaLearnersMax = isVoter ? 0 : flags['max-learners']
   const followers: MemberId[] = []
   const tooOld: MemberId[] = []
-  /** Rejects if the member cannot decide. */
+  /**
+   * Asks one peer. Rejects if it is unreachable or not the leader, so that `Promise.any` yields the leader's response.
+   */
   const askOne = async (peer: PeerEndpoint): Promise<JoinOutcome> => {
     try {
-      // The leader makes up to two membership changes.
+      // Double the timeout: the leader may have to remove the old member and add the new one.
       const { status, members } = await ask({ memberId: newId, clusterId }, peer, METHOD, request, 2 * requestTimeoutMs)
       const outcome = readQueryStatus(status, errors.memberNotFound)
       if (outcome === 'ok') return { kind: 'joined', members }
       if (outcome === errors.memberNotFound) return { kind: 'removed' }
       if (outcome !== 'again') return { kind: 'refused', why: outcome.message }
     } catch (error) {
-      // Members refuse every query under a removed id.
+      // If `newId` has been removed, peers refuse the query itself instead of returning a status.
       if (isRemovalReport(error)) return { kind: 'removed' }
       if (error instanceof PeerUnavailable && error.code === Code.unimplemented) tooOld.push(peer.id)
       throw error

@@ -1,30 +1,32 @@
-// Decides whether a removed member may give up its data by itself (docs/internals/membership.md).
+// Decides whether a removed member may set its data aside without an operator's consent (docs/internals/membership.md).
+// That needs proof that the cluster has all its committed entries: --force-new-cluster may have run on older data.
 
 import { type MemberId, hexId } from '../../../base/index.js'
 import { type KeptLog, type LogEnd, covers } from '../../../member/index.js'
 
 export interface LossEvidence {
-  /** End of the member's log; undefined if that is corrupt. */
+  /** End of the removed member's log; undefined if the log is corrupt. */
   readonly end: LogEnd | undefined
-  /** Members that its log names, past and present. */
+  /** IDs of all past and present members that appear in the removed member's log. */
   readonly known: readonly MemberId[]
-  /** Present members of the cluster that removed it. */
+  /** Current members of the cluster that has removed this member. */
   readonly present: readonly MemberId[]
-  /** Records of the removal, from those members that have one. */
+  /** How much of this member's log the cluster has, according to each peer that has recorded the removal. */
   readonly reports: readonly KeptLog[]
-  /** The member's own records of removals, by hex ID. */
+  /** This member's own records of the removals of other members, by hex ID. */
   readonly removals?: ReadonlyMap<string, KeptLog> | undefined
 }
 
 /** Returns why the cluster may lack a committed entry of the member; undefined if it provably has all. */
 export function whyLoss({ end, known, present, reports, removals }: LossEvidence): string | undefined {
   if (end?.commit === 0) return undefined
-  // Both sides of a forced removal have gone on, so neither a quorum nor an index there says anything about this log.
+  // --force-new-cluster on this side has removed a member of that cluster. Both sides may have taken writes since, so
+  // no quorum or index of that cluster proves anything about this log.
   if (present.some((id) => (removals?.get(hexId(id)) ?? 'all') !== 'all'))
     return 'the data here was forced apart from that cluster, and may have been written to since'
   const forced = reports.find((kept) => kept !== 'all')
   if (forced === undefined) {
-    // Forcing a member removes all others, so two that are left show that nobody was forced.
+    // --force-new-cluster leaves only one member. So if two known members are still there, it was not used.
     const isProven = reports.length > 0 || present.filter((id) => known.includes(id)).length >= 2
     return isProven ? undefined : 'no member knows whether --force-new-cluster removed it'
   }

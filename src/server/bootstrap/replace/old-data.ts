@@ -1,8 +1,8 @@
 // Sets the data of a replaced member aside: one copy is kept as `*.damaged` if the disk also has room for the new
 // data.
 //
-// A store moves as a whole. The directories of the log and the snapshots stay, and their files move one by one: such a
-// directory may be a mount point or a link, lie in a directory of root, or hold the operator's files.
+// A store directory is renamed as a whole. The WAL and snap directories stay, and their files move one by one, because
+// such a directory may be a mount point or a link, have a parent that belongs to root, or hold the operator's files.
 
 import { dirname } from 'node:path'
 import { errorCode } from '../../../base/index.js'
@@ -18,7 +18,9 @@ import {
   removeOwnFiles,
 } from '../../../storage/index.js'
 
-/** The new data will be about as large as the old data, and grows. */
+/**
+ * Old data is kept only if the free space is this multiple of its size: the new data will be as large, and will grow.
+ */
 const ROOM_FACTOR = 2
 
 export interface OldDataParts {
@@ -30,7 +32,7 @@ export interface OldDataParts {
 interface OldFiles {
   readonly dir: string
   readonly kind: 'wal' | 'snap'
-  /** Directories for the copy. The first that a rename can reach gets it. */
+  /** Possible destinations for the old files. The first one on the same file system is used. */
   readonly places: readonly string[]
 }
 
@@ -47,7 +49,8 @@ export async function setOldDataAside(
     { dir: snapDir, kind: 'snap', places: [snap.beside, snap.inside] },
     { dir: walDir, kind: 'wal', places: hasUsualLog(config) ? [wal.beside, wal.inside] : [wal.inside] },
   ]
-  // Without this mark, a repeated call would take the first half of the new copy for an older one.
+  // This marker file says that the copy of an earlier replacement is already deleted. Without it, a retry after a crash
+  // would mistake the files that were just moved for that copy, and delete them.
   const mark = `${memberDir}/${SETTING_ASIDE_FILE}`
   if (!(await fs.exists(mark))) {
     for (const old of all) if ((await namesOf(fs, old)).length > 0) await removeOlderCopy(fs, old)
@@ -66,7 +69,7 @@ async function moveStore(dir: string, parts: OldDataParts): Promise<void> {
   await fs.removeTree(kept)
   await fs.syncDirectory(dirname(dir))
   const hasRoom = await hasRoomFor(dir, await fs.list(dir), parts)
-  // A volume may be mounted at the directory.
+  // The rename fails with EBUSY if the directory is a mount point. Its files are deleted then.
   const isKept = hasRoom && (await unless('EBUSY', fs.rename(dir, kept)))
   if (!isKept && !(await unless('EBUSY', removeOwnFiles(fs, dir, 'store')))) await fs.syncDirectory(dir)
   await fs.syncDirectory(dirname(dir))
@@ -85,7 +88,8 @@ async function moveFiles(old: OldFiles, parts: OldDataParts): Promise<void> {
   const { dir, kind, places } = old
   const names = await namesOf(fs, old)
   if (names.length === 0) return
-  // The oldest segment goes first, durably: a log without its end would look complete.
+  // Go from the oldest WAL segment to the newest, and sync after each. In another order, a crash could leave a log
+  // without its end, which would look complete.
   const forEach = async (change: (name: string) => Promise<void>): Promise<void> => {
     for (const name of names) await change(name).then(() => fs.syncDirectory(dir))
   }
@@ -101,7 +105,7 @@ async function moveFiles(old: OldFiles, parts: OldDataParts): Promise<void> {
   report(logger, dir, undefined, hasRoom)
 }
 
-/** The reserve holds no data, and the new log needs it too. */
+/** Lists the files to move. The disk reserve stays: it holds no data, and the new log needs it too. */
 const namesOf = (fs: FileSystem, { dir, kind }: OldFiles): Promise<string[]> =>
   listFiles(fs, dir, (name) => name !== LOG_RESERVE_FILE && isOwnPath(kind, name))
 

@@ -26,8 +26,8 @@ import type { RebuildReason, ReplacementRecord } from '../replacement-record.js'
 /** Timeout of asking one address for the members. */
 export const MEMBERS_LIMIT_MS = 2_000
 /**
- * Time for which `replaceMember` keeps asking. The others may be starting too, so it allows for an election, and for
- * the five seconds for which links must last before the membership changes.
+ * Time for which `replaceMember` keeps asking. The other members may be starting too. They then need an election, and
+ * must be connected for five seconds before the leader allows a membership change.
  */
 const REPLACE_LIMIT_MS = 15_000
 /** Time for which `isRemoved` keeps asking members that seem to run, but do not respond in time. */
@@ -60,8 +60,8 @@ export class NotReplaced extends Error {
 }
 
 /**
- * Identifies this member by asking the others. Their addresses come from the log and its snapshots, or else from
- * `--initial-cluster`.
+ * Builds the record for replacing this member, from the member list that the others report. Their addresses come from
+ * the log, its snapshots and `--initial-cluster`.
  * @throws NotReplaced
  */
 export async function planReplacement(
@@ -72,7 +72,8 @@ export async function planReplacement(
   const { identity, peerUrls } = await surveyLog(fs, config.walDir, config.snapDir)
   const own = urlTexts(config.advertisePeerUrls)
   const urls = urlsBeside(peerUrls, config)
-  // The id is unknown only if the log has lost its first record, and an earlier release ran the member last.
+  // The cluster ID is unknown only if the log has lost its first record, and an earlier release wrote no
+  // `cluster.json`.
   const id = identity === undefined ? await recordedClusterId(fs, config.memberDir) : hexId(identity.clusterId)
   const cluster = await (id === undefined
     ? clusterFrom(urls, MEMBERS_LIMIT_MS, fetch, undefined).catch(() => undefined)
@@ -85,7 +86,7 @@ export async function planReplacement(
   if (old === undefined) throw new NotReplaced('the others do not know this member')
   const record = recordOf(reason, old.id, clusterId, members, clock.wallMs())
   const isOfOther = old.name !== '' && old.name !== config.name && !old.peerUrls.some((url) => own.includes(url))
-  // A renamed copy needs its record too, which keeps it down.
+  // Do not throw for a copied disk that runs under another name. Its record must be written, to block later starts.
   if (isOfOther && copyRefusal(statedCluster(config), record) === undefined) {
     throw new NotReplaced(`the log in ${config.walDir} is that of the member ${old.name}`)
   }
@@ -103,7 +104,7 @@ export interface OwnMembership {
   readonly urls: readonly string[]
 }
 
-/** Returns this member's identity by its log, or by a join that has not begun one yet. */
+/** Returns this member's IDs and peers: from the record of a join in progress, or else from its log. */
 export async function ownMembership(
   record: ReplacementRecord | undefined,
   config: ServerConfig,
@@ -118,9 +119,11 @@ export async function ownMembership(
 }
 
 /**
- * Tells whether a member of the cluster reports that the id was removed. One report is enough, because a removed id
- * never comes back. An id that is only missing in a list may be too new for it. Asks again while members are there that
- * are too busy to respond. If nobody responds, the member starts, and learns of a removal before it serves.
+ * Asks the cluster whether this member's ID was removed. One explicit report is enough, because a removal is final. It
+ * is not enough that a member list lacks the ID, since the list may be outdated.
+ *
+ * Retries while peers seem to run but respond too slowly. If none responds, returns false: the member then starts, and
+ * learns of any removal before it serves.
  */
 export async function isRemoved(
   own: OwnMembership,
@@ -136,7 +139,7 @@ export async function isRemoved(
   }
 }
 
-/** Returns undefined if no member has responded in time. */
+/** Makes one attempt of `isRemoved`. Returns undefined if no member has responded in time. */
 async function askIfRemoved(
   { id, clusterId, urls }: OwnMembership,
   config: Pick<ServerConfig, 'advertisePeerUrls' | 'initialCluster'>,
@@ -171,7 +174,7 @@ async function askIfRemoved(
   return asked.length === 0 || verdicts.includes(false) ? false : undefined
 }
 
-/** Returns the refusal for a removed member that has to keep its data; undefined if it may give it up. */
+/** Returns an error if a removed member must keep its data, because the cluster may lack some of it (see loss.ts). */
 export async function refusalToLose(
   { id, clusterId, urls }: OwnMembership,
   log: FoundLog | undefined,
@@ -182,7 +185,8 @@ export async function refusalToLose(
   const others = urlsBeside(urls, config)
   const [ofCluster, ofMember] = [hexId(clusterId), hexId(id)]
   const lists = await Promise.all(others.map((url) => clusterWithId(ofCluster, [url], MEMBERS_LIMIT_MS, fetch)))
-  // Use only member lists without this member. If one member was forced, the others may still report the old list.
+  // Use only the lists that lack this member. After --force-new-cluster on one peer, others may still have the old
+  // list.
   const removers = lists.flatMap((list) => (list?.members.every((member) => member.id !== id) ? [list.members] : []))
   const members = removers.sort((a, b) => a.length - b.length)[0] ?? []
   const asked = urlsBeside([...others, ...members.flatMap(({ peerUrls }) => peerUrls)], config)
@@ -244,7 +248,7 @@ export function recordOf(
 }
 
 /**
- * Resolves when the new member belongs to the cluster, possibly because of an earlier attempt.
+ * Asks the leader to replace the old ID by the new one. Also succeeds if an earlier attempt has already done that.
  * @throws NotReplaced
  */
 export async function replaceMember(
@@ -263,7 +267,7 @@ export async function replaceMember(
   for (;;) {
     for (const peer of record.others) {
       try {
-        // The request makes two membership changes.
+        // Double the timeout: the leader removes the old member and adds the new one.
         const { status } = await ask(as, peer, METHOD, request, 2 * requestTimeoutMs)
         const outcome = readQueryStatus(status, errors.memberNotFound)
         if (outcome === 'ok') return

@@ -38,7 +38,7 @@ type ReplacementEnvironment = Pick<
   'clock' | 'directories' | 'fs' | 'logger' | 'metrics' | 'random' | 'signal'
 >
 
-/** Holds no state: the record on the disk is the only one. */
+/** Runs the steps of a replacement. All progress is stored in `member/rebuild.json`, none in this object. */
 export class SelfReplacement {
   readonly #config: ServerConfig
   readonly #env: ReplacementEnvironment
@@ -56,8 +56,8 @@ export class SelfReplacement {
   }
 
   /**
-   * Asks the cluster whether it has removed this member, and records that. Returns true if it has, and a refusal if the
-   * member has to keep its data nevertheless.
+   * Asks the cluster whether it has removed this member. If so, records that and returns true, or returns an error if
+   * the member must keep its data because the cluster may lack some of it.
    */
   async checkRemoved(log: FoundLog | undefined): Promise<boolean | Error> {
     const { clock, fs, signal } = this.#env
@@ -79,10 +79,7 @@ export class SelfReplacement {
     return true
   }
 
-  /**
-   * Asks a running cluster to add this member, which has no data, or to give it its old slot. Returns false if the
-   * cluster no longer responds.
-   */
+  /** Asks a running cluster to add this member, which has no data. Returns false if the cluster stops responding. */
   async join(existing: ExistingCluster): Promise<boolean> {
     await joinCluster(existing, await this.#read(), this.#config, this.#parts)
     return (await this.#read())?.stage === 'joining'
@@ -99,12 +96,13 @@ export class SelfReplacement {
   async resume(record: ReplacementRecord, log: FoundLog | undefined): Promise<Learnt['replacement'] | Error> {
     const { fs, signal } = this.#env
     if (await untilAborted(signal, isReplaced(record, this.#parts.fetch))) {
-      // The old ID may have been removed by a forced member instead, whose cluster can lack some of this data.
+      // The old ID is gone, but --force-new-cluster on a peer may have removed it. That cluster can lack some of our
+      // data.
       const own = { id: record.oldId, clusterId: record.clusterId, urls: record.others.flatMap(({ urls }) => urls) }
       const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
       if (refusal !== undefined) return refusal
     } else if (record.reason === 'damaged') {
-      // An operator may have replaced the corrupt data.
+      // The old ID is still a member, and the operator may have repaired the data. So try to open it again first.
       return 'not begun'
     }
     const refusal = await this.#replace(record)
@@ -124,9 +122,9 @@ export class SelfReplacement {
   }
 
   /**
-   * Handles the loss of acknowledged log entries on a running member. The next start replaces it, however recently
-   * that last happened, because it must not vote with such a log. With only one other voter it may, and is not
-   * replaced: that voter has all entries, and leads.
+   * Records that a running member has lost log entries that it had acknowledged. It must not vote with such a log, so
+   * the next start replaces it, even soon after another replacement. One of only two voters is not replaced: the other
+   * voter has all entries, and leads.
    */
   async planAfterLostEntries(): Promise<void> {
     if (this.#config.selfHealing) await this.#plan('lost')
@@ -170,7 +168,7 @@ export class SelfReplacement {
         if (isJoin) eventHistory.did(known.isLearner ? 'became a read replica' : 'became a voter', fields)
         return
       }
-      // Leaders ask only for 90 % of their index, which in an old cluster allows a lag of weeks.
+      // Check the lag here. The leader would promote at 90 % of its index, which in an old cluster can be weeks behind.
       if (known !== undefined && !(await member.hasCaughtUp(CATCH_UP_MS))) {
         eventHistory.waits(
           VOTE,
@@ -183,12 +181,12 @@ export class SelfReplacement {
         eventHistory.waits(VOTE, undefined)
         await member.cluster.promote(member.id)
       }
-      // The member's own log will soon tell whether the promotion has succeeded.
+      // The next round reads from the local member list whether the promotion has succeeded.
       await pause(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal)
     }
   }
 
-  /** Records a replacement. The other members know the membership better than a corrupt or old log. */
+  /** Plans and records a replacement. It uses the peers' member list, since the local log is corrupt or outdated. */
   async #plan(reason: 'damaged' | 'lost'): Promise<ReplacementRecord | undefined> {
     try {
       return await this.#writeNext(await planReplacement(reason, this.#config, this.#parts))
@@ -198,7 +196,7 @@ export class SelfReplacement {
     }
   }
 
-  /** Returns undefined once the member is replaced. */
+  /** Asks the cluster to replace this member. Returns undefined on success, and otherwise the reason. */
   async #replace(record: ReplacementRecord): Promise<NotReplaced | undefined> {
     const { logger, signal } = this.#env
     logger.warn('rebuilding this member from the others', {
@@ -214,17 +212,20 @@ export class SelfReplacement {
     return undefined
   }
 
-  /** @throws `error` unless it is NotReplaced */
+  /** Logs and returns a `NotReplaced` error. Rethrows any other. */
   #giveUp(error: unknown): NotReplaced {
     if (!(error instanceof NotReplaced)) throw error
     this.#env.logger.error('this member cannot be rebuilt from the others now', { error })
     return error
   }
 
-  /** Records a replacement. Returns undefined on a copy of a disk, where the record only keeps later starts from voting. */
+  /**
+   * Writes the record of a new replacement, and returns it. Returns undefined on a copy of another member's disk: that
+   * must not be replaced, and its record only keeps later starts from voting.
+   */
   async #writeNext(next: ReplacementRecord): Promise<ReplacementRecord | undefined> {
     const last = await this.#read()
-    // A learner that an unfinished replacement should have promoted still becomes a voter.
+    // If this member is a learner only because an earlier replacement has not promoted it yet, it must end as a voter.
     const record = { ...next, isVoter: next.isVoter || (last?.stage === 'joining' && last.isVoter) }
     await this.#write(record)
     const error = copyRefusal(statedCluster(this.#config), record)
