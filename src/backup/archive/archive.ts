@@ -1,4 +1,5 @@
-// Archive as readers see it. Reads each log at most once, when it is first needed.
+// Read access to a backup archive: its timelines (see names.ts), and the revisions and times that their change logs
+// cover. A log is scanned when it is first needed, and the result is cached.
 
 import { KeyRefused } from '../../env/index.js'
 import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
@@ -7,15 +8,15 @@ import { openAhead } from './open-ahead.js'
 import { isCorruption, readRecords } from './records.js'
 import type { ArchiveSource } from './store.js'
 
-/** End of a timeline. */
+/** Newest revision of a timeline, and the time of its last record or snapshot. */
 export interface TimelineEnd {
   readonly revision: number
   readonly timeMs: number
 }
 
-/** End of a timeline, as far as the keys show it. */
+/** End of a timeline whose newest logs may be impossible to decrypt. */
 export interface TimelineReach extends TimelineEnd {
-  /** Refusal of the newest logs, if their key is missing. The revision is then Infinity. */
+  /** Set if the encryption key of the newest logs is missing. `revision` is then unknown, and given as Infinity. */
   readonly refusal?: KeyRefused
 }
 
@@ -34,7 +35,7 @@ export class Archive {
     return new Archive(store, timelinesOf(await store.list()))
   }
 
-  /** Returns the same files without the scans so far, which take memory. */
+  /** Returns an archive of the same files with an empty cache, so that a long job need not hold all scans in memory. */
   fresh(): Archive {
     return new Archive(this.store, this.timelines)
   }
@@ -62,7 +63,7 @@ export class Archive {
     return { revision, timeMs }
   }
 
-  /** Like `endOf`, also without the keys: the times of records are not encrypted. */
+  /** Like `endOf`, but finds the end time even if an encryption key is missing: record times are not encrypted. */
   async reachOf(timeline: Timeline): Promise<TimelineReach> {
     try {
       return await this.endOf(timeline)
@@ -80,7 +81,7 @@ export class Archive {
     }
   }
 
-  /** Newest revision that the log's archiver knew of at `timeMs`; undefined before its first mark. */
+  /** Returns the newest revision that the log's archiver knew at `timeMs`; undefined if the log begins later. */
   async revisionAt(log: ArchiveLog, timeMs: number): Promise<number | undefined> {
     const { firstMark, lastMark } = await this.scan(log)
     if (firstMark === undefined || firstMark.timeMs > timeMs) return undefined
@@ -103,8 +104,8 @@ export class Archive {
   }
 
   /**
-   * Logs with the newest events up to the point in time. Revisions decide which log began last, since the clock may
-   * have been set back.
+   * Returns the logs that may hold the newest events up to `pointMs`: the log that began last, and those that may still
+   * have been open then. Revisions decide which log began last, since the clock may have been set back.
    */
   logsUntil({ logs }: Timeline, pointMs: number): readonly ArchiveLog[] {
     const begun = logs.filter(({ timeMs }) => timeMs <= pointMs)
@@ -117,15 +118,18 @@ export class Archive {
    * gap.
    */
   logsAfter({ logs }: Timeline, { revision, timeMs: fullMs }: FullFile): readonly (readonly ArchiveLog[])[] {
-    // The clock may have been ahead when the snapshot was named.
+    // The time in the snapshot's name is too late if the clock was ahead then. So the start of the first log after the
+    // snapshot counts instead, if that is earlier.
     const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs()
     return logsByWriter(logs.filter(({ timeMs }) => timeMs >= sinceMs))
   }
 
   /**
-   * Earlier logs of the same archiver in which the first revision of `log` begins, oldest first; empty unless that
-   * revision is split (log-scan.ts). A log that is gone, or whose key is, cannot show a split. Neither can one that is
-   * unreadable, for example in Glacier, if it began so long before `log` that it was closed by then.
+   * Returns the earlier logs of the same archiver that hold the beginning of the first revision of `log`, oldest first.
+   * The result is empty unless that revision is split across logs (see log-scan.ts).
+   *
+   * A log whose file or encryption key is gone is skipped. So is an unreadable log, for example in Glacier, if it is so
+   * old that it must have been closed before `log` began.
    */
   async splitBefore({ logs }: Timeline, log: ArchiveLog): Promise<readonly ArchiveLog[]> {
     let earlier: ArchiveLog[] = []
@@ -142,7 +146,7 @@ export class Archive {
     return earlier
   }
 
-  /** Age at which no log gets events any more: twice the store's limit, since archivers may have different clocks. */
+  /** Longest time for which a log receives events: twice the store's limit, since archivers' clocks may differ. */
   #openMs(): number {
     return 2 * this.store.logAgeMaxMs
   }

@@ -1,4 +1,4 @@
-// Archive in a directory.
+// Stores a backup archive as files in a directory.
 
 import { errorCode, writeBatched } from '../../base/index.js'
 import { FileLocked, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../env/index.js'
@@ -65,7 +65,7 @@ export class DirectoryStore implements ArchiveStore {
         await this.#fs.remove(path)
         await lock.release()
       } catch (error) {
-        // Another archiver is writing it.
+        // A locked or vanished file belongs to another archiver, which is still running.
         if (error instanceof FileLocked || isMissing(error)) continue
         logger.warn('backup: cannot tidy up', { place: this.location, error })
       }
@@ -107,7 +107,7 @@ export class DirectoryStore implements ArchiveStore {
     const names = (await this.#fs.list(this.location)).filter((name) => !isArchiveName(name))
     if (!names.includes(LOST_AND_FOUND)) return names
     const found = await this.#fs.list(this.#pathOf(LOST_AND_FOUND)).catch((error: unknown) => {
-      // Usually only root may read it.
+      // Usually only root may read `lost+found`. Assume then that it is empty.
       if (errorCode(error) === 'EACCES') return []
       throw error
     })
@@ -133,7 +133,7 @@ export class DirectoryStore implements ArchiveStore {
       await this.#fs.remove(this.#pathOf(name))
       throw error
     }
-    // End of the last successful append; a failed one may have left a part after it.
+    // End of the last successful append. A retry writes here, over any bytes that a failed append has left.
     let end = 0
     return {
       append: async (bytes) => {
@@ -144,7 +144,10 @@ export class DirectoryStore implements ArchiveStore {
     }
   }
 
-  /** Unlike `replaceFile`, it takes the name from the content, and holds a lock against `prepare` until the rename. */
+  /**
+   * Writes a snapshot to a temporary file, and renames it. `replaceFile` does not fit: the final name depends on the
+   * content, and the file must be locked so that another archiver's `prepare` does not remove it.
+   */
   async save(chunks: AsyncIterable<Uint8Array>, nameOf: (content: ByteSource) => Promise<string>): Promise<string> {
     const part = this.#pathOf(unfinishedName(this.#writer, this.#parts++))
     const file = await this.#fs.open(part, 'create')

@@ -7,7 +7,7 @@ import { cover, findPointInTime, NotInArchive } from './point-in-time.js'
 import type { FullFile, ArchiveLog, Timeline } from './names.js'
 import { openFull } from './restore.js'
 
-/** Logs that are read before the first of them is reported. */
+/** Number of logs that are scanned as one batch, before their results are reported. */
 const LOGS_AHEAD = 32
 
 /** Range of revisions and times, each of which can be restored. */
@@ -22,8 +22,8 @@ export interface TimelineRange {
 }
 
 /**
- * Lists the timelines, oldest first. Reads only the newest logs. Leaves out the timelines for which it calls
- * `onRefusal`.
+ * Lists the timelines, oldest first. Reads only the newest logs. A timeline whose encryption key is missing is passed
+ * to `onRefusal` instead.
  */
 export const listTimelines = async (
   archive: Archive,
@@ -52,15 +52,15 @@ export const listTimelines = async (
 }
 
 /**
- * Reads every byte. A log that ends in the middle of a record, as a killed archiver leaves it, is sound if no events
- * are missing after it. The part of a finding is a file name, or the text "span ID" for a timeline.
+ * Verifies every byte of the archive, and yields a finding for each file and each timeline ("span ID"). A log that ends
+ * in the middle of a record, as a killed archiver leaves it, is valid if no events are missing after it.
  */
 export async function* verifyArchive(archive: Archive): AsyncGenerator<Finding, void, undefined> {
   for (const timeline of archive.timelines) {
     for (const full of timeline.fulls) yield await examine(full.name, () => factsOfFull(archive, full))
     for (let at = 0; at < timeline.logs.length; at += LOGS_AHEAD) {
       const logs = timeline.logs.slice(at, at + LOGS_AHEAD)
-      // After a failure each log is read alone, so that the finding names it.
+      // This only fills the cache. An error occurs again below, where it is reported with the name of its log.
       await archive.scanAll(logs).catch(() => undefined)
       for (const log of logs) yield await examine(log.name, () => factsOfLog(archive, log))
     }
@@ -97,7 +97,7 @@ const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<Fi
   const { revision, bases } = await findPointInTime(archive, { kind: 'newest' }, timeline.id)
   const first = timeline.fulls[0]!
   await cover(archive, timeline, first, revision)
-  // A restore of the newest state chooses its logs by the last snapshot.
+  // Check from the last snapshot too: a restore of the newest state starts there, and may select other logs.
   await cover(archive, timeline, bases[0]!, revision)
   return { from: first.revision, to: revision }
 }

@@ -1,7 +1,8 @@
-// Shows a log and its parts as one file. Only buckets get parts (s3/log.ts), but a directory may be a copy of one.
+// Presents a log that is stored in several parts as one file. Only buckets get parts (s3/log.ts), but a directory may
+// be a copy of a bucket.
 //
-// All files of a log have the same byte at the same position, so any that cover it will do. Its archiver may replace
-// them by a longer one at any time, and a reader that misses a file lists again.
+// Parts may overlap. They then hold identical bytes, so a reader can use any of them. The archiver may replace parts by
+// one longer file at any time; a reader that finds a part gone lists the files again.
 
 import { concatBytes } from '../../base/index.js'
 import { memorySource } from '../../storage/index.js'
@@ -11,10 +12,10 @@ import type { ArchiveFile, ArchiveReader, ArchiveStore } from './store.js'
 /** Parts that are opened or removed at the same time. */
 export const PARTS_AT_ONCE = 8
 const OPEN_ATTEMPTS = 5
-/** Stands for missing parts, and reads as corruption. The fragments of a revision must not be joined across them. */
+/** One invalid byte in place of missing parts. Readers see corruption, and so do not join events across the hole. */
 const HOLE: ArchiveReader = { ...memorySource('', new Uint8Array(1)), close: async () => undefined }
 
-/** Files as they are stored. */
+/** Access to the underlying files, where each part of a log is a separate file. */
 interface StoredFiles extends Pick<ArchiveStore, 'location' | 'list' | 'open' | 'remove'> {
   /** Tells whether `open` has failed because there is no such file. */
   isMissing(error: unknown): boolean
@@ -48,7 +49,7 @@ export class JoinedFiles {
       }
     }
     for (const [name, extents] of found) {
-      // The sort is stable, so the finished log goes before a part of its size, which is about to be removed.
+      // Prefer the finished log to a part of equal size, which is about to be removed. The stable sort keeps it first.
       if (sizes.has(name)) extents.unshift({ name, start: 0, end: sizes.get(name)! })
       extents.sort((a, b) => a.start - b.start || b.end - a.end)
       sizes.set(name, covering(extents).at(-1)!.end)
@@ -106,7 +107,7 @@ export class JoinedFiles {
   }
 }
 
-/** Leaves out the files that add nothing to those before them. */
+/** Drops the parts whose bytes are all contained in earlier parts. */
 function covering(extents: readonly Extent[]): Extent[] {
   const needed: Extent[] = []
   for (const extent of extents) if (extent.end > (needed.at(-1)?.end ?? -1)) needed.push(extent)

@@ -62,8 +62,8 @@ export const applyListing = (
 }
 
 /**
- * Leases at a point in time, from the listings of all archivers, oldest first: those that existed both before and after
- * it. Undefined without an earlier listing.
+ * Returns the leases that were listed both before and after `pointMs`; undefined if there is no listing before it.
+ * `listings` are those of all archivers, oldest first.
  */
 export const leasesAt = (listings: readonly LeaseListing[], pointMs: number): LeaseTtls | undefined => {
   const known = new Map<LeaseId, number>()
@@ -81,8 +81,8 @@ export const leasesAt = (listings: readonly LeaseListing[], pointMs: number): Le
 }
 
 /**
- * TTL that the lease was granted, from the last listing up to the point in time that has it, else from the first one
- * after it.
+ * Returns the granted TTL of a lease. Uses the last listing up to `pointMs` that contains the lease, or else the first
+ * later listing that does.
  */
 export const ttlOf = (listings: readonly LeaseListing[], id: LeaseId, pointMs: number): number | undefined => {
   let found: number | undefined

@@ -1,7 +1,7 @@
-// Scans a log for its runs of revisions, the times at which they arrived, and corruption.
+// Scans a change log to find which revisions it holds, when they arrived, and which bytes are corrupt.
 //
-// Releases up to 0.6.0 could begin a new log between two fragments of a revision. Only the end of the earlier log shows
-// such a split revision, and `readRun` joins its parts.
+// A server sends a large revision in several watch responses (fragments). In archives of releases up to 0.6.0, a new
+// log may begin between two of them. Only the end of the earlier log shows such a split revision; `readRun` joins it.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
@@ -25,18 +25,19 @@ export interface RevisionRun {
   readonly position: number
 }
 
-/** At `timeMs` every revision up to `revision` was known. */
+/** Maps a time to a revision: at `timeMs`, the archiver had received every revision up to `revision`. */
 export interface Mark {
   readonly timeMs: number
   readonly revision: number
 }
 
-/** Without changes an archiver writes a mark every 10 s, possibly with a small delay. */
+/** Longest time between two records of a running archiver. For an idle cluster it writes one about every 10 s. */
 export const MARKS_APART_MAX_MS = 15_000
 
 /**
- * Marks that follow each other within `MARKS_APART_MAX_MS`: the archiver followed the cluster between them. A start
- * record does not count, since it has the revision of the archive, which the cluster may have left long ago.
+ * A period in which the archiver followed the cluster without interruption: its records are at most
+ * `MARKS_APART_MAX_MS` apart. A start record does not count, since it has the revision of the archive, which the
+ * cluster may have passed long ago.
  */
 export interface Stretch {
   readonly first: Mark
@@ -44,19 +45,22 @@ export interface Stretch {
 }
 
 /**
- * Corrupt bytes from this size on count as a fragment, since a corrupt head or encryption hides their kind. Servers cut
- * fragments at 512 KiB or more. A smaller loss, such as a change of leases, must not prevent a restore.
+ * A corrupt range of at least this size is assumed to have held a fragment of a revision. Only the size can tell, since
+ * a corrupt record header or encryption hides the record's kind. Servers cut fragments at 512 KiB or more. A smaller
+ * loss, such as a lease record, must not prevent a restore.
  */
 const FRAGMENT_BYTES_MIN = 256 * 1024
 
-/** A log ends between two revisions, inside one, or inside one of which a fragment is corrupt. */
+/**
+ * Where a log ends: between revisions (`whole`), inside one (`open`), or inside one with a corrupt fragment (`broken`).
+ */
 type LogEnding = 'whole' | 'open' | 'broken'
 
 export interface LogScan {
   readonly runs: readonly RevisionRun[]
-  /** Undefined if neither new events nor another watch follow the first record. */
+  /** Where the log ends; undefined if it has neither new events nor a second start record. */
   readonly ending: LogEnding | undefined
-  /** First and last mark. There may be one for each event; `readMarks` returns those in between. */
+  /** First and last pair of time and revision. The others, up to one per event, are left to `readMarks`. */
   readonly firstMark: Mark | undefined
   readonly lastMark: Mark | undefined
   readonly stretches: readonly Stretch[]
@@ -77,7 +81,7 @@ export const scanLog = async (source: LogSource): Promise<LogScan> => {
   return scanner
 }
 
-/** Marks in ascending order of both time and revision. The clock of an archiver may go back, its marks do not. */
+/** Yields the log's pairs of time and revision. Neither ever decreases, even if the archiver's clock was set back. */
 export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mark[], void, undefined> {
   let marks: Mark[] = []
   const scanner = new LogScanner((mark) => marks.push(mark))
@@ -189,7 +193,7 @@ class LogScanner implements LogScan {
     const start = decodeStart(payload)
     if (start === undefined) throw new MalformedMessage('invalid start record')
     this.cluster = start.cluster
-    // The first record of a log continues the watch of the archiver's previous log.
+    // Only a start record inside a log means a new watch. The one at position 0 continues the previous log's watch.
     if (position > 0) {
       this.#revisions?.restart()
       this.ending = 'whole'
@@ -213,12 +217,12 @@ class LogScanner implements LogScan {
       this.runs.push({ after, to: after, position })
       this.ending = 'broken'
     } else if (this.ending === undefined && revisionOf(first) === this.#revisions.complete + 2) {
-      // All events of a split revision may be in the previous log.
+      // The log skips its first revision. That is no gap if it was split, with all its events in the previous log.
       const after = this.#revisions.complete + 1
       this.#revisions = new RevisionJoiner(after)
       this.runs.push({ ...this.runs.pop()!, after })
     }
-    // The archiver has compared the events that a watch repeats. The log may hold only some of them.
+    // Skip the events that a new watch repeated. The archiver has verified them, and the log may hold only some.
     const { complete } = this.#revisions
     const firstNew = events.findIndex((event) => revisionOf(event) > complete)
     const joined = this.#revisions.take(firstNew < 0 ? [] : events.slice(firstNew), fragment, done)
@@ -226,7 +230,7 @@ class LogScanner implements LogScan {
     else if (firstNew >= 0) this.ending = 'open'
     this.runs.at(-1)!.to = this.#revisions.complete
     const mark = this.#mark(timeMs, this.#revisions.complete)
-    // The first fragments of a revision leave the mark at the one before.
+    // After a fragment, `mark` still has the previous revision, so it does not show that the archiver was current.
     if (!fragment) this.#follow(mark)
     if (joined !== 'ok') throw new MalformedMessage(`revisions do not follow each other: ${joined}`)
   }

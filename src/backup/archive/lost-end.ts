@@ -1,5 +1,5 @@
-// Finds corruption at the end of an archive. Elsewhere it shows as missing revisions; there the archive just seems to
-// end earlier.
+// Finds corruption at the end of an archive. In the middle, a restore notices corruption as missing revisions. At the
+// end, the archive would just seem to stop earlier, and changes would be lost without a warning.
 
 import type { Archive } from './archive.js'
 import type { LogScan } from './log-scan.js'
@@ -17,12 +17,12 @@ interface Scanned {
 export const findLostEnd = async (archive: Archive): Promise<string | undefined> => {
   const logs: ArchiveLog[] = []
   for (const timeline of archive.timelines) {
-    // The restore is refused if a timeline whose key is missing is the newest.
+    // Skip timelines whose encryption key is missing. If such a timeline is the newest, the restore fails anyway.
     if ((await archive.reachOf(timeline)).refusal === undefined) logs.push(...archive.logsUntil(timeline, Infinity))
   }
   const newest = (await archive.scanAll(logs)).map((scan, i) => ({ log: logs[i]!, scan }))
   for (const one of newest) {
-    // A run after the corruption tells which revisions are missing, and the restore looks for them in other logs.
+    // Ignore corruption that intact revisions follow. The restore sees that gap, and looks for it in other logs.
     const from = one.scan.runs.at(-1)?.position ?? 0
     const corruption = one.scan.corruptions.find(({ position, isCut }) => !isCut && position >= from)
     if (corruption === undefined || newest.some((other) => continues(other, one))) continue

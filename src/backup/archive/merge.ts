@@ -24,13 +24,13 @@ import type { KeyChange } from './revisions.js'
 
 /** Prefix of all keys of Kubernetes. */
 const KUBERNETES = Buffer.from('/registry/')
-/** TTL of a lease that ended before its TTL was requested. */
+/** TTL that is assumed for a lease which ended before the archiver could request its TTL. */
 const UNKNOWN_TTL_SECONDS = 60
 /** Default for the largest history that is kept, in bytes of its rows. */
 export const HISTORY_BYTES_MAX = 256 * 1024 * 1024
 /**
- * More revisions than the clients of a restored cluster can have seen after the point in time. The value is the one in
- * etcd's manual.
+ * Default increase of the revision when Kubernetes data is restored. It must exceed the number of revisions that
+ * clients saw after the restored point, or they would keep stale caches. The value is the one in etcd's manual.
  */
 const KUBERNETES_BUMP = 1_000_000_000
 
@@ -46,14 +46,14 @@ export interface MergeSource {
   /** A history with more bytes is compacted. */
   readonly historyBytesMax: number
   /**
-   * Amount by which the revision will be raised, which compacts the history. Undefined raises it only for a store of
-   * Kubernetes.
+   * Amount by which the revision will be raised, which compacts the history. Undefined means `KUBERNETES_BUMP` if there
+   * are Kubernetes keys, and otherwise 0.
    */
   readonly bumpRevision: number | undefined
 }
 
 export interface MergedState extends StoredState {
-  /** Reads and watches of earlier revisions are refused. */
+  /** The history was dropped, so the restored cluster refuses reads and watches of earlier revisions. */
   readonly isCompacted: boolean
   readonly isKubernetes: boolean
   readonly isAuthEnabled: boolean
@@ -154,8 +154,8 @@ class LiveRows {
   readonly #leaseTags = new Map<LeaseId, number>()
   #kubernetesKeys = 0
   /**
-   * Rows of the newest revision without a key or with a deleted one. They preserve the revision and report deletions to
-   * watches.
+   * Positions of the newest revision's tombstones and keyless rows. They survive the compaction, so that the store's
+   * revision does not fall, and watches still see those deletions.
    */
   readonly #kept: number[] = []
   #rows = 0

@@ -43,7 +43,10 @@ const PART = /^appended-(.+)\.\d{12}-(\d{1,12})$/
 
 export const isArchiveName = (name: string): boolean => FULL.test(name) || LOG.test(name) || partOf(name) !== undefined
 
-/** A part sorts before every file that replaces it, so a listing of several pages cannot miss both. */
+/**
+ * Names the bytes `[start, end)` of a log. The name sorts before that of every file that can replace this part. So if
+ * the replacement happens during a paginated listing, the listing has at least one of the two.
+ */
 export const partName = (log: string, start: number, end: number): string =>
   `appended-${log}.${String(end).padStart(12, '0')}-${start}`
 

@@ -1,4 +1,4 @@
-// Reads files of an archive one after the other where fetching a file takes longer than reading it.
+// Prefetches the files of an archive, for stores such as S3 where downloading a file takes longer than processing it.
 
 import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.js'
 

@@ -8,7 +8,7 @@ import { type Mark, MARKS_APART_MAX_MS, type Stretch } from './log-scan.js'
 import type { ArchiveLog, Timeline } from './names.js'
 import { isoTime, type RecoveryTarget } from './point-in-time.js'
 
-/** Interval `(fromMs, toMs)` between two marks. */
+/** Interval `(fromMs, toMs)` in which the cluster changed while no archiver followed it. */
 export interface Pause {
   readonly fromMs: number
   readonly toMs: number
@@ -31,8 +31,8 @@ export const listPauses = async (archive: Archive, timeline: Timeline): Promise<
 }
 
 /**
- * Returns the earlier time whose state a restore to `timeMs` has, if that lies in a pause or after the end of the
- * timeline; undefined if the restore is exact. Unlike `listPauses`, it reads every log that may cover the time.
+ * If `timeMs` lies in a pause or after the timeline's end, a restore gives the state of an earlier time. Returns that
+ * time, or undefined if the restore is exact. Unlike `listPauses`, it reads every log that may cover `timeMs`.
  */
 export const exactUntil = async (archive: Archive, timeline: Timeline, timeMs: number): Promise<number | undefined> => {
   const search = async (logs: readonly ArchiveLog[]): Promise<{ pause: Pause | undefined; endMs: number }> => {
@@ -41,11 +41,12 @@ export const exactUntil = async (archive: Archive, timeline: Timeline, timeMs: n
     const { pauses, endMs } = join(timeline, found.flat())
     return { pause: pauses.find(({ fromMs, toMs }) => fromMs < timeMs && timeMs < toMs), endMs }
   }
-  // The restore has scanned these logs already, and they usually cover the time.
+  // Try these logs first: the restore has scanned them already, and they usually cover `timeMs`.
   const scanned = archive.logsUntil(timeline, timeMs)
   const near = await search(scanned)
   if (near.pause === undefined && timeMs <= near.endMs) return undefined
-  // The log of an idle cluster gets marks at any age, so each archiver counts. Names round their times down.
+  // An idle cluster's log stays open at any age, so search every archiver's log at that time, however old. Include its
+  // neighbours, since the times in names are rounded down.
   const around = logsByWriter(timeline.logs).flatMap((logs) => {
     const begun = logs.findLastIndex((log) => log.timeMs <= timeMs)
     return logs.slice(Math.max(0, begun - 1), begun + 2)
@@ -70,7 +71,7 @@ export const warnIfInexact = async (
   })
 }
 
-/** Joins the stretches of all archivers, from the first full snapshot on. */
+/** Merges the periods that the archivers covered, and returns the pauses between them since the first snapshot. */
 const join = ({ fulls }: Timeline, stretches: Stretch[]): { pauses: Pause[]; endMs: number } => {
   const pauses: Pause[] = []
   let { timeMs, revision } = fulls[0]!
@@ -86,7 +87,7 @@ const join = ({ fulls }: Timeline, stretches: Stretch[]): { pauses: Pause[]; end
 
 const markOf = ({ timeMs, after }: ArchiveLog): Mark => ({ timeMs, revision: after })
 
-/** Returns undefined for a log whose key is missing: the rest of its timeline may not need that key. */
+/** Returns the periods that a log covers. A missing encryption key gives undefined, as other logs may be readable. */
 const stretchesOf = async (archive: Archive, log: ArchiveLog): Promise<readonly Stretch[] | undefined> => {
   try {
     return (await archive.scan(log)).stretches

@@ -17,7 +17,7 @@ export interface LogPiece {
   readonly run: RevisionRun
   readonly after: number
   readonly to: number
-  /** Logs in which the first revision begins, if it is split. */
+  /** Earlier logs with the beginning of the first revision, if that is split across logs (see log-scan.ts). */
   readonly earlier: readonly ArchiveLog[]
 }
 
@@ -78,7 +78,7 @@ export const cover = async (archive: Archive, timeline: Timeline, full: FullFile
   const after = full.revision
   const logs = [...(await overdueLogs(archive, timeline, full, to)), ...expectedLogs(archive, timeline, full, to)]
   const runs: Pick<LogPiece, 'log' | 'run' | 'earlier'>[] = []
-  /** Corrupt logs with the beginning of a split revision, by that revision. */
+  /** For each split revision whose beginning is in a corrupt log, that log. Used for the error message. */
   const broken = new Map<number, ArchiveLog>()
   for (const [i, scan] of (await archive.scanAll(logs)).entries()) {
     const log = logs[i]!
@@ -113,9 +113,11 @@ const expectedLogs = (archive: Archive, timeline: Timeline, full: FullFile, to: 
   archive.logsAfter(timeline, full).flatMap((logs) => logsBetween(logs, full.revision, to))
 
 /**
- * Logs that began long before the snapshot, and yet hold changes after it: releases up to 0.7.0 appended the first
- * events of a new watch to a log of any age. Old logs may be in cold storage or need a retired key, so they are read
- * only if revisions up to `to` are missing, and an unreadable one leaves them missing.
+ * Returns logs that began long before the snapshot, and yet hold changes after it. Archivers of releases up to 0.7.0
+ * write such logs: they append the first events of a new watch to a log of any age.
+ *
+ * Old logs may be in cold storage or need a retired encryption key. So they are read only if the expected logs lack
+ * revisions up to `to`, and unreadable ones are skipped.
  */
 export const overdueLogs = async (
   archive: Archive,
@@ -189,7 +191,7 @@ const chooseTimeline = async (
     )
   }
   const all: { readonly timeline: Timeline; readonly revision: number; readonly timeMs: number }[] = []
-  // A timeline whose key is missing takes part, so that it is refused rather than replaced by an older one.
+  // Include timelines whose encryption key is missing. The restore must then fail, not silently use an older one.
   for (const timeline of timelines) all.push({ timeline, ...(await archive.reachOf(timeline)) })
   const fitting = all.filter(({ timeline, revision }) => {
     const [first] = timeline.fulls

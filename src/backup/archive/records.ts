@@ -16,7 +16,7 @@ import type { ByteSource } from '../../storage/index.js'
 
 export const RecordKind = {
   /**
-   * Start of a watch: JSON of `LogStart`. It is the first record of each log, and is repeated wherever another
+   * Start of a watch: JSON of `StartRecord`. It is the first record of each log, and is repeated wherever another
    * connection took over.
    */
   start: 1,
@@ -63,7 +63,7 @@ const TAIL_BYTES = 4
 const MARK = 0xb5
 const BLOCK_BYTES = 1024 * 1024
 
-/** Owned. */
+/** Returns the record in a new buffer, which the caller owns. */
 export const encodeRecord = (kind: number, timeMs: number, payload: Uint8Array): Uint8Array => {
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + payload.length + TAIL_BYTES)
   bytes.writeUInt32LE(payload.length, 0)
@@ -108,7 +108,8 @@ export async function* readRecords(
         break
       }
       if (end > block.length) {
-        // The end of the file cuts the record off. Within unreadable bytes, such a head may belong to a payload.
+        // The record reaches beyond the end of the file. Keep searching: within corrupt bytes, this header may be only
+        // a piece of some payload.
         if (lostFrom === undefined) [lostFrom, isCut] = [start + at, true]
         at = nextMark(block, at + 1)
         continue
@@ -140,7 +141,7 @@ const headAt = (block: Buffer, at: number): number | undefined =>
     ? block.readUInt32LE(at)
     : undefined
 
-/** Next position at which a head may start, at most the first one where the rest of the block is too short to tell. */
+/** Returns the next position at which a record header may start. Stops where the block has no room for a whole one. */
 const nextMark = (block: Buffer, from: number): number => {
   const mark = block.indexOf(MARK, from + 5)
   return Math.min(mark < 0 ? Infinity : mark - 5, Math.max(from, block.length - HEAD_BYTES + 1))
@@ -159,7 +160,7 @@ const itemAt = (block: Buffer, at: number, end: number, start: number): LogItem 
 /** Point in a history at which a watch started. */
 export interface StartRecord {
   readonly format: 1
-  /** Hexadecimal. */
+  /** Cluster ID, in hexadecimal. */
   readonly cluster: string
   /** The events that follow are of later revisions than this one. */
   readonly after: number
@@ -167,7 +168,7 @@ export interface StartRecord {
 
 export const encodeStart = (start: StartRecord): Uint8Array => Buffer.from(JSON.stringify(start))
 
-/** Returns undefined for other formats. */
+/** Returns undefined if the payload is malformed or has an unknown format number. */
 export const decodeStart = (payload: Uint8Array): StartRecord | undefined => {
   try {
     const start = JSON.parse(Buffer.from(payload).toString()) as Partial<StartRecord> | null

@@ -1,5 +1,5 @@
-// Tries the restore: a snapshot with the log after it must give the next snapshot of its timeline. This finds faults of
-// the writer, which checksums cannot see. The newest state has no next snapshot, so it is only read to its end.
+// Tests an archive by restoring it: a snapshot plus the changes after it must equal the timeline's next snapshot. This
+// finds bugs of the archiver, which checksums cannot. The newest state has no next snapshot, so it is only read.
 //
 // Only existing keys are compared, since compactions and the TTLs of leases differ harmlessly. Both sides are compacted
 // by the code that restores, and then yield their keys in the order of their revisions.
@@ -26,8 +26,8 @@ export interface ReplayOptions {
 }
 
 /**
- * Yields a finding for each snapshot, and for the newest state of each timeline. The fact `skipped` says why there is
- * nothing to compare. Like a restore, a replay passes over an unreadable snapshot.
+ * Yields a finding for each snapshot, and for the newest state of each timeline. If there is nothing to compare, the
+ * finding's `skipped` field says why. Like a restore, a replay skips an unreadable snapshot.
  */
 export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Finding, void, undefined> {
   const { archive, unreadable } = options
@@ -54,7 +54,9 @@ type Outcome = Omit<Finding, 'part'>
 
 const skipped = (part: string, reason: string): Finding => ({ part, facts: { skipped: reason }, problem: undefined })
 
-/** A running archiver may have removed the oldest snapshot since it was verified, and then its logs. */
+/**
+ * Turns the error of a replay into its result. It counts as skipped if a running archiver has pruned `base` meanwhile.
+ */
 const failed =
   ({ store }: Archive, base: FullFile, verdict: string) =>
   async (error: unknown): Promise<Outcome> => {
@@ -71,11 +73,11 @@ const readNewest = async ({ archive, sourceFor }: ReplayOptions, timeline: Timel
     timeline: timeline.id,
     bumpRevision: undefined,
     sourceFor,
-    // A corrupt snapshot has a finding of its own.
+    // `verifyArchive` has already reported a corrupt snapshot.
     onCorruption: () => undefined,
   })
   try {
-    // Makes the file that a restore would write, since only that checks all rows.
+    // Generate and discard the file that a restore would write, since only that checks all rows.
     for await (const _ of (await planSnapshotFile(state.buckets)).chunks()) continue
   } finally {
     await close()
@@ -122,7 +124,7 @@ const adviceFor = ({ revision: from }: FullFile, { revision: to }: FullFile): st
 const firstDifference = async (restored: StoredState, saved: StoredState): Promise<string | undefined> => {
   const suspects = await firstUnequal(restored, saved)
   if (suspects.length === 0) return undefined
-  // One of two unequal rows may be right, and only have moved up into the place of a missing one.
+  // If one side lacks a key, its row at that position is the next key, which may be correct. So look up both keys.
   for (const suspect of suspects) {
     const key = suspect.keyBytes()
     const difference = differenceOf(await find(restored, key), await find(saved, key))

@@ -29,7 +29,7 @@ export interface OpenPointInTimeOptions {
   readonly target: RecoveryTarget
   readonly timeline?: string | undefined
   readonly historyBytesMax?: number
-  /** See `MergeSource`. */
+  /** Amount by which to raise the revision; see `MergeSource.bumpRevision`. */
   readonly bumpRevision: number | undefined
   /** Returns the source from which the state reads these files. Default: the store of the archive. */
   sourceFor?(fulls: readonly FullFile[], logs: readonly ArchiveFile[]): ArchiveSource
@@ -62,8 +62,9 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
 }
 
 /**
- * Chooses the snapshot for a time: the newest of its revision, unless that would lose the login. Authentication is
- * switched without a revision, at an unknown moment between two snapshots.
+ * Chooses the snapshot from which to restore `timeMs`, normally the newest that fits the revision. `auth enable` and
+ * `auth disable` make no revision, so it is unknown when they happened between two snapshots. If snapshots on both
+ * sides of `timeMs` fit, one with authentication enabled wins, so that the restore does not expose the keys.
  */
 const baseAt = async (
   archive: Archive,
@@ -79,14 +80,14 @@ const baseAt = async (
       await cover(archive, timeline, full, revision)
       if ((await checkFull(archive.store, full)).isAuthEnabled) return full
     } catch {
-      // Older files may be pruned, in cold storage, or need a retired key.
+      // Try the next candidate. This one's files may be pruned, in cold storage, or need a retired encryption key.
     }
   }
   return newest
 }
 
 /**
- * Reads the whole snapshot.
+ * Verifies the whole snapshot, and tells whether authentication is enabled in it.
  * @throws BboltCorrupt, or the error of the store
  */
 export const checkFull = async (store: ArchiveSource, full: FullFile): Promise<{ isAuthEnabled: boolean }> => {
@@ -119,7 +120,7 @@ export const openState = async (
 }
 
 /**
- * Reads the whole file once.
+ * Opens a full snapshot, and verifies its checksum and its revision. Reads the whole file once.
  * @throws BboltCorrupt
  */
 export const openFull = async (full: FullFile, file: ArchiveReader): Promise<EtcdDatabase> => {

@@ -14,7 +14,7 @@ export interface KeyChange {
   readonly main: number
   readonly sub: number
   readonly isDelete: boolean
-  /** mvccpb.KeyValue as in the event; a view. */
+  /** Encoded mvccpb.KeyValue; a view into the event's bytes. */
   readonly keyValue: Uint8Array
 }
 
@@ -28,7 +28,7 @@ export class RevisionJoiner {
   /** Events of the next revision that have arrived so far. */
   #open: KeyChange[] = []
   #openDigest = 0
-  /** Checksum of the repeated events of `complete`. */
+  /** Checksum of the events of revision `complete` as a new watch sent them again, to compare with `digest`. */
   #again: number | undefined
 
   constructor(complete: number, digest?: number) {

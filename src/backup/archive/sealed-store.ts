@@ -1,9 +1,9 @@
-// Encryption of an archive, above the directory or bucket, so that temporary files are encrypted too. Each file stands
-// alone: it is sealed with the first key of the key file and names that key. Plain files are read as they are.
+// Encrypts an archive. It wraps the directory or bucket store, so that their temporary files are encrypted too. Each
+// file is encrypted with the first key of the key file, and names that key. Plain files are read as they are.
 //
-// A full snapshot is a sealed file (storage/encryption/sealed-file.ts). In a log, kind and payload of each record are
-// sealed with the log's name and the record's time as context. They become the payload of a record of the kind `start`,
-// which older releases report as corruption; a new kind they would skip in silence.
+// A full snapshot has the format of storage/encryption/sealed-file.ts. In a log, the kind and payload of each record
+// are encrypted, with the log's name and the record's time as associated data. The result is stored in a record of the
+// kind `start`, so that releases without encryption report it as corrupt. They would silently skip a new kind.
 
 import { concatBytes, equalBytes } from '../../base/index.js'
 import {
@@ -65,7 +65,7 @@ export class SealedStore implements ArchiveStore {
       this.keysMet.add(content?.keyId)
       return { ...file, ...content }
     } catch (error) {
-      // Corruption shows in reads, as it does in a plain snapshot.
+      // Report corruption from `read` and not from `open`, as for a plain snapshot.
       if (error instanceof BboltCorrupt) return { ...file, read: () => Promise.reject(error) }
       await file.close()
       throw error
@@ -75,7 +75,7 @@ export class SealedStore implements ArchiveStore {
   async create(name: string): Promise<ArchiveWriter> {
     const writer = await this.#store.create(name)
     if (!this.#seals) return writer
-    // A failed append is repeated with the same bytes.
+    // Ciphertext of a failed append. The retry must write identical bytes, so it does not encrypt again.
     let unwritten: Uint8Array | undefined
     return {
       append: async (bytes, isLast) => {

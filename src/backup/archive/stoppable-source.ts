@@ -6,7 +6,7 @@ import type { ArchiveReader, ArchiveSource } from './store.js'
 
 /** After `signal` aborts, every call fails with its reason, calls in flight too. */
 export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): ArchiveSource => {
-  // Each fetched or open file adds a listener.
+  // Each call in flight adds a listener to the signal, so turn off Node.js's warning about too many listeners.
   setMaxListeners(0, signal)
   return {
     location: source.location,

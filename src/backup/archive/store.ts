@@ -15,8 +15,8 @@ export interface ArchiveReader extends LogSource {
 /** Log that is being written. Appends must not overlap. */
 export interface ArchiveWriter {
   /**
-   * Resolves when the bytes are durable. A failed append leaves nothing that counts, and the caller repeats it with the
-   * same arguments, or closes the log. `isLast` promises that no other follows, which saves a bucket one upload.
+   * Resolves when the bytes are durable. After a failure, the caller must repeat the call with the same arguments, or
+   * close the log. `isLast` promises that no further append follows, which saves a bucket one upload.
    */
   append(bytes: Uint8Array, isLast?: boolean): Promise<void>
   /** Finishes the log. It never fails because of a full disk, since all bytes are durable. */
@@ -33,7 +33,7 @@ export interface ArchiveSource {
   readonly aheadBytesMax: number
   /** Lists complete files, and logs with their current sizes. */
   list(): Promise<readonly ArchiveFile[]>
-  /** Opens a file; a log that still grows has at least its listed size. It may seem to end after `bytesMax`. */
+  /** Opens a file. A growing log has at least its listed size. With `bytesMax`, the store may fetch only that much. */
   open(name: string, bytesMax?: number): Promise<ArchiveReader>
 }
 
@@ -55,7 +55,7 @@ export interface ArchiveStore extends ArchiveSource {
   ): Promise<string>
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>
-  /** Resolves when the store has tidied up after the closed logs. */
+  /** Resolves when the background removal of replaced log parts has finished. */
   idle?(): Promise<void>
   /** Ends the connections to a remote store. */
   close?(): void

@@ -1,5 +1,5 @@
-// Writes etcd's database into the data directory of a stopped member. The stores are only read: the release that wrote
-// them must still open them.
+// Writes etcd's bbolt database into the data directory of a stopped member, so that etcd can take it over. quorate's
+// stores are only read, never converted, because the release that wrote them must still be able to open them.
 
 import { NO_INDEX } from '../../base/index.js'
 import { type Backend, type Clock, type FileSystem, type RowSource, silentLogger } from '../../env/index.js'
@@ -33,7 +33,7 @@ export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
 }
 
 /**
- * The server must be stopped. Durable when it resolves.
+ * Writes `member/snap/db` from the store, and resolves when it is durable. The server must be stopped.
  * @throws Error without a store, a log or space; BackendLocked and FileLocked while a server runs; SnapshotLost,
  * OriginMismatch
  */
@@ -58,7 +58,7 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
       const mismatch = identity && (await storeMismatch(fs, `${memberDir}/${directory}`, walDir, identity))
       if (mismatch !== undefined) throw mismatch
     }
-    // A running etcd has locked its database, and would go on writing to the replaced file.
+    // Fail if a running etcd holds the lock of its database: it would go on writing to the replaced file.
     if (await fs.exists(databaseIn(snapDir))) await (await fs.lock(databaseIn(snapDir))).release()
     const rows = await stateForLog(fs, stores, walDir, snapDir)
     if (rows === undefined) throw new Error(`${memberDir}: the store is empty`)
@@ -69,7 +69,8 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
 }
 
 /**
- * Returns a state that contains the snapshot from which etcd starts; undefined for an empty one.
+ * Returns the store to export; undefined if it is empty. It must include the log's last Raft snapshot, because etcd
+ * replays the log only from there.
  * @throws SnapshotLost
  */
 async function stateForLog(

@@ -1,12 +1,12 @@
-// A data directory of etcd from a snapshot: the database, and a log that begins with the members of a new cluster.
+// Creates an etcd data directory from a snapshot: the database, and a log that begins with a new cluster's members.
 //
 //   member.part/snap/db       the snapshot's rows with the new membership
 //   member.part/snap/*.snap, member.part/wal     the log, which says that the database holds its first entries
 //   member                    all of it, by one rename
 //
-// With a log directory of its own, in which the log is made in `restore.part`, the last step has three parts: `member`
-// with the database still called `db.part`, the log's one segment, then the database's name. Without a log a server
-// sees an empty directory; one that meets a log whose snapshot has no database refuses to start.
+// With a separate `--wal-dir`, the log is built there in `restore.part`, and the last step takes three renames:
+// `member` (with the database still called `db.part`), the log's only segment, and the database. A crash in between is
+// safe: a server treats a directory without a log as empty, and refuses to start with a log but no database.
 
 import { dirname } from 'node:path'
 import { type Origin, hexId } from '../../base/index.js'
@@ -48,7 +48,7 @@ export interface RestoreTarget {
   readonly initial: readonly InitialMember[]
   readonly token: string
   readonly bumpRevision: number
-  /** Keys that encrypt the directory from its first byte. */
+  /** Encryption keys. If given, all files are written encrypted from the start. */
   readonly keys?: readonly SecretKey[]
   /** Size of a log segment; tests use less than etcd's 64,000,000. */
   readonly segmentBytes?: number
@@ -67,7 +67,7 @@ class RestoreRefused extends Error {
 }
 
 const WAL_PART = 'restore.part'
-/** Belongs to the volume that is mounted there. */
+/** A new volume has this directory, and still counts as empty. */
 const LOST_AND_FOUND = 'lost+found'
 const CHUNK_BYTES = 1024 * 1024
 
@@ -94,7 +94,7 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
   const database = walDir === undefined ? 'db' : 'db.part'
   const isNewWalDir = walDir !== undefined && !(await fs.exists(walDir))
   const made = [part, walPart]
-  // A server that has started meanwhile makes the rename fail, and its directory is not ours to remove.
+  // Note `to` for cleanup only after the rename. If a server has created it meanwhile, it must not be removed.
   const putInPlace = async (from: string, to: string): Promise<void> => {
     await fs.rename(from, to)
     made.push(to)

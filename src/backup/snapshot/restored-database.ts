@@ -1,5 +1,5 @@
-// Rows of a restored member: those of a snapshot with the membership of the new cluster. Its log starts again, and so
-// does the applied index.
+// Builds the database of a restored member: the rows of a snapshot, with the membership of the new cluster. The new
+// cluster begins a new Raft log, so the applied index is reset too.
 
 import { compareBytes, EMPTY_BYTES, index, term } from '../../base/index.js'
 import { BUCKETS, type DatabaseBucket } from '../../env/index.js'

@@ -22,7 +22,7 @@ export interface SavedFile {
   readonly version: string
 }
 
-/** Yields a file that is made here as a server would send it. */
+/** Yields a locally built database file as the messages of a Snapshot stream. */
 export async function* partsOfFile({ sizeBytes, chunks }: DatabaseFile): AsyncGenerator<SnapshotPart, void, undefined> {
   let remainingBytes = sizeBytes
   for await (const blob of chunks()) {
@@ -41,7 +41,7 @@ export async function* checkedBlobs(parts: AsyncIterable<SnapshotPart>): AsyncGe
   let sizeBytes = 0
   for await (const part of parts) {
     sizeBytes += part.blob.length
-    // The last bytes are the hash, regardless of message boundaries.
+    // Keep the last 32 bytes out of the hash: they may be the checksum itself, which can span two messages.
     const known = Buffer.concat([held, part.blob])
     const cut = Math.max(0, known.length - HASH_BYTES)
     hash.update(known.subarray(0, cut))
@@ -55,7 +55,8 @@ export async function* checkedBlobs(parts: AsyncIterable<SnapshotPart>): AsyncGe
 }
 
 /**
- * Writes a part, syncs it and renames it. On failure it removes the part and keeps an older file at `path`.
+ * Returns a function that saves a snapshot stream. `replace` writes a temporary file, syncs it and renames it to
+ * `path`. On failure the temporary file is removed, and an older file at `path` stays.
  * @throws WrongChecksum when the last 32 bytes are not the SHA-256 of those before
  */
 const saveThrough =
@@ -80,8 +81,8 @@ const saveThrough =
     return { sizeBytes: position, version }
   }
 
-/** Saves a file of a member, which knows and encrypts the part by its name, `path`.part. */
+/** Saves a snapshot for a member. The temporary file is `path`.part, a name that the member recognizes and encrypts. */
 export const saveSnapshot = saveThrough((fs, path, write) => replaceFile(fs, path, write, `${path}.part`))
 
-/** Saves the output of a command, which may run several times at once. */
+/** Saves a snapshot for a command. The temporary file has a unique name, since several runs may write to one path. */
 export const outputSnapshot = saveThrough(replaceOutput)

@@ -16,8 +16,8 @@ export const refusedRevision = (kind: 'compacted' | 'future'): Error =>
   new Error(`mvcc: required revision ${kind === 'future' ? 'is a future revision' : 'has been compacted'}`)
 
 /**
- * Hashes the history up to `revision`, or with 0 all of it. Of the compacted revisions, those count that are the newest
- * of a key at `revision`; if no key exists then, all count (etcd's server/storage/mvcc/hash.go).
+ * Hashes the history up to `revision`, or all of it for 0. A row up to the compact revision counts only if it is its
+ * key's current row at `revision`. If no key exists then, all rows count (etcd's server/storage/mvcc/hash.go).
  * @throws BboltCorrupt, WrongChecksum for a file that is cut off, and `refusedRevision`
  */
 export const snapshotHash = (source: ByteSource, revision: number): Promise<KvHash> =>

@@ -31,7 +31,7 @@ export const snapshotHistory = (
     for await (const rows of database.revisions()) {
       for (const { main, sub, tombstone, keyValue } of rows) {
         const key = view.load(keyValue).key()
-        // A row without a key only raises the revision.
+        // Skip rows without a key, which a restore with `--bump-revision` writes.
         if (key !== '' && (chosen.isPrefix ? key.startsWith(wanted) : key === wanted))
           visit(changeOf(database, key, main, sub, tombstone))
       }

@@ -73,7 +73,7 @@ const statusOf = async (source: ByteSource): Promise<SnapshotStatus> => {
   let revision = 0
   for await (const rows of database.revisions()) {
     for (const row of rows) {
-      // A row that only raises the revision counts as an empty key, as in etcdutl.
+      // The keyless row that `--bump-revision` writes counts as an empty key, as in etcdutl.
       const { bytes, keyStart, keyEnd } = keyValue.load(row.keyValue)
       if (row.tombstone) live.delete(bytes, keyStart, keyEnd)
       else live.set(bytes, keyStart, keyEnd, 0, 0)

@@ -1,4 +1,5 @@
-// Sums up a snapshot file by prefix, as a member would that had restored it. Keys stay in memory, values do not.
+// Computes the usage by prefix of a snapshot file, as a member would report it after restoring that file. Keys are held
+// in memory, values are not.
 
 import { type Key, prefixEnd } from '../../base/index.js'
 import { IndexReader, KeyIndex, type UsageReport, finish } from '../../core/mvcc/index.js'
@@ -17,7 +18,7 @@ export const snapshotUsage = (source: ByteSource, prefix: Key, report: UsageRepo
       for (const { main, sub, tombstone, keyValue } of rows) {
         revision = main
         const key = view.load(keyValue).key()
-        // A row without a key only raises the revision.
+        // A row without a key comes from a restore with `--bump-revision`, and holds no data.
         if (key === '' || !key.startsWith(prefix)) continue
         const known = index.get(key)
         if (!tombstone) index.put(key, main, sub).setSizes(keyValue.length, leaseBytesOf(view.lease))

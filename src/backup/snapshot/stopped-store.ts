@@ -1,6 +1,6 @@
 // Hashes and defragments the store of a stopped member, with the code of a running one.
 //
-// The store's lock keeps members out: one that runs makes this wait, and one that starts waits for the end.
+// Both hold the store's lock. So they wait for a running member to stop, and a starting member waits for them.
 
 import { type Index, NO_INDEX, asError, untilAborted } from '../../base/index.js'
 import { collectBatch } from '../../core/apply/index.js'
@@ -29,13 +29,13 @@ export interface StoppedMember extends Pick<DiskStoreOptions, 'fileBytes' | 'fre
   readonly clock: Clock
   readonly memberDir: string
   readonly keys: readonly SecretKey[]
-  /** Longest wait for a member that has the directory; may be `Infinity`. */
+  /** Longest wait for a running member to unlock the directory; may be `Infinity`. */
   readonly lockWaitMs: number
   readonly signal?: AbortSignal
 }
 
 /**
- * Returns undefined if the member's state is in etcd's database, and not in a store.
+ * Computes HashKV of the store. Returns undefined if the member's state is in etcd's database instead.
  * @throws BackendLocked, FileLocked, KeyRefused, and etcd's errors for a revision that the store lacks
  */
 export const hashStopped = (member: StoppedMember, revision: number): Promise<KvHash | undefined> =>
@@ -81,7 +81,7 @@ async function withState<T>(
 ): Promise<T> {
   const over = new AbortController()
   const fail = (error: unknown): void => over.abort(asError(error))
-  // The store asks in the middle of a step, and may do so before it is loaded.
+  // Defer the commit: the store calls `onRows` in the middle of its work, possibly before `loadState` has resolved.
   const onRows = (): void =>
     clock.soon(() => void loading.then((state) => (over.signal.aborted ? undefined : commit?.(state))).catch(fail))
   const loading = loadState(backend, { ...offlineLoadOptions(clock, 1, fail), onRows })
@@ -94,7 +94,9 @@ async function withState<T>(
   }
 }
 
-/** Runs `work` on the store with the member's state, while it holds all stores; undefined if there is none. */
+/**
+ * Locks all stores of the member, and runs `work` on the newest. Returns undefined if no store has the current state.
+ */
 function withStore<T>(
   member: StoppedMember,
   access: 'read' | 'write',
@@ -106,7 +108,8 @@ function withStore<T>(
     const fs = keyring === undefined ? member.fs : sealedFileSystem(member.fs, keyring)
     const options = { ...member, fs, logger: silentLogger, hintOf, keepsFormat: access === 'read' }
     const directories = levelDirectories(fs, memberDir, async (path) => {
-      // Only a start converts a store: it checks the space first, and an older release may still need this one.
+      // Leave conversions to a member's start, which checks the disk space first. An older release may also still need
+      // the store in its present format.
       const found = access === 'write' ? await surveyStore(path, options) : undefined
       if (found !== undefined && (found.needsUpgrade || found.isSealed !== (keyring !== undefined)))
         throw new Error(`${path} has to be converted first: start the member once`)

@@ -39,7 +39,7 @@ export interface Finding {
   readonly problem: string | undefined
 }
 
-/** The parts of one data directory. */
+/** Results for the parts of one data directory, such as its log and its store. */
 export interface VerifiedDir {
   readonly dataDir: string
   readonly findings: readonly Finding[]
@@ -64,13 +64,14 @@ export const furthestLogs = (dirs: readonly VerifiedDir[]): readonly string[] =>
 interface LogRange {
   readonly first: number
   readonly last: number
-  /** Returns the error for a store that was written with another log. */
+  /** Returns an error if the store in this directory does not belong to the log. */
   readonly mismatchWith: (store: string) => Promise<Error | undefined>
 }
 
 /**
- * The server must be stopped: locked parts are problems. Changes nothing except for what LevelDB cleans up when it
- * opens a store, and a missing or corrupt index. The store's index is built in memory, as a server does it.
+ * Verifies each part of a data directory. The server must be stopped: a locked part is reported as a problem. The key
+ * index is built in memory, as in a server. No file changes, except that LevelDB cleans up when it opens a store, and
+ * that a missing or corrupt index file is rebuilt.
  * @throws KeyRefused: without its key, a directory must not count as a corrupt one
  */
 export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
@@ -115,7 +116,10 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> 
   return [...findings, ...withReach(states, log)]
 }
 
-/** One state has to reach the log. After a change between etcd and quorate, that of the other program is an old one. */
+/**
+ * Reports a problem if the stores and etcd's database all end before the log begins. One that reaches the log is
+ * enough: after a switch between etcd and quorate, the state of the other program is expected to be old.
+ */
 const withReach = (states: readonly Finding[], log: LogRange | undefined): readonly Finding[] => {
   const isBehind = ({ facts }: Finding): boolean => log !== undefined && Number(facts['index']) < log.first
   if (states.some((state) => state.problem === undefined && !isBehind(state))) return states
@@ -165,7 +169,7 @@ const readLog = async (
   }
 }
 
-/** The contradiction means that the log or the state was replaced without the other. */
+/** Throws if the state is ahead of the log, which means that one of them was replaced without the other. */
 const checkApplied = (applied: number, log: LogRange | undefined): void => {
   if (log !== undefined && applied > log.last)
     throw new Error(`holds everything up to index ${applied}, but the log ends at ${log.last}`)
@@ -174,7 +178,7 @@ const checkApplied = (applied: number, log: LogRange | undefined): void => {
 const openStore = ({ fs, clock, logger }: VerifyOptions, path: string): Promise<Backend> =>
   openDiskStore(path, { fs, clock, logger, hintOf, keepsFormat: true })
 
-/** Options for a state that serves nobody: it is silent, and commits no background work. */
+/** Options for loading a state in an offline tool: no log lines, no metrics, and no commits of background work. */
 export const offlineLoadOptions = (
   clock: Clock,
   learnersMax: number,
@@ -238,7 +242,7 @@ const readDatabase = (fs: FileSystem, path: string, log: LogRange | undefined): 
     await Promise.all([database.alarms(), database.removedMembers(), database.cluster(), database.auth()])
     const members = await database.members()
     const { consistentIndex = 0 } = await database.meta()
-    // etcd writes its database after the log, and a snapshot of the log only after the database.
+    // etcd writes an entry to its log before its database, so an intact database is never ahead of the log.
     checkApplied(consistentIndex, log)
     return { index: consistentIndex, revision, rows, members: members.length, hash }
   })

@@ -6,7 +6,7 @@
 //
 // A timeline whose newest state needs a lost log, or a key that the archiver no longer has, counts as a gap.
 //
-// Full snapshots and the removal of old files run beside the watch and only need its position.
+// Full snapshots and the removal of old files run concurrently with the watch, and depend only on its position.
 
 import { createHash } from 'node:crypto'
 import { resolve } from 'node:path'
@@ -34,24 +34,24 @@ export interface ArchiverOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: LabelledMetrics
-  /** Eight hexadecimal digits, new for each run. */
+  /** ID of this archiver in file names: eight hexadecimal digits, new for each run. */
   readonly writer: string
   readonly newTimeline: () => string
   /** Separate connections for the watch and for full snapshots. The archiver closes them. */
   readonly endpoints: { readonly watch: Endpoints; readonly fulls: Endpoints }
   readonly fullEveryMs: number
-  /** 0 keeps everything. */
+  /** Retention: how far back the archive must stay restorable. 0 keeps all files. */
   readonly keepMs: number
   readonly syncIntervalMs: number
   readonly leaseIntervalMs: number
 }
 
-/** Pause after a gap. */
+/** Delay before a new timeline begins, after the previous one could not be continued. */
 const GAP_PAUSE_MS = 100
 /** Longest pause between two sessions. The archiver retries without end. */
 const RETRY_MAX_MS = 5_000
 const REPORT_EVERY_MS = 60_000
-/** Lag, beyond the interval of syncs, from which the archiver is not healthy. */
+/** The archiver is unhealthy when its lag exceeds the sync interval by more than this. */
 const LAG_MAX_MS = 60_000
 /** Longest wait for a slow or hanging store at shutdown. */
 const STOP_MAX_MS = 5_000
@@ -70,7 +70,7 @@ export class Archiver {
   readonly #keyCheck: ArchiveKeyCheck | undefined
   /** Timeline that must not be continued, and the reason. */
   #locked: { readonly timeline: string; readonly reason: string } | undefined
-  /** Ends the session, but not the archiver. */
+  /** Aborts the current `ArchiverSession`. The archiver then starts another, unless it is stopping. */
   #session = new AbortController()
   #position: ArchivePosition | undefined
   #auth: AuthState | undefined
@@ -161,7 +161,7 @@ export class Archiver {
     return { archive: this.#id, lagMs: this.#lag.hasCaughtUp ? behindMs : undefined, reasons }
   }
 
-  /** Call it when the store has got other keys. */
+  /** Schedules a check of the archive after the encryption keys were reloaded. `isAnyGone`: a key was removed. */
   noteKeys(isAnyGone: boolean): void {
     this.#keyCheck?.noteKeys(isAnyGone)
   }
@@ -181,7 +181,7 @@ export class Archiver {
     const isEnded = await Promise.race([ended, pause(clock, STOP_MAX_MS, late.signal).then(() => false)])
     late.abort()
     if (!isEnded) {
-      // A later failure concerns nobody: the archiver has stopped.
+      // Nothing awaits `ended` any more, so a later failure would be an unhandled rejection.
       ended.catch(() => undefined)
       logger.warn('backup: the store does not answer, stopping without it', { place: store.location })
     }
@@ -240,7 +240,7 @@ export class Archiver {
       }).run()
       if (isLocked()) throw new Gap(this.#locked!.reason)
     }
-    /** A gap is no fault of the member, so the new timeline begins there. */
+    /** Follows the cluster through one member. A gap is not that member's fault, so it also serves the new timeline. */
     const followAt = async (endpoint: Endpoint): Promise<void> => {
       const member = await this.#proof.admit(endpoint, position)
       while (!signal.aborted) {
@@ -271,7 +271,7 @@ export class Archiver {
     }
   }
 
-  /** Also uses the URLs that the cluster reports, so that all members may be replaced one by one. */
+  /** Adds the members' advertised URLs to the endpoints, so that the backup survives the replacement of all members. */
   #learn(urls: readonly string[]): void {
     if (urls.length === 0 || urls.join() === this.#memberUrls.join()) return
     this.#memberUrls = urls
@@ -336,7 +336,9 @@ export class Archiver {
   }
 }
 
-/** A relative path or a slash at the end names the same archive. */
+/**
+ * Hashes the location to a short ID. It is normalized first, so a relative path or a trailing slash gives the same ID.
+ */
 function archiveId(location: string): string {
   const place = location.includes('://') ? location.replace(/\/+$/, '') : resolve(location)
   return createHash('sha256').update(place).digest('hex').slice(0, 8)

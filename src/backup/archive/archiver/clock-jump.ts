@@ -1,4 +1,4 @@
-// Detects a clock that was set ahead, which makes every file look old.
+// Detects a wall clock that was set ahead. Every file then looks old, and pruning would remove recent backups.
 
 import type { Clock } from '../../../env/index.js'
 
@@ -16,7 +16,7 @@ export class ClockJump {
 
   /**
    * Reports whether the wall clock advanced an hour more than the monotonic clock since the last call. Never true twice
-   * in a row: a machine that sleeps every night shows the same jump.
+   * in a row: a machine that sleeps every night shows the same jump, and would otherwise never prune.
    */
   isFresh(): boolean {
     const beforeMs = this.#aheadMs

@@ -22,7 +22,7 @@ const LIST_EVERY_MS = 300_000
 const AUTH_PAUSE_MS = 600_000
 /** Revision of the users and roles in a cluster that never had any. */
 const UNUSED_AUTH_REVISION = 1
-/** Stands for the authentication of a snapshot that cannot be restored. */
+/** Placeholder for the auth state of a snapshot that cannot be read. It makes a new snapshot due at once. */
 const UNREADABLE: AuthState = { revision: -1, isEnabled: undefined }
 const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
@@ -35,14 +35,14 @@ export interface FullsOptions {
   readonly logger: Logger
   readonly metrics: ArchiverMetrics
   readonly everyMs: number
-  /** Has its own connections, so that a snapshot and the watch do not disturb each other. */
+  /** Endpoints with connections apart from those of the watch, so that a snapshot does not delay events. */
   readonly endpoints: Endpoints
   readonly proof: HistoryProof
   /** Position of the watch; undefined before it runs. */
   readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
   readonly storedTimeline: () => string | undefined
-  /** Latest report of a member; undefined before the first. */
+  /** Returns the auth state that a member reported last; undefined before the first report. */
   readonly auth: () => AuthState | undefined
   /** The first snapshot is due at once. */
   readonly needsFull: boolean
@@ -52,7 +52,7 @@ export interface FullsOptions {
   readonly signal: AbortSignal
 }
 
-/** Resolves when `signal` aborts. */
+/** Takes a full snapshot whenever one is due, until `signal` aborts. */
 export const takeFulls = async (options: FullsOptions): Promise<void> => {
   const { clock, logger, metrics, position, signal, prune, store, endpoints } = options
   let retryMs = RETRY_MIN_MS
@@ -61,9 +61,12 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
   let listedMs = -Infinity
   let takenMs = -Infinity
   let { needsFull } = options
-  /** Authentication in the newest snapshot. */
+  /** Auth state that the newest snapshot contains. */
   let archived: AuthState | undefined
-  /** Last report before that snapshot was complete. It may be the older of the two, so it shows no switch. */
+  /**
+   * Auth state that was reported last when the newest snapshot completed. This report may be older than the snapshot,
+   * so a difference between the two does not mean that authentication was switched since.
+   */
   let stale: AuthState | undefined
   for (;;) {
     await pause(clock, LOOK_EVERY_MS, signal)
@@ -90,7 +93,7 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       metrics.health.set('no_snapshot', isRestorable ? undefined : NO_SNAPSHOT)
       const newestMs = newestMsOf(fulls, clock.wallMs())
       if (isRestorable) metrics.fullTime.set(Math.floor(newestMs / 1000))
-      // A snapshot of the same revision needs a later time for its name.
+      // Even an outdated snapshot is replaced only after the time in its name, or both could get the same name.
       dueMs = newestMs === 0 ? 0 : newestMs + (isOutdated ? 1 : options.everyMs)
       if (!isDue(options, dueMs)) {
         metrics.health.set('snapshot_failed', undefined)
@@ -124,8 +127,9 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
 }
 
 /**
- * Verifies the newest snapshot of a timeline, and returns its authentication; `live` without a snapshot.
- * That may have changed while no archiver ran: a new password of its own user always restarts it.
+ * Verifies the newest snapshot of a timeline, and returns the auth state in it, or `live` if there is no snapshot. The
+ * state is read from the file because the cluster's may have changed while no archiver ran. For example, a new password
+ * for the archiver's user always means a restart of the archiver.
  */
 const archivedAuth = async (
   { store, logger, signal }: FullsOptions,
@@ -149,7 +153,7 @@ const archivedAuth = async (
   }
 }
 
-/** A snapshot is also due if its time is further away than the interval: the clock was set back. */
+/** Tells whether `dueMs` has come. A time more than one interval ahead counts too: the clock was set back. */
 const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
   const waitMs = dueMs - clock.wallMs()
   return waitMs <= 0 || waitMs > everyMs + NAME_STEP_MS
@@ -158,7 +162,7 @@ const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
 const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonly FullFile[]> =>
   timelinesOf(await store.list()).find(({ id }) => id === timelineId)?.fulls ?? []
 
-/** Returns 0 without a snapshot. Those from the future were taken while the clock was wrong. */
+/** Returns the time of the newest snapshot, or 0. Ignores times in the future, which come from a wrong clock. */
 const newestMsOf = (fulls: readonly FullFile[], nowMs: number): number =>
   Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_STEP_MS))
 
@@ -199,8 +203,9 @@ const databaseIn = async (snapshot: ByteSource): Promise<EtcdDatabase> =>
   EtcdDatabase.open((await openSnapshot(snapshot, true)).database)
 
 /**
- * Waits until the log is in the store and reaches beyond the snapshot. Otherwise the next archiver could not continue
- * it, and there would be a gap before it.
+ * Waits until the timeline has a log in the store, and the watch has reached the snapshot's `revision`. If the snapshot
+ * were stored earlier and the archiver then died, the next archiver could not continue the timeline, and the changes
+ * before the snapshot would be missing.
  */
 const reached = async (
   { clock, position, storedTimeline, signal }: FullsOptions,

@@ -1,4 +1,5 @@
-// Whether a backup works, and why not. A log without a full snapshot restores nothing, however little it lags.
+// Tracks the reasons why a backup does not work. The lag alone cannot tell: without a full snapshot, even a current
+// change log restores nothing.
 
 import type { Gauge, LabelledMetrics } from '../../../env/index.js'
 
@@ -26,7 +27,7 @@ export class ArchiverHealth {
     return [...this.#problems.keys()]
   }
 
-  /** An undefined `problem` ends it. */
+  /** Sets the message for a reason of failure, or clears that reason if `problem` is undefined. */
   set(reason: Reason, problem: string | undefined): void {
     if (problem === undefined) this.#problems.delete(reason)
     else this.#problems.set(reason, problem)

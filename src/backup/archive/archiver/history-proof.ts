@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../../env/index.js'
 import { RevisionJoiner } from '../revisions.js'
 import { type ArchivePosition, readHead, SILENT_MAX_MS, watchAll } from './session.js'
 
-/** A learned address has not shown the history of the archive. */
+/** The server at an advertised URL could not prove that it belongs to the archived cluster. */
 export class Unproven extends Error {
   override readonly name = 'Unproven'
 }
@@ -22,13 +22,14 @@ export class HistoryProof {
     this.#signal = signal
   }
 
-  /** Makes all connections prove themselves again, as the archive now has another history. */
+  /** Forgets which connections were verified. Call it when a new timeline begins, which may be of another cluster. */
   restart(): void {
     this.#proven = new WeakSet()
   }
 
   /**
-   * Returns the member if the user gave its address. Otherwise the result makes calls on one proven connection only.
+   * Returns an endpoint that is safe to archive from. An address from `--endpoints` is trusted as it is. For any other,
+   * the current connection is verified, and the returned endpoint accepts responses from that connection only.
    * @throws Unproven, or the error of a call
    */
   async admit(member: Endpoint, position: ArchivePosition | undefined): Promise<Endpoint> {
@@ -46,7 +47,7 @@ export class HistoryProof {
     return pinned
   }
 
-  /** Returns undefined if the member has the archive's newest revision, and otherwise what it has instead. */
+  /** Returns why the member may be of another cluster; undefined if it has the archive's newest revision. */
   async #findDoubt(member: Endpoint, position: ArchivePosition | undefined): Promise<string | undefined> {
     if (position?.revisions.digest === undefined) return 'the archive has no change to compare yet'
     const { complete, digest } = position.revisions
@@ -86,7 +87,10 @@ export class HistoryProof {
   }
 }
 
-/** Refuses the responses of calls that may have used a later connection, since gRPC reconnects without notice. */
+/**
+ * Wraps `member` so that its calls fail once `connection` was replaced. gRPC reconnects without notice, and the new
+ * connection may lead to a server that was never verified.
+ */
 const pinnedTo = (connection: object, member: Endpoint): Endpoint => {
   const checked = <Res>(response: Res): Res => {
     if (member.connection() !== connection) throw new Error(`the connection to ${member.url} was replaced`)
@@ -96,7 +100,7 @@ const pinnedTo = (connection: object, member: Endpoint): Endpoint => {
     ...member,
     unary: async (...call) => checked(await member.unary(...call)),
     async *stream(...call) {
-      // A stream stays on the connection of its first response.
+      // A stream never changes its connection, so only its first response needs the check.
       let responses = 0
       for await (const response of member.stream(...call)) yield responses++ === 0 ? checked(response) : response
     },

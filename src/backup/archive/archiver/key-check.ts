@@ -1,8 +1,9 @@
-// Finds the points in time that the archiver's keys no longer restore: at its start, after a change of the keys, and
-// after each full snapshot, before which old files were removed.
+// Finds the points in time that cannot be restored because their encryption key is no longer in the key file. The check
+// runs at the archiver's start, after a change of the keys, and after each full snapshot, since old files were pruned
+// just before.
 //
-// The unit is the interval from one full snapshot to the next. The newest interval is read as a restore would read it.
-// So are all others after the removal of a key; otherwise only their snapshot and the logs at both ends are.
+// It checks each interval from one full snapshot to the next. The newest interval is read as a restore would read it.
+// Of the others, only the snapshot and the logs at both ends are read, unless a key was just removed.
 
 import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics, pause } from '../../../env/index.js'
 import { Archive } from '../archive.js'
@@ -13,7 +14,7 @@ import type { ArchiveSource } from '../store.js'
 
 const LOOK_EVERY_MS = 200
 const RETRY_MS = 10_000
-/** The first bytes of a snapshot name its key. */
+/** Bytes to read from the start of a snapshot, enough to learn which key encrypts it. */
 const HEAD_BYTES = 1024
 
 export interface ArchiveKeyCheckOptions {
@@ -37,11 +38,11 @@ export class ArchiveKeyCheck {
   readonly #store: ArchiveSource
   readonly #from: Gauge
   readonly #until: Gauge
-  /** Refusals by the name of an interval's snapshot, for the present keys; undefined for one that they open. */
+  /** Cached result for each interval, by the name of its snapshot: the error of a missing key, or undefined. */
   #verdicts = new Map<string, string | undefined>()
   #isDue = true
   #isThorough = false
-  /** The locked times that were logged last, as JSON. */
+  /** The unrestorable intervals that were logged last, as JSON. An unchanged result is not logged again. */
   #reported = '[]'
 
   constructor(options: ArchiveKeyCheckOptions) {
@@ -124,7 +125,7 @@ export class ArchiveKeyCheck {
   }
 }
 
-/** Names a missing key that a restore between `full` and `next`, or the end of the timeline, needs. */
+/** Returns an error text if a restore between `full` and `next` (or the timeline's end) lacks an encryption key. */
 async function refusalOf(
   archive: Archive,
   timeline: Timeline,

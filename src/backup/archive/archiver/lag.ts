@@ -19,24 +19,24 @@ export class Lag {
     return Math.max(0, this.#head - this.#durable)
   }
 
-  /** False while `behindMs` counts only from the start of this run. */
+  /** Whether the archive has been up to date once in this run. Until then, `behindMs` counts from the run's start. */
   get hasCaughtUp(): boolean {
     return this.#caughtUpMs !== undefined
   }
 
-  /** Upper bound of the changes that would be lost with the cluster now, in milliseconds. */
+  /** Returns how many milliseconds of changes would be lost, at most, if the cluster were lost now. */
   behindMs(nowMs: number): number {
     return Math.max(0, nowMs - (this.#caughtUpMs ?? this.#startMs))
   }
 
-  /** Starts over with another history. */
+  /** Forgets the reported revisions, and measures a timeline that is stored up to revision `durable`. */
   restart(durable: number): void {
     this.#durable = durable
     this.#head = durable
     this.#ahead = []
   }
 
-  /** Reports that the cluster had reached `revision` when it responded to a request of `askedMs`. */
+  /** Records that the cluster reported `revision` in response to a request that was sent at `askedMs`. */
   head(revision: number, askedMs: number): void {
     this.#head = Math.max(this.#head, revision)
     if (revision <= this.#durable) {
@@ -44,7 +44,7 @@ export class Lag {
       this.#ahead = []
       return
     }
-    // Dropping one in between barely changes the lag.
+    // Bound the list. The oldest sample stays, and dropping the second one barely changes the measured lag.
     if (this.#ahead.length >= 60) this.#ahead.splice(1, 1)
     this.#ahead.push({ revision, askedMs })
   }

@@ -1,5 +1,6 @@
-// Records which leases exist and the TTL that each was granted. A listing of all leases finds those that have ended or
-// have no keys. Between two listings, a new lease that a key names is requested alone, as it may be short.
+// Records which leases exist and the TTL that each was granted. A periodic listing of all leases finds those that have
+// ended or have no keys. When an event names a new lease, its TTL is requested at once, because a short lease may
+// expire before the next listing.
 
 import { type LeaseId } from '../../../base/index.js'
 import type { Endpoint } from '../../../client/index.js'
@@ -11,14 +12,15 @@ import type { LogWriter } from './log-writer.js'
 
 const { LeaseService } = etcdserverpb
 
-/** Concurrent requests. Each lease costs one request, once. */
+/** Number of concurrent LeaseTimeToLive requests. One request is needed for each new lease. */
 const LANES = 16
 /**
- * When the new leases that wait outnumber the known ones by this many, the next listing comes early. It costs the
- * cluster less than their requests, and leaves out those that have ended, as most have after a pause of the archiver.
+ * The next listing comes early when the new leases outnumber the known ones by this many. One listing costs the cluster
+ * less than a request for each lease. It also omits the leases that have ended, as most have when the archiver catches
+ * up after an outage.
  */
 const WANTED_SURPLUS_MAX = 100
-/** The next listing also comes early after this many requests, which bounds the memory for their results. */
+/** The next listing comes early after this many TTL requests, which bounds the memory for their results. */
 const ASKED_MAX = 100_000
 
 interface Limits {
@@ -31,13 +33,13 @@ export class LeasePoll {
   readonly #log: LogWriter
   /** Leases of the last listing. */
   readonly #known: Map<LeaseId, number>
-  /** TTLs that were requested alone since the last listing; 0 for a lease that had ended. */
+  /** TTLs that were requested individually since the last listing; 0 for a lease that had already ended. */
   readonly #asked = new Map<LeaseId, number>()
   /** New leases whose TTLs are still to be requested. */
   readonly #wanted = new Set<LeaseId>()
-  /** A new lease did not fit into `#wanted`. */
+  /** There are too many new leases to request one by one, so `askNew` lists all leases instead. */
   #needsListing = false
-  /** Time of the last listing; undefined if the next listing has to be complete. */
+  /** Time of the last listing. Undefined makes the next one write all leases, and not only the changes. */
   #listedMs: number | undefined
 
   /** `known`: leases in the archive, whose TTLs need not be requested again. */
@@ -55,7 +57,7 @@ export class LeasePoll {
     return true
   }
 
-  /** Makes the next listing complete, as the log now belongs to another timeline. */
+  /** Makes the next listing write all leases, because a new timeline has no earlier list to which changes apply. */
   restart(): void {
     this.#listedMs = undefined
     this.#asked.clear()
@@ -89,7 +91,7 @@ export class LeasePoll {
     const listed = new Set(leases.map(({ id }) => id))
     const changes = new Map<LeaseId, number>()
     for (const id of this.#known.keys()) if (!listed.has(id)) changes.set(id, 0)
-    // These are written again, since a new log may have begun, with the leases of the last listing only.
+    // Write the individually requested TTLs again: a log that has begun since then has only the last listing.
     for (const [id, ttl] of this.#asked) if (ttl > 0) changes.set(id, listed.has(id) ? ttl : 0)
     const unknown = [...listed].filter((id) => !this.#known.has(id) && !changes.has(id))
     for (const [id, ttl] of await askTtls(member, unknown, limits)) if (ttl > 0) changes.set(id, ttl)
@@ -108,7 +110,7 @@ export class LeasePoll {
   }
 }
 
-/** Returns the granted TTLs; 0 for a lease that has ended. `ids` is owned. */
+/** Requests the granted TTL of each lease; 0 for a lease that has ended. Empties `ids`. */
 const askTtls = async (member: Endpoint, ids: LeaseId[], limits: Limits): Promise<Map<LeaseId, number>> => {
   const ttls = new Map<LeaseId, number>()
   const ask = async (): Promise<void> => {

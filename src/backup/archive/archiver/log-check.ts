@@ -1,5 +1,5 @@
-// Notices that the archive has lost a log which its newest state needs. Appends do not: they still succeed after the
-// file was removed, or a disk was mounted over its directory.
+// Checks periodically that the archive still has all logs that its newest state needs. Writing does not reveal a loss:
+// appends to an open file still succeed after the file was removed, or a disk was mounted over its directory.
 
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { Archive } from '../archive.js'
@@ -33,7 +33,7 @@ export class LogCheck {
     this.#end = { ...log, revision }
   }
 
-  /** `logs` are those of the timeline that the archiver continues. Resolves when `signal` aborts. */
+  /** Repeats the check until `signal` aborts. `logs` are the existing logs of the timeline that is being continued. */
   async run(logs: readonly ArchiveFile[]): Promise<void> {
     const { store, clock, logger, signal, onLost } = this.#options
     for (const { name } of logs) this.#known.add(name)
@@ -52,7 +52,10 @@ export class LogCheck {
     }
   }
 
-  /** Reads logs only if one is gone, which may also be the work of `--keep`. */
+  /**
+   * Throws NotInArchive if a needed log is gone. A missing log may just have been pruned (`--keep`), so in that case
+   * the remaining logs are read to see whether they still cover `revision`.
+   */
   async #check(last: StoredLog, revision: number): Promise<void> {
     const { store, signal } = this.#options
     const expected = [...this.#known]

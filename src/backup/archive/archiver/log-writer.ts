@@ -9,9 +9,9 @@ import { encodeRecord, encodeStart, RecordKind } from '../records.js'
 import type { ArchiveStore, ArchiveWriter } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
 
-/** Adding a record waits while more than this is unwritten. */
+/** Back-pressure: adding a record waits while more than this many bytes are unwritten. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024
-/** Pending bytes from which the append does not wait for the interval to end. */
+/** With this many unwritten bytes, an append starts without waiting for the sync interval. */
 const APPEND_BYTES = 4 * 1024 * 1024
 const RETRY_MS = 1000
 const CATCH_UP_INTERVAL_MS = 5000
@@ -26,7 +26,10 @@ export interface LogWriterOptions {
   readonly writer: string
   /** Interval between two appends, each of which makes its records durable. */
   readonly syncIntervalMs: number
-  /** Until the archive has caught up once, members cannot tell a long interval from a lag. So it is shortened. */
+  /**
+   * True until the archive has caught up once. A long sync interval is shortened during that time, because members
+   * could not tell it from a lagging backup.
+   */
   readonly isCatchingUp?: () => boolean
   /**
    * After the abort nothing waits for the store: changes that cannot be written are requested from the cluster again
@@ -42,7 +45,7 @@ export interface StoredLog {
   readonly timeline: string
 }
 
-/** Point in a history after which the following records belong. */
+/** Position at which a watch starts: its events belong to `timeline`, and follow revision `after`. */
 interface WatchStart {
   readonly timeline: string
   readonly cluster: string
@@ -51,11 +54,11 @@ interface WatchStart {
 
 interface Pending {
   readonly bytes: Uint8Array
-  /** Start of the watch that this record begins, if any. Another timeline gets a new log. */
+  /** Set if this record is the start of a watch. If the watch has another timeline, a new log file begins. */
   readonly start: WatchStart | undefined
   /** Revision up to which the log is complete with this record. */
   readonly complete: number
-  /** The log may end after this record. It must not end between two fragments of one revision. */
+  /** Whether the log file may end after this record. A file must not end between two fragments of one revision. */
   readonly isWhole: boolean
 }
 
@@ -77,17 +80,17 @@ export class LogWriter {
   #complete = 0
   #leases: ReadonlyMap<LeaseId, number> | undefined
   #leasesMs = 0
-  /** The log may end after the last added record, and after the last written one. */
+  /** Whether a log file may end after the last added record, and after the last written one (`Pending.isWhole`). */
   #isAddedWhole = true
   #isWrittenWhole = true
   #written = 0
   #stored: StoredLog | undefined
-  /** Start of the latest watch that began with nothing left to write. */
+  /** Revision after which the latest watch began, counting only watches that began with no record unwritten. */
   #begunAfter = 0
   /** The archiver has stopped before the store took all records. */
   #isGivenUp = false
   #running: Promise<void> | undefined
-  /** Resolvers of the calls that wait for room. */
+  /** Resolvers of the calls that wait because more than `PENDING_BYTES_MAX` is unwritten. */
   #waiting: (() => void)[] = []
   #complainedMs = -Infinity
 
@@ -96,29 +99,29 @@ export class LogWriter {
     options.signal.addEventListener('abort', () => this.#wake())
   }
 
-  /** Starts a watch from the revision after `after`. */
+  /** Adds the record that marks the start of a watch, whose events follow revision `start.after`. */
   begin(start: WatchStart): Promise<void> {
     this.#complete = start.after
-    // Everything up to `after` is in the archive or was lost earlier.
+    // With nothing left to write, revisions up to `after` are archived or were lost earlier: they are not `missing`.
     if (this.#pending.length === 0 && this.#running === undefined) this.#begunAfter = start.after
     return this.#add(this.#startRecord(start), { start, isWhole: true })
   }
 
   /**
-   * Adds a watch response as the server sent it and resolves when there is room for more. `complete`: revision up to
-   * which the log is complete with it.
+   * Adds a watch response as the server sent it, and resolves when the buffer can take more. `complete` is the newest
+   * revision of which all events have been added, including this response.
    */
   events(response: Uint8Array, timeMs: number, complete: number, isWhole: boolean): Promise<void> {
     this.#complete = complete
     return this.#add(encodeRecord(RecordKind.events, timeMs, response), { isWhole })
   }
 
-  /** Adds a record of another kind. */
+  /** Adds an encoded record without events, such as a list of leases. */
   note(record: Uint8Array): Promise<void> {
     return this.#add(record, { isWhole: this.#isAddedWhole })
   }
 
-  /** Sets the leases with which each further log starts; frozen. */
+  /** Sets the list of leases that is written at the start of each new log. The caller must not change the map. */
   setLeases(leases: ReadonlyMap<LeaseId, number>, listedMs: number): void {
     this.#leases = leases
     this.#leasesMs = listedMs
@@ -135,7 +138,7 @@ export class LogWriter {
     return this.#stored?.timeline
   }
 
-  /** Call it after `signal` has aborted and the last record was added. */
+  /** Waits for the last append and closes the log. Call it after `signal` has aborted and all records were added. */
   async close(): Promise<void> {
     await this.#running
     await this.#log?.writer.close()
@@ -184,7 +187,7 @@ export class LogWriter {
       this.#pendingBytes -= bytes.length
       this.#wake()
       if (!isWritten) {
-        // Records after lost ones would look like a history with a hole.
+        // Drop all later records too. Written after the lost batch, they would leave a hole in the log's history.
         this.#isGivenUp = true
         this.#pending = []
         return
@@ -200,9 +203,10 @@ export class LogWriter {
     for (const resolve of this.#waiting.splice(0)) resolve()
   }
 
-  /** Pending records up to the start of the next log. */
+  /** Takes the pending records for one append. The batch ends where a new log file may have to begin. */
   #nextBatch(): Pending[] {
-    // A new watch gives up an incomplete revision. The log can end only after that record, and may be old by now.
+    // The log ends inside a revision, which the start record of a new watch discards. Write that record alone: only
+    // after it can the log, which may be too old by now, be replaced before further events are written.
     if (!this.#isWrittenWhole && this.#pending[0]!.start !== undefined) return this.#pending.splice(0, 1)
     const timeline = this.#pending[0]!.start?.timeline ?? this.#log?.start.timeline
     const end = this.#pending.findIndex(({ start }, i) => i > 0 && start !== undefined && start.timeline !== timeline)
@@ -269,7 +273,7 @@ export class LogWriter {
     if (log === undefined || !this.#isWrittenWhole || !(hasEvents || log.isOver)) return true
     if (next !== undefined && next.timeline !== log.start.timeline) return true
     const ageMs = clock.wallMs() - log.sinceMs
-    // A negative age means that the clock was set back, and the name would be from the future.
+    // A negative age means that the clock was set back. Renew then too, since the time in the log's name is wrong.
     if (log.sizeBytes < store.logBytesMax && ageMs >= 0 && ageMs < store.logAgeMaxMs) return true
     const start = { ...log.start, after: this.#written }
     const first = [this.#startRecord(start)]

@@ -1,5 +1,5 @@
-// Removes old files and keeps every point in time within `keepMs` restorable. The last state of a timeline counts as
-// the present until a later timeline has a snapshot, so no outage is long enough to make it old.
+// Removes old files and keeps every point in time within `keepMs` restorable. The last state of a timeline starts to
+// age only when a later timeline has a snapshot. Otherwise a long outage would cost the only backup.
 
 import { KeyRefused, type Logger } from '../../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
@@ -10,9 +10,9 @@ import { haveSameHistory } from './same-history.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveStore } from '../store.js'
 
-/** Silence after which another archiver counts as stopped. It allows for restarts and for different clocks. */
+/** Another archiver counts as stopped after this long without a record. It allows for restarts and clock skew. */
 const STOPPED_AFTER_MS = 600_000
-/** Time within which a running archiver stores its next mark. */
+/** A running archiver writes a record within this time, even if the cluster is idle. */
 const NEXT_MARK_MS = 2 * MARKS_APART_MAX_MS
 
 export interface PruneOptions {
@@ -42,7 +42,7 @@ export const prune = async (options: PruneOptions): Promise<string[]> => {
       if (signal?.aborted === true) return []
       logger.warn('backup: cannot remove old files', { place: store.location, span: timeline.id, error })
     }
-    // If the end of the timeline is unknown, the oldest log may be the one that overlaps it.
+    // Keep the logs that show an overlap (`overlapsOf`). If that search failed, keep the current timeline's oldest.
     for (const { name } of overlaps ?? current?.logs.slice(0, 1) ?? []) kept.add(name)
   }
   // Remove snapshots first: a snapshot without its log would look like a restorable point in time.
@@ -53,8 +53,9 @@ export const prune = async (options: PruneOptions): Promise<string[]> => {
 }
 
 /**
- * One log of each timeline that began before this one ended and outlasted it, unless it has the same cluster ID and
- * revision there. These logs stay: without them, a pruned timeline would seem to have begun later.
+ * Returns one log of each other timeline that was written at the same time as `timeline` and outlasted it. A timeline
+ * with the same cluster ID and revision at that point does not count. These logs must not be pruned: the other timeline
+ * would then seem to have begun later, and to replace `timeline`.
  */
 const overlapsOf = async (archive: Archive, timeline: Timeline): Promise<ArchiveLog[]> => {
   if (timeline.fulls.length === 0) return []
@@ -62,7 +63,7 @@ const overlapsOf = async (archive: Archive, timeline: Timeline): Promise<Archive
   const scanOf = async (log: ArchiveLog | undefined) => log && archive.scan(log).catch(() => undefined)
   const overlaps: ArchiveLog[] = []
   for (const other of archive.timelines) {
-    // Names of logs round down, and those of snapshots up.
+    // The margin allows for rounding: times are rounded down in the names of logs, and up in those of snapshots.
     const log = other.logs.findLast(({ timeMs }) => timeMs + 2 * NAME_STEP_MS <= endMs)
     if (other === timeline || log === undefined || newestNameMs(other) <= endMs) continue
     const [own, scan] = [await scanOf(timeline.logs.at(-1)), await scanOf(log)]
@@ -73,8 +74,9 @@ const overlapsOf = async (archive: Archive, timeline: Timeline): Promise<Archive
 }
 
 /**
- * Outdated files of a timeline that this archiver does not write; its own is `current`. Only the times of records
- * show that another archiver writes it: clusters with equal flags have equal IDs, and a quiet log has an old name.
+ * Returns the outdated files of a timeline other than `current`, or none if another archiver still writes it. Only the
+ * times of its records can show such an archiver: clusters with equal flags have equal IDs, and the log of an idle
+ * cluster has an old time in its name.
  */
 const outdatedOfOther = async (
   archive: Archive,
@@ -88,7 +90,7 @@ const outdatedOfOther = async (
   const { timeMs: endMs } = await archive.reachOf(timeline)
   const silentMs = Math.abs(nowMs - endMs)
   if (silentMs < STOPPED_AFTER_MS && endMs > beganMs + NAME_STEP_MS) {
-    // A timeline that cannot be read, for example without its key, may be of any cluster.
+    // No warning for a second archiver of the same cluster. An unreadable timeline counts as another cluster's.
     if (current !== undefined && (await haveSameHistory(archive, current, timeline).catch(() => false))) return []
     logger.warn(
       'backup: another archiver writes a different span here, whose files stay; if it follows another cluster, give each its own --to',
@@ -107,30 +109,31 @@ const outdatedOfOther = async (
   if (isOver) return [...timeline.fulls, ...timeline.logs].map(({ name }) => name)
   const names = await outdated(archive, timeline, oldestMs)
   const survivor = timeline.fulls.find(({ name }) => !names.includes(name))
-  // No archiver will replace this snapshot if it is corrupt.
+  // Verify the surviving snapshot before older ones are removed. If it is corrupt, no archiver will replace it.
   if (survivor !== timeline.fulls[0]) await checkFull(archive.store, survivor!)
   return names
 }
 
-/** Files that neither the last state of the timeline needs, nor any since `oldestMs`. */
+/** Returns the files that are needed neither for the timeline's last state, nor for any time since `oldestMs`. */
 const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number): Promise<string[]> => {
   const first = timeline.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
   if (first === undefined) return []
   const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
-  // Until the next log begins, only the one that ends at the snapshot tells the revision of a time. Names round down.
+  // The log that ends at the snapshot's revision stays unless a later log began before `oldestMs`: for the time in
+  // between, no other log maps a time to a revision. `NAME_STEP_MS` allows for the rounding of times in names.
   const isFollowed = timeline.logs.some(
     ({ after, timeMs }) => after >= first.revision && timeMs + NAME_STEP_MS <= oldestMs,
   )
   const outdatedRevision = isFollowed ? first.revision : first.revision - 1
   for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
-      // Logs that begin at one revision are in the wrong order if the clock was set back.
+      // Skip logs that begin at the same revision. Their order is unreliable, since the clock may have been set back.
       let later = i + 1
       while (logs[later]?.after === log.after) later++
       const next = logs[later]
       if (log.after >= first.revision) break
       if (next?.after === first.revision && (await endsInsideRevision(archive, log))) continue
-      // The last log of an archiver may still grow.
+      // A log ends where the next begins. An archiver's last log may still grow, so it is read to find its end.
       if (next !== undefined && next.after <= outdatedRevision) names.push(log.name)
       else if (
         next === undefined &&
@@ -146,13 +149,13 @@ const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number):
 
 const newestNameMs = ({ fulls, logs }: Timeline): number => Math.max(...[...fulls, ...logs].map(({ timeMs }) => timeMs))
 
-/** Such a log holds the beginning of a split revision (log-scan.ts). */
+/** Tells whether the log holds the beginning of a revision that continues in the next log (see log-scan.ts). */
 const endsInsideRevision = async (archive: Archive, log: Timeline['logs'][number]): Promise<boolean> => {
   try {
     const { ending = 'whole' } = await archive.scan(log)
     return ending !== 'whole'
   } catch (error) {
-    // A log that cannot be read now stays, and the other files are removed.
+    // Keep a log that cannot be read now, unless its encryption key is gone. Pruning goes on with the other files.
     return !(error instanceof KeyRefused)
   }
 }
@@ -167,7 +170,7 @@ const isBefore = async (
     const { runs, lastMs = 0 } = await archive.scan(log)
     return lastMs < oldestMs && (runs.at(-1)?.to ?? 0) <= revision
   } catch (error) {
-    // The log stays until its timeline is removed.
+    // Without its encryption key the log's end is unknown, so it stays until its whole timeline is removed.
     if (error instanceof KeyRefused) return false
     throw error
   }

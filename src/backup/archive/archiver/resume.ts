@@ -17,16 +17,16 @@ export interface Resumed {
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
-  /** Releases up to 0.7.0 cannot restore the end of the archive until it has another snapshot. */
+  /** A snapshot is due at once: the newest state needs `overdueLogs`, which releases up to 0.7.0 do not read. */
   readonly needsFull?: boolean
   /** Logs of the timeline that is continued. */
   readonly logs?: Timeline['logs']
 }
 
 /**
- * Reads the logs since the newest snapshot. If some of them are lost, or their key is, the archive needs a new snapshot
- * at once.
- * @throws KeyRefused unless the archiver `encrypts`: an encrypted archive is never continued in plain
+ * Finds the end of the archive, and checks the logs since the newest snapshot. If one of them is lost, or its
+ * encryption key is, the result is a gap, and the archive needs a new snapshot at once.
+ * @throws KeyRefused unless the archiver `encrypts`: an encrypted archive is never continued in plain text
  */
 export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Resumed> => {
   const archive = await Archive.open(store)

@@ -1,5 +1,5 @@
-// Tells two archivers of one cluster from those of two. Archivers that start together each begin a timeline, and the
-// cluster ID alone proves nothing: clusters with equal flags have equal IDs.
+// Decides whether two timelines come from the same cluster, as they do when two archivers start together and each
+// begins its own. The cluster ID alone proves nothing: clusters with equal flags have equal IDs.
 
 import { crc32c } from '@node-rs/crc32'
 import type { Archive } from '../archive.js'
@@ -19,7 +19,7 @@ export async function haveSameHistory(archive: Archive, a: Timeline, b: Timeline
   return digests.includes(undefined) ? ends[0] === ends[1] : digests[0] === digests[1]
 }
 
-/** The newest log may still be empty. */
+/** Returns the cluster ID of a timeline. Looks at all recent logs, since the newest may still be empty. */
 const clusterOf = async (archive: Archive, timeline: Timeline): Promise<string | undefined> =>
   (await archive.scanAll(archive.logsUntil(timeline, Infinity))).find(({ cluster }) => cluster !== undefined)?.cluster
 

@@ -18,7 +18,7 @@ const { AuthService, ClusterService, KVService, WatchService } = etcdserverpb
 const CALL_TIMEOUT_MS = 5_000
 const HEAD_EVERY_MS = 1_000
 const MEMBERS_EVERY_MS = 5_000
-/** Interval at which the log confirms that it is complete while there are no events. */
+/** While there are no events, a `seen` record is written at this interval to show that the log is still current. */
 const SEEN_EVERY_MS = 10_000
 /** A watch that lags behind the cluster and delivers no byte for this long is abandoned. */
 export const SILENT_MAX_MS = 15_000
@@ -36,7 +36,7 @@ export interface ArchivePosition {
 export interface AuthState {
   /** Revision of the users and roles, which `auth enable` does not raise; 0 if the member does not tell it. */
   readonly revision: number
-  /** Undefined if the member does not tell it. */
+  /** Whether authentication is enabled; undefined for etcd 3.4, which has no AuthStatus call. */
   readonly isEnabled: boolean | undefined
 }
 
@@ -57,13 +57,13 @@ export interface SessionOptions {
   readonly position: ArchivePosition | undefined
   readonly newTimeline: () => string
   readonly signal: AbortSignal
-  /** Returns the state of the backup, for the member. */
+  /** Returns the state of the backup, which is sent to the member in a header of each MemberList call. */
   report(): ArchiverReport
-  /** Called when the watch runs. */
+  /** Called when the server has created the watch. */
   onPosition(position: ArchivePosition): void
   /** Called with the client URLs of the voting members. */
   onMembers(urls: readonly string[]): void
-  /** Called with a new object for each response of the member. */
+  /** Called for each AuthStatus response, always with a new object: `takeFulls` tells reports apart by identity. */
   onAuth(auth: AuthState): void
 }
 
@@ -92,7 +92,7 @@ export class ArchiverSession {
   readonly #ended = new AbortController()
   #failure: Error | undefined
   #revisions: RevisionJoiner
-  /** Time of the watch's last response, and of the last part of one. */
+  /** Times at which the watch last received a complete response (`#lastMs`), and any bytes (`#heardMs`). */
   #lastMs: number
   #heardMs = -Infinity
   /** Time of the last events in the log. Progress notifications leave no record there. */
@@ -110,7 +110,7 @@ export class ArchiverSession {
     this.#options = options
     this.#revisions = options.position?.revisions ?? new RevisionJoiner(0)
     this.#lastMs = options.clock.monotonicMs()
-    // Each call under way adds a listener.
+    // Each call in flight adds a listener to the signal, so turn off Node.js's warning about too many listeners.
     setMaxListeners(0, this.#ended.signal)
     this.#begun = new Promise((resolve) => (this.#onBegun = resolve))
   }
@@ -143,7 +143,7 @@ export class ArchiverSession {
     this.#onBegun()
   }
 
-  /** Compares the cluster with the position. */
+  /** Returns the position to watch from. Throws Gap if the cluster has another ID, or is behind the archive. */
   async #enter(): Promise<ArchivePosition> {
     const { position, newTimeline, lag, leases } = this.#options
     const { cluster, revision } = await this.#readHead()
@@ -188,7 +188,7 @@ export class ArchiverSession {
     const { member, log, onPosition } = this.#options
     const { revisions, cluster, timeline } = position
     const onBytes = (): void => void (this.#heardMs = this.#options.clock.monotonicMs())
-    // The newest revision is sent again, which shows whether the history is still the same.
+    // Start at the newest archived revision, not after it. Comparing its events shows whether the history has changed.
     const responses = watchAll(member, revisions.complete, this.#ended.signal, onBytes)
     for await (const { bytes, response } of responses) {
       this.#lastMs = this.#options.clock.monotonicMs()
@@ -219,7 +219,7 @@ export class ArchiverSession {
     metrics.events.inc(events.length)
   }
 
-  /** Requests the TTLs of new leases at once, as they may be short. */
+  /** Looks for new leases in the changes, and has their TTLs requested at once, before a short lease can expire. */
   #look(changes: readonly KeyChange[]): void {
     for (const { keyValue } of changes) {
       const lease = leaseOf(keyValue)
@@ -318,7 +318,7 @@ export function watchAll(
 
 /** Asks for the id and the revision of the cluster, with a linearizable read. */
 export async function readHead(member: Endpoint, signal: AbortSignal): Promise<{ cluster: string; revision: number }> {
-  // A single key, existing or not: the server would count a range.
+  // Only the header is needed. Ask for a single key, since for a range the server would count all keys in it.
   const request = new etcdserverpb.RangeRequest()
   request.key = Buffer.from([0])
   request.keysOnly = true

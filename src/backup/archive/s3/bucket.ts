@@ -1,6 +1,6 @@
-// Objects below one prefix of a bucket. The client repeats requests that failed for a temporary reason (throttling,
-// timeouts, 5xx) three times with growing pauses. A call succeeds only on evidence in its response, never on the
-// status 200 alone.
+// Reads and writes the objects below one prefix of a bucket. The SDK's client makes three attempts, with back-off,
+// after temporary failures (throttling, timeouts, 5xx). The status 200 alone never counts as success, since a proxy may
+// send it with its own page: each call also checks the content of the response.
 
 import { Readable } from 'node:stream'
 import {
@@ -22,9 +22,9 @@ import { demandReceipts } from './receipts.js'
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */
 const PART_BYTES = 16 * 1024 * 1024
-/** S3's limit. Parts grow beyond `PART_BYTES` to stay within it; one part is sent at a time. */
+/** S3's limit on the parts of an upload. Parts grow beyond `PART_BYTES` to stay within it; one is sent at a time. */
 const PARTS_MAX = 10_000
-/** The uploader joins blocks of this size to a part, which is then in memory twice. */
+/** Size of the blocks that the SDK's uploader reads. It concatenates them, so each part is in memory twice. */
 const BLOCK_BYTES = 1024 * 1024
 /** Attempts to read one block when responses break off. */
 const READ_ATTEMPTS = 5
@@ -106,7 +106,7 @@ export class S3Bucket {
       params: { ...key, Body: Readable.from(blocksOf(content), { highWaterMark: 1 }) },
       partSize: Math.max(this.#partBytes, Math.ceil(sizeBytes / PARTS_MAX)),
       queueSize: 1,
-      // If its own cleanup fails, the uploader reports that error in place of the cause.
+      // We abort a failed upload ourselves. If the SDK's cleanup failed, its error would hide the original one.
       leavePartsOnError: true,
     })
     const stop = (): void => void upload.abort()
@@ -165,7 +165,7 @@ export class S3Bucket {
       if ((error as Error).name === 'NoSuchKey') return
       throw plainError(this.url, 'delete objects', error)
     }
-    // Some stores confirm with 200, but so does a proxy that responds with a page of its own.
+    // Some stores confirm a deletion with 200, but so does a proxy with its own page. Check that the object is gone.
     if (await this.has(name)) throw new Error(`${this.url}/${name}: the store has not confirmed the deletion`)
   }
 
@@ -228,8 +228,8 @@ interface Block {
 }
 
 /**
- * Checks the response of a store that ignores ranges. Only the size tells it from an empty body or a proxy's page,
- * which would be read as a log that ends early.
+ * Checks the response of a store that ignores `Range` and sends the whole object. Only the size distinguishes the
+ * object from an empty body or a proxy's page, which would be mistaken for a log that ends early.
  */
 function wholeBlock(bytes: Uint8Array, position: number, listedBytes: number | undefined): Block {
   if (bytes.length === listedBytes || (listedBytes === undefined && position === 0 && bytes.length > 0))

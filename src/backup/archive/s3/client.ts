@@ -46,7 +46,7 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
     defaultProvider({
       ignoreCache: true,
       clientConfig: { requestHandler },
-      // For roles. A region beside `requestHandler` would replace that of a single sign-on.
+      // Region for assuming a role. In `clientConfig` it would also override the region of a single sign-on (SSO).
       parentClientConfig: { region: async () => named },
     })
   let provider = newProvider()
@@ -63,7 +63,7 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
       return { ...found, expiration: new Date(wallMs() + RENEWED_BEFORE_MS + CREDENTIALS_MS) }
     },
     requestHandler,
-    // With it, large uploads would leave the agents for connections of their own, which know neither CAs nor proxies.
+    // With `Expect: 100-continue`, the SDK would send large uploads past our agents, ignoring CAs and proxies.
     expectContinueHeader: false,
   }
   let asked: Promise<string> | undefined
@@ -75,7 +75,8 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
         throw error
       })),
   })
-  // Over TLS, a socket's timeout sees no progress within one write. This step runs for each attempt, after signing.
+  // Send the body in small pieces. Over TLS, the socket's idle timeout sees no progress within one write, and would end
+  // a slow upload. This middleware runs for each attempt, after signing.
   client.middlewareStack.add(
     (next) => (args) => {
       const request = args.request as { readonly body?: unknown }
@@ -92,21 +93,21 @@ const regionOf = async ({ region }: S3Client['config']): Promise<string> => {
   try {
     return await region()
   } catch {
-    // None is named. The bucket tells where it is.
+    // No region is configured. Start with the default; `regionOfBucket` finds the right one.
     return DEFAULT_REGION
   }
 }
 
 interface Refusal {
-  /** Region of the bucket, in the refusal of a signature for another one. */
+  /** Region of the bucket, which S3 reports when a request was signed for another region. */
   readonly Region?: string
   readonly $response?: { readonly headers?: Readonly<Record<string, string | undefined>> }
   readonly $metadata?: { readonly httpStatusCode?: number }
 }
 
 /**
- * Returns `named` if the bucket accepts it, else the region that the refusal names. Some regions name it only in the
- * body of a response, which `HEAD` does not have, and some only in response to `HEAD`.
+ * Returns the region `named` if the bucket accepts it, or else the region that S3's error reports. Both a listing and
+ * `HEAD` are tried: some regions report it only in a response body, and some only in response to `HEAD`.
  */
 const regionOfBucket = async (client: S3Client, bucket: string, named: string): Promise<string> => {
   const requests = [new ListObjectsV2Command({ Bucket: bucket, MaxKeys: 1 }), new HeadBucketCommand({ Bucket: bucket })]
@@ -118,7 +119,7 @@ const regionOfBucket = async (client: S3Client, bucket: string, named: string): 
       const { Region, $response, $metadata } = error as Refusal
       const reported = $response?.headers?.['x-amz-bucket-region'] ?? Region
       if (reported !== undefined && reported !== '') return reported
-      // Without a response nothing is known. Any other refusal would come with the right region too.
+      // Without a response the region stays unknown. Only the statuses below can mean that the region is wrong.
       if ($metadata?.httpStatusCode === undefined) throw error
       if (![301, 307, 400].includes($metadata.httpStatusCode)) return named
     }

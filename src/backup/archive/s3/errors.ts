@@ -10,7 +10,10 @@ interface ServiceError {
 export const hasStatus = (error: unknown, ...statuses: readonly number[]): boolean =>
   statuses.includes((error as ServiceError).$metadata?.httpStatusCode ?? 0)
 
-/** `permission`: the operation that was tried. `hasChecksum`: the request held one that the store did not ask for. */
+/**
+ * Turns an error of the SDK into a message for the operator. `permission` names the operation that was tried.
+ * `hasChecksum` says that the request had an optional checksum, which some stores reject.
+ */
 export const plainError = (url: string, permission: string, cause: unknown, hasChecksum = false): Error => {
   const error = cause as ServiceError
   // Google Cloud Storage refuses checksums with 412.
@@ -43,7 +46,7 @@ const reasonOf = (permission: string, error: ServiceError): string => {
     case 'SignatureDoesNotMatch':
       return `the credentials are wrong (${name})`
   }
-  // The permissions for the bucket may be complete; the message names the one for its key.
+  // The missing permission is for the KMS key, not for the bucket. S3's own message names it.
   if (hasStatus(error, 403) && message.includes('kms:')) return `${name}: ${message}`
   if (name === 'RequestTimeTooSkewed') return `the clock of this machine is wrong (${name})`
   if (name === 'InvalidObjectState') return `the object is in a storage class that cannot be read at once (${name})`

@@ -1,4 +1,5 @@
-// Reads listings to their end, or fails. A listing that lacks the newest logs looks like a whole, older archive.
+// Reads all pages of a bucket's listing, or fails. A partial listing is dangerous: without the newest logs, the archive
+// would look complete but older.
 
 import {
   ListMultipartUploadsCommand,
@@ -10,7 +11,7 @@ import {
 } from '@aws-sdk/client-s3'
 import { hasStatus } from './errors.js'
 
-/** A longer listing fails. Empty pages prove no fault: a versioned bucket has one for each 1,000 deleted objects. */
+/** Ends an endless listing. Empty pages are no sign of one: a versioned bucket has one per 1,000 deleted objects. */
 const PAGES_MAX = 100_000
 
 interface Place {
@@ -23,7 +24,7 @@ type NextPage = { readonly token: string } | { readonly marker: string }
 /** Returns the sizes of the objects directly below the prefix by their keys, and further prefixes with the size 0. */
 export async function listObjects(client: S3Client, place: Place): Promise<Map<string, number>> {
   const query = { ...place, Delimiter: '/' }
-  // A store that gives no token, such as older Ceph, knows only the first version of the request.
+  // A store that sends no continuation token, such as older Ceph, needs ListObjects (version 1) with a marker.
   const pageAt = (next: NextPage | undefined): Promise<ListObjectsV2Output> =>
     next !== undefined && 'marker' in next
       ? client.send(new ListObjectsCommand({ ...query, Marker: next.marker }))
@@ -47,7 +48,7 @@ export async function listObjects(client: S3Client, place: Place): Promise<Map<s
       if (!Prefix?.startsWith(place.Prefix)) throw new Error(MALFORMED)
       sizes.set(Prefix, 0)
     }
-    // A marker skips the keys before it, so it is safe only if the store has sent those first.
+    // Paging by marker skips all keys that sort before it, so it would lose keys if the store lists them unsorted.
     if (next !== undefined && 'marker' in next && !isSorted) throw new Error(CUT_SHORT)
     if (IsTruncated === false) return sizes
     if (Contents.length > 0 && lastKey === keyBefore) throw new Error(REPEATS)
@@ -81,7 +82,7 @@ export async function listUploads(client: S3Client, place: Place): Promise<Multi
   }
 }
 
-/** Ends a listing that goes round in a circle. */
+/** Fails a listing that requests the same page twice, or has too many pages. */
 class Progress {
   readonly #asked = new Set<string>()
 

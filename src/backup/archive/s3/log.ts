@@ -1,7 +1,8 @@
 // Writes a log to a bucket, whose objects cannot be appended to.
 //
-// A store may carry out a request after its error, or twice, as when a load balancer has sent it to a second server.
-// The client cannot always know, and many stores ignore conditions. Two rules make the order of requests irrelevant:
+// A store may carry out a request after it has reported an error, or twice, as when a load balancer has sent it to a
+// second server. The client cannot always know, and many stores ignore the conditions of conditional writes. Two rules
+// make the order of requests irrelevant:
 //
 //   1. A name only ever gets one content. Each append is a part of its own, and the log's name gets the finished log.
 //   2. A part is removed only after a longer file with its bytes is stored, and its name is not used again.
@@ -14,9 +15,9 @@ import { partName } from '../names.js'
 import type { ArchiveWriter } from '../store.js'
 import type { S3Bucket } from './bucket.js'
 
-/** Most parts that a reader has to fetch. The next one starts at the first byte again, and replaces them. */
+/** Limits the parts that a reader must fetch. At this count, the next append uploads the whole log as one part. */
 const PARTS_MAX = 64
-/** Parts that wait for their removal. Further ones stay as long as their log. */
+/** Limit on the replaced parts that are queued for removal. Further ones stay until their log is pruned. */
 const QUEUED_MAX = 4096
 
 export class BucketLog implements ArchiveWriter {
@@ -50,9 +51,9 @@ export class BucketLog implements ArchiveWriter {
     this.#sizeBytes = end
   }
 
-  /** A log that cannot be finished keeps its parts, as after a crash. */
+  /** Merges the parts into one object. If that fails, they stay and remain readable, as after a crash. */
   async close(): Promise<void> {
-    // A last append that has failed may still arrive under the log's name.
+    // Never write the log's name twice. Even a final append that failed may still arrive there, with other content.
     if (this.#isOver || this.#parts.length === 0) return
     this.#isOver = true
     await this.#replaceParts(this.#name, []).catch(this.#sweeper.onFailure)
@@ -66,7 +67,7 @@ export class BucketLog implements ArchiveWriter {
   }
 }
 
-/** Removes replaced parts beside the appends, which never wait for it. */
+/** Removes replaced parts in the background, so that appends never wait for deletions. */
 export class Sweeper {
   readonly onFailure: (error: unknown) => void
   readonly #bucket: S3Bucket

@@ -1,4 +1,4 @@
-// Hands the files of AWS profiles to the SDK, which itself reads only UTF-8, and of any size.
+// Reads the AWS config and credentials files for the SDK, whose own reader knows only UTF-8 and has no size limit.
 
 import { join } from 'node:path'
 import { externalDataInterceptor, getHomeDir } from '@smithy/core/config'

@@ -13,20 +13,20 @@ import { BucketLog, Sweeper } from './log.js'
 /** Size and age at which the next log starts. A log is in memory until then. */
 const LOG_BYTES_MAX = 1024 * 1024
 const LOG_AGE_MAX_MS = 300_000
-/** Log age limit of directories, whose archives may have been copied into the bucket. */
+/** Log age limit that readers assume. It is that of a directory, since the archive may have been copied from one. */
 const ANY_LOG_AGE_MAX_MS = 3_600_000
 const APPEND_PAUSE_MS = 1_000
 /** Uploads older than this are abandoned. */
 const UPLOAD_MAX_MS = 86_400_000
 /** Larger files are read through a temporary file. */
 const MEMORY_BYTES_MAX = 16 * 1024 * 1024
-/** Eight logs, or as many as fit. */
+/** Limit on the bytes that are prefetched: eight full logs. */
 const AHEAD_BYTES_MAX = 8 * LOG_BYTES_MAX
 
 export interface S3Options {
   readonly bucket: S3Bucket
   readonly fs: FileSystem
-  /** Holds full snapshots during uploads and downloads. They are removed when the process ends, however it ends. */
+  /** Directory for full snapshots during uploads and downloads. The files vanish with the process, even in a crash. */
   readonly temporaryDirectory: string
   /** Id of this process. */
   readonly id: string
@@ -170,7 +170,7 @@ export class S3Store implements ArchiveStore {
     }
   }
 
-  /** The file is unlinked as soon as it is open. */
+  /** Opens a temporary file and unlinks it at once, so that a killed process leaves nothing behind. */
   async #openTemporary(): Promise<FileHandle> {
     const path = `${this.#temporary}-${this.#files++}`
     const file = await this.#fs.open(path, 'create')

@@ -1,4 +1,4 @@
-// Builds chunks from their hints, which hold everything but the values.
+// Rebuilds a chunk (a store row with several revisions) from its hint, which holds everything but the values.
 //
 // A corrupt chunk is repaired with the puts of the raft log. The log does not say which entry made which revision, nor
 // whether an entry succeeded. So its values are only candidates: those of the same key and size that differ least from
@@ -8,7 +8,7 @@ import { EMPTY_BYTES, type Key, TextMap, equalBytes, keyOf, varintSize } from '.
 import { ChunkBuilder, ChunkHint, ChunkView } from '../../../core/mvcc/index.js'
 import { KeyValueView, type etcdserverpb, encodeKeyValue, encodeTombstone } from '../../../proto/index.js'
 
-/** Each try has a chance of 2^-32 to pass with wrong bytes. */
+/** Candidates that are tried for one value. Few, since a wrong one passes the checksum with a chance of 2^-32. */
 const CANDIDATES_MAX = 4
 
 /** Returns the chunk with `valueOf(size)` in place of each value that is not empty. */
@@ -17,13 +17,13 @@ export function chunkOf(hint: Uint8Array, valueOf: (sizeBytes: number) => Uint8A
   const revision = new ChunkHint().load(hint)
   const keyValue = (): Uint8Array => {
     const { createRevision, main, version, lease, valueBytes } = revision
-    // The row by which a restore has raised the revision.
+    // An empty row, which a restore with `--bump-revision` writes to raise the revision.
     if (valueBytes === 0) return EMPTY_BYTES
     if (revision.isTombstone) return encodeTombstone(revision.key())
     const encode = (value: Uint8Array): Uint8Array =>
       encodeKeyValue(revision.key(), createRevision, main, version, value, lease)
     const empty = encode(EMPTY_BYTES)
-    // The field has a tag of one byte, its length, and the value.
+    // Derive the value's size from that of the KeyValue. Its field is a one-byte tag, a varint length, and the value.
     const rest = valueBytes - empty.length - 1
     let sizeBytes = rest - 1
     while (sizeBytes > 0 && sizeBytes + varintSize(sizeBytes) > rest) sizeBytes--
@@ -35,7 +35,7 @@ export function chunkOf(hint: Uint8Array, valueOf: (sizeBytes: number) => Uint8A
 
 interface Slot {
   readonly start: number
-  /** The value as it was read. */
+  /** The value as it was read from the corrupt chunk. */
   readonly stored: Uint8Array
   /** Values from the log, closest first. */
   readonly candidates: { readonly value: Uint8Array; readonly distance: number }[]
@@ -45,7 +45,10 @@ interface Slot {
 export class ChunkRepairs {
   readonly #slots = new TextMap<Key, Slot[]>()
 
-  /** `corrupt` is borrowed. Returns a function for the end, which returns the original chunk if it was found. */
+  /**
+   * Registers a corrupt chunk; `corrupt` is borrowed. Call the returned function after all puts were offered. It
+   * returns the repaired chunk, or undefined if no candidate gives the right checksum.
+   */
   add(hint: Uint8Array, corrupt: Uint8Array, isOriginal: (chunk: Uint8Array) => boolean): () => Uint8Array | undefined {
     const view = new ChunkView(chunkOf(hint, (sizeBytes) => new Uint8Array(sizeBytes)))
     const chunk = view.bytes
@@ -72,7 +75,7 @@ export class ChunkRepairs {
     }
   }
 
-  /** The request is borrowed. */
+  /** Considers the value of a logged put as a candidate for the corrupt values of its key. Copies what it keeps. */
   offer({ key, value }: etcdserverpb.PutRequest): void {
     for (const { stored, candidates } of this.#slots.get(keyOf(key)) ?? []) {
       if (stored.length !== value.length || candidates[0]?.distance === 0) continue

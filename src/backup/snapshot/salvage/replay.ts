@@ -22,13 +22,13 @@ export interface Replayed {
   readonly store: Pick<Store, 'lookup' | 'revision' | 'compactRevision'>
   /** Entries with requests that were not applied. */
   readonly unapplied: readonly raftpb.Entry[]
-  /** Sentences about changes that may be missing. */
+  /** Warnings for the operator about changes that may be missing. */
   readonly doubts: readonly string[]
 }
 
 /**
- * Writes the result to `rows`. `log` must have every entry after their applied index. Compactions are only scheduled,
- * since their rewritten chunks would fill the memory; the restored member finishes them.
+ * Applies the log to `rows`. `log` must have every entry after the applied index of `rows`. Compactions are only
+ * scheduled, since the chunks that they rewrite would fill the memory; the restored member finishes them.
  */
 export async function replay(
   rows: SalvagedRows,
@@ -57,7 +57,7 @@ export async function replay(
     finish(store.view().everyValueSteps(keyOf(key), rangeEnd(end) ?? nextKey(keyOf(key)), (kv) => !rows.isLost(kv))) ===
       false
   const obstacleTo = (entry: raftpb.Entry): string | undefined => {
-    // A lone voter commits an entry by writing it, and notes that only later.
+    // With a single voter, every written entry is committed, even if the stored commit index is still behind.
     const isCommitted = entry.index <= log!.hardState.commit || confStateOf(membership).voters.length === 1
     if (!isCommitted) return 'is not known to be committed'
     return partsOf(entry)?.compares.some(comparesLost) === true ? 'compares a lost value' : undefined

@@ -1,4 +1,4 @@
-// The parts of a logged request that concern a salvage, in all branches of its transactions.
+// Extracts the compares, puts and deletes of a logged request, from all branches of its transactions.
 
 import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../../proto/index.js'
 

@@ -49,7 +49,7 @@ export interface SalvageOptions {
   /** The snapshot to write. It is never encrypted. */
   readonly path: string
   readonly onFinding: (finding: SalvageFinding) => void
-  /** Replaces LevelDB. */
+  /** Opens the store's catalogue database in place of LevelDB, for tests. */
   readonly openCatalogue?: (directory: string) => Promise<Backend>
 }
 
@@ -68,7 +68,7 @@ export interface Salvaged {
   /** Number of findings of each kind. */
   readonly lost: number
   readonly history: number
-  /** Sentences about losses that the findings cannot list in full. */
+  /** Warnings for the operator about losses that the findings cannot list key by key. */
   readonly doubts: readonly string[]
 }
 
@@ -111,7 +111,10 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   }
 }
 
-/** Without LevelDB's journal, its tables count only if the log continues them. Otherwise the value files hold more. */
+/**
+ * Opens a store for salvage. If LevelDB's log is missing, its table files hold an older state. That state is used only
+ * if the Raft log continues it; otherwise the value files alone recover more.
+ */
 async function openStore(options: SalvageOptions, directory: string): Promise<SalvagedStore> {
   const { fs, clock, dataDir, walDir, openCatalogue } = options
   const store = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue })
@@ -136,7 +139,8 @@ async function bestState(
   const { fs, clock, dataDir, walDir } = options
   const withReplay = async (state: State) => ({ state, replayed: await replay(state.rows, state.log, clock) })
   const snapDir = snapDirIn(memberDirIn(dataDir))
-  // A received store holds a committed state too. One without its catalogue is the last choice, but for an empty one.
+  // Prefer the store with the highest index, even one just received from the leader: its state is committed too. A
+  // store whose LevelDB is unreadable has no index, and ranks only above an empty one.
   const rankOf = ({ others }: SalvagedStore): number => (others instanceof Error ? 0.5 : pointOf(others).index)
   const store = [...stores].sort((a, b) => rankOf(b) - rankOf(a))[0]
   const state = store && (await readStore(options, store))
@@ -152,7 +156,8 @@ async function bestState(
       corruptions: [{ kind: 'repaired', where }],
       doubts: [],
     })
-    // Without its catalogue, only the revisions of a store show that the log is an old copy. An entry makes at most one.
+    // The log may be an old copy. If the store's applied index is lost, only comparing revisions can show that. Each
+    // unapplied entry would add at most one revision.
     const reached = whole.replayed.store.revision + whole.replayed.unapplied.length
     if (state === undefined || reached >= (await lastRevisionIn(state.rows))) return whole
     const doubt = `the log in ${walDir} ends before the store: if the member has another --wal-dir, repeat with that`
@@ -239,7 +244,7 @@ async function listLosses(
   return counts
 }
 
-/** Returns the row key of a tombstone in place of a put that is the newest change of its key; otherwise undefined. */
+/** If this put is its key's newest change, returns the row key of a tombstone at the same revision. */
 function tombstoneKeyFor({ key, value }: LeafRow, store: Replayed['store']): Uint8Array | undefined {
   const newest = store.lookup(keyOfKeyValue(value))
   const isNewest = newest !== undefined && Buffer.compare(encodeRevisionKey(newest.mod, newest.sub, false), key) === 0

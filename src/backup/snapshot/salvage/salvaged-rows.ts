@@ -1,5 +1,5 @@
-// The salvaged state as a backend. Intact chunks stay on the disk; all else, and all that is written, is in memory.
-// A value that is lost is replaced by a mark, which no client can have written.
+// Presents the salvaged state as a backend. Intact chunks are read from the disk; all other rows, and all writes, are
+// in memory. A lost value is replaced by a random placeholder, which no client can have written.
 
 import { randomBytes } from 'node:crypto'
 import { EMPTY_BYTES, type Key, bytesOfKey, compareBytes, equalBytes, keyOf } from '../../../base/index.js'
@@ -20,14 +20,14 @@ import { ChunkRepairs, chunkOf } from './chunk-repair.js'
 const SLICE_BYTES = 1024 * 1024
 const MARK_BYTES = 16
 const REVISION_BYTES = 17
-/** Bytes of corrupt chunks for which the log is searched. */
+/** Limit on the total size of the corrupt chunks that are held in memory for a repair from the Raft log. */
 const REPAIR_BYTES_MAX = 16 * 1024 * 1024
 
 type Read = () => Uint8Array
 
 interface Found {
   readonly key: Key
-  /** Last revision of a chunk; undefined for a list of dead revisions. */
+  /** Last revision in the chunk; undefined if the row is not a chunk, but lists a chunk's compacted revisions. */
   readonly last: Key | undefined
   /** Position in the order of writing. */
   readonly order: number
@@ -73,7 +73,7 @@ export class SalvagedRows implements Backend {
       if (row.kind === 'unknown') corruptions.push(row)
       else if (row.kind === 'intact') add(row.key, row.value, row.read, row.isDoubtful)
       else if (isDeadRowKey(row.key)) {
-        // The hint of such a list ends with the whole list.
+        // This row lists compacted revisions. Its hint ends with a copy of the whole list, so nothing is lost.
         const value = row.hint.subarray(hintOf({ key: row.key, value: EMPTY_BYTES }).length)
         add(row.key, value, constant(value), false)
         corruptions.push({ kind: 'repaired', where: row.where })
@@ -98,7 +98,7 @@ export class SalvagedRows implements Backend {
     return corruptions
   }
 
-  /** Tells whether a KeyValue has the mark of a lost value. */
+  /** Tells whether a KeyValue holds the placeholder for a lost value. */
   isLost(keyValue: Uint8Array): boolean {
     return equalBytes(valueOf(keyValue), this.#mark)
   }
@@ -123,7 +123,7 @@ export class SalvagedRows implements Backend {
     if (slice.length > 0) yield slice
   }
 
-  /** Nothing is written while a salvage reads. */
+  /** The view needs no isolation, since a salvage never writes while it reads. */
   view(): BackendView {
     return { scan: (bucket, lo, hi) => this.scan(bucket, lo, hi), close: async () => undefined }
   }
@@ -156,7 +156,7 @@ const lastRevisionOf = (chunk: ChunkView): Key => {
   return keyOf(chunk.bytes.subarray(start, start + REVISION_BYTES))
 }
 
-/** Drops the doubtful rows that were replaced: of two chunks that overlap, the one that was written later counts. */
+/** Drops outdated rows that the salvage found beside their replacements. Of two overlapping chunks, the later wins. */
 function withoutReplaced(found: Found[]): Found[] {
   found.sort((a, b) => (a.key === b.key ? a.order - b.order : a.key < b.key ? -1 : 1))
   const chunks: Found[] = []
