@@ -26,7 +26,7 @@ export async function claimDirectory({ lockPath, files }: MemberSetup, timeoutMs
   })
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-    // An archiver may be reading the file.
+    // Replace the file atomically, since an archiver may be reading it.
     await writeFile(`${path}.new`, text, { mode: 0o600 })
     await rename(`${path}.new`, path)
   }

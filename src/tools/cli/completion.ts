@@ -8,10 +8,13 @@ import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
 import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
 
 const TYPED = asTyped('quorate').replace(/\.exe$/, '')
-/** Name that is completed. It becomes part of a script, so one with special characters is replaced. */
+/** The program's name in the scripts. A name with special characters is unsafe there, so the default replaces it. */
 const NAME = /^\w[\w.-]*$/.test(TYPED) ? TYPED : (TOOL ?? 'quorate')
 
-/** It splits the line itself, since bash also splits at `=` and `:`. The function has cobra's name, for aliases. */
+/**
+ * Script for bash. It splits the line itself, since bash would also split at `=` and `:`. The function is named as in
+ * cobra's scripts, because users refer to that name to complete their aliases.
+ */
 const BASH = `# bash completion for ${NAME}
 __start_${NAME}() {
   local line=\${COMP_LINE:0:COMP_POINT} words program candidate
@@ -90,7 +93,7 @@ const COMPLETION: Subcommand = {
   source <(${NAME} completion zsh)    # after compinit
   ${NAME} completion fish | source
   ${NAME} completion powershell | Out-String | Invoke-Expression`,
-  // An alias may give it the flags of its tool.
+  // Accept the tool's global flags, since a shell alias may add them to every command.
   ...(TOOL === 'etcdutl' ? { flags: [FORMAT_FLAG, ...IGNORED_FLAGS] } : { flags: [], globalFlags: GLOBAL_FLAGS }),
   run: async (_, args) => {
     const [shell] = args

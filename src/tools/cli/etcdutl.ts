@@ -27,7 +27,7 @@ const FLAGS = [
   durationFlag('timeout', '10s', 'time to wait for a running member to stop; 0 waits without end'),
 ]
 
-/** Advice for the commands that would rewrite etcd's own files. A copy to this program's name would follow the link. */
+/** Advice for commands that need the real etcdutl. Copying that over our link would overwrite the server's binary. */
 const OWN_ETCDUTL =
   "run etcd's own etcdutl from a directory of its own. Do not copy it over this etcdutl, which is a link to the server"
 
@@ -58,7 +58,8 @@ async function defragment(flags: FlagValues, memberDir: string): Promise<void> {
   const fileBytes = diskUnitBytes((await nodeDirectories.disk(memberDir)).totalBytes || Infinity)
   const freeBytes = async (): Promise<number> => {
     const disk = await nodeDirectories.disk(memberDir)
-    // Some file systems report no size. Like a member, it leaves an eighth of a file to its commits.
+    // Some file systems report no size. On the others, keep an eighth of a value file free for commits, as a member
+    // does.
     return disk.totalBytes > 0 ? disk.freeBytes - fileBytes / 8 : Infinity
   }
   if (await withMember(flags, memberDir, (member) => defragmentStopped({ ...member, fileBytes, freeBytes }))) return
@@ -86,7 +87,9 @@ const HASHKV: Subcommand = {
   },
 }
 
-/** A member of quorate has no database file, or one that trails its store. */
+/**
+ * Hashes a database file. For a quorate member's snap/db, which is missing or outdated, it hashes the store instead.
+ */
 async function hashOf(flags: FlagValues, path: string, revision: number): Promise<KvHash> {
   const memberDir = dirname(dirname(resolve(path)))
   const isOfMember = /[\\/]member[\\/]snap[\\/]db$/.test(resolve(path)) && (await isDirectory(memberDir))
@@ -112,7 +115,9 @@ const MIGRATE: Subcommand = {
   },
 }
 
-/** Runs `work`, and gives the files that it has made to the member's user, also after a failure or a signal. */
+/**
+ * Runs `work` on a stopped member. Afterwards the member's user owns all store files, even after a failure or signal.
+ */
 async function withMember<T>(
   flags: FlagValues,
   memberDir: string,

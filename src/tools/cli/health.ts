@@ -1,6 +1,6 @@
 // `quorate health`: checks members over HTTP, by default the one in the same container or on the same machine.
 //
-// As the health check of the image it runs every few seconds next to the server, so it does not load a gRPC client.
+// The container image runs it every few seconds as its health check. To stay cheap, it does not load the gRPC client.
 
 import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
@@ -33,7 +33,7 @@ const FLAGS: readonly Flag[] = [
   textFlag('endpoints', '', 'comma-separated members to check; empty for the local one'),
   JSON_FLAG,
   ...CONNECTION_FLAGS,
-  // A member without a leader needs a little less than this to respond.
+  // A member without a leader takes almost 8 s to report that, and its reason is more useful than a timeout.
   durationFlag('command-timeout', '8s', 'timeout of each check'),
   durationFlag('keepalive-time', '2s', ''),
 ]
@@ -119,7 +119,10 @@ export const health = async (
   return results.every((result) => result.health) ? 0 : 1
 }
 
-/** Reads the ETCDCTL_ variables only for endpoints: a container's check of itself must not follow them to others. */
+/**
+ * Parses the flags. ETCDCTL_ variables apply only when endpoints are checked, not for a URL or the local server.
+ * Otherwise ETCDCTL_ENDPOINTS in a container would turn its own health check into a check of other members.
+ */
 function parseWords(words: readonly string[], env: NodeJS.ProcessEnv): ParsedFlags {
   const parsed = parseFlags(FLAGS, words)
   if (parsed.kind !== 'ok' || parsed.args.length > 0) return parsed
@@ -144,8 +147,8 @@ function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.Proces
     if (url.pathname === '/') url.pathname = READINESS
     return { endpoint, url }
   })
-  // A member's certificate names it as other machines know it, not its loopback address. Kubernetes' probes do not
-  // verify it either.
+  // For a URL or the local server, verify the certificate only with --cacert: it usually does not name the loopback
+  // address. Kubernetes' probes do not verify it either.
   const tls = (): Tls => {
     const { cert, key, problem } = given?.cert === undefined && listed.length === 0 ? ownPair(env) : (given ?? {})
     if (problem !== undefined) throw new Error(problem)
@@ -187,7 +190,7 @@ const ask = async (url: URL, tls: Checks['tls'], timeoutMs: number): Promise<{ s
   }
 }
 
-/** The error for a name with several addresses has no text of its own, but an error for each address. */
+/** Returns an error's text. If a host has several addresses, Node.js throws an AggregateError without a message. */
 const causeOf = (error: unknown): string => {
   if (error instanceof AggregateError) return error.errors.map(causeOf).join(', ')
   return errorText(error)

@@ -28,7 +28,7 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   version: async () => (await import('./version.js')).version,
 }
 
-/** Expands the short forms that etcdctl takes. Our own commands have none, so that a new one breaks no script. */
+/** Expands an abbreviated etcdctl command. quorate's own cannot be abbreviated, so adding one breaks no script. */
 const fullName = (word: string): string =>
   Object.hasOwn(SUBCOMMANDS, word) ? word : (commandNamed(word, [...Object.keys(ETCDCTL), 'help', 'version']) ?? word)
 
@@ -37,14 +37,14 @@ const withFullName = (words: readonly string[]): string[] => words.map((word, i)
 const server: Command = async (args) => {
   const undo = endEarlyAsProcessOne()
   const { serve } = await import('./serve.js')
-  // The server handles the signals from its first turn on.
+  // `serve` installs its signal handlers before it first awaits, so the early handlers can go right after the call.
   const serving = serve(args)
   undo()
   await serving
   return undefined
 }
 
-/** `args` are the words after the program's name. */
+/** Runs the command that `args` name, or else the server. `args` are the words after the program's name. */
 export const runCommand = async (args: readonly string[]): Promise<number | undefined> => {
   ignoreSignals()
   const question = questionOf(args[0])
@@ -58,7 +58,7 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
   if (/^--?h(?:elp)?$/.test(name)) {
     if (asTyped('quorate').startsWith('quorate') && process.stdout.isTTY)
       return (await import('./overview.js')).helpByTask()
-    // Under the name `etcd`, the help is split between the two outputs as scripts expect it.
+    // Under the name `etcd`, the server prints the help instead, split between stdout and stderr as scripts expect.
     if (asTyped('etcd').startsWith('quorate')) return (await import('./overview.js')).help()
   }
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
@@ -69,7 +69,7 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
   return 1
 }
 
-/** Answers the question of a shell, or passes it to the command that it is about. */
+/** Handles a shell's completion request, or passes it on to the subcommand that is already typed. */
 async function complete(words: readonly string[]): Promise<number | undefined> {
   const { name: word = '', rest } = splitQuestion(words)
   const name = fullName(word)
@@ -78,8 +78,8 @@ async function complete(words: readonly string[]): Promise<number | undefined> {
 }
 
 /**
- * Moves a command before the flags that precede it, as in `--endpoints=a:1 get k`. The first flag decides: after one of
- * the server's, a word such as `get` is a value.
+ * Moves a command in front of the flags that precede it, as in `--endpoints=a:1 get k`. If the first flag is a server
+ * flag, nothing moves: a word such as `get` is then a flag's value.
  */
 async function withCommandFirst(args: readonly string[]): Promise<readonly string[]> {
   const [, flag] = /^--?([^=]+)/.exec(args[0] ?? '') ?? []
@@ -91,7 +91,7 @@ async function withCommandFirst(args: readonly string[]): Promise<readonly strin
   const { isFlagName } = await import('../../server/config/index.js')
   if (isFlagName(flag)) return args
   if (name !== 'help' && name !== 'version') return [name, ...rest]
-  // An alias gives its connection flags to these two as well.
+  // A shell alias puts its connection flags before `help` and `version` too. Drop them, but keep `-w` for `version`.
   const at = args.findIndex((word, i) => word !== rest[i])
   const isFormat = (word: string, i: number): boolean =>
     /^(?:-w|--write-out)/.test(word) || /^(?:-w|--write-out)$/.test(args[i - 1] ?? '')

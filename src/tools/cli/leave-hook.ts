@@ -6,14 +6,14 @@ import { readFile, readdir } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 
 const POLL_MS = 100
-/** Longer than the hook of the chart may take. */
+/** Longest wait for `quorate leave`: more than the Helm chart's preStop hook may take. */
 const WAIT_MS_MAX = 120_000
 /** Time for the container engine to collect the command's exit code. The kubelet's SIGTERM ends it early. */
 const LINGER_MS = 1_000
 /** A command line of /proc: the program under any of its names, with `leave` as its first argument. */
 const LEAVE = /(?:^|[/\0])(?:quorate|etcd)(?:\.js)?\0leave\0/
 
-/** Resolves when no `quorate leave` runs beside process 1, and at once in any other process. Never rejects. */
+/** As PID 1, waits until no `quorate leave` runs in the container. Otherwise resolves at once. Never rejects. */
 export const outliveLeave = async (): Promise<void> => {
   if (process.pid !== 1 || !(await isLeaveRunning())) return
   const endMs = performance.now() + WAIT_MS_MAX

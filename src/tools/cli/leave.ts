@@ -29,9 +29,12 @@ const PROBE_MS = 1_000
 const LOGIN_MS = 10_000
 /** Longest pause between two attempts. */
 const PAUSE_MS = 250
-/** Connections count as healthy after five seconds. */
+/** How long to retry after "unhealthy cluster". A server counts a peer as healthy five seconds after it connects. */
 const UNSETTLED_MS = 7_000
-/** Interval of the checks of the others' progress. A member that returns is checked before its connection counts. */
+/**
+ * Interval between checks that the other voters have caught up. It is below those five seconds, so a member that
+ * returns is checked before the server would allow the removal.
+ */
 const RECHECK_MS = 2_000
 
 const NO_QUORUM = 'the cluster could lose its quorum without this member'
@@ -70,7 +73,8 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
       }
     }
     const servers = await serversOf(flags)
-    // The pod of a hook ends whether or not its member has left, so giving up early would only cost the quorum.
+    // A preStop hook retries until its deadline. Its pod ends anyway, and a dead member that has not left endangers the
+    // quorum.
     const departure = new Departure(servers, endMs, isHook ? Infinity : UNSETTLED_MS)
     try {
       process.stdout.write(`${await departure.run()}\n`)
@@ -141,8 +145,8 @@ class Departure {
   }
 
   /**
-   * Waits until the voters that stay need none that is behind, and returns the leader. The server checks only their
-   * connections, which a member with a stalled disk keeps.
+   * Waits while the remaining voters would need a lagging member for their quorum. Returns the leader's ID. The
+   * server's own check is not enough: it looks only at connections, which a member with a stalled disk keeps.
    * @throws CommandFailed
    */
   async #awaitOthers(): Promise<bigint | undefined> {
@@ -156,11 +160,11 @@ class Departure {
     }
   }
 
-  /** Updates `#others`. `behind` describes the members that stand in the way. */
+  /** Checks the other voters once, and updates `#others`. `behind` describes lagging ones that block the removal. */
   async #checkOthers(): Promise<{ leader: bigint | undefined; behind: string[] }> {
     const { own, others } = this.#servers
     const { id } = this.#self
-    // Requests that hang must leave time for the removal.
+    // Give each request at most a fifth of the remaining time, so that hanging ones leave time for the removal.
     const timeoutMs = Math.ceil(Math.min(Math.max(ATTEMPT_MS, own.dialTimeoutMs ?? 0), this.#leftMs() / 5))
     const askOwn = () => this.#ask((at) => statusOf(at, timeoutMs)).catch(() => undefined)
     const askVoters = async () => {
@@ -197,11 +201,11 @@ class Departure {
       standings[i]!.hasCaughtUp === false ? [`${nameOf(voter)} must catch up first: ${standings[i]!.problem}`] : [],
     )
     if (behind.length === 0 || haveQuorum(standings)) return { leader: status?.leader, behind: [] }
-    // A member that has left meanwhile gets no more entries.
+    // A voter that has left meanwhile only seems to lag, as it gets no more entries. Check again if the list shrank.
     return (await askVoters()).length < voters.length ? this.#checkOthers() : { leader: status?.leader, behind }
   }
 
-  /** Removing a leader would cost an election. */
+  /** Hands the leadership to another voter, since removing the leader would cost an election. */
   async #transferLeadership(own: Endpoint): Promise<void> {
     const { moveLeader } = MaintenanceService.methods
     for (const { id: targetId } of this.#others) {
@@ -218,7 +222,7 @@ class Departure {
     }
   }
 
-  /** The removal names the member's ID, so a second one cannot change anything. */
+  /** Removes the member. Retries are safe: the request names the member's ID, so a second removal changes nothing. */
   async #remove(): Promise<void> {
     const request = Object.assign(new etcdserverpb.MemberRemoveRequest(), { id: this.#self.id })
     const remove = (own: Endpoint): Promise<unknown> => {
@@ -256,13 +260,13 @@ class Departure {
     return new CommandFailed(`${NO_QUORUM}: ${who}`)
   }
 
-  /** Asks the other members, as this one may have exited. Some of them may be leaving too. */
+  /** Tells whether any other member confirms the removal. This one may have exited, and others may be leaving too. */
   async #isGone(): Promise<boolean> {
     const timeoutMs = Math.min(LOGIN_MS, this.#leftMs())
     const asked = this.#others.map(async ({ clientUrls }) => {
       const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs, redials: false }
       if (this.#servers.isAnonymous === true || isWithheld(clientUrls, options)) {
-        // The member list needs a user. The event history has a link to each other member.
+        // MemberList would need a login. /quorate/journal does not, and lists a peer connection for each member.
         const pages = await Promise.all(clientUrls.map((url) => eventHistoryAt(url, options.tls, timeoutMs)))
         if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return
       }
@@ -275,13 +279,13 @@ class Departure {
     )
   }
 
-  /** `timeoutMs` is for a member that is known to run. */
+  /** Requests another member's status. Without `timeoutMs` it gives up quickly, since the member may be down. */
   #statusOf(
     { id, clientUrls }: etcdserverpb.Member,
     timeoutMs?: number,
   ): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
     const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs ?? PROBE_MS, redials: false }
-    // The call may include a login.
+    // Allow more time for the call than for connecting, since it may include a login.
     return askAt(clientUrls, options, timeoutMs ?? 2 * PROBE_MS, statusOfMember(id))
   }
 

@@ -1,4 +1,4 @@
-// The top level of `quorate`, with its commands and the server's flags: as help, and as candidates for a shell.
+// Help and shell completion for the top level of `quorate`: its commands, and the server's flags.
 
 import { COMMAND_SUMMARIES, FLAG_GROUPS, flagList } from '../../server/config/index.js'
 import { answerOfGroup } from './common/candidates.js'

@@ -70,7 +70,7 @@ export async function serve(args: readonly string[], onStop: OnStop = onStopSign
 
 async function run({ config, lines }: RunOutcome, onStop: OnStop): Promise<void> {
   setUpProcess('etcd')
-  // A first start has compiled every function for the code cache.
+  // Free the memory that is left over from a first start, which compiles every function for the code cache.
   trimHeap()
   let budget = new MemoryBudget(config, processMemory())
   boundYoungGeneration(() => budget.garbageBytes / 2)
@@ -112,7 +112,7 @@ function hostOf(
   return {
     clock: systemClock,
     random: systemRandom,
-    // Polling would spend the quota that the response needs.
+    // No busy polling with a CPU limit below one core: it would use up the quota that serving the response needs.
     busyPoll: cpuLimit() < 1 ? undefined : new LoopBusyPoll(),
     fs: config.flags['unsafe-no-fsync'] ? unsyncedFileSystem(files) : files,
     directories: nodeDirectories,
@@ -123,7 +123,7 @@ function hostOf(
     archives: async () => (await import('./backup/newest.js')).newestStates,
     loadProfiler: () => loadProfiler(systemClock, sourceFinder()),
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
-    // A member that left takes this path too when no other member confirms the cause in time.
+    // A member that has run `quorate leave` also gets here, if no other member confirms in time why it was removed.
     beforeRejoin: outliveLeave,
   }
 }

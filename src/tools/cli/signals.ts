@@ -1,12 +1,12 @@
-// Handles signals while a command loads. This file imports nothing else, because each signal has its default effect
-// until it runs.
+// Handles signals while a command loads. The file has no imports, so that it runs early: until then, a signal has its
+// default effect, which usually ends the process.
 
 /**
  * Signals that etcd also ignores, without those that have no effect by default. Node.js ignores SIGPIPE and SIGXFSZ
  * itself.
  */
 const IGNORED = [
-  /** Opens the debugger's port by default. */
+  /** Without a handler, Node.js opens its debugger port on this signal. */
   'SIGUSR1',
   'SIGUSR2',
   'SIGALRM',
@@ -26,7 +26,7 @@ export interface SignalTarget {
   on(signal: NodeJS.Signals, listener: () => void): unknown
 }
 
-/** Call it first and only once. */
+/** Ignores the signals that etcd ignores. Call it once, before anything else. */
 export const ignoreSignals = (target: SignalTarget = process): void => {
   // Windows has none of these signals.
   if (target.platform === 'win32') return
@@ -40,8 +40,8 @@ export const ignoreSignals = (target: SignalTarget = process): void => {
 const UNKILLED_EXIT = 2
 
 /**
- * Makes SIGINT and SIGTERM end process 1, on which they have no effect by default, while the server's code loads.
- * Returns a function that undoes it.
+ * Makes SIGINT and SIGTERM end the process while the server's code loads. This is needed only as PID 1, as in a
+ * container, where signals without a handler are ignored. Returns a function that removes the handlers.
  */
 export const endEarlyAsProcessOne = (
   target: Pick<NodeJS.Process, 'pid' | 'on' | 'off' | 'exit'> = process,

@@ -11,7 +11,7 @@ import { fileError, isDirectory } from './common/file-error.js'
 import type { FlagValues } from './common/flags.js'
 import { CommandFailed, badArguments } from './common/run.js'
 
-/** Exit codes of a salvage that has written its snapshot. */
+/** Exit codes of a salvage that wrote its snapshot, but lost data: all losses are listed, or there may be more. */
 const LOSSES_LISTED = 2
 const LOSSES_UNKNOWN = 3
 

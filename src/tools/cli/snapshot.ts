@@ -20,7 +20,7 @@ const COMMANDS =
 
 export const snapshot: Command = (words) => {
   keepIgnoredSignals(TOOL !== undefined)
-  // etcdctl 3.7 has only `save`, so `s` is short for it.
+  // `s` would be ambiguous here. etcdctl 3.7 has no `status`, so scripts may use `s` for `save`.
   const { name, rest } = splitCommand(expandHelp(words))
   return runGroup(
     'quorate snapshot',

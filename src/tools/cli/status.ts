@@ -91,7 +91,7 @@ class Survey {
 
   constructor(flags: FlagValues, connection: Connection) {
     const servers = chosenServers({ ...connection, redials: false }, flags)
-    // A member that refuses connections is reported at once. Only a lone endpoint gets the time to start.
+    // Report a refused connection at once. Retry only if there is a single endpoint, which may still be starting.
     this.#servers = { ...servers, options: { ...servers.options, redials: servers.endpoints.length === 1 } }
     this.#timeoutMs = timeoutOf(flags)
   }
@@ -111,7 +111,8 @@ class Survey {
         return known ?? this.#probe(await this.#urlsOf(member, given), member.id)
       }),
     )
-    // A silent member counts as running on the word of its peers, so they must have had the time to miss it.
+    // A member that does not answer still counts as running if its peers report a working link. It may have just
+    // frozen, so wait until they would have noticed, and ask them again.
     const mayBeFrozen = ({ isSilent, eventHistory, reason }: Probe): boolean =>
       isSilent && !eventHistory && !isWrongAddress(reason)
     if (probes.some((probe, i) => mayBeFrozen(probe) && isLinked(members[i]!, probes))) {
@@ -131,7 +132,7 @@ class Survey {
     return { state: problem === undefined ? state : { ...state, healthy: false, problem }, linked }
   }
 
-  /** Adds the endpoints of no listed member: servers that wait to bootstrap or join, or do not respond. */
+  /** Adds the given endpoints that match no member: servers that wait to bootstrap or join, or do not respond. */
   async #withUnlisted(
     known: readonly MemberState[],
     members: readonly ListedMember[],
@@ -146,7 +147,7 @@ class Survey {
           id === status?.header?.memberId || hexId(id) === page?.id || clientUrls.some((url) => isSame(url, endpoint)),
       )
       if (isListed) continue
-      // A member that is being replaced has no ID, or another one. Its new entry in the list has only the peer URLs.
+      // Match by name or peer URL: a server that is being replaced does not yet have the ID of its new list entry.
       const pos = members.findIndex(
         ({ name, peerUrls }) => name === page?.name || peerUrls.some((url) => page?.peerUrls?.includes(url)),
       )
@@ -154,7 +155,7 @@ class Survey {
       if (listed === undefined || states[pos] !== listed) states.push(own)
       else if (listed.health === 'down' || listed.health === 'new')
         states[pos] = { ...listed, ...own, id: listed.id, role: listed.role }
-      // It may have joined since it was asked. Otherwise it is a second server.
+      // Ask for the ID again, since the server may just have joined. If not, it is a second server and gets a row.
       else if ((await eventHistoryAt(endpoint, options.tls, this.#timeoutMs))?.id !== listed.id) states.push(own)
     }
     return states
@@ -218,7 +219,7 @@ class Survey {
     return answer.kind === 'ok' ? answer.value : []
   }
 
-  /** `id`: the member that should respond. */
+  /** Fetches one server's status and event history. With `id`, a response from any other member is a failure. */
   async #probe(endpoints: readonly string[], id?: bigint): Promise<Probe> {
     const options = id === undefined ? this.#servers.options : this.#servers.others
     const [answer, eventHistories] = await Promise.all([
@@ -243,7 +244,7 @@ class Survey {
       if (advice !== undefined) return { ...failed, reason: advice, wantsTls: true }
     }
     const isAnonymous = id !== undefined && this.#servers.isAnonymous && answer.reason.includes('user name is empty')
-    // A login is a write, so a stalled disk hides the status that would name it.
+    // A login needs a write, so with a stalled disk the Status call hangs. /health needs no login, and names the stall.
     const mayBeStalled = options.user !== undefined && failed.isSilent && failed.eventHistory?.hasLeader === true
     if (!isAnonymous && !mayBeStalled) return failed
     if (id !== undefined && eventHistory !== undefined && eventHistory.id !== hexId(id))
@@ -262,7 +263,10 @@ const isLinked = (member: ListedMember, probes: readonly Probe[]): boolean =>
     member,
   )
 
-/** Servers that were first started with the default URLs are clusters of one, all with the same IDs. */
+/**
+ * Describes the problem if two servers have the same member ID. That happens when each was first started with the
+ * default URLs, and so formed its own cluster.
+ */
 function sharedIdIn(probes: readonly Probe[]): string | undefined {
   const pages = probes.flatMap(({ status, eventHistory }) => (status && eventHistory?.id ? [eventHistory] : []))
   for (const { id, name } of pages) {
@@ -276,20 +280,20 @@ function sharedIdIn(probes: readonly Probe[]): string | undefined {
   return undefined
 }
 
-/** /health makes a linearizable read, which passes only on a member that has caught up. */
+/** Derives from /health whether a member has caught up. That check is a linearizable read, which fails if it lags. */
 function standingByHealth({ isHealthy, reason }: Probe): Standing | undefined {
   const stall = stallIn([reason])
   if (stall !== undefined) return { hasCaughtUp: false, problem: stall }
   return isHealthy === true ? { hasCaughtUp: true, problem: '' } : undefined
 }
 
-/** A problem that the member already has is the likelier cause, and stays. */
+/** Marks a lagging member as unhealthy. If it is unhealthy already, that problem is the likelier cause and stays. */
 function withStanding(state: MemberState, { problem }: Standing): MemberState {
   if (problem === '' || (state.health !== 'ok' && state.health !== 'unknown')) return state
   return { ...state, health: 'ill', problem: state.problem === '' ? problem : `${state.problem}; ${problem}` }
 }
 
-/** Reports whether a member runs, but has no leader. For older releases, a request without a response suggests that. */
+/** Tells whether a member runs without a leader. Older releases do not say so; an unanswered gRPC call then counts. */
 const isStranded = ({ isSilent, eventHistory }: Probe): boolean =>
   eventHistory !== undefined && !(eventHistory.hasLeader ?? !isSilent)
 
@@ -407,14 +411,14 @@ const unlistedState = (endpoint: string, probe: Probe): MemberState => {
   }
 }
 
-/** The last line of the output is often all that a script keeps. */
+/** Mentions an expired certificate in the final error line, which is often all that a script keeps. */
 function expiryNote(members: readonly MemberState[]): string {
   const hasExpired = ({ problem, problems = [] }: MemberState): boolean =>
     problem.includes(' expired at ') || problems.some(({ name }) => name === 'certificate-expired')
   return members.some(hasExpired) ? '; a certificate has expired' : ''
 }
 
-/** Repeats the first reason, which the table's text may break across lines. */
+/** Returns the error line for members of unknown health. It repeats the first reason, which is wrapped in the table. */
 function uncheckedText(members: readonly MemberState[]): string {
   const [first, ...more] = members.filter(({ health }) => health === 'unknown')
   if (first === undefined) return ''
@@ -438,7 +442,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
   const cut = links.find(({ works }) => !works)
   const heldVersion = probes.find(({ eventHistory }) => eventHistory?.heldVersion !== undefined)?.eventHistory
     ?.heldVersion
-  // This command may be unable to reach members that reach each other.
+  // If any member knows a leader, the quorum is not lost, even if this command reaches too few voters.
   const hasLeader = probes.some(({ status, eventHistory }) =>
     status === undefined ? eventHistory?.hasLeader === true : status.leader !== 0n,
   )

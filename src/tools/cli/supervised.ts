@@ -15,14 +15,14 @@ export async function serveParent(): Promise<void> {
   if (process.send === undefined) throw new Error('only startMember starts this file')
   for (const signal of LEFT_TO_PARENT) process.on(signal, () => undefined)
   ignoreSignals()
-  /** Nothing has been opened yet, so there is nothing to close. */
+  /** Stops the member. Until the server starts, there is nothing to close, so it just exits. */
   let stop = (): void => process.exit(0)
   process.on('disconnect', () => {
-    // An exit would wait for the thread pool, which a disk that hangs keeps busy.
+    // If the stop takes too long, use SIGKILL. `process.exit` would wait for threads that a hanging disk blocks.
     setTimeout(() => process.kill(process.pid, 'SIGKILL'), STOP_MS)
     stop()
   })
-  // Unless it is told to stop, a server exits successfully only after its removal.
+  // A successful exit that the parent did not ask for means that the member was removed. Tell it by the exit code.
   process.on('exit', (code) => {
     if (code === 0 && process.connected) process.exitCode = REMOVED_CODE
   })

@@ -50,7 +50,7 @@ const command: Subcommand = {
       const reads = new ReadProgress(files, (share) => progress.show(`verifying ${dataDir}`, share))
       const options = { fs: reads.trackFiles(fs), clock: systemClock, logger: silentLogger, dataDir, walDir, keys }
       dirs.push({ dataDir, findings: await verifyDataDir(options).finally(() => progress.end()) })
-      // LevelDB rewrites some of its files when it opens a store.
+      // LevelDB rewrites some files when it opens a store. If root ran this, the member's user must get them back.
       for (const directory of STORE_DIRECTORIES) {
         const path = `${memberDirIn(dataDir)}/${directory}`
         if (await fs.exists(path)) await giveToOwner(path, ownIn('store'))
@@ -67,7 +67,7 @@ const command: Subcommand = {
   },
 }
 
-/** Lists the files whose reading takes the time. Never rejects: the verification reports what cannot be read. */
+/** Lists the files and sizes for the progress display. Never rejects: the verification reports unreadable files. */
 async function filesToVerify(dataDir: string, walDir: string): Promise<SizedFile[]> {
   const files: SizedFile[] = []
   for (const directory of [

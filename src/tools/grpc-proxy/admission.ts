@@ -1,9 +1,9 @@
-// Limits the ranges and transactions of one connection that are at a member, or whose responses are unread. The size of
-// a response is unknown before it arrives, so a client that asks for many and reads none would fill the memory.
-// Its further calls wait here, where they hold only their requests.
+// Limits how many ranges and transactions one client connection has in flight or unread. The size of a response is
+// unknown before it arrives, so a client that asks for many and reads none would fill the proxy's memory. Its further
+// calls wait here, where they hold only their requests.
 //
-// Until its response arrives, a call counts with the size of the connection's recent ones. A fixed number of calls
-// would be a ceiling for each round trip, however small the responses.
+// The limit is in bytes: until its response arrives, a call counts with the size of the connection's recent responses.
+// A fixed number of calls would cap the throughput per round trip, however small the responses are.
 
 import {
   type CancelCause,
@@ -18,23 +18,23 @@ import { errors } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { Encoded } from './relay.js'
 
-/** Smaller responses count as read at once. The server's own limit bounds them. */
+/** Smaller responses stop counting when they are sent, not when they are read. The gRPC server bounds those itself. */
 const COUNTED_BYTES_MIN = 4096
-/** Factor by which each response lowers the expected size, unless it is larger. */
+/** The expected response size shrinks by this factor with each response, but never below that response's size. */
 const DECAY = 0.95
 
 interface ClientCalls {
   readonly peer: string
   admittedBytes: number
   expectedBytes: number
-  /** Ordered oldest first. */
+  /** Functions that start this connection's waiting calls, oldest first. */
   readonly waiting: Set<() => void>
 }
 
 export class Admission {
   readonly #clock: Clock
   readonly #clients = new Map<string, ClientCalls>()
-  /** Calls that were admitted without checking their client. */
+  /** Calls in flight that skipped the per-connection limit, as the first `PROXY_LIMITS.commonCalls` do. */
   #common = 0
   #waitingCalls = 0
   #waitingBytes = 0
@@ -102,7 +102,7 @@ export class Admission {
   }
 
   #leave(client: ClientCalls, countedBytes: number): void {
-    // Later, since a source is closed in the middle of writing a frame.
+    // Deferred: this may be called in the middle of writing an HTTP/2 frame, where no other call may be started.
     this.#clock.soon(() => {
       client.admittedBytes -= countedBytes
       let left = PROXY_LIMITS.windowBytes / PROXY_LIMITS.smallBytes
@@ -117,7 +117,7 @@ export class Admission {
 
 const hasRoom = ({ admittedBytes }: ClientCalls): boolean => admittedBytes < PROXY_LIMITS.admittedBytes
 
-/** A call that reports its end, or that of its response. */
+/** Wraps a call to report when it stops using memory: it has failed, was canceled, or its response was sent. */
 class AdmittedCall implements UnaryCall<Encoded> {
   readonly #call: UnaryCall<Encoded>
   #onResponse: ((sizeBytes: number) => void) | undefined
@@ -178,7 +178,7 @@ export class AdmittedResponse implements MessageSource {
   readonly sizeBytes: number
   readonly blocks: Blocks
   readonly isInMemory: boolean
-  /** The response if it is in one piece. */
+  /** The encoded response, unless it is streamed. */
   readonly bytes: Uint8Array | undefined
 
   constructor(response: Encoded, onClosed: () => void) {

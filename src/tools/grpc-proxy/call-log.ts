@@ -55,7 +55,7 @@ export const loggedService = ({ name, methods }: Service, logger: Logger): Servi
   }),
 })
 
-/** Unary calls of the KV service have encoded responses. */
+/** Decodes a message for the log if it is still bytes, as the responses of unary KV calls are. */
 function decoded(methodName: string, message: unknown): unknown {
   if (!(message instanceof Uint8Array)) return message
   const method = Object.values(etcdserverpb.KVService.methods).find(({ name }) => name === methodName)

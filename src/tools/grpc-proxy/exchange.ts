@@ -1,7 +1,7 @@
-// One call to the cluster with encoded messages, from the choice of a member to its end.
+// Forwards one unary call to the cluster as encoded bytes: picks a member, retries, and delivers the response.
 //
-// A call is repeated only if no member can have executed it, or if it changes nothing. Unlike the client's `Servers`,
-// this adds no timeout and no header, and sends no second attempt beside a slow one: those are choices of the caller.
+// A call is retried only if no member can have executed it, or if it changes nothing. Unlike the Node.js client's
+// `Servers`, this adds no timeout, header or hedged request: those are up to the proxy's clients.
 
 import {
   type CallHeaders,
@@ -21,7 +21,7 @@ export interface ExchangeContext {
   readonly links: UpstreamLinks
   readonly large: LargeResponses
   readonly receiveBytesMax: number
-  /** Calls without an outcome, and the bytes of their requests. */
+  /** Number of unfinished calls, and the total size of their requests. */
   calls: number
   callBytes: number
 }
@@ -30,20 +30,20 @@ export interface MethodRoute {
   readonly path: string
   /** Set for a method that changes nothing. */
   readonly isRepeatable: boolean
-  /** Set if the response may well be large: it then needs no round trip to get its window. */
+  /** Set if the response is likely large. Its flow-control window is then widened in advance, to save a round trip. */
   readonly isList?: boolean
 }
 
 /** Receives the outcome of a call: one method is called once, unless the call is canceled. */
 export interface OutcomeListener {
-  /** Size up to which the response is needed in one piece. */
+  /** Responses up to this size are buffered and delivered whole. Larger ones may come as a `RelayedResponse`. */
   readonly wholeBytesMax: number
-  /** Bytes are frozen, and may share memory with others. A `LargeResponse` is owned. */
+  /** Receives the response. Bytes may be shared, and must not be changed. The listener owns a `RelayedResponse`. */
   onResponse(response: Uint8Array | RelayedResponse): void
   onFailure(status: Status): void
 }
 
-/** Attempts that members may refuse unseen, as during a GOAWAY. */
+/** Limit on the retries of a request that no member has seen, as when its connection got a GOAWAY. */
 const UNSENT_MAX = 8
 const NONE_TRIED: readonly MemberLink[] = []
 const NO_RESPONSE: Status = { code: Code.internal, message: 'cardinality violation: expected one response message' }
@@ -68,11 +68,11 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #link: MemberLink | undefined = undefined
   #call: MemberCall | undefined = undefined
   #response: Uint8Array | RelayedResponse | undefined = undefined
-  /** Memory for a large response that is gathered. */
+  /** Memory reservation for a large response that is buffered whole. */
   #share: Share | undefined = undefined
-  /** Memory for a window that was widened with the request. */
+  /** Memory reservation for the wider flow-control window that a list request gets before its response begins. */
   #advance: Share | undefined = undefined
-  /** Place among the large responses, of a read that had to wait for one. */
+  /** Slot for a read that was canceled because too many large responses were in flight, and is to be sent again. */
   #place: Share | undefined = undefined
 
   constructor(
@@ -177,7 +177,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
     this.#settle()?.onFailure(status)
   }
 
-  /** Ends the wait for an outcome. Returns its receiver, the first time only. */
+  /** Marks the call as finished, and frees its reservations. Returns the listener to notify, the first time only. */
   #settle(): OutcomeListener | undefined {
     const outcome = this.#outcome
     if (outcome === undefined) return undefined

@@ -1,5 +1,5 @@
-// Renewals of leases. All calls with the same headers share one stream to the cluster (a lane), on which each lease has
-// at most one renewal under way; the requests that arrive meanwhile share the next one.
+// Proxies LeaseKeepAlive. All client calls with the same headers share one stream to the cluster (a lane). On it, each
+// lease has at most one renewal in flight; requests that arrive meanwhile are answered together by the next renewal.
 //
 // Invariant: a request is served by a renewal that was sent after it, with its own token, so its TTL can be trusted
 // (keep-alives.test.ts).
@@ -102,7 +102,7 @@ class KeepAliveLane {
   /** Renewals under way, in the order in which the member responds. */
   readonly #sent = new Map<LeaseId, Set<RelayedRenewal>>()
   readonly #waiting = new Map<LeaseId, Set<RelayedRenewal>>()
-  /** Waiting leases that only lack a place among those under way, oldest first. */
+  /** Leases that wait only because `PROXY_LIMITS.renewals` renewals are in flight, oldest first. */
   readonly #due = new Set<LeaseId>()
   #send: ((request: Request) => void) | undefined
   #isRunning = false
@@ -155,7 +155,7 @@ class KeepAliveLane {
     this.#startDue()
   }
 
-  /** Returns the first lease of a new stream, after dropping the renewals whose callers have all gone. */
+  /** Drops the renewals whose callers have all gone, and returns the first lease to renew on a new stream. */
   #firstWanted(): LeaseId | undefined {
     for (const [id, renewals] of this.#sent) if (renewals.size === 0) this.#settle(id, errors.stopped)
     return this.#sent.keys().next().value

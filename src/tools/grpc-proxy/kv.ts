@@ -1,6 +1,6 @@
-// Reads and writes of keys: the cache, the order of revisions, and leased keys.
+// The proxy's KV service, with the range cache, `--experimental-serializable-ordering` and leased keys.
 //
-// Without a namespace, ordering or leasing, responses are passed on as they are, and a call makes no promise.
+// Without a namespace, ordering or leasing, a fast path forwards responses undecoded, and allocates no Promise.
 
 import { copyBytes } from '../../base/index.js'
 import { type MethodOf, errorOf } from '../../client/index.js'
@@ -36,7 +36,7 @@ export interface KvParts {
   readonly cache: RangeCache
   readonly metrics: Metrics
   readonly leasing: Leasing | undefined
-  /** No read is older than a response that came before it began. */
+  /** `--experimental-serializable-ordering`: a read never returns an older revision than an earlier response did. */
   readonly isOrdered: boolean
 }
 
@@ -135,7 +135,7 @@ export class KvProxy {
   }
 
   async *#rangeStream(request: etcdserverpb.RangeRequest, origin: Origin) {
-    // A stream that has begun cannot be repeated.
+    // With ordering, always read linearizably. A stream cannot be retried if its member turns out to be behind.
     const ordered = this.#parts.isOrdered ? linearizable(request) : request
     for await (const piece of this.#parts.upstream.stream(KVService, methods.rangeStream, ordered, origin)) {
       if (piece.rangeResponse !== undefined) this.#note(piece.rangeResponse)
@@ -143,7 +143,10 @@ export class KvProxy {
     }
   }
 
-  /** Repeats the read of a member that is behind as a linearizable one. The first read after a start is one too. */
+  /**
+   * Sends a read. With ordering, a response with an older revision than an earlier one is dropped, and the read is
+   * repeated as linearizable. The proxy's first read is linearizable too, since no revision is known yet.
+   */
   async #read<Req, Res extends Headed>(
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
@@ -204,8 +207,8 @@ export class KvProxy {
   }
 
   /**
-   * Called after a failure too: the write may have happened. Compared keys count: a client that lost a race reads them
-   * again.
+   * Drops the cached ranges that a request touches. Runs after a failure too, since the write may have happened. Keys
+   * that a transaction only compares are included: a client whose compare has failed will read them again.
    */
   #invalidate(request: object): void {
     const { cache } = this.#parts
@@ -225,10 +228,10 @@ class Passed implements OutcomeListener {
   readonly wholeBytesMax: number
   readonly #call: UnaryCall<Encoded>
   readonly #onEnd: ((response: Uint8Array | undefined) => void) | undefined
-  /** Set for responses that were gathered for the cache. */
+  /** Memory budget for Range responses, which may have been buffered whole for the cache. */
   #large: Upstream['large'] | undefined = undefined
 
-  /** `onEnd` runs before the client gets any end, with the response if that is in one piece. */
+  /** `onEnd` runs on any outcome, before the client sees it. It gets the response, unless that is streamed. */
   constructor(call: UnaryCall<Encoded>, wholeBytesMax: number, onEnd?: (response: Uint8Array | undefined) => void) {
     this.wholeBytesMax = wholeBytesMax
     this.#call = call
@@ -260,7 +263,7 @@ class Passed implements OutcomeListener {
 /** Returns the revision of an encoded response; undefined if it is malformed. */
 function revisionIn(bytes: Uint8Array): number | undefined {
   try {
-    // This message has the header alone.
+    // A CompactionResponse has only the header field, so decoding as that type skips the keys and values.
     return revisionOf(etcdserverpb.CompactionResponseCodec.decode(bytes, 0, bytes.length))
   } catch (error) {
     if (error instanceof MalformedMessage) return undefined
@@ -268,7 +271,7 @@ function revisionIn(bytes: Uint8Array): number | undefined {
   }
 }
 
-/** Ranges of one transaction above which emptying the cache is cheaper than searching it for each. */
+/** If a transaction touches more ranges than this, clearing the whole cache is cheaper than searching it for each. */
 const RANGES_MAX = 64
 
 const revisionOf = ({ header }: Headed): number => header?.revision ?? 0
@@ -288,7 +291,7 @@ function rangesOf(request: object): { touched: RequestedKeys[]; written: Request
   return { touched, written }
 }
 
-/** Returns a range, or a transaction of ranges, that is not serializable. */
+/** Returns a copy of a Range or Txn request in which the reads are linearizable. */
 function linearizable<T>(request: T): T {
   if (request instanceof RangeRequest) return Object.assign(new RangeRequest(), request, { serializable: false })
   if (!(request instanceof etcdserverpb.TxnRequest)) return request

@@ -1,12 +1,11 @@
-// Memory for responses that are larger than a flow-control window.
+// Bounds the memory of responses that are larger than one HTTP/2 flow-control window.
 //
-// Most are passed on piece by piece: the member is held back while the client is behind. A response that the proxy has
-// to change or cache is gathered first, and waits at the member until its whole size fits into the budget. Clients that
-// do not read would keep that budget, and memory of the member, so they lose their responses when others are short of
-// it.
+// Most are streamed through, and flow control slows the member while the client is behind. A response that the proxy
+// must change or cache is buffered whole; flow control pauses it until its size fits into the budget. A client that
+// does not read would hold that budget, and memory of the member, so its response fails when others need the memory.
 //
-// Each response under way can fill its window, so their number is bounded too. A read beyond it is canceled, and sent
-// again when it has a place.
+// Each response in flight can fill its window, so their number is bounded too. A read beyond that limit is canceled,
+// and sent again when a slot is free.
 
 import { RingQueue } from '../../base/index.js'
 import {
@@ -24,17 +23,17 @@ import { PROXY_LIMITS } from './limits.js'
 
 const PULL_BYTES = 128 * 1024
 /**
- * Time after which a pull completes with few bytes or none: the member may be waiting for the pull of another
- * response.
+ * Longest wait for more bytes of one response. The client's connection then moves on with what has arrived, because the
+ * member may be blocked until another response is read.
  */
 const PULL_MS = 20
 const CHECK_MS = 1000
 const UNREAD: Status = { code: Code.resourceExhausted, message: 'grpc-proxy: the response was not read in time' }
 
-/** One response's part of the budget. */
+/** Memory reservation of one large response. */
 export interface Share {
   sizeBytes: number
-  /** Called at the end of a wait. */
+  /** Called when a reservation that had to wait is granted. */
   onGranted?(): void
   /** Called while others are short of memory. */
   onPressure?(nowMs: number): void
@@ -43,9 +42,9 @@ export interface Share {
 export class LargeResponses {
   readonly clock: Clock
   readonly #granted = new Set<Share>()
-  /** Ordered oldest first. */
+  /** Reservations that wait for memory, oldest first. */
   readonly #waiting = new Set<Share>()
-  /** Reads without a place, oldest first. */
+  /** Canceled reads that wait for a slot, to be sent again; oldest first. */
   readonly #deferred = new Set<Share>()
   #grantedBytes = 0
   #check: Timer | undefined
@@ -70,51 +69,51 @@ export class LargeResponses {
     return this.#granted.size + this.#waiting.size
   }
 
-  /** Returns the bytes by which a window may grow now. */
+  /** Returns the bytes by which a flow-control window may be widened now. */
   spareBytes(wantedBytes: number): number {
-    // Half of the budget is left to responses that cannot do without.
+    // Wider windows only add speed, so they leave half of the budget to responses that must be buffered whole.
     const freeBytes = this.#waiting.size > 0 ? 0 : PROXY_LIMITS.responseBytes / 2 - this.#grantedBytes
     return Math.max(0, Math.min(wantedBytes, PROXY_LIMITS.readAheadBytes, freeBytes))
   }
 
-  /**
-   * Returns the bytes by which a window may grow before the size of its response is known: only for a few at a time.
-   */
+  /** Bytes by which a window may be widened before the response's size is known. Only a few calls at a time get any. */
   get advanceBytes(): number {
     return this.#grantedBytes < PROXY_LIMITS.readAheadBytes ? this.spareBytes(PROXY_LIMITS.readAheadBytes / 2) : 0
   }
 
-  /** Counts a share at once. */
+  /** Grants a reservation at once, even beyond the budget. */
   add(share: Share): void {
     this.#granted.add(share)
     this.#grantedBytes += share.sizeBytes
     this.#check ??= this.clock.every(CHECK_MS, () => this.#relieve())
   }
 
-  /** Counts a share when it fits, or is alone. */
+  /** Queues a reservation. It is granted when it fits, or when at most half of the budget is in use. */
   wait(share: Share): void {
     this.#waiting.add(share)
     this.#grant()
   }
 
-  /** Counts a share when there is a place for another read. Only while `defersReads`. */
+  /** Queues a read until fewer large responses are in flight. Call it only while `defersReads` is true. */
   defer(share: Share): void {
     this.#deferred.add(share)
   }
 
-  /** Idempotent. */
+  /** Frees a reservation, or withdraws one that waits. Idempotent. */
   remove(share: Share): void {
     if (this.#granted.delete(share)) this.#grantedBytes -= share.sizeBytes
     this.#waiting.delete(share)
     this.#deferred.delete(share)
-    // Not at once: a gathered response comes back as a `LargeResponse` within this turn.
+    // Grant later, because a buffered response reserves its memory again in this same turn (see `counted`).
     if (this.waitingCalls > 0) this.clock.soon(() => this.#grant())
     if (this.#granted.size > 0) return
     this.#check?.cancel()
     this.#check = undefined
   }
 
-  /** Returns an encoded response in a form that stays counted until its client has read it. `bytes` are frozen. */
+  /**
+   * Wraps a large response so that it counts against the budget until the client has read it. Does not copy `bytes`.
+   */
   counted(bytes: Uint8Array): Uint8Array | RelayedResponse {
     if (bytes.length <= PROXY_LIMITS.windowBytes) return bytes
     const response = new RelayedResponse(this, bytes.length, bytes.length, undefined)
@@ -131,7 +130,7 @@ export class LargeResponses {
     }
     for (const share of this.#waiting) {
       const fits = this.#grantedBytes + share.sizeBytes <= PROXY_LIMITS.responseBytes
-      // A response above half of the budget may never fit beside the windows of others.
+      // Allow an overdraft while half of the budget is free. Otherwise a very large response could wait forever.
       if (!fits && this.#grantedBytes > PROXY_LIMITS.responseBytes / 2) return
       this.#waiting.delete(share)
       this.add(share)
@@ -164,7 +163,7 @@ export class RelayedResponse implements MessageSource {
   #pulledMs: number
   #failure: Status | undefined
 
-  /** `call` brings the pieces, and is canceled if they are no longer needed. */
+  /** `call` is the member's call that delivers the bytes. It is canceled if the response is abandoned. */
   constructor(budget: LargeResponses, sizeBytes: number, shareBytes: number, call: MemberCall | undefined) {
     this.sizeBytes = sizeBytes
     this.blocks = sourceOf(sizeBytes, this.#blocks(), () => this.#abandon(UNREAD)).blocks
@@ -185,7 +184,7 @@ export class RelayedResponse implements MessageSource {
     for (let pos = 0; pos < piece.length; pos += PULL_BYTES) this.#pieces.push(piece.subarray(pos, pos + PULL_BYTES))
     this.#heldBytes += piece.length
     this.#missingBytes -= piece.length
-    // Each delivery costs a write.
+    // Wake the reader only for a full block or the end, since each wake-up costs a write to the client.
     if (this.#heldBytes >= PULL_BYTES || this.#missingBytes === 0) this.#wake()
     if (this.#heldBytes > PULL_BYTES) this.#call?.hold()
   }
@@ -208,7 +207,7 @@ export class RelayedResponse implements MessageSource {
         if (this.#heldBytes <= PULL_BYTES) this.#call?.release()
         yield piece
       }
-      // The client gets what there is.
+      // Nothing more has arrived. An empty yield lets the bytes so far go out to the client.
       if (this.#heldBytes === 0 && this.#missingBytes > 0 && !this.#hasFailed()) yield
     }
     return this.#failure
@@ -218,7 +217,7 @@ export class RelayedResponse implements MessageSource {
     return this.#failure !== undefined
   }
 
-  /** Gives the response a wider window if there was no memory for it at its start. */
+  /** Widens the response's flow-control window, if no memory was free for that when it began. */
   #widen(): void {
     if (this.#share.sizeBytes > 0 || this.#hasFailed()) return
     const spareBytes = this.#budget.spareBytes(this.#missingBytes)

@@ -1,5 +1,5 @@
-// `--experimental-leasing-prefix`: linearizable reads of single keys without a call, by the protocol of Go's
-// `clientv3/leasing`.
+// `--experimental-leasing-prefix`: serves linearizable reads of single keys from the proxy's memory, by the protocol of
+// Go's `clientv3/leasing`.
 //
 // A reader claims a key by creating `<prefix><key>` with its lease, in the transaction that reads it. A write happens
 // only while none of its keys is claimed; otherwise the writer sets each claim to "REVOKE" and waits. The holder sees
@@ -32,7 +32,7 @@ const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, Range
 const { WatchCreateRequest } = etcdserverpb
 const REVOKE = bytesOfText('REVOKE')
 const TTL_SECONDS = 60
-/** Time in which a key is not claimed again, so that its writer gets through. */
+/** Time before a key is claimed again, so that a waiting writer can get its write in. */
 const BACK_OFF_MS = 2000
 const POLL_MS_MAX = 250
 
@@ -60,7 +60,7 @@ export class Leasing {
     this.#prefix = prefix
   }
 
-  /** Resolves when the proxy has stopped. */
+  /** Keeps the lease alive to which claims are attached. Resolves when the proxy has stopped. */
   run(): Promise<void> {
     return holdLease(this.#parts, TTL_SECONDS, async (lease) => void (this.#lease = lease))
   }
@@ -69,7 +69,7 @@ export class Leasing {
     this.#lease?.giveUp()
   }
 
-  /** Returns undefined if the cluster has to be asked. */
+  /** Serves a read from a claimed key, or tries to claim it. Returns undefined if the caller must ask the cluster. */
   async read(request: etcdserverpb.RangeRequest, { headers }: Origin): Promise<etcdserverpb.RangeResponse | undefined> {
     if (headers.token !== undefined || !isPlain(request)) return undefined
     const known = this.#claims.get(keyOf(request.key))
@@ -109,7 +109,7 @@ export class Leasing {
     return !lost.aborted && this.#parts.clock.monotonicMs() < untilMs
   }
 
-  /** Runs one claim, from the read to the end of the back-off. */
+  /** Reads and claims a key, serves it until the claim is revoked, deletes the claim, and waits for `BACK_OFF_MS`. */
   async #claim(
     request: etcdserverpb.RangeRequest,
     lease: OwnLease,
@@ -131,13 +131,13 @@ export class Leasing {
       const response = { ...responses[0]!.responseRange!, header }
       onRead(response)
       if (succeeded) {
-        // A key with a lease can vanish without a writer.
+        // Do not cache a key that has a lease: it can expire without any writer revoking our claim.
         if (response.kvs.every((kv) => leaseOf(kv) === NO_LEASE)) await this.#serve(claim, key, response)
         const remove = messageOf(RequestOp, { requestDeleteRange: messageOf(DeleteRangeRequest, { key }) })
         await own({ compare: [createdAt({ key }, header!.revision)], success: [remove] })
       }
     } catch (error) {
-      // The claim may exist with nobody to give it back. It goes with the lease.
+      // The claim may still exist, and would block writers. Revoking the proxy's lease deletes it, with all others.
       if (!lease.lost.aborted) this.#parts.logger.warn('giving up all leased keys', { error })
       lease.giveUp()
       onRead(undefined)

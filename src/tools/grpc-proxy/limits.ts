@@ -3,57 +3,60 @@
 const MIB = 1024 * 1024
 
 export const PROXY_LIMITS = {
-  /** One message of a client. Beyond: RESOURCE_EXHAUSTED. */
+  /** Size of one message from a client. A larger one gets RESOURCE_EXHAUSTED. */
   requestBytes: 4 * MIB,
-  /** A header that is passed on: a longer one could end a connection that all clients share. Beyond: refused. */
+  /** Size of a forwarded token. A longer one is refused, since it could end a connection that all clients share. */
   headerBytes: 8192,
-  /** Unary calls that wait for the cluster, and the bytes of their requests. Beyond: "too many requests". */
+  /** Unary calls that wait for the cluster, and the bytes of their requests. Further calls get "too many requests". */
   calls: 65_536,
   callBytes: 256 * MIB,
-  /** Ranges and transactions that are under way or unread. Beyond: they count for their connection ... */
+  /** Ranges and transactions, in flight or unread, that are admitted freely. Further ones count in `admittedBytes`. */
   commonCalls: 256,
-  /** ... with the expected size of their responses, from `smallBytes` to `windowBytes` each. Beyond: they wait. */
+  /** Expected response bytes per client connection, `smallBytes` to `windowBytes` for each call. Further calls wait. */
   admittedBytes: 64 * MIB,
   smallBytes: 16 * 1024,
-  /** Flow-control window of a call. Larger responses count below. */
+  /** HTTP/2 flow-control window of a call to a member. A response above this size counts as large. */
   windowBytes: MIB / 4,
-  /** Most that the window of one large response grows, and that of a stream, while half of `responseBytes` is free. */
+  /** Most that the window is widened for a large response, and for a stream, while half of `responseBytes` is free. */
   readAheadBytes: 16 * MIB,
   streamWindowBytes: 4 * MIB,
-  /** Memory of large responses. Beyond: those that must be gathered wait at their member. */
+  /** Memory for all large responses. When it is used up, flow control pauses those that must be buffered whole. */
   responseBytes: 128 * MIB,
-  /** Large responses under way. Beyond: a read waits, and is sent again ... */
+  /** With this many large responses in flight, a further large read is canceled, and sent again later. */
   largeReads: 1024,
-  /** ... which leaves room for calls that cannot be repeated. Beyond: "too many requests". */
+  /** With this many in flight, a call that cannot be retried gets "too many requests" instead of its large response. */
   largeResponses: 2048,
-  /** While more are under way, or one waits for memory, those not read for `unreadMs` fail. */
+  /** With more large responses in flight, or one waiting for memory, those not read for `unreadMs` fail. */
   unreadResponses: 64,
   unreadMs: 10_000,
-  /** Requests that wait on one stream, and the bytes of their keys. Beyond: it ends with "too many requests". */
+  /** Requests that wait on one stream, and the bytes of their keys. With more, it ends with "too many requests". */
   streamRequests: 65_536,
   streamRequestBytes: 16 * MIB,
-  /** Watchers of all clients. Beyond: a stream that asks for another ends with "too many requests". */
+  /** Watchers of all clients. A stream that asks for a further one ends with "too many requests". */
   watchers: 200_000,
-  /** Unanswered create requests of one stream to a member: as much as its window takes. Beyond: the others wait. */
+  /** Bytes of unanswered watch create requests on one stream to a member, which fit its window. Further ones wait. */
   openingBytes: MIB,
-  /** Leases whose renewal is under way on one stream. Beyond: they wait where a client that leaves takes them back. */
+  /** Lease renewals in flight on one stream. Further ones wait in the proxy, and are dropped if their client leaves. */
   renewals: 32_768,
-  /** Watchers that are created, served or started again in one turn; each KiB of events counts as one more. */
+  /** Watchers that are created, served or resumed in one event-loop turn. Each KiB of events counts as one more. */
   watchersPerTurn: 2048,
-  /** Tokens whose user is known, and the size of each with its name. Beyond: watchers share only within their token. */
+  /**
+   * Tokens whose user is remembered, and the largest size of token plus user name. Watchers with any other token share
+   * a watch only with those of the same token.
+   */
   logins: 32_768,
   loginBytes: 1024,
-  /** Several revisions in one watch response. Beyond: it is split, since gRPC clients accept 4 MiB by default. */
+  /** A larger watch response is split between revisions, since gRPC clients accept only 4 MiB by default. */
   joinedBytes: 2 * MIB,
-  /** Responses that a watch stream has not taken. Beyond: its watchers pause, and later continue from history. */
+  /** Unread bytes of a client's watch stream. With more, its watchers pause, and later catch up from history. */
   unreadBytes: 4 * MIB,
   /** Paused watchers of one stream that catch up at a time. The others wait. */
   catchingUp: 4,
-  /** Cached ranges. Beyond: the oldest are dropped. Leased keys have the same bounds; further ones are not leased. */
+  /** Number and size of cached ranges; the oldest are evicted. The same bounds stop further keys from being leased. */
   cacheEntries: 2048,
   cacheBytes: 64 * MIB,
-  /** One cached range. Beyond: it is passed on in pieces instead. */
+  /** Size of one cached range. A larger response is streamed through, and not cached. */
   cacheEntryBytes: 8 * MIB,
-  /** Age of a cached range, from the start of its read. Beyond: the cluster is asked again. */
+  /** Time for which a cached range is served, counted from the start of its read. */
   cacheAgeMs: 1000,
 } as const

@@ -1,4 +1,4 @@
-// The members that calls can go to: the connected ones alternate, and calls wait while there is none.
+// The proxy's connections to members. Calls go round robin to the connected ones, and wait while there is none.
 
 import type { Clock, Logger, MemberLink, Timer } from '../../env/index.js'
 
@@ -15,7 +15,7 @@ export interface LinkWaiter {
 
 const POLL_MS = 10
 const COMPLAIN_MS = 2000
-/** Waiting calls that start after one check. */
+/** Most waiting calls that one poll starts once a member is connected. */
 const WAKES_MAX = 1024
 
 export class UpstreamLinks {
@@ -33,7 +33,7 @@ export class UpstreamLinks {
     return this.#links.map(({ endpoint }) => endpoint)
   }
 
-  /** Replaces the endpoints. Calls under way on the others still end. */
+  /** Replaces the endpoints. Calls in flight at removed endpoints may still finish. */
   use(endpoints: readonly string[]): void {
     const old = this.#links
     const linkOf = (endpoint: string) =>

@@ -1,4 +1,5 @@
-// `--namespace`: the client's rules for keys, extended to the messages that only a proxy passes on.
+// `--namespace`: adds and strips the key prefix as the Node.js client does, and also for Lock, Election and
+// RangeStream.
 //
 // Differs: etcd's proxy leaves the Lock and Election services outside of the namespace, where `Unlock` deletes any key.
 
@@ -11,7 +12,7 @@ const { CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, Procla
 const { LockRequest, LockResponse, UnlockRequest } = v3lockpb
 
 /**
- * Returns the request for the whole store; the given one is not modified.
+ * Returns the request with the namespace's prefix added to its keys. The given request is not modified.
  * @throws EtcdError for an empty key
  */
 export function intoNamespace<T>(request: T, prefix: Uint8Array): T {
@@ -30,7 +31,7 @@ export function intoNamespace<T>(request: T, prefix: Uint8Array): T {
   return prefixed(request, prefix)
 }
 
-/** Returns the response as the namespace sees it. `response` is owned. */
+/** Strips the namespace's prefix from the keys of a response, which may be modified in place. */
 export function outOfNamespace<T>(response: T, prefix: Uint8Array): T {
   if (prefix.length === 0) return response
   if (response instanceof etcdserverpb.RangeStreamResponse) {

@@ -23,13 +23,13 @@ export interface OwnParts {
 export interface OwnLease {
   readonly id: LeaseId
   readonly lost: AbortSignal
-  /** Time before which it cannot expire, on the monotonic scale. */
+  /** Time on the monotonic clock before which the lease cannot expire. */
   untilMs: number
-  /** Revokes it, and asks for a new one. */
+  /** Revokes the lease, and has a new one granted. */
   giveUp(): void
 }
 
-/** Runs calls of the proxy itself, which has no user, for at most `timeoutMs`. */
+/** Runs a request that the proxy makes for itself: without a token, and for at most `timeoutMs`. */
 export async function ownCall<T>(
   { clock, closed }: Pick<OwnParts, 'clock' | 'closed'>,
   run: (origin: Origin) => Promise<T>,
@@ -44,7 +44,7 @@ export async function ownCall<T>(
   }
 }
 
-/** Resolves when the proxy has stopped. `onLease` runs for each new lease, which is given up if it rejects. */
+/** Keeps a lease until the proxy stops. `onLease` runs for each new lease; if it rejects, that lease is replaced. */
 export async function holdLease(
   parts: OwnParts,
   ttl: number,
@@ -71,7 +71,7 @@ export async function holdLease(
   }
 }
 
-/** Resolves when the lease has expired, or may have. */
+/** Renews the lease periodically. Resolves when the lease may have expired, or `parts.closed` aborts. */
 async function renew(parts: OwnParts, lease: OwnLease, ttl: number): Promise<void> {
   const { upstream, clock, logger, closed } = parts
   const once = async (origin: Origin): Promise<void> => {

@@ -1,4 +1,5 @@
-// The gRPC proxy: etcd's services, served from a cluster. A method without a part of its own is passed on.
+// The gRPC proxy: serves etcd's services from a cluster. KV, Watch, LeaseKeepAlive and MemberList have special
+// handlers; all other methods are forwarded.
 
 import { type MethodOf, type ServiceName, WITHHELD, hasPassword, shared } from '../../client/index.js'
 import {
@@ -29,13 +30,13 @@ const { AuthService, ClusterService, KVService, LeaseService, MaintenanceService
 /** Methods that change permissions, history or keys which the request does not name. Each empties the cache. */
 const CHANGES_ANYTHING =
   /^(Compact|LeaseRevoke|Lock|Unlock|Campaign|Proclaim|Resign|Auth(En|Dis)able|(User|Role)(Delete|Revoke|Grant|Change).*)$/
-/** Methods that wait for other clients. */
+/** Methods that may block indefinitely, because they wait for other clients. */
 const ENDLESS: ReadonlySet<string> = new Set(['Lock', 'Campaign', 'Observe'])
 
 export interface ProxyOptions extends UpstreamOptions {
   readonly metrics: Metrics
   readonly endpoints: readonly string[]
-  /** Reports whether a client URL of a member must get no password or token. */
+  /** Tells whether a member's client URL lacks the TLS of the given endpoints, and so must get no credentials. */
   readonly losesTls: (url: string) => boolean
   /** Interval at which the members' client URLs replace the endpoints; 0 for never. */
   readonly syncMs: number
@@ -74,16 +75,17 @@ export class GrpcProxy {
   readonly #registry: ProxyRegistry | undefined
   readonly #leasing: Leasing | undefined
   #running: Promise<unknown> | undefined
-  /** The given endpoints, or the URLs of the last sync, with those that are left out. */
+  /** The given endpoints, or the members' URLs from the last sync, before those without TLS are filtered out. */
   #listed: readonly string[] = []
-  /** Whether any client has sent a password or token. All clients share the connections to the members. */
+  /** Whether any client has sent credentials. From then on `losesTls` URLs are unused, as clients share connections. */
   #hasSecrets = false
 
   constructor(options: ProxyOptions) {
     const { clock, logger, registration, leasingPrefix } = options
     this.#options = options
     this.upstream = new Upstream(options)
-    // Lanes check the size of each response themselves. Their windows have a budget of their own, since they never end.
+    // No size limit here: `WatchLane` checks each response, so that one large event does not end a shared stream. Watch
+    // streams never give their windows back, so these also get a separate memory budget.
     this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity })
     this.#feeds = new WatchFeeds({ ...options, upstream: this.#watchUpstream })
     this.#own = { upstream: this.upstream, clock, logger, closed: shared(this.#closed.signal) }
@@ -182,7 +184,7 @@ export class GrpcProxy {
     this.#listed = listed
     const unsafe = this.#hasSecrets ? listed.filter(losesTls) : []
     for (const endpoint of unsafe) logger.warn('leaving out endpoint', { endpoint, error: WITHHELD })
-    // The given endpoints may reach the members that are left out.
+    // Add the given endpoints instead, since they may reach the members whose URLs are left out.
     const endpoints =
       unsafe.length === 0 ? listed : [...new Set([...listed.filter((url) => !unsafe.includes(url)), ...given])]
     for (const { links } of [this.upstream, this.#watchUpstream]) {

@@ -1,4 +1,4 @@
-// Responses to recent ranges, by token and request.
+// Caches the responses of serializable ranges, by auth token and request.
 //
 // Invariant: a response is served only for the token that fetched it, and never after the end of an overlapping write
 // through this proxy. A read reserves its entry before it is sent; a write removes reserved entries too, so a response
@@ -29,7 +29,7 @@ interface CacheEntry extends KeyInterval {
   sizeBytes: number
 }
 
-/** An encoded RangeResponse; frozen. */
+/** An encoded RangeResponse. Its bytes are shared between clients, and must not be changed. */
 export interface CachedRange {
   readonly revision: number
   readonly bytes: Uint8Array
@@ -40,7 +40,10 @@ function intervalOf({ key, rangeEnd }: RequestedKeys): KeyInterval {
   return { lo, hi: hi === '' ? `${lo}\0` : hi === '\0' ? OPEN_END : hi }
 }
 
-/** A linearizable read has the name of the serializable one. Tokens have no line breaks. */
+/**
+ * Returns the cache key of a read. It ignores `serializable`, so that a linearizable read can evict the cached
+ * response. The line break is a safe separator, since tokens contain none.
+ */
 const nameOf = (token: string | undefined, request: etcdserverpb.RangeRequest): string =>
   `${token === undefined ? '' : `=${token}`}\n${keyOf(etcdserverpb.RangeRequestCodec.encode(request.serializable ? request : { ...request, serializable: true }))}`
 
@@ -73,7 +76,7 @@ export class RangeCache {
     return entry !== undefined && this.#clock.monotonicMs() < entry.untilMs ? entry.response : undefined
   }
 
-  /** Called before a read is sent. Returns the function that keeps its response. */
+  /** Creates the entry for a read before it is sent. The returned function stores the response, if still valid. */
   reserve(token: string | undefined, request: etcdserverpb.RangeRequest): (response: CachedRange) => void {
     this.#trim()
     const name = nameOf(token, request)
@@ -89,7 +92,7 @@ export class RangeCache {
     }
   }
 
-  /** Drops the response to this request, which a linearizable read is about to overtake. */
+  /** Drops a request's cached response before a linearizable read, so that later reads do not return older data. */
   forget(token: string | undefined, request: etcdserverpb.RangeRequest): void {
     if (this.isEmpty || this.size === 0) return
     const name = nameOf(token, request)

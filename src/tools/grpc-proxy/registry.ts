@@ -1,5 +1,5 @@
-// Proxies as the members that clients see. With `--resolver-prefix` each keeps a key in the form of Go's
-// `clientv3/naming/endpoints`, so that proxies of etcd and ours list each other:
+// Answers MemberList with proxies instead of members. With `--resolver-prefix`, each proxy registers under a key in the
+// format of Go's `clientv3/naming/endpoints`, so that etcd's proxies and ours list each other:
 //
 //   <prefix>/<address>   {"Op":0,"Addr":"<address>","Metadata":"{\"name\":\"<host name>\"}"}
 

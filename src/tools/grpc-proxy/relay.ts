@@ -37,7 +37,10 @@ export type Encoded = Uint8Array | MessageSource
 
 const SOURCE_BYTES_MIN = 64 * 1024
 
-/** Calls with a source wait for a client that is behind, instead of making its other calls be refused. */
+/**
+ * Codec for responses that are already encoded. Large ones are handed over as a `MessageSource`, which waits for a slow
+ * client. As plain bytes they would fill its send buffer, and its other calls would be refused.
+ */
 export const ENCODED: Codec<Encoded> = {
   encode: (bytes) => bytes as Uint8Array,
   decode: (bytes) => bytes,
@@ -54,7 +57,7 @@ function checkToken(metadata: CallMetadata): Status | undefined {
   return isSendable ? undefined : errors.invalidAuthToken
 }
 
-/** Refuses tokens that cannot be passed on. */
+/** Refuses tokens that are too long, or not valid in an HTTP/2 header, and so cannot be forwarded. */
 export const tokenGate: CallGate = {
   unary: (_method, _request, metadata) => checkToken(metadata),
   openStream: (_method, metadata) => checkToken(metadata),

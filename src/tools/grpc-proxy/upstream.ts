@@ -1,4 +1,4 @@
-// The proxy's client of the cluster: calls with decoded messages, inside the namespace, on top of exchanges and links.
+// The proxy's client for the cluster: unary and streaming calls with decoded messages, with `--namespace` applied.
 
 import { RingQueue, untilAborted } from '../../base/index.js'
 import { type EtcdError, type MethodOf, type ServiceName, errorOf } from '../../client/index.js'
@@ -17,7 +17,7 @@ import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks, type LinksOptions } from './links.js'
 import { intoNamespace, outOfNamespace } from './namespace.js'
 
-/** The caller of a request. */
+/** The headers and the cancellation signal of the client on whose behalf a request is sent. */
 export interface Origin {
   readonly headers: CallHeaders
   readonly signal: AbortSignal
@@ -31,7 +31,7 @@ export interface UpstreamOptions extends LinksOptions {
 }
 
 const REOPEN_MS = 100
-/** Streams that can carry much. */
+/** Streams that can carry a lot of data, and so may get a wider flow-control window. */
 const BULKY = /\/(Snapshot|RangeStream|Watch)$/
 
 export const failure = ({ code, message }: Status): EtcdError => errorOf(code, message)
@@ -101,8 +101,8 @@ export class Upstream implements ExchangeContext {
   }
 
   /**
-   * Iterates over the responses of one member, as fast as they are consumed. Until the first one, a failed member is
-   * replaced; `onOpen` then runs again, and may send the first request in place of `request`.
+   * Opens a stream, and yields its responses no faster than they are consumed. If the member fails before its first
+   * response, another is tried. `onOpen` runs for each attempt, and may send the first request in place of `request`.
    * @throws EtcdError, also from `send`, or the reason of the signal
    */
   async *stream<Req, Res>(
@@ -160,7 +160,7 @@ export class Upstream implements ExchangeContext {
   }
 }
 
-/** Responses of one stream that wait for their consumer. The member is held back while there are any. */
+/** Buffers the responses of one stream for their consumer. Flow control pauses the member while any are unread. */
 class ResponseInbox {
   readonly call
   status: Status | undefined
@@ -169,10 +169,10 @@ class ResponseInbox {
   readonly #signal: AbortSignal
   readonly #messages = new RingQueue<Uint8Array>()
   readonly #isBulky: boolean
-  /** Set for renewals, whose window needs no memory: each response is small, was asked for, and is consumed at once. */
+  /** Set for LeaseKeepAlive, which gets a wide window without reserving memory: its responses are consumed at once. */
   readonly #isWide: boolean
   #receivedBytes = 0
-  /** Memory for a wider window, which a stream gets when it has used up a first one. */
+  /** Memory reservation for a wider flow-control window, made once the stream has received more than one window. */
   #share: { sizeBytes: number } | undefined
   #onChange: (() => void) | undefined
   readonly #wake = (): void => this.#onChange?.()

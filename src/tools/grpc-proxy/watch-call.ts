@@ -1,7 +1,7 @@
-// One Watch call of a client: its requests in order, its watch ids, and its pace.
+// Serves one Watch stream of a client: handles its requests in order, assigns watch IDs, and applies back-pressure.
 //
-// Events are never queued for a client that is behind. Its watchers leave their feeds, and continue from the cluster's
-// history when it reads again.
+// Events are never queued for a slow client. Its watchers are detached from their feeds (the shared watches on the
+// cluster, see watch-feeds.ts), and resume from the cluster's history when it reads again.
 
 import { NO_CLUSTER, RingQueue } from '../../base/index.js'
 import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
@@ -26,20 +26,20 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   readonly #call: StreamCall<WatchResponse>
   readonly #feeds: WatchFeeds
   readonly #watchers = new Map<bigint, ProxyWatcher>()
-  /** Requests behind the watchers that are being created: clients match responses by their order. */
+  /** Requests that wait until earlier watchers are created, because clients match responses by their order. */
   readonly #requests = new RingQueue<QueuedRequest>()
   #requestBytes = 0
   readonly #creating = new Set<ProxyWatcher>()
   #nextId = 0n
-  /** Watchers that have missed events, longest waiting first, and those that are fetching them. */
+  /** Watchers that were paused for a slow client, oldest first, and those that now fetch their missed events. */
   readonly #paused = new Set<ProxyWatcher>()
   readonly #catchingUp = new Set<ProxyWatcher>()
   /** Watchers that the response to a progress request waits for. */
   readonly #unreported = new Set<ProxyWatcher>()
-  /** Newest header of a member. */
+  /** The newest header from a member, for responses that the proxy makes itself. */
   #header = new etcdserverpb.ResponseHeader()
   #lastEventRevision = 0
-  /** The cluster in which the revisions of this stream count. Another proxy in between may name none. */
+  /** ID of the cluster to which this stream's revisions refer. It may stay unknown behind another proxy. */
   #clusterId = NO_CLUSTER
 
   constructor(call: StreamCall<WatchResponse>, feeds: WatchFeeds) {
@@ -90,11 +90,12 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   onCreated(watcher: ProxyWatcher, response: WatchResponse): void {
     const clusterId = response.header?.clusterId ?? NO_CLUSTER
     if (this.#clusterId === NO_CLUSTER) this.#clusterId = clusterId
-    // The client watches again, and sees the new ID as it would without a proxy.
+    // In another cluster the revisions mean other changes. End the stream, so the client reconnects and sees the ID.
     if (clusterId !== NO_CLUSTER && clusterId !== this.#clusterId)
       return this.fail(cannotResume('the cluster ID has changed'))
     if (watcher.isCreated) {
-      // Only the client can renew its token. After UNAVAILABLE it does, and watches again from its last revision.
+      // A resumed watch may be refused for an expired token, which only the client can renew. After UNAVAILABLE it does
+      // so, and watches again from its last revision.
       if (response.canceled) this.fail(cannotResume(response.cancelReason))
       return
     }
@@ -134,7 +135,9 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
     } else if (watcher.progressNotify && !this.#isFull()) this.#send(watcher.id, response)
   }
 
-  /** After a compaction the id stays in use until the client cancels it, as on a member. */
+  /**
+   * Forwards a member's cancellation. After a compaction the ID stays taken until the client cancels, as on a member.
+   */
   onCanceled(watcher: ProxyWatcher, response: WatchResponse): void {
     this.#send(watcher.id, response)
     this.#endTurn(watcher)
@@ -192,8 +195,9 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   }
 
   /**
-   * Responds to a progress request after its last report. Feeds do not move in step, and clients resume after the
-   * revision that they are told: if an event has passed the common one, each watcher is told its own.
+   * Answers the client's progress request once all its watchers have reported. They may be at different revisions, so
+   * the answer is the lowest. But clients resume after the revision that they are told. So if a later event was already
+   * sent, each watcher gets its own revision instead.
    */
   #onReported(watcher: ProxyWatcher): void {
     if (!this.#unreported.delete(watcher) || this.#unreported.size > 0 || this.#watchers.size === 0) return

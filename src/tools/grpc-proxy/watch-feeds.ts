@@ -1,9 +1,10 @@
-// Watches on the cluster (feeds), each shared by the watchers of one user that want the same events.
+// Coalesces watches. A watcher is a client's watch. A feed is a watch on the cluster, shared by the watchers of one
+// user that want the same events. A lane is a Watch stream to a member, which carries the feeds of one token.
 //
-// Every watcher starts on a new feed in the lane of its own token, so that a member decides on its permission and its
-// first revision. It then moves to an equal feed of the same user and member as soon as that has not passed an event
-// which it needs, and a feed without watchers is canceled. When a lane breaks, its watchers start again: those with
-// the same token and range on one feed, from the lowest revision that one of them needs.
+// Every watcher starts on a new feed in the lane of its own token, so that a member checks its permission and decides
+// its first revision. It then moves to an equal feed of the same user and member, as soon as it would miss no event
+// there. A feed without watchers is canceled. When a lane breaks, its watchers resume: those with the same token and
+// range share one feed, which starts at the lowest revision that any of them needs.
 //
 // Invariant: a watcher gets events only after a member has accepted its token for exactly this range, and only from a
 // watch of its own user, which the member can end when the permission is gone (watch-feeds.test.ts).
@@ -36,14 +37,14 @@ export class WatchFeeds implements WatchLaneOwner {
   readonly upstream: Pick<Upstream, 'stream'>
   readonly clock: Clock
   readonly receiveBytesMax: number
-  /** Watchers of all streams, with or without a feed; kept by the streams. */
+  /** Number of watchers of all clients, including paused ones. `ProxyWatchCall` updates it. */
   watcherCount = 0
   readonly #lanes = new TextMap<string, WatchLane>()
   readonly #joinable = new TextMap<string, Feed>()
-  /** Users by the tokens that they got through this proxy, oldest first. */
+  /** User name of each token that was issued through this proxy, oldest first. */
   readonly #users = new TextMap<string, string>()
   readonly #savedEvents: Counter
-  /** Watchers of all feeds, without the first of each. */
+  /** Number of watches that coalescing saves the cluster, for the metric. */
   #sharing = 0
   #spent = 0
   #nextTurn: Promise<void> | undefined
@@ -71,7 +72,7 @@ export class WatchFeeds implements WatchLaneOwner {
   }
 
   /**
-   * Starts a watcher at its next revision. Those that are `behind` get a lane of their own, where they delay no other.
+   * Starts a watcher at its next revision. With `isBehind` it catches up on a separate stream, and delays no others.
    */
   add(watcher: ProxyWatcher, isBehind = false): void {
     const { headers } = watcher.stream
@@ -81,7 +82,7 @@ export class WatchFeeds implements WatchLaneOwner {
     this.#move(watcher, lane.feedFor(watcher))
   }
 
-  /** Idempotent. */
+  /** Detaches a watcher from its feed, and cancels the feed if that was its last watcher. Idempotent. */
   remove(watcher: ProxyWatcher): void {
     const { feed } = watcher
     if (feed === undefined) return
@@ -93,12 +94,14 @@ export class WatchFeeds implements WatchLaneOwner {
     feed.lane.cancel(feed)
   }
 
-  /** Leads to `onProgress`, unless the watcher is paused or starts in the future. */
+  /**
+   * Asks the member for progress. The watcher gets `onProgress`, unless it is paused or starts at a future revision.
+   */
   requestProgress(watcher: ProxyWatcher): void {
     watcher.feed?.lane.requestProgress(watcher)
   }
 
-  // ---- calls of the lanes
+  // ---- Callbacks for `WatchLane`
 
   spend(cost: number): Promise<void> | undefined {
     this.#nextTurn ??= this.clock.yieldTurn().then(() => {
@@ -134,7 +137,8 @@ export class WatchFeeds implements WatchLaneOwner {
     const owner = user === undefined ? (token === undefined ? '' : `t${token}`) : `u${user}`
     feed.kind = `${clusterId} ${memberId}${hasleader} ${owner.length} ${owner}${feed.spec}`
     if (!isEarly) return yield* this.#merge(feed)
-    // A watch that starts in the future makes the member ignore the progress requests of the whole lane.
+    // This watch starts at a future revision, which makes the member ignore progress requests for the whole stream. So
+    // move its watchers to a current feed, or reopen it from "now". Each watcher skips the events before its start.
     yield* this.#join(feed, this.#joinable.get(`+${feed.kind}`))
     feed.isReopening = true
     if (feed.watchers.size > 0) lane.reopen(feed)
@@ -167,9 +171,9 @@ export class WatchFeeds implements WatchLaneOwner {
   }
 
   *#onEvents(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps {
-    // Most clients have one watcher on a stream, and share the encoding for its id.
+    // Most clients have one watcher per stream, with ID 0. For all of those, the response is encoded only once.
     response.watchId = 0n
-    // Fragments are passed on together: a watcher cannot start again within a revision.
+    // Collect all fragments before passing them on, because a watcher cannot resume in the middle of a revision.
     const pieces = (feed.fragments ??= [])
     const isSplit = pieces.length === 0 && !response.fragment && sizeBytes > PROXY_LIMITS.joinedBytes
     if (isSplit) yield* split(response, pieces)
@@ -208,7 +212,10 @@ export class WatchFeeds implements WatchLaneOwner {
     yield* this.#merge(feed)
   }
 
-  /** Moves the watchers to the live feed, or to one at the same revision. Without either, offers this one to others. */
+  /**
+   * Moves the feed's watchers to an equal feed that is up to date, or at the same revision. If there is none, registers
+   * this feed for others to join. Names of up-to-date feeds start with `+`.
+   */
   *#merge(feed: Feed): LaneSteps {
     if (feed.watchers.size === 0 || feed.name.startsWith('+')) return
     const liveName = `+${feed.kind}`
@@ -220,7 +227,7 @@ export class WatchFeeds implements WatchLaneOwner {
     else yield* this.#join(feed, other)
   }
 
-  /** Moves watchers for as long as `other` is on offer and has passed none of their events. */
+  /** Moves the feed's watchers to `other`, for as long as that can be joined and they would miss no event there. */
   *#join(feed: Feed, other: Feed | undefined): LaneSteps {
     if (other === undefined) return
     for (const watcher of feed.watchers) {
@@ -235,7 +242,7 @@ export class WatchFeeds implements WatchLaneOwner {
     this.remove(watcher)
     if (feed.watchers.add(watcher).size > 1) this.#sharing++
     watcher.feed = feed
-    // One string for all.
+    // The two strings are equal. Sharing the feed's copy saves memory.
     watcher.spec = feed.spec
     if (isAsking) this.requestProgress(watcher)
   }

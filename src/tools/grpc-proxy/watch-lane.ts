@@ -1,8 +1,9 @@
-// One Watch stream to a member (a lane), which carries the feeds of all clients with the same headers.
+// One Watch stream to a member (a lane), which carries the shared watches (feeds) of all clients with the same headers.
 //
-// A feed waits, is being opened, then is open. Members respond to create requests in order, so both stages are queues,
-// and a broken stream leaves their order as it was. Responses are handled one after the other, in slices; meanwhile
-// flow control holds the member back. No client can: watchers that are behind leave their feeds.
+// A feed first waits, then its create request is in flight, and then it is open. Members answer create requests in
+// order, so the first two stages are queues, whose order survives a broken stream. Responses are handled one at a time,
+// over several event-loop turns if needed, while flow control pauses the member. A slow client never pauses the lane:
+// its watchers are detached from their feeds instead.
 
 import { RingQueue, TextMap } from '../../base/index.js'
 import {
@@ -25,7 +26,7 @@ import { Feed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
 
-/** Work in steps. Each yields its cost: 1 for a watcher, and 1 for each KiB that it is sent. */
+/** Work that can pause between event-loop turns. Each step yields its cost: 1 per watcher, and 1 per KiB sent to it. */
 export type LaneSteps = Generator<number, void, void>
 
 /** Handles the responses of all lanes. */
@@ -34,9 +35,9 @@ export interface WatchLaneOwner {
   readonly clock: Clock
   readonly receiveBytesMax: number
   onCreated(feed: Feed, response: WatchResponse): LaneSteps
-  /** Receives events, notices and the cancellation of an open feed. */
+  /** Receives the events, progress notifications and cancellation of an open feed. */
   onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps
-  /** Starts the watchers of a feed again that has lost its stream. */
+  /** Resumes the watchers of a feed whose stream to the member has ended. */
   onBroken(feed: Feed): LaneSteps
   /** Counts a step. Returns a promise to wait for when this turn's budget is spent. */
   spend(cost: number): Promise<void> | undefined
@@ -45,8 +46,8 @@ export interface WatchLaneOwner {
 
 const REOPEN_MS = 50
 /**
- * Time for which an empty lane stays open. The member sees the end of the last watcher at once, as behind etcd's proxy,
- * but gets no more resets than its flood guard allows.
+ * Delay before a stream without watches is closed. It is short, so the member sees the end at once, as with etcd's
+ * proxy. It is not zero, or the stream resets could come fast enough to trip the member's flood protection.
  */
 const LINGER_MS = 1
 /** Time after which a progress request is repeated: members ignore it while any watch of the stream is behind. */
@@ -63,11 +64,11 @@ export class WatchLane implements FeedLane {
   readonly #closed = new AbortController()
   readonly #waiting = new RingQueue<Feed>()
   #lastWaiting: Feed | undefined
-  /** Waiting feeds of watchers that start again, by their spec. */
+  /** Queued feeds of resuming watchers, by key range and options, so that equal watchers resume on one feed. */
   readonly #resuming = new TextMap<string, Feed>()
   readonly #opening = new RingQueue<Feed>()
   #openingBytes = 0
-  /** Feeds whose request was lost with its stream, the first one last. They go before `#waiting`. */
+  /** Feeds whose create request was lost with the stream, in reverse order. They are sent again before `#waiting`. */
   #unanswered: Feed[] = []
   readonly #open = new Map<bigint, Feed>()
   #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
@@ -78,10 +79,10 @@ export class WatchLane implements FeedLane {
   readonly #awaitingProgress = new Set<ProxyWatcher>()
   readonly #wantingProgress = new Set<ProxyWatcher>()
   #progressTimer: Timer | undefined
-  /** Progress requests sent, and a lower bound for the number of the last one with a response. */
+  /** Count of progress requests sent on this stream, and a lower bound for the sequence number of the last answered. */
   #progressSent = 0
   #progressReceived = 0
-  /** Sizes of the decoded responses are noted here, since one that is too large must not end the stream. */
+  /** Size of the last response. The lane checks it, so that an oversized one fails only its feed, not the stream. */
   #sizeBytes = 0
 
   constructor(owner: WatchLaneOwner, name: string, headers: CallHeaders) {
@@ -90,7 +91,10 @@ export class WatchLane implements FeedLane {
     this.headers = headers
   }
 
-  /** Returns a waiting feed for the watcher. Only the last one can take a new watcher without changing the order. */
+  /**
+   * Returns a queued feed for the watcher, creating one if needed. A new watcher may share only the last feed in the
+   * queue, or its client would get the create responses out of order.
+   */
   feedFor({ spec, next, isCreated }: ProxyWatcher): Feed {
     let feed = isCreated ? this.#resuming.get(spec) : this.#lastWaiting
     if (feed === undefined || (!isCreated && (feed.spec !== spec || feed.from !== next))) {
@@ -101,14 +105,14 @@ export class WatchLane implements FeedLane {
     return feed
   }
 
-  /** Replaces the watch of an open feed. */
+  /** Cancels a feed's watch at the member, and queues a new create request for it. */
   reopen(feed: Feed): void {
     this.cancel(feed)
     this.#enqueue(feed)
     this.#lastWaiting = undefined
   }
 
-  /** Ends the watch of an open feed. Other feeds are dropped when they are next, and have no watchers. */
+  /** Cancels an open feed at the member. A queued feed without watchers is just skipped when its turn comes. */
   cancel(feed: Feed): void {
     const { id } = feed
     feed.id = undefined
@@ -122,7 +126,7 @@ export class WatchLane implements FeedLane {
 
   requestProgress(watcher: ProxyWatcher): void {
     this.#wantingProgress.add(watcher)
-    // Later, so that one request serves all watchers of the client.
+    // Send after a timer, so that one progress request covers all watchers of the client.
     this.#progressTimer ??= this.#owner.clock.after(0, () => this.#sendProgressRequest())
   }
 
@@ -262,11 +266,11 @@ export class WatchLane implements FeedLane {
       status.message.includes('larger than max') &&
       this.#opening.length > 0
     ) {
-      // The member's limit is below the proxy's. Only the longest request is certain to be above it.
+      // The member's request size limit is below the proxy's. Fail only the longest request, which surely exceeds it.
       const feeds = Array.from({ length: this.#opening.length }, (_, i) => this.#opening.at(i))
       yield* failing([feeds.reduce((a, b) => (b.spec.length > a.spec.length ? b : a))], status)
     } else if (status !== undefined && !hasResponded && (!isLost(status) || isRefusal(status, this.headers))) {
-      // The stream itself is refused, and all that wait for it have its headers.
+      // The member refused the stream itself. All queued feeds have the same headers, so fail them all.
       this.#resuming.clear()
       this.#lastWaiting = undefined
       yield* failing([...this.#opening.drain(), ...this.#unanswered.splice(0), ...this.#waiting.drain()], status)
@@ -287,8 +291,9 @@ export class WatchLane implements FeedLane {
   }
 
   /**
-   * Handles the response to a progress request. It covers the watches that the member had when it was made, but etcd
-   * may deliver it after the confirmation of a later one, whose history is still to come.
+   * Handles the response to a progress request. It is valid only for the watches that the member had when it handled
+   * the request. etcd may deliver it after confirming a newer watch, whose past events are still to come. Advancing
+   * that watcher would skip those events, so it waits for another progress response.
    */
   *#onProgress(response: WatchResponse): LaneSteps {
     const revision = response.header?.revision ?? 0

@@ -10,8 +10,8 @@ export const revisionOf = (event: Uint8Array): number =>
   modRevisionOf(mvccpb.EventCodec.decode(event, 0, event.length).kv!)
 
 /**
- * Appends responses of whole revisions to `pieces`. etcd joins a thousand revisions of any size from its history, from
- * which a watcher that has paused here continues.
+ * Splits a large response between revisions, and appends the results to `pieces`. When a paused watcher catches up,
+ * etcd sends up to a thousand revisions of any size in one response, which may exceed what the client accepts.
  */
 export function* split(response: WatchResponse, pieces: WatchResponse[]): LaneSteps {
   const { events } = response
@@ -34,9 +34,9 @@ export function* split(response: WatchResponse, pieces: WatchResponse[]): LaneSt
 }
 
 /**
- * Lowers the header of each whole response among `pieces` to the revision of its last event, which is `last` for the
- * final one. Some clients resume after the header, and would skip the later pieces, or the later batches of a member
- * that names its newest revision, as etcd does. Fragments get the header of the piece that completes them.
+ * Lowers the header revision of each response to that of its last event; `last` is that of the final response. Some
+ * clients resume after the header's revision. etcd puts its newest revision there even while more batches follow, so
+ * such a client would skip events. Fragments get the revision of the response that completes them.
  */
 export function lowerHeaders(pieces: readonly WatchResponse[], last: number): void {
   let revision = last

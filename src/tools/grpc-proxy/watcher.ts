@@ -8,10 +8,10 @@ type CreateRequest = etcdserverpb.WatchCreateRequest
 type WatchResponse = etcdserverpb.WatchResponse
 const { NOPUT, NODELETE } = etcdserverpb.FilterType
 
-/** Id in refusals, and in progress responses for a whole stream. */
+/** Watch ID in the response to a refused create request, and in a progress response for a whole stream. */
 export const NO_WATCH = -1n
 
-/** A client's stream, as feeds see it. Each callback may remove watchers. */
+/** Callbacks through which a client's Watch stream receives its responses. Each may remove watchers. */
 export interface WatcherStream {
   readonly headers: CallHeaders
   /**
@@ -30,20 +30,20 @@ export interface WatcherStream {
 export class ProxyWatcher {
   readonly stream: WatcherStream
   /**
-   * Equal for watchers that want the same events: one character of options, the key's length, a colon, key and range
-   * end.
+   * The key range and options as one string, which is equal for watchers that want the same events. Format: one hex
+   * digit of options, the key's length, a colon, the key, and the range end.
    */
   spec: string
   readonly progressNotify: boolean
-  /** The id that the client has asked for, until `isCreated`. */
+  /** The watch ID that the client asked for; once `isCreated`, the ID that was assigned. */
   id: bigint
-  /** Set once a member has accepted it. */
+  /** Set once a member has accepted the watcher. */
   isCreated = false
-  /** Lowest revision that it has not got; 0 until a member has said which one "now" is. */
+  /** Next revision that the watcher needs. Without a start revision it is 0, until a member reports the current one. */
   next: number
   feed: Feed | undefined = undefined
 
-  /** `request` is borrowed. */
+  /** Keeps no reference to `request` or its bytes. */
   constructor(stream: WatcherStream, request: CreateRequest) {
     const { prevKv, fragment, filters } = request
     const options =
@@ -51,7 +51,7 @@ export class ProxyWatcher {
       (Number(fragment) << 1) |
       (Number(filters.includes(NOPUT)) << 2) |
       (Number(filters.includes(NODELETE)) << 3)
-    // An empty key stands for the first one.
+    // An empty key stands for the smallest key, "\0".
     const key = keyOf(request.key) || '\0'
     this.stream = stream
     this.spec = [options.toString(16), key.length, ':', key, keyOf(request.rangeEnd)].join('')
@@ -61,7 +61,7 @@ export class ProxyWatcher {
   }
 }
 
-/** A lane, as its feeds see it. */
+/** The part of `WatchLane`, a Watch stream to a member, that feeds use. */
 export interface FeedLane {
   readonly headers: CallHeaders
   reopen(feed: Feed): void
@@ -70,25 +70,26 @@ export interface FeedLane {
   forget(watcher: ProxyWatcher): boolean
 }
 
+/** One watch on a member, whose events go to all of its `watchers`. */
 export class Feed {
   readonly lane: FeedLane
   readonly spec: string
   readonly watchers = new Set<ProxyWatcher>()
-  /** The member's id for it; undefined until it is accepted. */
+  /** Watch ID at the member; undefined until the member has accepted the watch. */
   id: bigint | undefined = undefined
-  /** Revision from which the feed has passed no event; 0 for "now". */
+  /** Lowest revision whose events this feed has yet to deliver; 0 for "now". */
   from: number
-  /** Set while it is opened again without a start revision. */
+  /** Set while a watch with a future start revision is being replaced by one that starts now. */
   isReopening = false
-  /** Revision of the member when it was accepted. */
+  /** The member's revision when it accepted the watch. */
   createdAt = 0
-  /** Progress requests that the lane had sent before this feed's request. */
+  /** Number of progress requests sent on the stream before this watch was created. Their responses do not cover it. */
   progressBefore = 0
-  /** Set when the feed is not busy with history, so that it delays no watcher that joins. */
+  /** Set once the watch has caught up with past events, so that a watcher which joins it is not delayed. */
   isLive = false
-  /** Equal for feeds whose watchers may be merged. */
+  /** Cluster, member, user, key range and options as one string. Only feeds of the same kind may be merged. */
   kind = ''
-  /** Name under which others find it; empty while it is hidden. */
+  /** Key of this feed among those that other watchers may join; empty while it cannot be joined. */
   name = ''
   fragments: WatchResponse[] | undefined = undefined
 
@@ -111,7 +112,7 @@ export class Feed {
     request.fragment = (options & 2) !== 0
     if ((options & 4) !== 0) request.filters.push(NOPUT)
     if ((options & 8) !== 0) request.filters.push(NODELETE)
-    // Periodic notices keep the revision of an idle watcher ahead of compactions.
+    // Progress notifications advance the resume revision of an idle watcher, so that it is not compacted.
     request.progressNotify = true
     return request
   }

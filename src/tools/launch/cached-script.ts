@@ -29,7 +29,9 @@ export type Exports = Readonly<Record<string, unknown>>
 
 export interface LoadedScript {
   readonly exports: Exports
-  /** Writes the functions compiled so far; undefined when there is nothing to write, or no directory. Never fails. */
+  /**
+   * Saves the functions compiled so far to the code cache. Undefined if that is unneeded or impossible. Never fails.
+   */
   readonly keep: (() => void) | undefined
 }
 
@@ -41,9 +43,11 @@ const CHECKSUM_BYTES = 4
 const V8_HEADER_BYTES = 16
 
 /**
- * Runs the file at `path`, which must not use `import()`. Its code is read from its own directory, where an image has
- * it, or from `cacheDirectory`. Missing code is written there: for `whole` at once and with every function, so that it
- * does not depend on the work of this process; for `used` by `keep`, which V8 accepts only if no flag has changed.
+ * Runs the file at `path`, which must not use `import()`. Its code cache is read from beside the file, where the
+ * container image ships it, or else from `cacheDirectory`. A missing cache is written to `cacheDirectory`:
+ *
+ * - `whole`: at once, with every function compiled, so that it does not depend on what this process runs.
+ * - `used`: when the caller calls `keep`. V8 accepts that cache only if none of its flags has changed meanwhile.
  */
 export function loadScript(path: string, extent: Extent, env: NodeJS.ProcessEnv = process.env): LoadedScript {
   const files = new BorrowedFiles()
@@ -62,7 +66,7 @@ function compiled(
   files: BorrowedFiles,
 ): { readonly script: Script; readonly keep?: () => void } {
   const source = files.read(path, '(function (exports, require, module, __filename, __dirname) {', '\n})')
-  // Node.js keeps long Latin-1 strings outside of V8's heap.
+  // Decode ASCII as Latin-1, because Node.js then keeps the long source text outside of V8's heap.
   const compile = (cachedData?: Buffer): Script =>
     new Script(source.toString(isAscii(source) ? 'latin1' : 'utf8'), { filename: path, cachedData })
   if (env['NODE_DISABLE_COMPILE_CACHE'] !== undefined) return { script: compile() }
@@ -80,7 +84,7 @@ function compiled(
   const code = readCode(files, file, sumOf)
   if (code !== undefined || !isWritable(directory)) {
     const script = compile(code)
-    // Made by another build of this version of Node.js: the next start replaces it.
+    // V8 rejects a cache from another build of this Node.js version. Remove it, so that the next start replaces it.
     if (script.cachedDataRejected === true) remove(file)
     return { script }
   }
@@ -96,7 +100,7 @@ function compiled(
   return { script }
 }
 
-/** Code keeps the path of its source for stack traces, so that is a part of the key. */
+/** Returns the cache file's name. It depends on `path` too, since cached code contains that path for stack traces. */
 const nameOf = (path: string, checksum: Checksum): string => {
   const v8 = checksum(new Script('').createCachedData().subarray(0, V8_HEADER_BYTES))
   return codeName(basename(path, '.cjs'), checksum(`${path} ${process.version} ${process.arch}`, v8))
@@ -108,12 +112,15 @@ const readCode = (files: BorrowedFiles, file: string, sumOf: Checksum): Buffer |
     const code = bytes.subarray(0, -CHECKSUM_BYTES)
     return sumOf(code) === bytes.readUInt32LE(code.length) ? code : undefined
   } catch {
-    // The first start, or the file is empty or being removed.
+    // No usable cache: this is the first start, or the file is empty or being removed.
     return undefined
   }
 }
 
-/** Writes the file atomically: several processes may start at once. The checksum covers equal process IDs. */
+/**
+ * Writes the cache file atomically, since several processes may start at once. If two of them have the same PID, and so
+ * the same temporary file, the checksum reveals any damage.
+ */
 const write = (file: string, script: Script, sumOf: Checksum): void => {
   const temporary = `${file}.${process.pid}`
   try {
@@ -124,7 +131,7 @@ const write = (file: string, script: Script, sumOf: Checksum): void => {
     writeFileSync(temporary, sum, { mode: 0o600, flag: 'a' })
     renameSync(temporary, file)
   } catch {
-    // Full or missing: the next start compiles again.
+    // The disk is full or the directory is gone. The next start just compiles again.
     remove(temporary)
   }
   removeOld(dirname(file), Date.now())
@@ -143,7 +150,7 @@ const remove = (file: string): void => {
   try {
     rmSync(file)
   } catch {
-    // Missing or read-only.
+    // The file is gone already, or its directory is read-only.
   }
 }
 
@@ -153,11 +160,13 @@ const Resizable = ArrayBuffer as unknown as new (
   options: { maxByteLength: number },
 ) => ArrayBuffer & { resize(sizeBytes: number): void }
 
-/** Contents of files in memory that returns to the system at `release`; other buffers stay until a full collection. */
+/**
+ * Reads files into buffers that `release` frees at once. Ordinary buffers would stay until a full garbage collection.
+ */
 class BorrowedFiles {
   readonly #memories: InstanceType<typeof Resizable>[] = []
 
-  /** Returns the file's bytes between two ASCII texts. */
+  /** Returns the file's bytes, with the ASCII texts `before` and `after` around them. */
   read(path: string, before = '', after = ''): Buffer {
     const embedded = embeddedFiles()?.get(path)
     if (embedded !== undefined) {
@@ -180,7 +189,7 @@ class BorrowedFiles {
     }
   }
 
-  /** Returns both texts with room for a file between them. */
+  /** Allocates a buffer that starts with `before`, ends with `after`, and has `fileBytes` free between them. */
   #allocate(before: string, fileBytes: number, after: string): Buffer {
     const sizeBytes = before.length + fileBytes + after.length
     const memory = new Resizable(sizeBytes, { maxByteLength: sizeBytes })

@@ -1,11 +1,13 @@
-// The directory for compiled code between starts: compiling is a third of a start.
+// Manages the directory of V8's code cache. Without the cache, compiling takes a third of the start-up time.
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, rmdirSync, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 import { errorCode } from '../../base/index.js'
 
-/** Age from which other caches, about 5 MiB for each installation and Node.js version, go when a new one is written. */
+/**
+ * Older cache files are removed when a new one is written. Each installation and Node.js version leaves about 5 MiB.
+ */
 const KEPT_MS = 30 * 24 * 3600 * 1000
 /** Write permission of the group and of others. */
 const WRITABLE_BY_OTHERS = 0o022
@@ -22,7 +24,7 @@ export const useCompiledCode = (env: NodeJS.ProcessEnv = process.env): void => {
   if (directory !== undefined) Reflect.apply(enable, undefined, [directory])
 }
 
-/** Name of the compiled code of a script of the bundle. While it is written, a dot and the process ID follow. */
+/** File name of a bundled script's code cache. Its temporary file has a dot and the process ID appended. */
 export const codeName = (script: string, key: number): string => `${script}-${key.toString(16)}.code`
 const CODE_FILE = /^(?:server|etcdctl|library)-[0-9a-f]{1,8}\.code(?:\.\d+)?$/
 /** Node.js makes a directory for each of its versions, with a file for each module. */
@@ -39,7 +41,9 @@ const codeFilesIn = (directory: string): string[] => [
   ...pathsIn(directory, NODE_DIRECTORY, 'isDirectory').flatMap((path) => pathsIn(path, NODE_FILE, 'isFile')),
 ]
 
-/** Each version of the program and of Node.js adds files. The next start creates those that are still used again. */
+/**
+ * Removes cache files older than `KEPT_MS`, which pile up with upgrades. A start recreates any that are still needed.
+ */
 export const removeOld = (directory: string, nowMs: number): void => {
   try {
     for (const path of codeFilesIn(directory)) {
@@ -63,10 +67,10 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
   try {
     let parent = named === '' ? chosen : resolve(named)
     if (!isAbsolute(parent)) {
-      // With `sudo` the home may belong to another user, who could not write there any more.
+      // Under `sudo`, HOME may be another user's. A cache that root creates there would be unwritable for that user.
       if (!isAbsolute(home) || statSync(home).uid !== userId) return undefined
       parent = join(home, '.cache')
-      // The home of a service is often its data directory, which must be empty for a restore.
+      // A service's home is often its data directory. Keep no cache there, since a restore needs that directory empty.
       if (existsSync(join(home, 'member/snap'))) removeCache(parent)
       if (!existsSync(parent)) return undefined
     }
@@ -84,7 +88,7 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
   }
 }
 
-/** Releases up to 0.3.0 created it in any home. Throws if `parent` holds other files too. */
+/** Removes the cache that releases up to 0.3.0 leave in any home directory. Throws if `parent` has other files too. */
 const removeCache = (parent: string): void => {
   const directory = join(parent, 'quorate')
   if (existsSync(directory)) {
@@ -94,7 +98,7 @@ const removeCache = (parent: string): void => {
   rmdirSync(parent)
 }
 
-/** Another member may have created it at the same time. */
+/** Creates a directory. It is no error if another member has just created it. */
 const makeDirectory = (path: string): void => {
   try {
     mkdirSync(path, { mode: 0o700 })

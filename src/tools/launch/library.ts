@@ -1,5 +1,5 @@
-// Loads the package for programs. Compiling it takes most of the time until `startEtcd` resolves, so the compiled code
-// is cached.
+// Loads the package when a program imports it as a library. Compiling it takes most of the time until `startEtcd`
+// resolves, so the compiled code is cached.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,8 +13,8 @@ type Start = (...options: readonly unknown[]) => Promise<unknown>
 const KEEP_AFTER_MS = 50
 
 /**
- * `directory` is that of the bundle. `plainly` loads the same file through Node.js: under test runners, and in programs
- * bundled into one file with it.
+ * Loads library.cjs from the bundle's `directory`, with a code cache. Falls back to `plainly`, an ordinary import,
+ * under test runners and in programs that have bundled the library into their own file.
  * @throws Error with advice if the native packages have no build for this platform
  */
 export const loadLibrary = (
@@ -25,7 +25,8 @@ export const loadLibrary = (
   try {
     const path = join(directory, 'library.cjs')
     if (!isOwnRealm() || !existsSync(path)) return plainly()
-    // Compiling every function would delay the first start, often the only one, and change a flag of the host's V8.
+    // Cache only the functions that run. Compiling all would slow the first start, which is often the only one, and
+    // would change a V8 flag of the host program.
     const { exports, keep } = loadScript(path, 'used', env)
     return keep === undefined ? exports : keeping(exports, keep)
   } catch (error) {
@@ -34,10 +35,10 @@ export const loadLibrary = (
   }
 }
 
-/** Test runners load each file in a realm of its own, with other classes than a script would see. */
+/** False under test runners that load files in a separate V8 context, whose built-in classes differ from a script's. */
 const isOwnRealm = (): boolean => runInThisContext('Object') === Object
 
-/** Calls `keep` once, soon after the first server has started. */
+/** Wraps the `start*` functions, so that `keep` saves the code cache once, soon after the first server has started. */
 const keeping = (library: Library, keep: () => void): Library => {
   let isKept = false
   const starting =

@@ -37,8 +37,9 @@ export const platformProblem = (error: unknown, platform = ownPlatform()): strin
 }
 
 /**
- * Reports whether Windows refused an addon of @node-rs that exists; only those need a library that it may lack. Its
- * reason is in the user's language, and Node.js appends the path. The packages keep the message, but not the code.
+ * Tells whether Windows failed to load an installed @node-rs addon; only those need the Visual C++ runtime. It matches
+ * the path that Node.js appends to the message, because Windows' text is localized, and the packages drop the error
+ * code.
  */
 const lacksLibrary = (error: unknown): boolean =>
   error instanceof Error && (/\n.*-msvc\.node$/.test(error.message) || lacksLibrary(error.cause))

@@ -18,7 +18,7 @@ const COLUMN_MAX = (1 << COLUMN_BITS) - 1
 const HEADER_BYTES = 4
 const ROW_BYTES = 8
 
-/** Makes `stack` of every error name sources where the file of a frame has a table. */
+/** Makes all stack traces show source positions, for frames in files that have a `.positions` table. */
 export const nameSources = (): void => {
   const findSource = sourceFinder()
   const nameOf = (text: string, frame: NodeJS.CallSite): string => {
@@ -31,7 +31,7 @@ export const nameSources = (): void => {
     [headOf(error), ...frames.map(String).map((text, i) => nameOf(text, frames[i]!))].join('\n    at ')
 }
 
-/** Returns `PositionTable.find` for any file. It keeps the tables that it has read. */
+/** Returns a function that maps a position in a bundled file to `file:line` in the sources. It caches the tables. */
 export const sourceFinder = (): ((file: string, line: number, column: number) => string | undefined) => {
   const tables = new Map<string, PositionTable | undefined>()
   return (file, line, column) => {
@@ -49,7 +49,7 @@ const headOf = (error: unknown): string => {
   }
 }
 
-/** `file` is the URL of a module, or the path of a CommonJS file. */
+/** Reads the position table of `file`, which is the URL of a module or the path of a CommonJS file. */
 const openTable = (file: string): PositionTable | undefined => {
   if (!file.startsWith('file:') && !isAbsolute(file)) return undefined
   try {
@@ -66,7 +66,7 @@ export class PositionTable {
   readonly #rows: number
   readonly #sources: readonly string[]
 
-  /** `bytes` are frozen. */
+  /** `bytes` is the content of a `.positions` file. It is not copied, and must not change. */
   constructor(bytes: Buffer) {
     this.#bytes = bytes
     this.#rows = bytes.readUInt32LE(0)

@@ -15,21 +15,24 @@ const [STDIN, STDOUT, STDERR] = [0, 1, 2]
 /** Pause before a write is repeated on a descriptor that another program has made non-blocking. */
 const RETRY_MS = 2
 
-/** Call it before anything uses a standard stream. A listener of `exit` that writes must be prepended. */
+/**
+ * Call it before anything uses a standard stream. At exit it redirects the streams to /dev/null, so an `exit` listener
+ * that writes must be added with `prependListener`.
+ */
 export function shareStandardStreams(): void {
-  // Windows has neither habit.
+  // On Windows, Node.js changes neither the blocking mode nor the terminal's settings.
   if (process.platform === 'win32') return
   const keptAtExit = new Set([STDIN, STDOUT, STDERR])
   const ownStreamOf = (fd: number) => (create: () => unknown) => (isPipe(fd) ? blockingStream(fd) : create())
   onFirstUse('stdout', ownStreamOf(STDOUT))
   onFirstUse('stderr', ownStreamOf(STDERR))
-  // This stream does change its descriptor, so Node.js must restore it.
+  // `process.stdin` does change the mode of its descriptor, so once it is used, let Node.js restore that at exit.
   onFirstUse('stdin', (create) => (keptAtExit.delete(STDIN), create()))
-  // Node.js prints an uncaught error after the event `exit`.
+  // Keep stderr open after an uncaught error, which Node.js prints only after the `exit` event.
   process.on('uncaughtExceptionMonitor', () => {
     if (process.listenerCount('uncaughtException') === 0) keptAtExit.delete(STDERR)
   })
-  // Node.js restores only a descriptor that still has its first file.
+  // Node.js restores a descriptor only if it still refers to its original file, so point them to /dev/null.
   process.on('exit', () => {
     holdTerminal()
     keptAtExit.forEach(replaceByNull)
@@ -38,23 +41,25 @@ export function shareStandardStreams(): void {
   useDefaultAction('SIGTERM')
 }
 
-/** Ends the process as the system ends a program whose reader has gone. */
+/** Ends the process by SIGPIPE, like a Unix program that writes to a closed pipe. */
 export function endByBrokenPipe(): never {
   if (process.platform !== 'win32') {
     useDefaultAction('SIGPIPE')
     process.kill(process.pid, 'SIGPIPE')
   }
-  // The signal does not end process 1. Windows has no number for it.
+  // Reached as PID 1, which ignores the signal, and on Windows, which has no SIGPIPE.
   return process.exit(128 + (constants.signals.SIGPIPE ?? 13))
 }
 
-/** Removing the last listener installs the system's action, not the one that Node.js had. */
+/**
+ * Replaces Node.js's built-in handler by the system's default action. Adding and removing a listener has that effect.
+ */
 function useDefaultAction(signal: NodeJS.Signals): void {
   const listener = (): void => undefined
   process.on(signal, listener).off(signal, listener)
 }
 
-/** `choose` gets the function that creates the stream of Node.js. */
+/** Makes `process[name]` return the result of `choose`, which runs at first use and can `create` the usual stream. */
 function onFirstUse(name: 'stdin' | 'stdout' | 'stderr', choose: (create: () => unknown) => unknown): void {
   const original = Object.getOwnPropertyDescriptor(process, name)!
   let stream: unknown
@@ -96,7 +101,10 @@ function writeAll(fd: number, bytes: Buffer): void {
   }
 }
 
-/** The owner of a pseudo-terminal, such as `ssh -t`, hangs up once nobody has it open. SIGHUP would end this process. */
+/**
+ * Keeps the terminal open while the standard descriptors are closed. Otherwise its owner, such as `ssh -t`, would hang
+ * up, and SIGHUP would end this process.
+ */
 function holdTerminal(): void {
   try {
     openSync('/dev/tty', fileConstants.O_RDONLY | fileConstants.O_NONBLOCK)
@@ -105,7 +113,7 @@ function holdTerminal(): void {
   }
 }
 
-/** The number must not stay free: a profile that is written at the exit would get it. */
+/** Points `fd` to /dev/null. If it were only closed, a file opened at exit, such as a profile, would get its number. */
 function replaceByNull(fd: number): void {
   try {
     closeSync(fd)

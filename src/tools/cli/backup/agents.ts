@@ -13,7 +13,7 @@ import { withTcpProbes } from '../../../host/index.js'
 import { plainAgent, secureAgent } from '../../../net/index.js'
 import { type ServerChecks, serverRefusal, systemCas, trustingOptions } from '../../../trust/index.js'
 
-/** `ca` replaces the system's CAs. */
+/** Returns the agents for HTTP and HTTPS. If `ca` is given, they trust it instead of the system's CAs. */
 export const storeAgents = (ca: Uint8Array | undefined): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
   httpAgent: new RoutedAgent(false, undefined),
   httpsAgent: new RoutedAgent(true, ca && Buffer.from(ca)),
@@ -63,7 +63,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
   readonly #ca: Buffer | undefined
 
   constructor(proxy: URL, ca: Buffer | undefined) {
-    // Node.js verifies a proxy that is reached by HTTPS.
+    // These CAs are for the proxy itself: if it is reached by HTTPS, Node.js verifies its certificate.
     super(proxy, {
       ...SETTINGS,
       ca: ca ?? (proxy.protocol === 'https:' ? systemCas().all.anchors.map(String) : undefined),
@@ -83,7 +83,8 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       throw problem(error.message, error)
     })
     if (refusal !== undefined) throw problem(refusal)
-    // Node.js 24 mistakes the response of an unfinished handshake for unsolicited data, and closes the connection.
+    // Wait for the TLS handshake. If Node.js 24 gets the socket earlier, it mistakes the response for unsolicited data,
+    // and closes the connection.
     if (socket instanceof TLSSocket) {
       await once(socket, 'secureConnect').catch((error: Error) => {
         throw problem(error.message, error)

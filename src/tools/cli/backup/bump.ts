@@ -2,13 +2,13 @@
 
 import type { Archive } from '../../../backup/archive/index.js'
 
-/** More revisions than clients can have seen after the archive's last one: the number in etcd's manual. */
+/** Exceeds the number of revisions that clients can have seen after the archive's end. etcd's manual has this value. */
 export const BUMP = 1_000_000_000
 
 /**
- * Returns the multiple of `BUMP` that takes `revision` at least half a `BUMP` beyond every span, also those of earlier
- * restores. It is rounded, so that members which read a growing archive at different times get the same state. Names
- * are exact enough for that, and need no keys.
+ * Returns the multiple of `BUMP` that raises `revision` at least half a `BUMP` above every revision in the archive,
+ * including those after earlier restores. It is rounded so that members which read a growing archive at different times
+ * get the same result. The revisions in file names are exact enough for that, and need no decryption.
  */
 export const bumpBeyond = ({ timelines }: Archive, revision: number): number => {
   const highest = timelines.reduce(

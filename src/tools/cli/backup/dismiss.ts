@@ -1,5 +1,5 @@
-// Ends the warning about a retired archiver. The request travels like an archiver's report, which a member never
-// refuses aloud, so the member's journal has to show that it took effect.
+// `quorate backup dismiss`: ends the warning about a retired archiver. The request is a header of a MemberList call,
+// like an archiver's report. A member that rejects it returns no error, so the command checks /quorate/journal.
 
 import {
   type BackupState,

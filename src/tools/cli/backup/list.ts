@@ -12,7 +12,7 @@ import { checkFormat, type Field, FORMAT_FLAG, formatRows } from '../common/form
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 
-/** Number of pauses that a table names. */
+/** Number of a span's latest pauses (times without an archiver) that the table shows. */
 const SHOWN_MAX = 2
 
 export const list: Subcommand = {

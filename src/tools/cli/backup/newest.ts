@@ -1,5 +1,5 @@
-// Restores the state from which a new cluster bootstraps (--quorate-restore-from): the newest one of an archive, or
-// that of a given time. Records the orders to do so (--quorate-restore-id) beside the files of the archive.
+// Restores the state from which a new cluster bootstraps (--quorate-restore-from): the newest state of an archive, or
+// that of a given time. A restore with --quorate-restore-id leaves a file in the archive, so that it runs only once.
 
 import { createHash } from 'node:crypto'
 import {
@@ -21,10 +21,10 @@ import { BUMP, bumpBeyond } from './bump.js'
 import { openArchive, withoutSlash } from './place.js'
 import { warnIfEmpty, warnOfCorruption } from './restore-warnings.js'
 
-/** Number of foreign files that an error names. */
+/** Most unrelated files that the error for a location without an archive lists. */
 const NAMED_MAX = 3
 
-/** Start of the name of a recorded order; its ID follows. Only the name counts, and readers of timelines ignore it. */
+/** Prefix of the file that records a used --quorate-restore-id; the ID follows. The file's content is never read. */
 const ORDER = 'order.restore.'
 
 type Store = ArchiveStore & { listOthers(): Promise<string[]> }
@@ -57,7 +57,7 @@ export const newestStates: Archives = {
       try {
         if (corruptions.length > 0 && !point.state.isAuthEnabled) throw loginMayBeLost(corruptions[0]!)
         corruptions.forEach(warnOfCorruption(logger))
-        // Only a time that reaches the last readable change can depend on those after it.
+        // Corruption at the archive's end matters only if the target time reaches the last readable change.
         const isEnd = timeMs !== undefined && point.revision === (await archive.reachOf(point.timeline)).revision
         if (isEnd) await checkLastLog(archive)
         const { timeMs: endMs } = await archive.endOf(point.timeline)
@@ -88,7 +88,7 @@ export const newestStates: Archives = {
         const file = await store.create(ORDER + id)
         await file.append(Buffer.from(`${id}\n`), true).finally(() => file.close())
       } catch (error) {
-        // Each initial member tries, and the first one succeeds.
+        // All initial members try to create this file, so it is no error if another was faster.
         if (!(await hasOrder(store, id))) throw error
       }
     }),
@@ -99,7 +99,10 @@ const hasOrder = async (store: Store, id: string): Promise<boolean> => (await st
 const foreignNames = async (store: Store): Promise<string[]> =>
   (await store.listOthers()).filter((name) => !name.startsWith(ORDER))
 
-/** Only snapshots record `auth enable`, and a corrupt one cannot tell whether it did. */
+/**
+ * Error for a fallback to a snapshot with authentication off. Only snapshots record `auth enable`, so the corrupt one
+ * may have had it on, and the restored cluster would be open to everybody.
+ */
 const loginMayBeLost = (cause: Error): Error =>
   new Error(
     `${cause.message}; the snapshot that would replace it has authentication off. Replace the file with an intact ` +
@@ -115,7 +118,8 @@ const checkLastLog = async (archive: Archive): Promise<void> => {
 }
 
 /**
- * Other files beside a complete archive do no harm.
+ * Checks by the file names that the location holds a complete archive, or nothing. Unrelated files beside an archive
+ * are ignored.
  * @throws if a copy is in progress, or there are only other files
  */
 const checkNames = async (store: Store): Promise<void> => {

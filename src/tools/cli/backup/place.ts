@@ -43,7 +43,10 @@ const prepareTarget = async (flags: FlagValues, writer: string, logger: Logger):
   return store
 }
 
-/** Readers still take such a URL for a directory, since releases up to 0.7.0 wrote there. */
+/**
+ * Refuses a URL such as gs://bucket in `--to`. `--from` still reads it as a local path, because archives of releases up
+ * to 0.7.0 may have been written to such a directory.
+ */
 const refuseUrl = (url: string): void => {
   if (!/^[a-z][a-z\d+.-]+:\/\//i.test(url)) return
   throw badArguments(
@@ -57,7 +60,7 @@ const refuseUrl = (url: string): void => {
 export const openSource = async (flags: FlagValues): Promise<SealedStore> =>
   new SealedStore(await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)), await keysOf(flags))
 
-/** Opens the files as they are stored; `flag` is the one that names `path`. */
+/** Opens an archive for reading, without decryption. `flag` is the flag that gave `path`, for error messages. */
 export const openArchive = async (flag: string, path: string): Promise<DirectoryStore | S3Store> => {
   const fs = nodeFileSystem()
   if (path.startsWith(S3)) return openS3(flag, path, undefined)
@@ -86,7 +89,7 @@ const openS3 = async (flag: string, url: string, writer: string | undefined, log
     throw badArguments(`--${flag}: ${url} is not of the form s3://bucket/prefix`)
   }
   const { AWS_CA_BUNDLE: caFile, AWS_REGION, AWS_DEFAULT_REGION } = process.env
-  // The warning is meant for developers who use the client.
+  // Silence the SDK's warning about the Node.js version, which is meant for developers and not for operators.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
   const [{ connectS3, S3Bucket, S3Store }, { storeAgents }] = await Promise.all([
     import('../../../backup/archive/s3/index.js'),

@@ -8,7 +8,7 @@ import {
   type RecoveryTarget,
 } from '../../../backup/archive/index.js'
 
-/** `timelines`: all timelines of the archive. */
+/** Returns the text that is printed after a restore. `timelines` are all timelines of the archive. */
 export const summaryOf = (
   point: OpenPointInTime,
   target: RecoveryTarget,

@@ -33,7 +33,10 @@ export const warnAbout = async (
   if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
 }
 
-/** After a lost cluster was set up again, the newest state is that of its empty successor. */
+/**
+ * Warns if the restored state has no keys, but an earlier timeline may have some. When a lost cluster is set up again,
+ * the archive's newest state is that of the new, empty cluster, which is rarely the wanted one.
+ */
 export const warnIfEmpty = async (
   archive: Archive,
   { state, timeline }: OpenPointInTime,
@@ -41,7 +44,7 @@ export const warnIfEmpty = async (
 ): Promise<void> => {
   if (state.keys > 0) return
   for (const earlier of archive.timelines.slice(0, archive.timelines.indexOf(timeline)).reverse()) {
-    // A timeline that cannot be read now may have keys too.
+    // If an earlier timeline cannot be read now, assume that it has keys.
     const end = await archive.endOf(earlier).catch(() => undefined)
     if (earlier.fulls.length === 0 || (end !== undefined && end.revision <= UNUSED_REVISION)) continue
     logger.warn(`this state has no keys; for the span before it, run quorate backup restore --span ${earlier.id}`)
@@ -50,8 +53,9 @@ export const warnIfEmpty = async (
 }
 
 /**
- * Warns instead of raising the revision further: the command may run once for each member, and must give the last one
- * the same state, even if the archive has a span of the new cluster by then.
+ * Warns if the restored cluster would reuse revisions that the archive already has. The revision is not raised further
+ * automatically: the command may run once for each member, and must give all of them the same state, even if the
+ * archive has a span of the new cluster by the last run.
  */
 export const warnIfReused = (archive: Archive, { state, revision }: OpenPointInTime, logger: Warnings): void => {
   const needed = bumpBeyond(archive, revision)

@@ -98,7 +98,7 @@ const restorePointInTime = async (
       await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, open)
     }
     progress.end()
-    // The restore has succeeded, even if the other spans cannot be read.
+    // Only the summary needs the other spans, so an error in reading them must not fail the finished restore.
     const timelines = await listTimelines(archive).catch(() => [])
     process.stdout.write(summaryOf(point!, target, timelines, output || member!.dataDir))
   } catch (error) {
@@ -109,7 +109,7 @@ const restorePointInTime = async (
   }
 }
 
-/** Checks the output before the archive is read for it. */
+/** Checks the path of `--output`, so that a mistake shows before the archive is read. */
 const checkOutput = async (path: string): Promise<undefined> => {
   const directory = dirname(path)
   if (await isDirectory(path)) {

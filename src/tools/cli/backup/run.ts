@@ -97,7 +97,7 @@ export const run: Subcommand = {
         ? undefined
         : await watchKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
     setUpProcess()
-    // The archiver's timers do not keep the process alive, and there may be no connection.
+    // Keep the process alive while it has no connection. The archiver's own timers do not.
     const alive = setInterval(() => undefined, TIMER_MAX_MS)
     await new Promise<void>((resolve) => {
       onStopSignal(logger, async () => {
@@ -111,7 +111,10 @@ export const run: Subcommand = {
   },
 }
 
-/** Also counts an empty value, and the server's variable, which commands do not read. */
+/**
+ * Tells whether the operator seems to want encryption: the flag or its variable is set, even to an empty value, or the
+ * server's variable is set, which this command does not read.
+ */
 const mentionsKeys = (flags: FlagValues): boolean =>
   flags.isGiven(KEYS_FLAG.name) ||
   `ETCDCTL_${KEYS_VARIABLE}` in process.env ||

@@ -16,7 +16,7 @@ import { ReadProgress } from '../common/read-progress.js'
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 
-/** A replay builds one table of keys after the other. V8 alone would keep the dead ones beside the next. */
+/** Limit on uncollected buffers. Each replay builds a table of keys, and V8 by itself would free the old ones late. */
 const DEAD_BYTES_MAX = 16 * 1024 * 1024
 
 export const verify: Subcommand = {
@@ -55,7 +55,7 @@ const lineOf = (finding: ArchiveFinding): string => {
   return skipped === undefined ? findingLine(finding) : `${finding.part}: not compared: ${skipped}\n`
 }
 
-/** For an intact encrypted archive, the last finding lists the keys that it needs. */
+/** Yields the results of all checks. For an intact encrypted archive, the last lists the encryption keys in use. */
 async function* findingsOf(
   store: SealedStore,
   replays: boolean,
@@ -78,7 +78,7 @@ async function* findingsOf(
 const replaySources = (store: SealedStore, progress: ProgressLine): ReplayOptions['sourceFor'] => {
   const memory = processMemory()
   return (fulls, logs) => {
-    // A restore reads its logs twice.
+    // For the progress display, count each log twice, since a restore reads it twice.
     const files = [...fulls, ...logs.map(({ name, sizeBytes }) => ({ name, sizeBytes: 2 * sizeBytes }))]
     const what = `replaying from ${fulls[0]!.name}`
     const onProgress = (share: number): void => {

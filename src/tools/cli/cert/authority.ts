@@ -12,7 +12,7 @@ import { LOCAL_HOSTS, hostsOf } from './names.js'
 const DAY_MS = 24 * 60 * 60_000
 const CA_DAYS = 3650
 const DAYS_MAX = 36_500
-/** Certificates start earlier, for machines whose clocks are behind. */
+/** Certificates are backdated by this much, so that machines whose clocks are behind accept them. */
 const BACKDATE_MS = 60 * 60_000
 
 export const DAYS_FLAG = uintFlag('days', '365', 'validity of the certificates of members and clients')
@@ -39,7 +39,7 @@ export class Authority {
   readonly ca: Pair
   readonly #nowMs: number
   readonly #days: number
-  /** Local hosts that certificates lack because of name constraints. */
+  /** Loopback names and addresses that were left out of certificates because the CA's name constraints forbid them. */
   readonly #leftOut = new Set<string>()
 
   /** @throws CommandFailed unless `ca` is valid now */
@@ -57,10 +57,10 @@ export class Authority {
     this.#days = days
   }
 
-  /** Makes a new CA, whose files are to be at `stem`. */
+  /** Creates a self-signed CA. `stem` is the path of its files without `.crt` and `.key`. */
   static async create(stem: string, nowMs: number, days: number): Promise<Authority> {
     const key = newKey()
-    // While a CA is replaced, two are in one file. Their names keep verifiers from confusing them.
+    // A random suffix makes the name unique. During a rotation two CAs share a file, and must not be confused.
     const subject = { commonName: `quorate CA ${randomBytes(4).toString('hex')}` }
     const profile: Profile = { subject, hosts: [], keyUsages: ['keyCertSign', 'cRLSign'], sides: [], isCa: true }
     const certificate = await signRoot(profile, key, nowMs, days)
@@ -68,7 +68,7 @@ export class Authority {
   }
 
   /**
-   * Extends a CA with its key and its name, so that the old and the new one verify the same certificates.
+   * Renews a CA's certificate with the same key and name, so that the old and the new verify the same certificates.
    * @throws CommandFailed unless it is a root
    */
   static async renew(ca: Pair, nowMs: number, days: number): Promise<Authority> {
@@ -76,7 +76,7 @@ export class Authority {
     return new Authority(withCertificate(ca, await signRoot(ca.certificate, ca.key, nowMs, days)), nowMs, days)
   }
 
-  /** Says where the certificates so far fall short of what was asked for. */
+  /** Warnings about the certificates issued so far: a validity that the CA's expiry cuts short, or omitted hosts. */
   get warnings(): string[] {
     const { ca } = this
     const warnings: string[] = []
@@ -96,7 +96,7 @@ export class Authority {
     return this.#forbidden(host) === undefined
   }
 
-  /** Returns a member's own hosts, followed by the local ones that the CA allows. */
+  /** Returns `hosts`, followed by the loopback names and addresses that the CA allows. */
   withLocalHosts(hosts: readonly string[]): string[] {
     return [...new Set([...hosts, ...this.#withoutForbiddenLocals(LOCAL_HOSTS)])]
   }
@@ -126,8 +126,8 @@ export class Authority {
   }
 
   /**
-   * Returns the CAs that a holder sends with its certificate, so that the other side needs only the root. The `further`
-   * certificates of its file stay, unless the chain has their successors.
+   * Returns the intermediate CAs that go into a certificate's file, so that the other side needs only the root.
+   * `further` are the other certificates that the file had. They stay, unless the CA's chain has a replacement.
    */
   #intermediates(further: readonly X509Certificate[]): X509Certificate[] {
     const chain = chainOf(this.ca).filter((certificate) => !isRoot({ certificate }))
@@ -148,14 +148,17 @@ export class Authority {
     throw new CommandFailed(`${stem}.crt would not verify with ${this.ca.stem}.crt: ${refusal}`)
   }
 
-  /** Applies the rules of Go, which stop at this CA, and the name constraints that OpenSSL adds to them. */
+  /**
+   * Returns why a client would reject the certificate, if any would. Applies Go's rules with this CA as the trust
+   * anchor, and the name constraints as OpenSSL checks them.
+   */
   #refusalOf(certificate: X509Certificate): string | undefined {
     const usages = certificate.keyUsage as readonly string[] | undefined
     const sides = (['server', 'client'] as const).filter((side) => usages?.includes(Usage[side]) ?? true)
     const hosts = hostsOf(certificate)
     const forbidden = hosts.map((host) => this.#forbidden(host)).find(Boolean)
     if (forbidden !== undefined) return `${forbidden}. Use hosts that the CA allows, or another CA`
-    // OpenSSL takes a common name with a dot for a DNS name, unless the certificate has one.
+    // If a certificate has no DNS name, OpenSSL applies the name constraints to a common name that contains a dot.
     const name = commonNameIn(certificate) ?? ''
     const isHostName = sides.includes('server') && name.includes('.') && hosts.every(isIp)
     if (isHostName && this.#forbidden(name, 'dns') !== undefined)
@@ -179,7 +182,7 @@ export class Authority {
   }
 }
 
-/** A root lasts at least a day longer than the certificates that are made with it. */
+/** Self-signs a root CA, which is valid at least a day longer than the `days` of the certificates that it issues. */
 function signRoot(holder: Profile | X509Certificate, key: KeyObject, nowMs: number, days: number) {
   const notAfter = new Date(nowMs + Math.max(CA_DAYS, days + 1) * DAY_MS)
   const notBefore = new Date(nowMs - BACKDATE_MS)

@@ -22,7 +22,7 @@ interface File {
 }
 
 export class Changes {
-  /** Modes by path. */
+  /** Directories to create: their permission bits, by path. */
   readonly #directories = new Map<string, number>()
   readonly #files: File[] = []
   readonly #removed: string[] = []
@@ -41,14 +41,14 @@ export class Changes {
     this.file(action, `${pair.stem}.crt`, certificatesText(pair))
   }
 
-  /** A replaced key keeps its mode: the operator may have opened it to the user of a container. */
+  /** Adds a key and its certificate. A replaced key keeps its mode, which may let a container's user read it. */
   pair(action: Action, pair: Pair): void {
     const [path, text] = [`${pair.stem}.key`, pair.key.export({ type: 'pkcs8', format: 'pem' }).toString()]
     this.#files.push({ action, path, text, mode: action === 'create' ? 0o600 : statSync(path).mode & 0o777 })
     this.certificate(action, pair)
   }
 
-  /** Removes a pair after all else, and its directory unless that holds other files. */
+  /** Schedules the removal of a certificate and its key, after all writes. Their directory goes too if it is empty. */
   remove({ stem }: Pair): void {
     this.#removed.push(stem)
   }
@@ -85,7 +85,7 @@ export class Changes {
 
 function removePair(stem: string): void {
   const directory = dirname(stem)
-  // A link leads to the operator's own copy.
+  // A symbolic link points to the operator's own copy of the files. Remove only the link.
   if (lstatSync(directory).isSymbolicLink()) return unlinkSync(directory)
   for (const path of [`${stem}.crt`, `${stem}.key`]) rmSync(path)
   if (readdirSync(directory).length === 0) rmdirSync(directory)

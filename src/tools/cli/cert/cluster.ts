@@ -1,12 +1,13 @@
-// Keeps the settings of a directory's members in agreement when members are added or get another address.
+// Keeps the members' settings files (etcd.env) consistent when members are added or get another address. "List" means a
+// member's ETCD_INITIAL_CLUSTER.
 //
-// The directory cannot tell whether its cluster has started, so the settings must be right in both cases. The first
-// members bootstrap, which needs the same list in all of them, and a running member ignores its list. So a new address
-// goes into every list, and an initial member that is created again is an initial member again. Any other member joins.
+// The command cannot tell whether the cluster has started, so the settings must be right in both cases. The initial
+// members need identical lists to bootstrap, and a running member ignores its list. So a new address goes into every
+// list, and an initial member that is created again stays an initial member. Any other member joins.
 //
-// A member that has lost its disk finds the cluster by its list, so every list names all members. Later ones come last,
-// and `--quorate-expect` keeps them out of the bootstrap. Once an initial member is replaced, all members only join.
-// A read replica does not start if its list could make it a voter, so its list names no replica.
+// A member that has lost its disk finds the cluster by its list, so every list names all members. Later members come
+// last, and `--quorate-expect` keeps them out of the bootstrap. Once an initial member is replaced, all members only
+// join. A read replica does not start if its list could make it a voter, so its list names no replica.
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -46,12 +47,12 @@ export class Cluster {
     }
   }
 
-  /** False without members, and for those of deploy/certificates.sh. */
+  /** Whether any existing member has an etcd.env. Members that deploy/certificates.sh has created have none. */
   get hasSettings(): boolean {
     return this.#known.size > 0
   }
 
-  /** Gives a member other hosts. Its URLs change only with the first, which was `before`; edited ones stay. */
+  /** Updates a member's URLs if its first host is no longer `before`. URLs that the operator has edited stay. */
   changeHosts({ name, hosts }: MemberArgument, before: string): void {
     const settings = this.#known.get(name)
     if (settings === undefined) return
@@ -66,7 +67,8 @@ export class Cluster {
   }
 
   /**
-   * Adds the changes to all settings, after those of `changeHosts`. `isNewCa` tells that no cluster can be running.
+   * Creates the settings of the `added` members, and updates those of the others. Call it after `changeHosts`.
+   * `isNewCa` means that the CA was just created, so no cluster can be running.
    * Returns the names of earlier members whose settings have changed.
    * @throws CommandFailed if the settings cannot agree
    */
@@ -79,7 +81,8 @@ export class Cluster {
       const [token, ...others] = new Set(known.map((settings) => settings.get(TOKEN)))
       if (token === undefined || others.length > 0) return []
       this.#record(token)
-      // Earlier releases left the lists as they were. A run for clients alone changes no member's file.
+      // No member changes, but an older release may have left ETCD_INITIAL_CLUSTER incomplete. Complete it, unless this
+      // run names only clients: such a run must not change any member's file.
       const urls = new Set(known.flatMap((settings) => settings.get(PEER_URL)?.match(/^[^,]+$/) ?? []))
       if (namesMembers && urls.size === known.length) this.#completeLists(known, this.#peers([]), initial())
       return this.#replaceEdited()
@@ -102,7 +105,7 @@ export class Cluster {
     return this.#replaceEdited()
   }
 
-  /** Gives all members the same list, unless `peers` are only `initial` members. */
+  /** Writes all `peers` into every member's ETCD_INITIAL_CLUSTER, once a member was added to the `initial` ones. */
   #completeLists(all: readonly Settings[], peers: Peers, initial: Peers): void {
     const hasLater = [...peers.keys()].some((name) => !initial.has(name))
     if (!hasLater && all.every((settings) => settings.get(EXPECT) === undefined)) return
@@ -111,7 +114,7 @@ export class Cluster {
     const list = [...new Map([...kept, ...[...peers].sort(([a], [b]) => (a < b ? -1 : 1))])]
     const replicas = new Set<Settings | undefined>([...this.#known].filter(isReplica).map(([, settings]) => settings))
     for (const settings of all) {
-      // In etcd's states, the list must be the cluster's at the member's first start.
+      // Skip etcd's states `new` and `existing`. There the list must match the cluster at the member's first start.
       if (!['auto', 'join'].includes(settings.get(STATE) ?? '')) continue
       if (settings.get(LIST) === undefined) {
         this.#report.warn(`${settings.path} keeps its edited ETCD_${LIST}. Check that it names all members`)
@@ -132,14 +135,14 @@ export class Cluster {
     )
   }
 
-  /** Returns the names of the members. */
+  /** Schedules the writing of the settings files that have changed, and returns the names of their members. */
   #replaceEdited(): string[] {
     const edited = [...this.#known].filter(([, { path, text }]) => text !== readText(path))
     for (const [, { path, text }] of edited) this.#changes.file('replace', path, text)
     return edited.map(([name]) => name)
   }
 
-  /** The token of the members counts, which the operator changes for a restore. */
+  /** Returns the cluster token. The members' settings win over cluster.env: the operator edits them for a restore. */
   #token(isNewCa: boolean): string {
     const [first, ...others] = this.#known.values()
     if (first !== undefined) {
@@ -196,7 +199,10 @@ export class Cluster {
   }
 }
 
-/** The flag may be set outside this file, so a list that omits its own member counts too. */
+/**
+ * Tells whether a member is a read replica. Its flag may be set outside etcd.env, so a member also counts if its own
+ * ETCD_INITIAL_CLUSTER does not name it.
+ */
 const isReplica = ([name, settings]: readonly [string, Settings]): boolean =>
   /^(?:1|t|true)$/i.test(settings.get('QUORATE_LEARNER_READS') ?? '') ||
   (settings.get(LIST) !== undefined && settings.peers.every(([listed]) => listed !== name))
@@ -206,7 +212,10 @@ function readSettings(path: string): Settings | undefined {
   return text === undefined ? undefined : new Settings(path, text)
 }
 
-/** Puts the URLs of the `changed` members into a list that names them. A member that is gone loses its URL to them. */
+/**
+ * Updates the URLs of the `changed` members in one ETCD_INITIAL_CLUSTER. Any other entry with one of these URLs is of a
+ * member that is gone, and is dropped.
+ */
 function relist(settings: Settings, peers: Peers, changed: ReadonlySet<string>): void {
   const urls = settings.peers.flatMap(([name]) => (changed.has(name) ? peers.get(name)! : []))
   if (urls.length === 0) return

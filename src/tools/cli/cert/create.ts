@@ -82,7 +82,7 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     const added = members.filter(({ name }) => holderOf(name) === undefined)
     const hasMembers = holders.some(({ kind }) => kind === 'member')
     const hasSettings = hasMembers ? cluster.hasSettings : !flags.isOn('no-settings')
-    // The settings come first: a member that has keys but no settings is then never one that was cut short.
+    // Write the settings before the keys, so that an interrupted run is not mistaken for one with --no-settings.
     const resettled = hasSettings ? cluster.settle(added, directory === undefined, members.length > 0) : []
     const trusted = trustedText({ path, holders, report }, directory?.ca ?? authority.ca, directory?.next)
     for (const member of added) await addMember(run, member, trusted, hasSettings)
@@ -106,7 +106,7 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
   },
 }
 
-/** `trusted` is the text of the member's CA file. */
+/** Issues the server and peer certificates of a new member. `trusted` is the text of its ca.crt. */
 async function addMember(
   run: Run,
   { name, hosts }: MemberArgument,
@@ -115,7 +115,7 @@ async function addMember(
 ): Promise<void> {
   const { authority, changes, report } = run
   const directory = join(run.path, name)
-  // etcd dials its own client port with the server's certificate, so that one is a client's too.
+  // etcd connects to its own client port with the server certificate, so that must allow client authentication too.
   const profile = { sides: ['server', 'client'], hosts: authority.withLocalHosts(hosts) } as const
   const issue = (role: string, commonName: string): Promise<Pair> =>
     authority.issue(join(directory, role), { ...profile, subject: { commonName } })
@@ -128,8 +128,9 @@ async function addMember(
 }
 
 /**
- * Gives an existing member the hosts of its argument, and returns whether that changed it. Fewer hosts change nothing,
- * so that the command line of an earlier run stays harmless. `hasHosts` is false for a bare name.
+ * Reissues an existing member's certificates for the hosts in its argument, and returns whether it did. A subset of the
+ * present hosts changes nothing, so that repeating an earlier command line is harmless. `hasHosts` is false if the
+ * argument is only a name.
  */
 async function maybeChangeHosts(
   { path, authority, changes, report }: Run,
@@ -150,7 +151,7 @@ async function maybeChangeHosts(
   if (!hasHosts && hosts[0] !== first) {
     throw new CommandFailed(`member ${name} exists, with the hosts ${ownText(before)}. Give it as ${name}=HOST,...`)
   }
-  // deploy/certificates.sh makes each member's name one of its hosts.
+  // Members without settings, as from deploy/certificates.sh, may have their name as a host. Keep that host.
   const own = cluster.hasSettings ? [] : before.filter((host) => host === name.toLowerCase() && authority.allows(host))
   const all = authority.withLocalHosts([...hosts, ...own])
   const changed = await Promise.all(pairs.map((pair) => authority.reissue(pair, pair.key, all)))
@@ -160,7 +161,7 @@ async function maybeChangeHosts(
   return true
 }
 
-/** Leaves out the local hosts that every member has. */
+/** Formats a member's hosts for a message, without the loopback hosts that every member has. */
 const ownText = (hosts: readonly string[]): string =>
   hosts.filter((host, i) => i === 0 || !LOCAL_HOSTS.includes(host)).join()
 
@@ -179,7 +180,10 @@ async function maybeAddClient(run: Run, { name, isUser }: ClientArgument, holder
   run.report.pair(`Kept client ${name} in ${stem}.crt`, holder.pairs[0])
 }
 
-/** A name is that of a user, and of files on systems that ignore case. So it has one holder, in one spelling. */
+/**
+ * Refuses two members or clients whose names are equal but for case. A name is both a user name and a file name, and
+ * some file systems ignore case.
+ */
 function refuseTwins(
   members: readonly MemberArgument[],
   clients: readonly ClientArgument[],

@@ -44,9 +44,9 @@ export interface Holder {
 }
 
 export interface Directory {
-  /** Members trust the certificates of its file that `trustedText` chooses. */
+  /** The current CA. `trustedText` chooses which certificates of its file the members trust. */
   readonly ca: Pair
-  /** The CA that a rotation leads to. */
+  /** The new CA, while a rotation is in progress. */
   readonly next: Pair | undefined
   /** Signs certificates: `next` from the second round of a rotation on, else `ca`. */
   readonly signer: Pair
@@ -60,8 +60,8 @@ const MEMBER_PAIRS = ['server', 'peer'] as const
 const PAIR_FILE = /\.(crt|key)$/
 
 /**
- * Returns undefined if there is neither a CA nor a holder.
- * @throws CommandFailed unless every holder has all its files, with certificates from the CA; expired ones pass
+ * Reads the CA and all members and clients. Returns undefined if the directory has none of them.
+ * @throws CommandFailed if a file is missing, or a certificate is from another CA; expired certificates pass
  */
 export function readDirectory(path: string): Directory | undefined {
   const entries = existsSync(path) ? readdirSync(path).sort() : []
@@ -114,7 +114,7 @@ const hasIssued = (issuer: X509Certificate, subject: X509Certificate): boolean =
 /** Returns a CA's certificate, and those of its file that lead from it to a root. */
 export function chainOf({ certificate, all }: Pair): X509Certificate[] {
   const chain = new Set([certificate])
-  // The loop sees what it adds.
+  // Iterating a Set also visits the elements that are added meanwhile, so this follows the whole chain.
   for (const subject of chain) for (const issuer of all) if (hasIssued(issuer, subject)) chain.add(issuer)
   return [...chain]
 }

@@ -38,7 +38,7 @@ export function parseName(name: string): string {
 export function parseMember(word: string): MemberArgument {
   const [name = '', list = name] = word.split(/=(.*)/s)
   const [first = '', ...others] = list.split(',')
-  // A wildcard makes no URL, so it cannot be the first host.
+  // The member's URLs use the first host, so only the further ones may be wildcards.
   const further = (host: string): string => (isWildcard(host) ? host.toLowerCase() : parseHost(host, name))
   return { name: parseName(name), hosts: [parseHost(first, name), ...others.map(further)] }
 }
@@ -53,7 +53,7 @@ const isWildcard = (text: string): boolean => text.startsWith('*.') && isDnsName
 
 function isDnsName(text: string): boolean {
   const labels = text.split('.')
-  // Resolvers take a name whose last label is a number for an address.
+  // Refuse a name whose last label is a number: resolvers would read it as an IP address.
   const isNumber = /^(\d+|0x[\da-f]*)$/i.test(labels.at(-1)!)
   return !isNumber && text.length <= DNS_NAME_LENGTH_MAX && labels.every((label) => LABEL.test(label))
 }

@@ -61,16 +61,16 @@ async function trustBoth(run: Run): Promise<void> {
       `${next.stem}.key is the key of the present CA. Put another CA there, or remove ${dirname(next.stem)}`,
     )
   }
-  // The operator may have put a CA there under other names.
+  // Other files in ca.new may be the operator's own CA under wrong names. Do not silently create another.
   const directory = join(path, NEXT)
   if (next === undefined && existsSync(directory) && readdirSync(directory).length > 0) {
     throw new CommandFailed(`${join(directory, CA)}.crt is missing. Put your CA there, or move ${directory} away`)
   }
   const authority =
     next === undefined ? await Authority.create(join(path, NEXT, CA), nowMs, days) : new Authority(next, nowMs, days)
-  // A CA that cannot sign for everybody is refused now, and not in the middle of the rotation.
+  // Trial run: a CA that cannot sign every certificate is refused now, and not in the middle of the rotation.
   for (const pair of holders.flatMap(({ pairs }) => pairs)) await authority.reissue(pair, pair.key)
-  // Further CAs that the operator has added to the file outlast the rotation.
+  // Unrelated CAs that the operator has added to ca.crt stay trusted after the rotation.
   const old = chainOf(ca)
   const others = ca.all.filter((certificate) => !old.includes(certificate))
   const last = { ...authority.ca, all: distinct([...authority.ca.all, ...others]) }
@@ -92,7 +92,7 @@ async function replacePairs(run: Run): Promise<void> {
   const authority = new Authority(next, nowMs, days)
   for (const { kind, name, pairs } of holders) {
     const old = pairs.filter((pair) => !isFrom(pair, next))
-    // Further certificates of a file belong to the chain of the old CA.
+    // Drop the other certificates in each file: they are intermediates of the old CA.
     const replaced = await Promise.all(
       old.map((pair) => authority.reissue({ ...pair, all: [pair.certificate] }, newKey())),
     )
@@ -111,7 +111,8 @@ function dropOld(run: Run): void {
   const old = holders.flatMap(({ pairs }) => pairs).find((pair) => !isFrom(pair, next))
   if (old !== undefined) throw new CommandFailed(`${old.stem}.crt comes from the old CA. Run round 2 first`)
   giveToMembers(run, finalTrustedText(run, next))
-  // The key goes first: the earlier ca.crt has its certificate too, so an interrupted round can be run again.
+  // ca.key is replaced before ca.crt. The old ca.crt already contains the new key's certificate, so a run that is
+  // interrupted between the two can be repeated.
   changes.pair('replace', { ...next, stem: ca.stem })
   changes.remove(next)
   report.pair(`${ca.stem}.crt now has the new CA without the old one`, next)

@@ -7,8 +7,8 @@ import type { MemberArgument } from './names.js'
 export const SETTINGS_FILE = 'etcd.env'
 
 /**
- * Common name of all peer certificates. One CA signs those of clients too, so the peer port admits only this name,
- * which `parseName` gives to nobody. A list of the members' names would need a restart for each new member.
+ * Common name of all peer certificates. The same CA signs client certificates, so the peer port admits only this name,
+ * which `parseName` refuses for clients. Listing the members' names instead would need a restart for each new member.
  */
 export const PEER_NAME = 'quorate:peer'
 
@@ -33,7 +33,8 @@ export const peersText = (peers: Iterable<readonly [name: string, url: string]>)
 
 /** Returns the variables that depend on a member's hosts, without their prefix. */
 export function urlVariables(hosts: MemberArgument['hosts']) {
-  // A listen URL needs an address. The further hosts of a member may belong to any of its interfaces.
+  // Listen on all interfaces unless the only host is an IP address: a listen URL cannot have a DNS name, and further
+  // hosts may belong to any interface.
   const listen = hosts.length === 1 && isIp(hosts[0]) ? hosts[0] : '0.0.0.0'
   const forClients = listen === '0.0.0.0' || listen.startsWith('127.') ? [listen] : [listen, '127.0.0.1']
   return {
@@ -66,12 +67,12 @@ export function settingsText({ name, hosts }: MemberArgument, { peers, token, st
 }
 
 /**
- * A file of `settingsText`, which the operator may have edited. As in systemd, the last line of a variable counts.
- * Variables are named without their prefix.
+ * A member's etcd.env, which the operator may have edited. As in systemd, the last assignment of a variable wins.
+ * Methods take the names of variables without `ETCD_`.
  */
 export class Settings {
   readonly path: string
-  /** The odd ones are the ends of lines. */
+  /** The file's text: lines at even positions, and their line endings at odd ones. */
   readonly #parts: string[]
 
   constructor(path: string, text: string) {

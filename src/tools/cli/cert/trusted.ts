@@ -1,5 +1,5 @@
-// Chooses the certificates of the members' ca.crt. The directory's own file goes up to the root, which clients of OpenSSL
-// need. A member that trusted this root would admit the certificates of every other CA below it.
+// Chooses the certificates for the members' ca.crt. If the CA is an intermediate, the top-level ca.crt includes its
+// root, which OpenSSL clients need. Members do not get that root: they would accept every other CA below it too.
 
 import type { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
@@ -16,8 +16,8 @@ interface Run {
 }
 
 /**
- * Returns the file of `ca` without the CAs above it and above `next`. Those that a member trusts already stay, with a
- * warning: clients may depend on them.
+ * Returns the text of a member's ca.crt: the file of `ca`, without the parent CAs of `ca` and `next`. A parent that a
+ * member already trusts stays, with a warning, because clients may depend on it.
  */
 export function trustedText(run: Run, ca: Pair, next: Pair | undefined): string {
   const above = ancestorsOf(ca, next)
@@ -32,7 +32,9 @@ export function trustedText(run: Run, ca: Pair, next: Pair | undefined): string 
   return ca.all.filter((certificate) => kept.includes(certificate) || !above.includes(certificate)).join('')
 }
 
-/** Like `trustedText`, for the end of a rotation. No CA above `next` stays, since the old CA may be below it too. */
+/**
+ * Like `trustedText`, for the end of a rotation. Drops all parents of `next`, which may also have signed the old CA.
+ */
 export function finalTrustedText(run: Run, next: Pair): string {
   const above = ancestorsOf(next, undefined)
   const dropped = above.filter((certificate) => isTrusted(run, certificate))
@@ -46,7 +48,7 @@ export function finalTrustedText(run: Run, next: Pair): string {
   return next.all.filter((certificate) => !above.includes(certificate)).join('')
 }
 
-/** Returns the certificates in the file of `ca` that are above one of the two CAs, and belong to neither. */
+/** Returns the certificates in the file of `ca` that are parent CAs of `ca` or `next`, direct or indirect. */
 function ancestorsOf(ca: Pair, next: Pair | undefined): X509Certificate[] {
   const nextKey = next && keyOf(next.certificate)
   const issuing = ca.all.filter((each) => keyOf(each).equals(keyOf(ca.certificate)) || nextKey?.equals(keyOf(each)))
@@ -54,7 +56,10 @@ function ancestorsOf(ca: Pair, next: Pair | undefined): X509Certificate[] {
   return ca.all.filter((certificate) => chains.includes(certificate) && !issuing.includes(certificate))
 }
 
-/** Searches for the key, which an extended CA keeps. A member's file may be corrupt: a renewal replaces it. */
+/**
+ * Tells whether any member's ca.crt has this CA. Compares the public key, which a renewed CA keeps. Certificates are
+ * not parsed, so that a corrupt one does not block the renewal that would replace it.
+ */
 const isTrusted = ({ path, holders }: Run, certificate: X509Certificate): boolean =>
   holders
     .filter(({ kind }) => kind === 'member')

@@ -1,21 +1,21 @@
-// Answers a shell that asks how a command line can go on, in the protocol of cobra's hidden command `__complete`:
+// Shell completion, in the protocol of cobra's hidden command `__complete`. The output is:
 //
 //   a line for each candidate, with its description after a tab
 //   a last line `:4`, or `:0` if the shell may offer file names in their place
 //
-// Each command answers for itself, from the flags that it parses. It gets the question as its first word, and the typed
-// words after it, the last of which is incomplete.
+// Each command completes its own flags. A completion request ("question") reaches it as a special first word, followed
+// by the typed words, the last of which is incomplete.
 
 import type { Flag } from './flags.js'
 import { splitCommand } from './split-command.js'
 
 type Candidate = readonly [word: string, description?: string]
 
-/** Starts the word that asks. No argument can contain it, so no key is mistaken for a question. */
+/** Prefix of the word that marks a completion request. No real argument, such as a key, can contain a NUL. */
 const MARK = '\0'
 const PLAIN = '__completeNoDesc'
 
-/** Returns the word that asks a command, if `name` is one of cobra's hidden commands. */
+/** Returns the word that marks a completion request, if `name` is one of cobra's hidden completion commands. */
 export const questionOf = (name: string | undefined): string | undefined =>
   name === '__complete' || name === PLAIN ? MARK + name : undefined
 
@@ -30,8 +30,8 @@ function answer(words: readonly string[], candidates: readonly Candidate[], star
 }
 
 /**
- * Answers for a command without subcommands. A help that ends with `(a, b)` names the values of its flag, and a `usage`
- * that starts with `{a | b}` those of the first argument.
+ * Returns the completions for a command without subcommands. Values come from the help texts: a flag's help that ends
+ * with `(a, b)` lists its values, and a `usage` that starts with `{a | b}` lists those of the first argument.
  */
 export function answerOfFlags(words: readonly string[], flags: readonly Flag[], usage = ''): string {
   const [last = '', before = ''] = words.slice(1).reverse()
@@ -56,14 +56,14 @@ export function answerOfFlags(words: readonly string[], flags: readonly Flag[], 
   return answer(words, [...names, ['--help', 'show this help']])
 }
 
-/** Returns the subcommand among the complete words of a question, and the question that is left for it. */
+/** Splits a completion request into the subcommand that is already typed, and the request to pass on to it. */
 export function splitQuestion(words: readonly string[]): { name: string | undefined; rest: string[] } {
   const typed = words.slice(1, -1)
   const { name, rest } = splitCommand(typed[0] === 'help' ? typed.slice(1) : typed)
   return { name, rest: [words[0]!, ...rest, words.length > 1 ? words.at(-1)! : ''] }
 }
 
-/** Answers where the name of one of `commands` may come next, or one of `flags`. */
+/** Returns the completions for a command with subcommands: the names of `commands`, or `flags`. */
 export function answerOfGroup(
   words: readonly string[],
   commands: readonly Candidate[],

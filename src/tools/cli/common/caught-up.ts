@@ -1,10 +1,10 @@
-// Follows the members of a cluster until each has caught up, or has had its time for that.
+// Polls the members of a cluster until each has caught up with the Raft log, or `CATCH_UP_MS` has passed.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { CATCH_UP_MS, type Progress, lackOf, lackText, markOf, stallIn } from '../../../api/progress/index.js'
 import { plainText } from './format.js'
 
-/** Pauses double from here, since each request may cost a login. */
+/** First pause between two polls. It doubles each time, since each request may cost a login. */
 const FIRST_PAUSE_MS = 50
 
 /** Fields of a `StatusResponse`. */
@@ -20,7 +20,7 @@ export interface FollowedMember {
   readonly id: bigint
   /** Status that the member has just given. */
   readonly status: Status | undefined
-  /** Whether another member reaches it. Nobody waits for a member without this and without a status. */
+  /** Whether another member reaches this one. If not, and it gives no status, it is not waited for. */
   readonly isLinked: boolean
   readonly askStatus: () => Promise<Status | undefined>
   /** Requests the match indexes of all members, by ID. Only a leader that runs quorate has any. */
@@ -28,15 +28,15 @@ export interface FollowedMember {
 }
 
 export interface Standing {
-  /** Undefined when neither the member nor its leader tells. */
+  /** Undefined if neither the member nor the leader reports the member's progress. */
   readonly hasCaughtUp: boolean | undefined
-  /** Reason why it has not; otherwise empty. */
+  /** Reason why the member has not caught up; otherwise empty. */
   readonly problem: string
 }
 
 const REAL_TIME = { nowMs: () => performance.now(), pause: (ms: number): Promise<void> => delay(ms) }
 
-/** Returns the standing of each member. Returns early once `isEnough`, with those still awaited as not caught up. */
+/** Reports for each member whether it has caught up. Stops waiting once `isEnough` accepts the results so far. */
 export async function standingsOf(
   members: readonly FollowedMember[],
   isEnough: (standings: readonly Standing[]) => boolean = () => false,
@@ -53,13 +53,13 @@ export async function standingsOf(
       if (stalls[i] !== undefined) return { hasCaughtUp: false, problem: plainText(stalls[i]) }
       if (standings[i]?.hasCaughtUp === true) return standings[i]
       const lack = isLinked || statuses[i] !== undefined ? lackOf(readings[i]!, mark, readings) : undefined
-      // A lost response does not excuse a member that has been seen to lag.
+      // Without a new reading, keep the last result: a lost response must not hide that the member lagged.
       if (lack === undefined) return standings[i] ?? { hasCaughtUp: undefined, problem: '' }
       return { hasCaughtUp: lack === 0, problem: lack === 0 ? '' : lackText(lack) }
     })
     const awaited = [...members.keys()].filter((i) => standings[i]!.hasCaughtUp === false && stalls[i] === undefined)
     if (isLast || awaited.length === 0 || isEnough(standings)) return standings
-    // Only a request that is sent after the time can condemn a member, however slow the responses are.
+    // Poll once more at the deadline. A member must not count as lagging just because an earlier response was slow.
     const leftMs = Math.max(0, endMs - nowMs())
     isLast = leftMs <= pauseMs
     await pause(Math.min(pauseMs, leftMs))

@@ -1,4 +1,5 @@
-// etcdctl's flags for a connection, and the TLS files that they name. Loads no gRPC client: `quorate health` has none.
+// etcdctl's connection flags, and the TLS files that they name. Separate from connection.ts, so that `quorate health`
+// can use them without loading the gRPC client.
 
 import { errorText } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
@@ -20,7 +21,7 @@ export const CONNECTION_FLAGS: readonly Flag[] = [
 ]
 
 /**
- * Reads the current files, since certificates are renewed.
+ * Returns the TLS settings, or undefined without TLS. Each call reads the files again, as certificates get renewed.
  * @throws CommandFailed
  */
 export const tlsOf = (flags: FlagValues, warn?: Warn): ClientTls | undefined => {

@@ -28,7 +28,8 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
 ]
 
 /**
- * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`.
+ * Builds the connection settings from the flags: reads the TLS files, and prompts for a missing password. The command
+ * must declare `--keepalive-time`, which `CONNECTION_FLAGS` lacks.
  * @throws CommandFailed
  */
 export const connectionOf = async (
@@ -44,8 +45,8 @@ export const connectionOf = async (
 })
 
 /**
- * Returns the endpoints `urls`, which are dialed at the first call. `timeoutMs` is the default of unary calls.
- * For learned `urls`, the connection must have `given`.
+ * Returns a client for `urls`, which connects at the first call. `timeoutMs` is the default for unary calls. If `urls`
+ * come from the member list, `connection.given` must hold the endpoints that the user gave.
  * @throws Error without a URL, and for TLS files that cannot be used
  */
 export const reach = (urls: readonly string[], connection: Connection, timeoutMs: number): Endpoints =>
@@ -57,7 +58,7 @@ export const reach = (urls: readonly string[], connection: Connection, timeoutMs
     linkTo: (endpoint) => linkTo(endpoint, { given: urls, ...connection }),
   })
 
-/** Reports whether the connection has a password or token that none of a member's `urls` may get. */
+/** Tells whether the password or token may be sent to none of a member's `urls`, because each would drop TLS. */
 export const isWithheld = (urls: readonly string[], { given = [], tls, user, headers }: Connection): boolean =>
   (user ?? headers?.token) !== undefined &&
   urls.length > 0 &&

@@ -1,11 +1,11 @@
-// Facts about etcdctl's command line.
+// Names of etcdctl's global flags.
 
-/** Its global flags that take no value. */
+/** etcdctl's global flags that take no value. */
 export const ETCDCTL_SWITCHES: ReadonlySet<string> = new Set([
   ...['debug', 'hex', 'insecure-discovery', 'insecure-skip-tls-verify', 'insecure-transport'],
 ])
 
-/** Its global flags. Only these can be set by ETCDCTL_ variables. */
+/** All of etcdctl's global flags. Only these can be set by ETCDCTL_ variables. */
 export const ETCDCTL_FLAGS: ReadonlySet<string> = new Set([
   ...ETCDCTL_SWITCHES,
   ...['auth-jwt-token', 'cacert', 'cert', 'command-timeout', 'dial-timeout', 'discovery-srv', 'discovery-srv-name'],

@@ -4,7 +4,7 @@ import { constants } from 'node:fs'
 import { access, stat } from 'node:fs/promises'
 import { CommandFailed } from './run.js'
 
-/** `EROFS: read-only file system, open '/a/b'`; without a path if the file was already open. */
+/** Matches Node.js errors such as `EROFS: read-only file system, open '/a/b'`. Those of open files have no path. */
 const SYSTEM_ERROR = /^E[A-Z0-9]+: ([^,]+), \w+(?: '([^']*)')?/
 
 /**

@@ -10,7 +10,7 @@ export interface Flag {
   /** Shorthand of one letter. */
   readonly short?: string
   readonly kind: 'string' | 'bool' | 'int' | 'uint' | 'duration'
-  /** Default in the form in which it would be given. */
+  /** Default value, written as on the command line. */
   readonly value: string
   readonly help: string
   /** Whether 0 means the same as leaving the flag out. */
@@ -38,8 +38,8 @@ export type ParsedFlags =
       readonly flags: FlagValues
       readonly args: readonly string[]
       /**
-       * One for each ignored variable, and for each flag whose value stands for its absence, without which a command
-       * may restore or delete more.
+       * Warnings about variables with invalid values, and about flags that are empty or 0, as from an unset shell
+       * variable. Such a flag counts as absent, so the command may restore or delete more than was intended.
        */
       readonly warnings: readonly string[]
     }
@@ -50,7 +50,7 @@ export interface WrongFlag {
   readonly kind: 'wrong'
   /** Error in the words of etcd's tools. */
   readonly message: string
-  /** Name of the flag that an unknown one probably means. */
+  /** Known flag that the user probably meant, if the given one is unknown. */
   readonly suggestion?: string
 }
 
@@ -105,8 +105,8 @@ export class FlagValues {
 }
 
 /**
- * `environment`: prefix of the variables `<PREFIX>_<FLAG_NAME>` that replace flags, or only those in `names`. A flag
- * overrides its variable, unless they are exclusive.
+ * Parses a command line. With `environment`, variables `<PREFIX>_<FLAG_NAME>` set flags too: all, or those in `names`.
+ * A flag overrides its variable; with `isExclusive`, giving both is an error.
  */
 export const parseFlags = (
   known: readonly Flag[],
@@ -121,7 +121,7 @@ export const parseFlags = (
   const texts = new Map(known.map(({ name, value }) => [name, value]))
   const given = new Map<string, string[]>()
   const args: string[] = []
-  /** How each flag got its last value, by the flag's name. */
+  /** The variable or flag that last set each value, by the flag's name, for messages. */
   const sources = new Map<string, string>()
   const wrong = (message: string): ParsedFlags => ({ kind: 'wrong', message })
   const ignored: string[] = []
@@ -134,7 +134,8 @@ export const parseFlags = (
     if (text !== '' || !ETCDCTL_FLAGS.has(name)) sources.set(name, variable)
     if (text === '') continue
     const problem = valueError(kind, text)
-    // etcdctl goes on, with a switch turned off. Hosts have such variables, for example ETCDCTL_DEBUG=yes.
+    // Like etcdctl, tolerate an invalid value for a global flag: a boolean becomes false, others keep their default.
+    // Such variables occur in practice, for example ETCDCTL_DEBUG=yes.
     const used = problem === undefined ? text : kind === 'bool' ? 'false' : value
     if (problem !== undefined) {
       const message = `invalid value ${quote(text)} for ${variable}: ${problem}`

@@ -3,7 +3,7 @@
 import { type Flag, type FlagValues, boolFlag, durationFlag } from './flags.js'
 import { CommandFailed, Exit } from './run.js'
 
-/** A value with its names and forms for all formats. */
+/** One output value, with its name and representation in each output format. */
 export interface Field {
   /** Name in JSON and `fields`, and heading of the column. */
   readonly json: string
@@ -40,14 +40,14 @@ export function wantsJson(flags: FlagValues): boolean {
 export const IGNORED_FLAGS: readonly Flag[] = [durationFlag('timeout', '10s', 'no effect; accepted as in etcdutl')]
 
 /**
- * `format` is the value of `FORMAT_FLAG`.
+ * Formats a single result. `format` is the value of `--write-out`.
  * @throws CommandFailed
  */
 export const formatRow = (format: string, fields: readonly Field[]): string =>
   format === 'json' ? `${JSON.stringify(jsonOf(fields))}\n` : formatRows(format, [fields])
 
 /**
- * All rows need the same fields. JSON is an array of rows.
+ * Formats several results, which must all have the same fields. In JSON they become an array.
  * @throws CommandFailed
  */
 export const formatRows = (format: string, rows: readonly (readonly Field[])[]): string => {

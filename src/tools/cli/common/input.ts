@@ -1,5 +1,5 @@
-// Reads lines and passwords from standard input, which the commands of a script share. It reads the descriptor itself:
-// `process.stdin` would read ahead, and make a pipe non-blocking for all who have it.
+// Reads lines and passwords from standard input. The commands of a shell script share that input, so this reads the
+// descriptor directly. `process.stdin` would consume later commands' input, and make a pipe non-blocking for them too.
 
 import { fstatSync, readSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -11,7 +11,7 @@ import { CommandFailed, Exit } from './run.js'
 
 const STDIN = 0
 const [INTERRUPT, END_OF_TEXT, BACKSPACE, LINE_FEED, RETURN, ERASE_LINE, DELETE] = [3, 4, 8, 10, 13, 21, 127]
-/** etcdctl reads this far ahead of a line, except for a password. */
+/** Read size for lines. It is etcdctl's, so both leave the same input unread. Passwords are read byte by byte. */
 const LINE_CHUNK_BYTES = 4096
 const CHUNK_BYTES = 65_536
 /** Interval of the checks for input while the command must not block. */
@@ -28,8 +28,8 @@ export class Input {
   #unread: Buffer = Buffer.alloc(0)
 
   /**
-   * Returns a line without its end; undefined if the input ends before the line does. Unless `isAside`, nothing else
-   * runs while it waits.
+   * Returns a line without its line feed; undefined if the input ends before the line does. The wait blocks the event
+   * loop, unless `isAside` is set.
    * @throws CommandFailed
    */
   async line({ isAside = false } = {}): Promise<Buffer | undefined> {
@@ -45,7 +45,8 @@ export class Input {
   }
 
   /**
-   * Reads one line and no byte more. A terminal does not show it. Only etcdctl prompts on standard output.
+   * Reads a password without echo, and consumes no byte beyond its line. The prompt goes to standard error, or to
+   * standard output if the program runs as etcdctl.
    * @throws CommandFailed
    */
   async password(prompt: string): Promise<string> {
@@ -56,7 +57,7 @@ export class Input {
     }
     try {
       if (!isatty(STDIN)) return await ask(() => readBlocking(1))()
-      // The echo ends before the prompt invites typing.
+      // Turn the echo off before the prompt appears, so that no typed character is shown.
       const showEcho = hideEcho(STDIN)
       if (showEcho !== undefined)
         return await restoring(
@@ -74,7 +75,7 @@ export class Input {
     }
   }
 
-  /** Does the editing that a terminal leaves to the program in raw mode. */
+  /** Reads a line from a terminal in raw mode, where the program must handle backspace, Ctrl-U and Ctrl-C itself. */
   async #typed(): Promise<string> {
     const ends: readonly number[] = [INTERRUPT, END_OF_TEXT, LINE_FEED, RETURN]
     const findEnd = (chunk: Buffer): number => {
@@ -112,7 +113,7 @@ export class Input {
     }
   }
 
-  /** Lets the event loop run meanwhile. Rejected: `fs.read`, whose waiting thread would prevent the exit. */
+  /** Polls for input without blocking the event loop. With `fs.read`, a waiting thread would prevent the exit. */
   async #readAside(sizeBytes: number): Promise<Buffer> {
     if (fstatSync(STDIN).isFile()) return readBlocking(sizeBytes)
     for (;;) {
@@ -123,7 +124,10 @@ export class Input {
     }
   }
 
-  /** The way without the C library. An open pipe or terminal keeps the process alive only while it is read. */
+  /**
+   * Reads through `process.stdin`, the fallback when the C library cannot be called. The stream is referenced only
+   * during the read, or an open pipe or terminal would keep the process alive.
+   */
   async #readStream(): Promise<Buffer> {
     const handle: { ref?: () => void; unref?: () => void } = process.stdin
     this.#chunks ??= process.stdin[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>
@@ -141,7 +145,7 @@ async function readBlocking(sizeBytes: number): Promise<Buffer> {
       return bytes.subarray(0, readSync(STDIN, bytes))
     } catch (error) {
       const code = errorCode(error)
-      // Windows reports the end of a pipe so.
+      // Windows reports the end of a pipe as the error EOF.
       if (code === 'EOF') return Buffer.alloc(0)
       if (code !== 'EAGAIN') throw error
     }
@@ -159,7 +163,7 @@ async function restoring<T>(restore: () => void, work: () => Promise<T>): Promis
   const onSignal = (signal: NodeJS.Signals): void => {
     finish()
     process.kill(process.pid, signal)
-    // Process 1 is not ended by the signal.
+    // Reached only as PID 1, as in a container, where a signal without a handler is ignored.
     process.exit(130)
   }
   for (const signal of STOP_SIGNALS) process.on(signal, onSignal)

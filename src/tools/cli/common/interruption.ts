@@ -5,8 +5,8 @@ import { constants } from 'node:os'
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
 /**
- * Runs `work` with a signal that SIGINT and SIGTERM abort. When it then fails, or at a second signal, the process exits
- * with the code that shells use for the first one, even if work is still in progress.
+ * Runs `work` with an AbortSignal that SIGINT and SIGTERM abort. If `work` then fails, or a second signal arrives, the
+ * process exits at once with 128 plus the number of the first signal.
  */
 export const interruptible = async <T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> => {
   const stopping = new AbortController()

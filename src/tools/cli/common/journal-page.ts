@@ -12,7 +12,7 @@ export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
 export type ReportedMember = NonNullable<LinksBody['members']>[number]
-/** Older releases report no `build`, `members`, `hasLeader` and `peerUrls`. */
+/** Response of /quorate/journal. Older releases omit `build`, `members`, `hasLeader` and `peerUrls`. */
 export type MemberPage = EventHistoryBody &
   LinksBody &
   CertificatesBody &
@@ -126,7 +126,10 @@ export const pageOf = (value: unknown): MemberPage => {
   }
 }
 
-/** Returns the members that a page names. Older releases have only links, which do not tell learners from voters. */
+/**
+ * Returns the members that a /quorate/journal response names. For older releases they are derived from its peer
+ * connections (`links`), which do not tell learners from voters.
+ */
 export const membersIn = ({ id, name, links, members }: MemberPage): readonly ReportedMember[] => {
   const linked = links === undefined ? [] : [{ id, name, urls: [] }, ...links]
   const all = members ?? linked.map(({ id, name, urls }) => memberOf({ id, name, peerUrls: urls }))

@@ -1,8 +1,8 @@
 // Finds the client URLs at which this command reaches another member.
 //
-// Members in containers often advertise ports of their host's loopback, which lead nowhere inside a container. Their
-// peer URLs name the containers. A URL that is derived from those is used, and gets a password, only after the member
-// has given its ID there.
+// Members in containers often advertise ports on their host's loopback address, which are unreachable from inside a
+// container. Their peer URLs name the containers, so client URLs can be guessed from those. A guessed URL is used, and
+// gets a password, only after the server there has reported the member's ID.
 
 import { hexId } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
@@ -16,11 +16,14 @@ interface Listed {
   readonly clientUrls: readonly string[]
 }
 
-/** Reports whether one of the members with these pages exchanges messages with the member. */
+/** Tells whether any of these /quorate/journal responses reports a working peer connection to the member. */
 export const isLinkedIn = (pages: readonly (MemberPage | undefined)[], { id }: Pick<Listed, 'id'>): boolean =>
   pages.some((page) => page?.links?.some((link) => link.id === hexId(id) && link.works))
 
-/** Returns the advertised URLs unless a derived one is needed and works. `known` are endpoints of other members. */
+/**
+ * Returns the member's advertised client URLs, or a guessed URL if only that works. `known` are endpoints of other
+ * members, whose ports are tried too.
+ */
 export async function clientUrlsOf(
   member: Listed,
   known: readonly string[],
@@ -38,7 +41,10 @@ export async function clientUrlsOf(
     .catch(() => member.clientUrls)
 }
 
-/** Containers listen either all on one port, or each on the one that it publishes. */
+/**
+ * Guesses client URLs from the hosts of the peer URLs. Containers either all listen on the same port, or each on the
+ * port that it publishes, so both the `known` ports and the advertised ones are tried.
+ */
 function derivedUrls({ peerUrls, clientUrls }: Listed, known: readonly string[]): string[] {
   const advertised = parsed(clientUrls)
   if (!advertised.every(({ hostname }) => LOCAL.test(hostname))) return []

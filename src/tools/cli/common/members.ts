@@ -28,7 +28,7 @@ export const askAt = async <T>(
     })
   } catch (error) {
     const isSilent = !(error instanceof EtcdError) || ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code)
-    // The caller names the member.
+    // Strip the address from the reason, since the caller's message already names the member.
     return { kind: 'failed', reason: reasonOf(error).replace(/^no connection to \S+: /, ''), isSilent }
   } finally {
     endpoints?.close()
@@ -44,8 +44,8 @@ export const statusOf = (endpoint: Endpoint, timeoutMs?: number): Promise<etcdse
 export const ANOTHER_MEMBER = 'another member answers at its client URL'
 
 /**
- * Reports whether the reason of a failed request shows that its addresses do not lead to the member from here. The
- * reason has a part for each address, and a frozen member gives no answer at one of them.
+ * Tells whether a request failed because the member's addresses do not lead to it from this machine. `reason` has a
+ * part for each address. "No answer" at any of them does not count, since the member itself may be frozen.
  */
 export const isWrongAddress = (reason: string): boolean =>
   reason === ANOTHER_MEMBER ||

@@ -10,7 +10,7 @@ import { Exit, type Subcommand, badArguments } from './run.js'
 export const print = (output: string | Uint8Array): Promise<void> =>
   new Promise((resolve) => process.stdout.write(output, () => resolve()))
 
-/** Makes `command` end quietly when its reader does, and refuse arguments whose bytes are lost. */
+/** Wraps `command` so that it exits quietly on a broken pipe, and refuses arguments that Node.js could not decode. */
 export const printing = (command: Subcommand): Subcommand => ({
   ...command,
   run: (flags, args) => {
@@ -20,7 +20,8 @@ export const printing = (command: Subcommand): Subcommand => ({
       if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
       process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
     })
-    // Node.js has replaced such bytes, so the command would use another key or value.
+    // Node.js replaces bytes that are not UTF-8. If they cannot be recovered, the command would use a wrong key or
+    // value.
     if (args.some(hasLostBytes)) throw badArguments('an argument is not UTF-8; put reads any value from standard input')
     return command.run(flags, args)
   },

@@ -1,4 +1,4 @@
-// Finds the server that the variables of this environment configure, for commands that are given no endpoint.
+// Finds the local server from its ETCD_ environment variables, for commands that are given no endpoint.
 
 import type { Endpoints } from '../../../client/index.js'
 import { ownPair, ownUrl } from '../health.js'
@@ -15,7 +15,7 @@ export interface OwnServer {
   readonly own: Connection & { readonly endpoint: string }
   /** Connection to the other members. */
   readonly others: LearnedConnection
-  /** Whether `others` lacks the user because no CA can verify them. They then serve only their HTTP endpoints. */
+  /** True if the other members get no credentials, since no CA verifies them. Only their HTTP pages can be read. */
   readonly isAnonymous?: boolean
 }
 
@@ -53,7 +53,7 @@ export interface ChosenServers {
   readonly options: Connection
   /** Connection to the members that are not among the endpoints. */
   readonly others: LearnedConnection
-  /** See `OwnServer`. */
+  /** True if the other members get no credentials; see `OwnServer.isAnonymous`. */
   readonly isAnonymous: boolean
 }
 
@@ -64,7 +64,7 @@ export const givenServers = (endpoints: readonly string[], options: Connection):
   isAnonymous: false,
 })
 
-/** Returns the servers of `--endpoints`, and without that flag the own one. */
+/** Returns the servers of `--endpoints`, or without that flag the local server. */
 export function chosenServers(connection: Connection, flags: FlagValues): ChosenServers {
   const endpoints = [...new Set(flags.list('endpoints'))]
   if (endpoints.length > 0) return givenServers(endpoints, connection)

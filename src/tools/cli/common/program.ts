@@ -2,16 +2,16 @@
 
 const file = process.argv[1]?.replace(/^.*[\\/]/s, '') ?? ''
 
-/** Undefined if Node.js was given the script. */
+/** Name that the user typed; undefined if the program was started as `node script.js`. */
 const TYPED = file === '' || /\.[cm]?js$/.test(file) ? undefined : file
 
-/** The tool of etcd that the program stands in for. A name such as `etcdctl-3.7` must not start a server either. */
+/** The etcd tool that the program acts as. A prefix suffices, so that `etcdctl-3.7` does not start a server. */
 export const TOOL = (['etcdctl', 'etcdutl'] as const).find((name) => TYPED?.startsWith(name))
 
-/** Where `quorate get` and its like deliberately differ from etcdctl, the program called `etcdctl` does not. */
+/** True if called as `etcdctl`. Commands then match etcdctl even where `quorate get` and others differ on purpose. */
 export const IS_ETCDCTL = TOOL === 'etcdctl'
 
-/** A command such as `quorate get`, or the command lines of a help text: indented, or quoted with an argument. */
+/** Matches the program's name in a command such as `quorate get`, and in a help text's indented or quoted commands. */
 const COMMAND_LINE = /^(?:quorate|etcd)(?=(?: [a-z-]+)*$)|(?<=\n {2})etcd(?= )|(?<=")etcd(?= (?:--help|gateway))/g
 
 /** Replaces the program's name in `text` by the one that was typed. */

@@ -18,10 +18,10 @@ export class ProgressLine {
     this.#nowMs = nowMs
   }
 
-  /** `share` is in 0..1, and left out where the end is unknown. Cheap enough for frequent calls. */
+  /** Shows `what` and the completed fraction (0 to 1), if that is known. Cheap enough for frequent calls. */
   show(what: string, share?: number): void {
     const nowMs = this.#nowMs()
-    // Under `docker exec -t`, scripts parse the terminal of etcd's tools.
+    // Show nothing as etcdctl or etcdutl: scripts parse their output, which is a terminal under `docker exec -t`.
     if (TOOL !== undefined) return
     if (this.#stream.isTTY !== true || (this.#isOpen && nowMs - this.#shownMs < PERIOD_MS)) return
     this.#shownMs = nowMs

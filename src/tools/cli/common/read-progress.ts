@@ -8,10 +8,10 @@ export interface SizedFile {
   readonly sizeBytes: number
 }
 
-/** A bbolt database is read for its checksum or its pages, and again for its revisions. */
+/** Estimate of how often a bbolt file is read: for its checksum, for its pages, and for its revisions. */
 const DATABASE_PASSES = 3
 
-/** Reports the share of `files` that was read, in 0..1. It never falls, and reads of other files do not change it. */
+/** Reports the fraction of `files` that was read, from 0 to 1. It never falls, and other files do not count. */
 export class ReadProgress {
   readonly #leftBytes: Map<string, number>
   readonly #totalBytes: number
@@ -57,7 +57,7 @@ export class ReadProgress {
     }
   }
 
-  /** Returns `bytes`. */
+  /** Counts a read from the file `name`, and returns `bytes` unchanged. */
   #count(name: string, bytes: number): number {
     const leftBytes = this.#leftBytes.get(name) ?? 0
     if (leftBytes === 0) return bytes

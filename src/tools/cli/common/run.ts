@@ -41,11 +41,14 @@ export interface CommandHelp {
   /** Further lines of the help. */
   readonly details?: string
   readonly flags: readonly Flag[]
-  /** Further flags, which the help leaves to the command `options`. */
+  /** Global flags that the command accepts too. Its help omits them, and refers to the command `options`. */
   readonly globalFlags?: readonly Flag[]
-  /** Prefix of the variables that replace flags. */
+  /** Prefix of the environment variables that can set flags, such as `ETCDCTL`. */
   readonly environment?: string
-  /** Whether variables replace all flags, or only etcdctl's global ones: `ETCDCTL_PREFIX` must not widen `del`. */
+  /**
+   * Lets environment variables set every flag. By default they set only etcdctl's global flags: a stray
+   * `ETCDCTL_PREFIX` must not make `del` delete a whole prefix.
+   */
   readonly hasAllVariables?: boolean
 }
 
@@ -129,12 +132,15 @@ export const runSubcommand = async (
  */
 export const exitWith = async (code: number): Promise<never> => {
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve))
-  // Node.js would wait for a name that the resolver has left to the C library.
+  // At exit, Node.js would wait for a pending `getaddrinfo` call, which cannot be canceled.
   if (process.getActiveResourcesInfo().includes('GetAddrInfoReqWrap')) process.once('exit', exitAtOnce)
   process.exit(code)
 }
 
-/** Runs the subcommand that `words` name, or lists `commands` if they name none. etcd's tools have short forms. */
+/**
+ * Runs the subcommand that `words` name, or lists `commands` if they name none. With `hasShortForms`, a unique prefix
+ * of a name suffices, as in etcd's tools.
+ */
 export const runGroup = async (
   name: string,
   commands: Readonly<Record<string, Subcommand>>,
@@ -153,7 +159,7 @@ export const runGroup = async (
   }
   if (word !== '' && word !== 'help') {
     output.err(unknownCommand(asTyped(name), word, names))
-    // etcd's tools answer with the help, and succeed.
+    // For an unknown subcommand, etcdctl and etcdutl print the help and exit with 0.
     if (TOOL === undefined) return Exit.failed
   }
   output.out(

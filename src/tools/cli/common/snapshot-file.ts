@@ -3,7 +3,7 @@ import { type ByteSource, fileSource } from '../../../storage/index.js'
 import { mustBeFile } from './file-error.js'
 import { ProgressLine } from './progress.js'
 
-/** Opens a snapshot file for `read`, which goes through it `passes` times, and shows the progress until `read` ends it. */
+/** Opens a snapshot file for `read`, and shows the progress. `passes` is how often `read` goes through the file. */
 export async function readSnapshotFile<T>(
   path: string,
   passes: number,

@@ -24,8 +24,8 @@ interface StatefulSet {
 }
 
 /**
- * Returns the reason why the member of this pod stays, or undefined if the StatefulSet was scaled down below its
- * ordinal. Any doubt is a reason to stay. Never rejects.
+ * Returns why this pod's member must stay in the cluster, or undefined if a scale-down of the StatefulSet removes the
+ * pod. If that cannot be determined, the member stays. Never rejects.
  */
 export const reasonToStay = async (pod: Pod): Promise<string | undefined> => {
   const { POD_NAME, HOSTNAME, KUBERNETES_SERVICE_HOST: host } = pod.env

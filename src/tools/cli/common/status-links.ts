@@ -14,7 +14,7 @@ export interface LinkedMember {
   readonly isLeader: boolean
   /** Whether the member has responded to this command. */
   readonly answers: boolean
-  /** Whether it stores new entries in time; undefined when nobody tells. */
+  /** Whether the member keeps up with the Raft log; undefined if neither it nor the leader reports that. */
   readonly hasCaughtUp: boolean | undefined
   /** Links to the other members; undefined if the member does not report them. */
   readonly links: readonly ReportedLink[] | undefined
@@ -41,7 +41,7 @@ export interface StopVerdict {
   readonly canStopReason: string
 }
 
-/** Too few voters run. */
+/** Describes a cluster in which too few voters run for a quorum. */
 export interface LostQuorum {
   readonly voters: number
   /** Number of voters that a quorum needs. */
@@ -76,7 +76,7 @@ export class LinkMap {
     )
   }
 
-  /** Names of running members whose link nobody reports. */
+  /** Pairs of running members, by name, of which neither reports the state of their link. */
   get unknown(): [string, string][] {
     const running = this.#members.filter((member) => this.#isUp(member))
     return this.#pairs(running, 'unknown').map(([a, b]) => [a.name, b.name])
@@ -112,8 +112,8 @@ export class LinkMap {
     const behind = rest.filter(({ hasCaughtUp }) => hasCaughtUp === false)
     const behindText = behind.length > 0 ? `${namesOf(behind)} must catch up first` : ''
     if (rest.length - behind.length < quorum) return { canStop: 'no', canStopReason: behindText }
-    // A leader needs links only to its followers. An election is certain only among members that all reach each other,
-    // because the one with the links may have too short a log.
+    // If the leader stays, it needs links only to its followers. Otherwise an election must succeed. That is certain
+    // only if a quorum all reach each other: the one member that reaches all others may have too short a log to win.
     const current = rest.filter(({ hasCaughtUp }) => hasCaughtUp === true)
     const isKept = current.some((leader) => leader.isLeader && leads(leader, current, 'works'))
     if (isKept || this.#hasClique(current, quorum)) return { canStop: 'yes', canStopReason: '' }
@@ -135,7 +135,7 @@ export class LinkMap {
     })
   }
 
-  /** A member may be running although this command cannot reach it. */
+  /** A member counts as running if this command or any other member reaches it. */
   #isUp(member: LinkedMember): boolean {
     return member.answers || this.#members.some((other) => reportOf(other, member)?.works === true)
   }

@@ -1,8 +1,8 @@
 // The check before a step of a migration from etcd: may one member be replaced now?
 //
-// Nobody can tell what the member will be able to dial once it runs quorate. So the step is safe only if the others
-// have a quorum without it, and if no link relies on its dials. A link that works in one direction is healthy, but fails
-// this check: the member that cannot dial shows what its successors will do with the same settings.
+// It is unknown which peers the member will be able to connect to once it runs quorate. So the step is safe only if the
+// others have a quorum without it, and no link depends on connections that it opens. A link that only one side can dial
+// is healthy, but fails this check: members that are replaced later, with the same settings, will fail alike.
 
 import { LinkMap, type LinkedMember } from './status-links.js'
 
@@ -33,7 +33,7 @@ export function replacingObstacles(members: readonly LinkedMember[], nameOrId: s
 
 function remedyOf(from: string, error: string): string {
   if (/\b(?:tls|x509): /.test(error)) return '; check the peer certificates and --peer-trusted-ca-file of both'
-  // The failure of a tunnel names its own remedy.
+  // The error text of a failed tunnel already includes a remedy.
   if (error.includes('the tunnel through it failed')) return ''
   if (/\blookup |no such host/.test(error)) return `; let ${from} resolve the name, or run "etcdctl member update"`
   return '; check that it runs, and the firewall or proxy, or correct the URL with "etcdctl member update"'

@@ -20,7 +20,7 @@ export interface MemberState extends Partial<StopVerdict>, Findings {
   readonly name: string
   readonly endpoint: string
   readonly role: 'leader' | 'voter' | 'learner' | ''
-  /** Left out if it is 0. */
+  /** The member's priority for becoming the leader; left out if it is 0. */
   readonly leaderPriority?: number
   /**
    * Health: `waiting` has yet to bootstrap or join a cluster; `new` was added, but has not started yet; `unknown` runs,
@@ -35,7 +35,7 @@ export interface MemberState extends Partial<StopVerdict>, Findings {
   readonly program?: 'quorate' | 'etcd'
   /** Release of quorate; older releases do not report it. */
   readonly build?: Build
-  /** Committed log entries that it has not applied. */
+  /** Number of committed log entries that the member has not applied. */
   readonly lag?: number
   readonly sizeBytes?: number
   readonly usedBytes?: number
@@ -56,7 +56,7 @@ export interface ClusterState {
   readonly links: readonly BrokenLink[]
   /** Pairs of running members whose link nobody reports. */
   readonly unknownLinks: readonly (readonly [string, string])[]
-  /** The cluster version, while it is held for etcd members. */
+  /** The cluster version, if it is being kept low so that etcd members can rejoin. */
   readonly heldVersion?: string
   /** Present while too few voters run, and no member knows a leader. */
   readonly lostQuorum?: LostQuorum
@@ -74,7 +74,7 @@ const GAP = '  '
 const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
 const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED, unknown: YELLOW }
 
-/** Beginning of the cluster's problem when nothing is known to be wrong. */
+/** Prefix of `ClusterState.problem` when the health could not be determined, as opposed to a known failure. */
 export const UNCHECKED = 'cannot check'
 
 export const statusText = (state: ClusterState, terminal: Terminal): string => {
@@ -84,7 +84,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const problems = clusterProblems(members.map((member) => ({ ...member, name: titleOf(member) })))
   const title = state.healthy ? paint(problems.length === 0 ? GREEN : YELLOW, 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
-  // Scripts match the first line.
+  // The hint gets a separate line, because scripts match the text of the first one.
   if (state.healthy && problems.length > 0) parts.push(`${paint(YELLOW, 'Needs attention: see Problems')}\n`)
   if (members.length > 0) parts.push(membersText(members, terminal, paint))
   const section = (heading: string, lines: readonly string[]): void => {
@@ -103,7 +103,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   )
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
-  // etcd and older releases hear of no archiver, so their silence says nothing about the backup.
+  // etcd and older releases do not track archivers. With only such members, the state of the backup is unknown.
   if (members.some(({ backup }) => backup !== undefined)) section('Backup', lines(backupLines(members)))
   section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) =>
@@ -145,7 +145,7 @@ const unknownText = ({ unknownLinks }: ClusterState): string[] => {
   return pairs === '' ? [] : [`unknown between ${pairs}: etcd and older releases do not report their links`]
 }
 
-/** Members with the same verdict and reason share a line. */
+/** Returns the lines of "Can be stopped now". Members with the same answer and reason share a line. */
 const stopTexts = (members: readonly MemberState[]): string[] => {
   const names = new Map<string, string[]>()
   for (const member of members) {
@@ -232,7 +232,7 @@ const wrapped = (text: string, columns: number): string => {
   return `${[...lines, line].join('\n')}\n`
 }
 
-/** Local time, with the date for older ones. */
+/** Formats a time in the local zone, with the date if it is a day old or more. */
 const clockText = (time: string, nowMs: number): string => {
   const at = new Date(time)
   if (Number.isNaN(at.getTime())) return time

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:tls'
 import { memberAddress, parseEndpoint } from '../../../base/index.js'
 
-/** CA, certificate and key: where `quorate cert create` has run, on a member that has its files, and under kubeadm. */
+/** Usual paths of CA, certificate and key, to suggest: from `quorate cert create`, on a member, and under kubeadm. */
 const USUAL_FILES = [
   ['pki', 'root'],
   ['deploy/certificates', 'root'],
@@ -12,7 +12,7 @@ const USUAL_FILES = [
   ['/etc/kubernetes/pki/etcd', 'healthcheck-client'],
 ].map(([directory, name]) => ['ca.crt', `${name}.crt`, `${name}.key`].map((file) => `${directory}/${file}`))
 
-/** Returns undefined unless the port answers a TLS handshake. `hasFiles`: the command has been given TLS flags. */
+/** Returns advice on the flags to use if the port speaks TLS, else undefined. `hasFiles`: TLS flags were given. */
 export async function tlsAdvice(endpoint: string, hasFiles: boolean, timeoutMs: number): Promise<string | undefined> {
   const { target, fileName } = parseEndpoint(endpoint)
   const url = `https://${target}`
@@ -23,7 +23,7 @@ export async function tlsAdvice(endpoint: string, hasFiles: boolean, timeoutMs: 
   return `the port wants TLS; run: quorate status --endpoints=${url} --cacert=${ca} --cert=${cert} --key=${key}`
 }
 
-/** Sends no data, so the server need not be verified. An alert is an answer too. */
+/** Tries a TLS handshake; a TLS alert counts as yes too. No data is sent, so the server need not be verified. */
 function speaksTls(url: string, timeoutMs: number): Promise<boolean> {
   const socket = connect({ ...memberAddress(url).socket, rejectUnauthorized: false, timeout: timeoutMs })
   return new Promise<boolean>((resolve) => {

@@ -8,7 +8,7 @@ export type Warn = (text: string) => void
 const printWarning: Warn = (text) => void process.stderr.write(`Warning: ${text}\n`)
 
 /**
- * A file without a CA gets only a warning: the connection may not need one.
+ * Reads a CA bundle. A file without a usable CA causes only a warning, since the connection may not need one.
  * @throws Error if it cannot be read
  */
 export function readCas(path: string, warn = printWarning): Buffer {
@@ -18,7 +18,7 @@ export function readCas(path: string, warn = printWarning): Buffer {
 }
 
 /**
- * `problem` matters only to a connection with TLS.
+ * Reads a certificate and its key. Invalid content is returned as `problem`, since it matters only if TLS is used.
  * @throws Error if a file cannot be read
  */
 export function readPair(certFile: string, keyFile: string, warn = printWarning) {

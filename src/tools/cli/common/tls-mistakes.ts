@@ -14,7 +14,7 @@ const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decr
 const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
 const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
 const OUT_OF_DATE = /certificate has expired or is not yet valid: (it|its CA) (.*)/
-/** The beginnings of the texts below that tell of a server which has answered. */
+/** Matches the messages of `explainDial` that are about a certificate, which only a responding server can cause. */
 const ANSWERED =
   /^(?:the (?:server's|client) certificate |the CA of the server |the server (?:refuses|requires) )|\bx509: /
 
@@ -24,7 +24,7 @@ export const blamesCertificate = (text: string): boolean => ANSWERED.test(text)
 /** Reports whether a text of `explainDial` suspects that the server expects TLS. */
 export const suspectsTls = (text: string): boolean => text.includes('if it expects TLS')
 
-/** Returns `reason` itself if it has nothing to do with TLS. */
+/** Adds a remedy to the `reason` of a failed connection. A reason unrelated to TLS is returned unchanged. */
 export function explainDial(reason: string, url: string, tls: ClientTls | undefined): string {
   const { target, fileName, secure } = parseEndpoint(url)
   const withScheme = (s: string): string =>
@@ -39,7 +39,7 @@ export function explainDial(reason: string, url: string, tls: ClientTls | undefi
   if (/before secure TLS connection/.test(reason)) return `the server closed the connection; if it has no TLS, ${plain}`
   const [, whose, why] = OUT_OF_DATE.exec(reason) ?? []
   const isRefused = why !== undefined || CLIENT_REFUSED.test(reason) || CLOSED.test(reason)
-  // Certificates that were made together expire together.
+  // Check the client's certificate as well as the server's: certificates that were made together expire together.
   const invalid = [
     ...(why === undefined ? [] : [`${whose === 'it' ? "the server's certificate" : 'the CA of the server'} ${why}`]),
     ...(isRefused ? clientInvalidity(tls) : []),

@@ -23,7 +23,7 @@ const INTERACTIVE_FLAG: Flag = {
   value: 'true',
 }
 
-/** Makes a call, and confirms it with `line`. */
+/** Makes a call of the Auth service, and prints `line` as its confirmation. */
 const change = async <Req, Res extends Headed>(
   context: Context,
   method: MethodOf<Req, Res, 'unary'>,
@@ -75,7 +75,8 @@ function warnOfEmptyPassword(name: string): void {
 
 async function askPassword({ flags, input }: Context, name: string): Promise<string> {
   if (!flags.isOn(INTERACTIVE_FLAG.name)) {
-    // Differs: etcdctl leaves the rest of the line, such as the end of CR LF, as the password of the next command.
+    // Differs: the whole line is consumed. etcdctl leaves its rest, such as the LF of CR LF, in the input, where the
+    // next command reads it as its password.
     const word = (await input.password('')).trim().split(/\s/)[0]!
     if (word === '') warnOfEmptyPassword(name)
     return word
@@ -167,7 +168,7 @@ export const user = group('user', {
   },
 })
 
-/** An empty key stands for the first one. */
+/** Returns the key range of a permission. An empty key stands for the smallest key, "\0". */
 function permittedRange(flags: FlagValues, text: string, end?: string): { key: Uint8Array; rangeEnd: Uint8Array } {
   const [isPrefix, isFromKey] = [flags.isOn('prefix'), flags.isOn('from-key')]
   if (isPrefix && isFromKey) throw badArguments('--from-key and --prefix flags are mutually exclusive')

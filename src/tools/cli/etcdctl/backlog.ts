@@ -1,4 +1,6 @@
-/** Runs jobs in order, while one producer goes ahead by a limited number of bytes. No job runs after a failed one. */
+/**
+ * Runs jobs in order, and makes their one producer wait while they hold too many bytes. No job runs after a failure.
+ */
 export class Backlog {
   readonly #bytesMax: number
   readonly #failure = new AbortController()

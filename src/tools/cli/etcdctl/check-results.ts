@@ -1,11 +1,11 @@
-// The pace of `check perf`, and the verdicts of both checks in etcdctl's words and by its limits.
+// Rate limiting for `check perf`, and the PASS and FAIL lines of both checks, with etcdctl's texts and thresholds.
 
-/** Least share of the workload's rate. */
+/** The throughput must exceed this fraction of the workload's target rate. */
 const RATE_SHARE_MIN = 0.9
 const SLOWEST_SECONDS_MAX = 0.5
 const DEVIATION_SECONDS_MAX = 0.1
 
-/** Gives requests evenly spaced times. After a stall, `burst` of them are made up for, as etcdctl queues that many. */
+/** Spaces requests evenly. After a stall, up to `burst` missed requests go out at once, as etcdctl queues that many. */
 export class Pace {
   readonly #intervalMs: number
   readonly #burstMs: number
@@ -25,7 +25,7 @@ export class Pace {
   }
 }
 
-/** Sums up requests in constant memory. */
+/** Collects the latency statistics and errors of requests, without storing each sample. */
 export class Results {
   readonly #errors = new Map<string, number>()
   #count = 0

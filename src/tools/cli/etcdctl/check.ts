@@ -34,7 +34,7 @@ const STEP_MS = 30_000
 const RANDOM_BYTES = 10
 /** Clients that connect at a time. More logins at once would time out. */
 const CONNECTING_MAX = 8
-/** Share of the time in which this process computes, from which it may be what limits the throughput. */
+/** Event-loop utilization above which this process, and not the cluster, may be what limits the throughput. */
 const BUSY_SHARE = 0.9
 const PROGRESS_MS = 500
 const MEMORY_METRIC = 'process_resident_memory_bytes'
@@ -146,7 +146,7 @@ interface Writes {
   /** Length of a key after the prefix. */
   readonly keyBytes: number
   readonly valueBytes: number
-  /** Ends the writes. Those in flight are awaited, or they could follow the deletion. */
+  /** Stops new writes. Those in flight are awaited, or they could create keys after the final cleanup. */
   readonly signal: AbortSignal
 }
 
@@ -205,7 +205,7 @@ class Run {
         }
       }
     }
-    // A client that loses its member goes on at the next. It ends when it reaches none.
+    // A client that loses its connection continues at the next member, and stops if no member is reachable.
     const onLost = (error: unknown, url: string | undefined): void => {
       if (url === undefined) throw error
       this.results.addError(reasonOf(error))

@@ -1,4 +1,4 @@
-// `lock` and `elect`, on the queues of the Node.js client, which use the same keys as etcdctl.
+// The commands `lock` and `elect`. They use the Node.js client's locks and elections, whose keys match etcdctl's.
 
 import { type LeaseId, errorText } from '../../../base/index.js'
 import { type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.js'
@@ -18,7 +18,7 @@ const SESSION_SECONDS = 60
 
 type Turn = Pick<Awaited<ReturnType<EtcdClient['lock']>>, 'key' | 'signal' | 'ended'>
 
-/** Runs `work` with a client, and a signal that SIGINT and SIGTERM abort. The client's leases end with it. */
+/** Runs `work` with a client, and a signal that SIGINT and SIGTERM abort. Revokes the client's leases afterwards. */
 async function withClient(
   context: Context,
   work: (client: EtcdClient, stop: AbortSignal) => Promise<void>,
@@ -50,7 +50,10 @@ async function withClient(
 const read = (context: Context, key: string): Promise<Reply<pb.RangeResponse>> =>
   context.call(KVService, KVService.methods.range, { key: Buffer.from(key) })
 
-/** The revision of a read that lacks the key may be that of the next holder. */
+/**
+ * Reads the key of a lock or leadership, and fails if it is gone. The read's revision becomes ETCD_LOCK_REV, and
+ * without the key it could belong to the next holder.
+ */
 async function readHeld(context: Context, { key, signal }: Turn): Promise<Reply<pb.RangeResponse>> {
   const reply = await read(context, key)
   if (reply.response.kvs.length === 0) throw new CommandFailed(`session expired: the key ${key} is gone`)
@@ -58,7 +61,7 @@ async function readHeld(context: Context, { key, signal }: Turn): Promise<Reply<
   return reply
 }
 
-/** Prints the key of `turn`, and resolves when `stop` aborts. */
+/** Prints the key of the lock or leadership, and holds it until `stop` aborts. Fails if it is lost before that. */
 async function hold(context: Context, turn: Turn, stop: AbortSignal): Promise<void> {
   await context.show('get', await readHeld(context, turn))
   if (!stop.aborted) await Promise.race([turn.ended(), new Promise((resolve) => (stop.onabort = resolve))])
@@ -80,7 +83,7 @@ export const lock = single('lock', {
       const turn = await client.lock(name, { lease, signal, timeoutMs: Infinity })
       if (program.length === 0) return hold(context, turn, signal)
       const { header } = (await readHeld(context, turn)).response
-      // The program may be in the middle of a write, so it is only warned about.
+      // If the lock is lost, only warn. The program is not killed, since it may be in the middle of a write.
       const warn = (): void =>
         void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)
       turn.signal.addEventListener('abort', warn)
@@ -95,7 +98,7 @@ async function observe(context: Context, client: EtcdClient, name: string, signa
   for await (const leader of client.observe(name, { signal })) {
     const { keyBytes: key, valueBytes: value, createRevision, modRevision, version, lease } = leader
     const kv = messageOf(mvccpb.KeyValue, { key, value, createRevision, modRevision, version, lease: lease as LeaseId })
-    // The client does not pass on headers.
+    // `observe` gives no response header, so formats that print one need another read.
     const header = context.format === 'simple' ? undefined : (await read(context, leader.key)).response.header
     const response = messageOf(pb.RangeResponse, { header, kvs: [mvccpb.KeyValueCodec.encode(kv)] })
     await context.show('get', { response, codec })

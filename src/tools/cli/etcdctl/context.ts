@@ -1,4 +1,4 @@
-// The frame of etcdctl's commands: global flags, calls, output and exit codes.
+// Code that all etcdctl commands share: global flags, calls, output and exit codes.
 
 import { EMPTY_BYTES } from '../../../base/index.js'
 import { type Endpoints, EtcdError, type MethodOf, type ServiceName, WITHHELD, hasCode } from '../../../client/index.js'
@@ -17,7 +17,7 @@ import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversOf } from './global-flags.js'
 import { FORMATS, chunksOf, printerOf } from './print/index.js'
 import type { PrintOptions, Printed, Reply, Results } from './print/result.js'
 
-/** A row of the table of commands. */
+/** Declares one etcdctl command: its help, arguments, flags and implementation. */
 export interface Definition {
   readonly summary: string
   readonly details?: string
@@ -26,11 +26,11 @@ export interface Definition {
   /** Least and largest number of arguments. Default: any. */
   readonly count?: readonly [least: number, most: number]
   readonly flags?: readonly Flag[]
-  /** Formats that the command prints by itself. */
+  /** Further `--write-out` formats, which the command implements itself. */
   readonly formats?: readonly string[]
   /** Exit code of a failed call. Default: 1. */
   readonly failure?: number
-  /** Whether it ends too soon to spend 8 ms on finding the signals that it should ignore. */
+  /** Skips `keepIgnoredSignals`, whose 8 ms are not worth it for a command that ends at once. */
   readonly isBrief?: boolean
   run(context: Context, args: readonly string[]): Promise<void>
 }
@@ -42,7 +42,7 @@ export const requestOf = <Req>(method: MethodOf<Req, unknown>, fields: NoInfer<P
 export const deadlineIn = (ms: number): AbortSignal =>
   AbortSignal.timeout(Math.ceil(Math.max(0, Math.min(ms, TIMER_MAX_MS))))
 
-/** Gives `follow` up at a limit, which the user must learn of: repeating the call would only use it up further. */
+/** Rethrows RESOURCE_EXHAUSTED, to end the retries of `follow`. They would hide the limit, and load it further. */
 export function endAtLimit(error: unknown): void {
   if (hasCode(error, 'RESOURCE_EXHAUSTED')) throw error
 }
@@ -60,11 +60,11 @@ export class Context {
   }
 
   get printOptions(): PrintOptions {
-    // Differs: stored data must not control a terminal.
+    // Differs: on a terminal, control characters are escaped, so that stored data cannot send it escape sequences.
     return { isHex: this.flags.isOn('hex'), isEscaped: !IS_ETCDCTL && process.stdout.isTTY === true }
   }
 
-  /** The first call asks for the password, if that is missing. */
+  /** Returns the endpoints and their connection settings. The first call prompts for a missing password. */
   servers(): Promise<ChosenServers> {
     return (this.#servers ??= serversOf(this.flags, this.input))
   }
@@ -81,7 +81,7 @@ export class Context {
       linearizable: true,
     })
     const { others } = await this.servers()
-    // A member without a usable URL stays in the list, and fails with the reason.
+    // Skip URLs that would get credentials without TLS. If a member has no others, keep them so that it shows an error.
     const urls = response.members.flatMap(({ clientUrls }) =>
       isWithheld(clientUrls, others) ? clientUrls : clientUrls.filter((url) => !isWithheld([url], others)),
     )
@@ -103,12 +103,12 @@ export class Context {
     return this.say(printerOf(this.format, kind)(result, this.printOptions))
   }
 
-  /** Prints the same in all formats. */
+  /** Prints output that does not depend on `--write-out`. */
   async say(printed: Printed): Promise<void> {
     for (const chunk of chunksOf(printed)) await print(chunk)
   }
 
-  /** etcdctl logs in before its first call, and has an exit code for that. */
+  /** Tells whether etcdctl would have met this error while logging in, which has a separate exit code. */
   isFailedLogin(error: unknown): boolean {
     if (!IS_ETCDCTL || this.flags.text('user') === '' || !(error instanceof EtcdError)) return false
     if (error.message.endsWith(WITHHELD)) return false

@@ -58,13 +58,14 @@ export async function serversOf(flags: FlagValues, input?: Input): Promise<Chose
     ...(IS_ETCDCTL && { sendBytesMax: REQUEST_BYTES }),
     ...(sendBytes > 0 && { sendBytesMax: sendBytes }),
     ...(receiveBytes > 0 && { receiveBytesMax: receiveBytes }),
-    // Scripts run etcdctl while a server starts. Only its login is limited by the dial timeout.
+    // Like etcdctl, wait for a connection until the command timeout: scripts run it while the server still starts.
+    // etcdctl applies the dial timeout only when it logs in.
     ...(IS_ETCDCTL && basic.user === undefined && timeoutMs < Infinity && { dialTimeoutMs: timeoutMs }),
   }
   const found = flags.text('discovery-srv') === '' ? [] : await discovered(flags)
   const endpoints = found.length > 0 ? found : givenEndpoints(flags)
   if (endpoints.length > 0) return givenServers(endpoints, options)
-  // The default must not stand in for an unset variable: it may be another cluster.
+  // An empty --endpoints, as from an unset variable, must not fall back to the default, which may be another cluster.
   if (IS_ETCDCTL) throw new CommandFailed('etcdclient: no available endpoints', Exit.noConnection)
   return chosenServers(options, flags)
 }
@@ -80,7 +81,7 @@ export function givenEndpoints(flags: FlagValues): string[] {
     const items = csvFields(text)
     if (items === undefined)
       throw new CommandFailed(`invalid argument ${quote(text)} for "--endpoints" flag: not a list`)
-    // A list of one empty item is empty.
+    // A value that is just one empty item gives no endpoint at all.
     return items.join() === '' ? [] : items.map((item) => item.trim())
   })
 }

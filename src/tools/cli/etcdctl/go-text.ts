@@ -1,4 +1,5 @@
-// Go's forms of strings and numbers, which etcdctl reads and prints. Texts stand for bytes as in `textOf`.
+// Parses and prints strings and numbers in Go's syntax, as etcdctl does. In these strings, a byte that is not valid
+// UTF-8 is represented by a lone surrogate (see `textOf`).
 
 import { quote } from '../../../base/index.js'
 import { textOf } from '../../../proto/index.js'
@@ -18,7 +19,7 @@ const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
 const ESCAPE = /\\(?:x([\da-fA-F]{2})|([0-3][0-7]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8})|(.))/gsu
 /** Source of a pattern for a string in double quotes. */
 export const QUOTED = String.raw`"[^"\\]*(?:\\.[^"\\]*)*"`
-/** A quote that is never closed is dropped. Quotes within a word are part of it. */
+/** Matches one word, quoted or bare. An unclosed quote is dropped, and a quote inside a bare word is part of it. */
 const WORD = new RegExp(String.raw`${QUOTED}|'[^']*'|[^'" \t\n\f\r][^ \t\n\f\r]*`, 'gs')
 
 /** Go's `%q`, which shows a byte that is no part of a character as `\xff`. */
@@ -70,6 +71,6 @@ export function parse64(text: string, base: 10 | 16, type: 'Int' | 'Uint'): bigi
     : error('value out of range')
 }
 
-/** A revision or TTL beyond the safe integers can only mean "past everything". */
+/** Clamps a revision or TTL to the safe integers. A value beyond them can only mean "more than any real one". */
 export const counterOf = (value: bigint | number): number =>
   Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(value), Number.MAX_SAFE_INTEGER))

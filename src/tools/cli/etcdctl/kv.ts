@@ -88,10 +88,10 @@ export const put = single('put', {
   flags: [...requests.PUT_FLAGS, ...LISTED],
   run: async (context, args) => {
     const request = requests.putRequest(context.flags, args)
-    // etcdctl refuses a format only after the write.
+    // Refuse an unsupported format before the write. etcdctl does so only afterwards.
     if (!IS_ETCDCTL) printerOf(context.format, 'put')
     if (requests.lacksValue(context.flags, args)) {
-      // A prompt for the password comes before the value.
+      // Read a missing password first: on standard input it comes before the value.
       await context.servers()
       request.value = await context.input.rest()
       if (request.value.length === 0) throw badArguments(requests.PUT_USAGE)

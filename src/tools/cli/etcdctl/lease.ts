@@ -1,4 +1,4 @@
-// `lease`.
+// The `lease` commands of etcdctl.
 
 import type { LeaseId } from '../../../base/index.js'
 import { type Endpoints, EtcdError } from '../../../client/index.js'
@@ -19,7 +19,7 @@ const ONE_LEASE = { args: '<lease ID>', count: [1, 1] } as const
 /** Shortest time that one member gets for a renewal. */
 const ATTEMPT_MS_MIN = 1000
 
-/** Says what failed, as etcdctl does for these two calls. */
+/** Returns an error handler with etcdctl's wording for a failed grant or revoke. */
 const failedTo = (what: string, context: Context) => (error: unknown) => {
   if (!(error instanceof EtcdError) || context.isFailedLogin(error)) throw error
   throw new CommandFailed(`failed to ${what} lease (${reasonOf(error)})`)

@@ -23,13 +23,13 @@ function stopwatch(): () => string {
   return () => formatDuration((performance.now() - startMs) * 1e6)
 }
 
-/** Fails with the last cause, as etcdctl does: scripts look for it in the last line. */
+/** If any endpoint failed, throws the last error. As with etcdctl, scripts look for it in the last line of output. */
 function failIfAny(outcomes: readonly ({ kind: 'ok' } | { kind: 'failed'; error: unknown })[]): void {
   const last = outcomes.filter((outcome) => outcome.kind === 'failed').at(-1)
   if (last !== undefined) throw new CommandFailed(reasonOf(last.error))
 }
 
-/** Shows the responses of the endpoints that give one, and fails if another does not. */
+/** Calls every endpoint and prints the responses. Fails afterwards if any call has failed. */
 async function askEach<Req, Res>(
   context: Context,
   what: string,

@@ -34,7 +34,7 @@ type Event = ReturnType<typeof eventsOf>[number]
 
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
 const REPORT_MS = 30_000
-/** Changes that wait for the destination. Beyond this they wait at the source, where a compaction can remove them. */
+/** Buffer for changes that are not written yet. When it is full, the watch lags, and a compaction can overtake it. */
 const BACKLOG_BYTES = 64 * 1024 * 1024
 /** Memory that a waiting change takes beside its key and value. */
 const EVENT_BYTES = 1024
@@ -109,13 +109,13 @@ function prefixesOf(flags: FlagValues): Prefixes {
   if (isRemoved && to !== '')
     throw badArguments('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one')
   if (isRemoved || to !== '' || from === '') return { from, to }
-  // Differs: only etcdctl writes other keys when a mirror is resumed.
+  // Differs: with --rev and no --dest-prefix, etcdctl strips the prefix. That is kept only under the name etcdctl.
   if (!IS_ETCDCTL || startOf(flags) === undefined) return { from, to: from }
   process.stderr.write('Warning: with --rev, keys lose their --prefix at the destination. --dest-prefix keeps it.\n')
   return { from, to }
 }
 
-/** Returns the context that a command would have whose own flags named the destination. */
+/** Returns a `Context` for the destination cluster, by translating the `--dest-*` flags to global flags. */
 async function destinationOf({ flags, input }: Context, url: string): Promise<Context> {
   if (/^[\s,]*$/.test(url)) throw badArguments('the destination is empty')
   const [user, password] = [flags.text('dest-user'), flags.text('dest-password')]
@@ -133,7 +133,7 @@ async function destinationOf({ flags, input }: Context, url: string): Promise<Co
   return new Context(parsed.flags)
 }
 
-/** One of the two clusters. Calls wait for it without end once it has been reached. */
+/** The source or the destination. Once it has been reached, calls wait indefinitely for a lost connection to return. */
 class Cluster {
   readonly #side: 'source' | 'destination'
   readonly #context: Context
@@ -168,14 +168,14 @@ class Cluster {
   /** Runs `task` at a member, and again at the next when that one is lost. */
   follow(task: (endpoint: Endpoint) => Promise<void>, signal: AbortSignal): Promise<void> {
     return this.#follow(task, signal).catch((error: unknown) => {
-      // The reason of the signal is a failure of the other side.
+      // If the signal aborted, the other cluster has failed. Report that error, instead of blaming this cluster.
       signal.throwIfAborted()
       this.#fail(error)
     })
   }
 
   async #call<Req, Res>(method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
-    // `any` alone would give up after the dial timeout.
+    // Wait for a connection first: the call below would give up after the dial timeout.
     await this.#follow(() => Promise.resolve())
     return (await this.#context.endpoints()).any(KVService, method, request, { timeoutMs: Infinity })
   }
@@ -200,7 +200,7 @@ class Cluster {
     throw error instanceof EtcdError ? new CommandFailed(this.#textOf(error)) : error
   }
 
-  /** The first line is etcdctl's. */
+  /** Returns etcdctl's error text, and a second line that says which cluster failed. */
   #textOf(error: unknown): string {
     return `${this.#reword(reasonOf(error))}\nThe mirror failed at the ${this.#side}`
   }
@@ -247,9 +247,10 @@ class Mirror {
     return pages.revision
   }
 
-  /** Only ends with an error. If that is the source's, the changes that have arrived are written first. */
+  /** Copies changes until an error occurs. If the source fails, the changes received so far are still written. */
   async copyChanges(startRevision: number): Promise<void> {
-    // Progress keeps the revision to resume at ahead of compactions. Fragments bound the size of a response.
+    // Progress notifications advance the resume revision while the prefix is idle, so that it is not compacted.
+    // Fragments bound the size of a response.
     const fields = { ...this.#range, startRevision, progressNotify: true, fragment: true }
     const create = messageOf(pb.WatchCreateRequest, fields)
     const backlog = new Backlog(BACKLOG_BYTES)
@@ -259,7 +260,9 @@ class Mirror {
       .finally(() => backlog.drain())
   }
 
-  /** Keeps the start of `create` at the first revision that is not in the backlog. */
+  /**
+   * Queues the changes from one member. Advances `create.startRevision`, so that the next watch resumes without a gap.
+   */
   async #watch(endpoint: Endpoint, create: pb.WatchCreateRequest, backlog: Backlog): Promise<never> {
     const request = messageOf(pb.WatchRequest, { createRequest: create })
     const call = { needsLeader: true, signal: backlog.failed }
@@ -291,11 +294,14 @@ class Mirror {
     throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
   }
 
-  /** After a restore, revisions name other changes. The header of a watch cannot tell, since its member may lag. */
+  /**
+   * Fails if the source was restored or replaced, since its revisions then mean other changes. It takes a linearizable
+   * read: a low revision in the watch's header could just come from a lagging member.
+   */
   async #checkSource(endpoint: Endpoint, signal: AbortSignal): Promise<void> {
     const { range } = KVService.methods
     const request = requestOf(range, { key: this.#range.key, countOnly: true })
-    // The response may wait behind megabytes of changes. The keepalive ends a connection on which no bytes arrive.
+    // No timeout, since the response may queue behind megabytes of events. Keepalive pings detect a dead connection.
     const call = { needsLeader: true, signal, timeoutMs: Infinity }
     const current = positionOf(await endpoint.unary(KVService, range, request, call))
     checkHistory(this.#position, current)

@@ -64,7 +64,10 @@ export function rangeOf(
   return { key: key.length === 0 ? ZERO : key, rangeEnd: isPrefix ? prefixEndBytes(key) : ZERO }
 }
 
-/** Differs: only etcdctl drops a third argument, which is often the rest of an unquoted value. */
+/**
+ * Differs: etcdctl silently drops a third argument, which is often the rest of an unquoted value. That is kept only
+ * under the name etcdctl; otherwise the argument stays, and is refused.
+ */
 const withoutExtra = (args: readonly string[]): readonly string[] => (IS_ETCDCTL ? args.slice(0, 2) : args)
 
 function choiceOf<T>(given: string, what: string, choices: Readonly<Record<string, T>>): T {
@@ -83,7 +86,7 @@ export function isSerializable(flags: FlagValues): boolean {
 /** @throws CommandFailed */
 export function leaseIdOf(text: string): LeaseId {
   const id = parse64(text, 16, 'Int')
-  // Other commands and the audit log show the IDs that clients chose without a sign.
+  // Accept unsigned IDs too: quorate's other commands and the audit log print negative lease IDs that way.
   const unsigned = IS_ETCDCTL ? id : parse64(text, 16, 'Uint')
   if (typeof unsigned === 'bigint') return BigInt.asIntN(64, unsigned) as LeaseId
   if (typeof id === 'string') throw badArguments(`bad lease ID ${quote(text)}, expecting ID in Hex`)
@@ -114,7 +117,7 @@ export function getRequest(flags: FlagValues, args: readonly string[]): pb.Range
     ...range,
     revision: revisionOf('rev'),
     limit: counterOf(flags.count('limit')),
-    // Keys ascend anyway. A request without an order lets the server stop at the limit.
+    // Results are sorted by ascending key anyway. Without an explicit order, the server can stop reading at the limit.
     sortOrder: sortTarget === KEY && sortOrder === ASCEND ? NONE : sortOrder,
     sortTarget,
     serializable: isSerializable(flags),

@@ -18,7 +18,10 @@ const completion: Row = [
   async () => (await import('../completion.js')).completion,
 ]
 
-/** etcdctl's commands, which quorate has under all its names. Rare ones stay out of the script that `load` reads. */
+/**
+ * etcdctl's commands, which also work as `quorate get` and so on. Rarely used ones are imported separately, to keep
+ * commands.js small and fast to load.
+ */
 export const ETCDCTL: Table = {
   alarm: ['List and clear alarms', load('alarm')],
   auth: ['Turn authentication on and off', load('auth')],
@@ -64,7 +67,7 @@ const TOOLS = {
   },
 } satisfies Record<string, Table>
 
-/** `args` are the words after the program's name. */
+/** Runs the program as etcdctl or etcdutl. `args` are the words after the program's name. */
 export async function runTool(tool: keyof typeof TOOLS, args: readonly string[]): Promise<number | undefined> {
   const table: Table = TOOLS[tool]
   if (isQuestion(args)) return complete(tool, args)
@@ -87,7 +90,7 @@ export async function runTool(tool: keyof typeof TOOLS, args: readonly string[])
 
 const rowsOf = (table: Table): [string, string][] => Object.entries(table).map(([name, [summary]]) => [name, summary])
 
-/** Answers the question of a shell, or passes it to the command that it is about. */
+/** Handles a shell's completion request, or passes it on to the subcommand that is already typed. */
 async function complete(tool: keyof typeof TOOLS, words: readonly string[]): Promise<number | undefined> {
   const table: Table = TOOLS[tool]
   const { name: word = '', rest } = splitQuestion(words)

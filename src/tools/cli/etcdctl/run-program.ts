@@ -11,13 +11,15 @@ export interface ProgramRunner {
   /** The variables that the command was started with. */
   readonly env: NodeJS.ProcessEnv
   /**
-   * The program inherits what the command has inherited, except for the input.
+   * Runs a program with the file descriptors that this command has inherited, except for standard input.
    * @throws CommandFailed with the program's exit code, unless that is 0
    */
   run(words: readonly string[], env: NodeJS.ProcessEnv): Promise<void>
 }
 
-/** Call it before the command opens a file or connection. */
+/**
+ * Records the inherited descriptors and environment. Call it before the command opens any file or connection itself.
+ */
 export function programRunner(): ProgramRunner {
   const descriptors = inheritedDescriptors()
   return {

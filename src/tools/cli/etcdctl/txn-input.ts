@@ -35,6 +35,7 @@ const FLAGS = { get: requests.GET_FLAGS, put: requests.PUT_FLAGS, del: requests.
 const invalid = (message: string): CommandFailed => new CommandFailed(message, Exit.badInput)
 
 /**
+ * Parses a line such as `mod("a") > "0"`.
  * Differs: etcdctl crashes on `lease` and on an unknown operator.
  * @throws CommandFailed
  */

@@ -69,7 +69,7 @@ async function converse(context: Context, runner: ProgramRunner): Promise<never>
         if (parsed.kind !== 'ok') throw badArguments(parsed.kind === 'wrong' ? parsed.message : `invalid line: ${line}`)
         const watcher = new Watcher(context, runner, parsed.flags, parsed.args)
         watchers.add(watcher)
-        // The next line may rely on this watch.
+        // Wait until the watch is created, since the next input line, such as `progress`, may depend on it.
         await new Promise<void>((onCreated) => {
           watcher.run(onCreated).then(() => watchers.delete(watcher), fail)
         })
@@ -91,7 +91,7 @@ function keysOfVariables(): string[] {
 function partsOf(flags: FlagValues, args: readonly string[]): { keys: readonly string[]; program: string[] } {
   const { dashAt } = flags
   const variables = keysOfVariables()
-  // Under its own name, words that can be a key and the end of its range are those, also after `--`.
+  // Unless run as etcdctl, words after `--` count as the key and range end if they can be those, and not as a program.
   const keysMax = flags.isOn('prefix') ? 1 : 2
   const hasOnlyKeys = !IS_ETCDCTL && variables.length === 0 && (dashAt === 0 || args.length <= keysMax)
   const at = dashAt === undefined || hasOnlyKeys ? args.length : dashAt
@@ -107,9 +107,9 @@ class Watcher {
   readonly #runner: ProgramRunner
   readonly #flags: FlagValues
   readonly #program: readonly string[]
-  /** Its start is kept at the first revision that was not printed. */
+  /** The watch request. Its `startRevision` advances past each printed event, so that a reconnect resumes there. */
   readonly #create: pb.WatchCreateRequest
-  /** Programs that read the simple format get the bytes. */
+  /** Whether Kubernetes objects are decoded: with `-w yaml`, or on a terminal. A pipe gets the raw bytes. */
   readonly #isForPeople: boolean
   #send: ((request: pb.WatchRequest) => void) | undefined
   #progressRequests = 0
@@ -126,7 +126,7 @@ class Watcher {
       ...rangeOf('watch', keys, flags.isOn('prefix')),
       startRevision: counterOf(flags.count('rev')),
       prevKv: flags.isOn('prev-kv') || this.#isForPeople,
-      // Keeps the revision to resume at ahead of compactions.
+      // Progress notifications advance the resume revision of an idle watch, so that it is not compacted.
       progressNotify: true,
     })
   }

@@ -54,7 +54,7 @@ export const FLAGS: readonly Flag[] = [
   boolFlag('enable-pprof', 'no effect: only members serve profiles'),
 ]
 
-/** Returns a duration within the range of timers. */
+/** Reads a duration flag, clamped to the range that Node.js timers support. */
 export const timerMsOf = (flags: FlagValues, name: string): number =>
   Math.min(Math.max(0, Math.ceil(flags.durationMs(name))), TIMER_MAX_MS)
 

@@ -45,12 +45,12 @@ import { listenTls, memberTls, ownTls } from './tls.js'
 
 /** Time for calls in flight after a stop signal. */
 const GRACE_MS = 5000
-/** Share of the open files that clients may take. */
+/** Fraction of the open-file limit that client connections may use. */
 const CLIENT_SHARE = 0.9
 /** Memory of idle HTTP/1.1 connections beyond which the longest idle one is closed. */
 const IDLE_BYTES_MAX = 32 * 1024 * 1024
 const OPEN_FILES_DEFAULT = 20_000
-/** Value of Go's client for a flag that is 0. */
+/** Limit for `--max-send-bytes=0`: the default of etcd's Go client. */
 const SEND_BYTES_DEFAULT = 2 * 1024 * 1024
 const STREAMS_MAX = 2 ** 32 - 1
 

@@ -5,7 +5,7 @@ import type { Keepalive, ProxyTunnel } from '../../../net/index.js'
 import type { FlagValues } from '../common/flags.js'
 import { timerMsOf } from './flags.js'
 
-/** Values of Go's client for flags that are 0 or too low. */
+/** Shortest interval and default timeout of keepalive pings, as in Go's gRPC client. */
 const PING_MS_MIN = 10_000
 export const PING_TIMEOUT_MS = 20_000
 

@@ -33,7 +33,7 @@ const METRICS_MS = 5000
 const key = bytesOfText('a')
 const READ = Object.assign(new RangeRequest(), { key })
 const WATCH = Object.assign(new WatchRequest(), { createRequest: Object.assign(new WatchCreateRequest(), { key }) })
-/** Errors of a healthy cluster with authentication. */
+/** Errors that still count as healthy: a cluster with authentication returns them for the anonymous probe. */
 const REFUSALS = [errors.permissionDenied.message, errors.userNameEmpty.message]
 
 export function proxyPages(parts: PageParts): Respond {

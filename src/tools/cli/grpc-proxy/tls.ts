@@ -20,7 +20,7 @@ import {
 import type { FlagValues } from '../common/flags.js'
 
 /**
- * Returns undefined without TLS.
+ * Returns the TLS settings of the listener for clients; undefined without TLS.
  * @throws Error when files cannot be used
  */
 export async function listenTls(flags: FlagValues, host: string, logger: Logger): Promise<TlsSettings | undefined> {
@@ -60,7 +60,7 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
   const cas = caFile === '' ? undefined : casOf(caFile, logger)
   const pair =
     certFile + keyFile === '' ? undefined : withoutCommonName(pairOf(certFile, keyFile, logger), certFile, logger)
-  // A common name is refused at the start, not at the first connection.
+  // Load the certificate now, so that one with a common name fails the start, and not the first connection.
   pair?.()
   return {
     settings: dialing(pair, cas, !skipVerify),
@@ -98,7 +98,10 @@ function casOf(caFile: string, logger: Logger): () => readonly string[] {
   return cas
 }
 
-/** Refuses a common name, also in a replaced file: members would take every client without a token for that user. */
+/**
+ * Refuses a certificate with a common name, also when its file is replaced later. Members would treat every client of
+ * the proxy that sends no token as the user with that name.
+ */
 function withoutCommonName(pair: () => TlsMaterial, certFile: string, logger: Logger): () => TlsMaterial {
   let good: TlsMaterial | undefined
   return () => {

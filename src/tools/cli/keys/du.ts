@@ -26,7 +26,7 @@ interface Space {
   readonly reclaimableBytes?: number
   readonly total: Row
   readonly prefixes: readonly Row[]
-  /** For the total and each prefix with rows below it: its keys that are in none of those rows. */
+  /** The "(other keys)" rows: for the total and for each subdivided prefix, the keys that no row below it covers. */
   readonly otherKeys: readonly Row[]
   readonly largestKeys: readonly Row[]
   readonly mostRevisedKeys?: readonly Row[]
@@ -97,7 +97,7 @@ async function measure(
   }
 }
 
-/** Pauses after each page for as long as it took, so that the server spends at most half of one core on this. */
+/** Measures by reading all keys. Pauses after each page for as long as it took, to use at most half a server core. */
 async function readAll(session: Session, prefix: Uint8Array, report: UsageReport): Promise<quoratepb.UsageResponse> {
   const range = { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEndBytes(prefix) }
   const reader = new RangePages(session, range, 0)
@@ -178,7 +178,7 @@ function spaceText(space: Space, lines: readonly Line[]): string {
     .join('\n')
 }
 
-/** Returns lines that add up to `parent`. `below` are its prefixes of all levels, each after its own parent. */
+/** Returns the table lines that add up to `parent`. `below` lists all its sub-prefixes, parents before children. */
 function linesBelow(parent: quoratepb.PrefixUsage, below: readonly quoratepb.PrefixUsage[], level = 0): Line[] {
   const children: { usage: quoratepb.PrefixUsage; name: Key; below: quoratepb.PrefixUsage[] }[] = []
   const rest = messageOf(quoratepb.PrefixUsage, parent)

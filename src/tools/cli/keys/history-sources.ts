@@ -40,7 +40,7 @@ export interface History {
 class Newest<T> {
   readonly #count: number
   readonly #items = new Map<number, T[]>()
-  /** Older revisions can no longer be among the newest. */
+  /** Items with a lower revision are ignored, since `count` newer revisions are known already. */
   #floor = 0
 
   constructor(count: number) {
@@ -100,7 +100,7 @@ export async function memberHistory(session: Session, query: HistoryQuery): Prom
   }
   if (!query.isPrefix) await addChanges(query.key, query.revision)
   else {
-    // A key whose last change is older than those of `limit` other revisions has no change to show.
+    // Fetch the history only of keys whose last change is among the newest `limit` revisions. No other can be shown.
     const candidates = new Newest<Uint8Array>(limit)
     const request = messageOf(quoratepb.KeysRequest, { prefix: query.key, deleted: true, limit: PAGE_KEYS })
     let upTo = query.revision
@@ -121,7 +121,7 @@ export async function memberHistory(session: Session, query: HistoryQuery): Prom
   return historyOf(newest, query.limit, compacted)
 }
 
-/** The changes can be read for as long as `file` is open. */
+/** Finds the changes in a snapshot file. Their values can be read only while `file` is open. */
 export async function fileHistory(file: ByteSource, query: HistoryQuery): Promise<History> {
   const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
   const newest = new Newest<Change>(query.limit + 1)

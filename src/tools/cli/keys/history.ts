@@ -114,7 +114,7 @@ async function authorsOf(
       onLoss: (text) => process.stderr.write(`Warning: ${text}\n`),
     })) {
       const revision = line['revision'] as number
-      // The member that received the call knows more than the others.
+      // Prefer the audit line of the member that received the call. The others saw only the Raft entry, and know less.
       if (line['via'] === 'log' && authors.has(revision)) continue
       const known = AUTHOR_FIELDS.flatMap((name) =>
         typeof line[name] === 'string' ? [[name, plainText(line[name])]] : [],
@@ -131,7 +131,7 @@ async function authorsOf(
 
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64')
 
-/** The lines of a prefix have the key instead of the value. */
+/** Formats a change as a line of JSON. With `--prefix`, it has the key instead of the value. */
 function revisionJson({ key, revision, kv, manager, author }: Revision, isPrefix: boolean): string {
   const lease = kv === undefined || kv.lease === NO_LEASE ? undefined : hexLease(kv.lease)
   const content = isPrefix ? { key: base64(key) } : { value: kv && base64(kv.value) }

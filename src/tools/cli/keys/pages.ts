@@ -10,7 +10,7 @@ const PAGE_KEYS_FIRST = 16
 const PAGE_KEYS_MAX = 10_000
 
 export class RangePages {
-  /** Revision to read at. 0 is replaced by that of the next page. */
+  /** Revision to read at. With 0, the next page is read at the newest revision, which is then stored here. */
   revision: number
   isDone = false
   readonly #session: Pick<Session, 'range'>
@@ -29,7 +29,7 @@ export class RangePages {
     this.revision = revision
   }
 
-  /** A call that fails can be repeated. */
+  /** Reads the next page. After a failure, another call retries the same page. */
   async next(serializable: boolean): Promise<etcdserverpb.RangeResponse> {
     const range = { key: this.#key, rangeEnd: this.#rangeEnd, limit: this.#limit, revision: this.revision }
     const page = await this.#session.range({ ...range, serializable })

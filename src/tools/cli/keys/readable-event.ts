@@ -7,8 +7,8 @@ import { keyText } from './text.js'
 import { changeLines, managerOf, yamlHead, yamlText } from './values.js'
 
 /**
- * In YAML, each event is a document whose comments tell the change. A terminal gets only the change, and for an event
- * without an object, undefined.
+ * Formats a watch event. With `isYaml`, the result is a YAML document with the diff in its comments. Otherwise it is
+ * only the diff, or undefined if the value is not a Kubernetes object.
  */
 export async function readableEvent(
   event: mvccpb.Event,

@@ -1,4 +1,4 @@
-// The frame of the commands about keys: flags, arguments, calls, and errors.
+// Code that `du`, `history`, `top` and `undelete` share: flags, arguments, calls, and errors.
 
 import { bytesOfKey, quote, unescapeKey } from '../../../base/index.js'
 import { type Endpoints, EtcdError, type MethodOf, type ServiceName, hasCode } from '../../../client/index.js'
@@ -17,7 +17,7 @@ const { InspectService } = quoratepb
 
 export const ESCAPED_FLAG = boolFlag('escaped', 'read %XX in the key or prefix as a byte')
 
-/** Makes a command that also has the connection flags. An own flag replaces one of those with its name. */
+/** Adds the connection flags to a command. If the command declares a flag of the same name, its declaration wins. */
 export const keyCommand =
   (name: string, command: Subcommand): Command =>
   (words) => {
@@ -53,7 +53,7 @@ export class NoInspection extends CommandFailed {
   }
 }
 
-/** Calls at any member. */
+/** Sends a command's requests to any reachable member. */
 export class Session {
   readonly endpoints: Endpoints
 

@@ -4,7 +4,7 @@ import type { quoratepb } from '../../../proto/index.js'
 import { plainText } from '../common/format.js'
 import { keyText } from './text.js'
 
-/** By the numbers of `quoratepb.ActivityOrder`. */
+/** Values of `--sort`. The position of each is its number in `quoratepb.ActivityOrder`. */
 export const ORDERS = ['calls', 'bytes', 'time'] as const
 export type Order = (typeof ORDERS)[number]
 
@@ -17,7 +17,7 @@ export interface MemberActivity {
 
 export type ShownClient = Readonly<quoratepb.ClientIdentity>
 
-/** Amounts per second. The seconds that calls take per second are the mean number of calls in progress. */
+/** Load per second. `secondsPerSecond` is the time spent in calls, which equals the mean number of calls in flight. */
 export interface Rates {
   callsPerSecond: number
   bytesPerSecond: number
@@ -74,7 +74,7 @@ const clientOf = (client: ShownClient | undefined): ShownClient => ({
 })
 
 function ratesOf({ calls, bytes, microseconds, failed }: quoratepb.Load, windowMs: number): Rates {
-  // Right after a start, a few calls in a short window are no high rate.
+  // Divide by at least one second. Right after a member's start, a few calls would otherwise look like a high rate.
   const seconds = Math.max(1, windowMs / 1000)
   return {
     callsPerSecond: calls / seconds,

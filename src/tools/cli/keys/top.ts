@@ -17,10 +17,10 @@ import { topText } from './top-text.js'
 
 const { ClusterService, MemberListRequest } = etcdserverpb
 const { InspectService } = quoratepb
-/** A row that is not among this many of one member is missing from the sum of all. */
+/** Rows to request from each member. More than are shown, since a row that a member omits is missing from the sum. */
 const ROWS_PER_MEMBER_MIN = 100
 const INTERVAL_MS_MIN = 100
-/** Switch to the second screen, hide the cursor and clip long lines; and back. */
+/** Escape sequences that enter and leave the alternate screen, with a hidden cursor and no line wrapping. */
 const [ENTER, LEAVE] = ['\x1b[?1049h\x1b[?25l\x1b[?7l', '\x1b[?7h\x1b[?25h\x1b[?1049l']
 /** q, and Ctrl-C and Ctrl-\. */
 const QUIT_KEYS = ['q', 'Q', '\x03', '\x1c']
@@ -50,7 +50,7 @@ export const top = keyCommand('top', {
     request.order = ORDERS.indexOf(order)
     const poller = new Poller(chosenServers(await connectionOf(flags), flags), timeoutOf(flags), request)
     let members = await poller.poll()
-    // Later, the screen shows such failures until the members are back.
+    // Exit if no member answers the first poll. Failures of later polls are only displayed.
     if (members.every(({ activity }) => activity === undefined)) throw new CommandFailed(members[0]!.problem)
     const { stdout } = process
     const redraws = stdout.isTTY && process.env['TERM'] !== 'dumb' && !isJson && !flags.isOn('once')
@@ -89,7 +89,7 @@ function enterScreen(): void {
     process.kill(process.pid, 'SIGTSTP')
     show(true)
   })
-  // A prompt for the password has paused it.
+  // Standard input may have been paused by the password prompt.
   stdin.resume()
 }
 
@@ -100,7 +100,7 @@ class Poller {
   readonly #request: quoratepb.ActivityRequest
   /** Connections by their URLs. */
   readonly #reached = new Map<string, Endpoints>()
-  /** The last list of members, and the given endpoints that turned out to be theirs. */
+  /** The latest member list. `#givenFor` maps a member's ID to the `--endpoints` entry at which it answered. */
   #members: readonly etcdserverpb.Member[] = []
   readonly #givenFor = new Map<bigint, string>()
 
@@ -110,7 +110,7 @@ class Poller {
     this.#request = request
   }
 
-  /** Never rejects, and returns at least one entry. */
+  /** Fetches the activity of all members. Never rejects, and returns at least one entry. */
   async poll(): Promise<MemberActivity[]> {
     const problems = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#list(endpoint)))
     if (this.#members.length === 0)
@@ -119,7 +119,7 @@ class Poller {
     return members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
   }
 
-  /** Returns the reason of a failure. The list needs no quorum. */
+  /** Refreshes the member list from `endpoint`, which needs no quorum. Returns the error text, or '' on success. */
   async #list(endpoint: string): Promise<string> {
     try {
       const { header, members } = await this.#call([endpoint], this.#servers.options, (at) =>
@@ -137,7 +137,7 @@ class Poller {
     const name = plainText(ownName) || hexId(id)
     const { options, others } = this.#servers
     const given = this.#givenFor.get(id)
-    // A given endpoint may be a proxy or a load balancer, so the member's own URLs come after it.
+    // Try the given endpoint first, then the member's advertised URLs: the former may be a proxy or a load balancer.
     const routes = [...(given === undefined ? [] : [[[given], options] as const]), [clientUrls, others] as const]
     const ask = (at: Endpoint) => at.unary(InspectService, InspectService.methods.activity, this.#request)
     let problem: string | undefined

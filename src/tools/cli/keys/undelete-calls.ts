@@ -12,14 +12,14 @@ const { KVService, LeaseService } = pb
 const IN_FLIGHT = 32
 const PAUSE_MS = 20
 const PAUSE_MS_MAX = 1000
-/** Sum of the pauses of one call after which the command stops. */
+/** The command gives up when one call has been throttled for this long. */
 const PATIENCE_MS = 120_000
-/** Long enough for a rate to save up all that it can. */
+/** Total wait for a throttled transaction of several keys: long enough for a rate limit to refill completely. */
 const GROUP_PATIENCE_MS = 2000
-/** Revisions of a key in which its last deletion is sought; the most that a member lists. */
+/** Number of a key's revisions to request at once, which is the most that a member lists. */
 const REVISIONS_MAX = 1000
 const LEASES_MAX = 10_000
-/** A rate of 0 never admits a request. */
+/** Matches the errors that are worth a retry. A rate limit of 0 is excluded, since it never admits a request. */
 const THROTTLED = /^etcdserver: (?:too many requests|limit ".*" exceeded: at most (?!0 ).* per second)/
 const REFUSALS = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'RESOURCE_EXHAUSTED'] as const
 
@@ -130,7 +130,10 @@ export class PatientCalls {
     return (await this.#session.call(KVService, KVService.methods.txn, txn)).succeeded
   }
 
-  /** A group may have more writes than a rate ever admits at once, so it soon fails with the member's error. */
+  /**
+   * Runs `call`, and retries while it is throttled. A transaction of several keys (`isGroup`) gives up early, because
+   * it may have more writes than the rate limit ever admits at once.
+   */
   async #patiently<T>(call: () => Promise<T>, isGroup = false): Promise<T> {
     try {
       return await call()

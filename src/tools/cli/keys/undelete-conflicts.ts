@@ -1,5 +1,5 @@
-// Finds the objects whose node port, address or volume another object has taken. The API server keeps these unique when
-// it admits an object, and `quorate undelete` writes past it.
+// Finds the Kubernetes objects whose node port, IP address or volume another object has taken since their deletion.
+// Normally the API server keeps these unique, but `quorate undelete` bypasses it.
 //
 // The allocators' bitmaps in ranges/ are neither read nor written: the API server rebuilds them from the Services.
 
@@ -33,7 +33,9 @@ export async function findConflicts(calls: PatientCalls, objects: readonly Plann
   return found
 }
 
-/** Adds the StatefulSets of claims in conflict. They would make empty claims under the same names. */
+/**
+ * Blocks each StatefulSet with a volume claim in conflict. Restored alone, it would create an empty claim of that name.
+ */
 export function holdBackStatefulSets(objects: readonly PlannedObject[], { reasons }: Conflicts): void {
   const claims = [...reasons.keys()].filter(({ directory }) => directory === Directory.claims)
   for (const set of objects.filter(({ directory }) => directory === STATEFUL_SETS)) {
@@ -54,7 +56,7 @@ export function holdBackStatefulSets(objects: readonly PlannedObject[], { reason
 
 const textOf = (key: Key): string => keyText(bytesOfKey(key))
 
-/** Names the things that an object needs for itself alone. */
+/** Names the resources that an object uses exclusively: node ports, IP addresses and a volume. */
 const sharesOf = ({ nodePorts = [], addresses = [], volume }: Ties): string[] => [
   ...nodePorts.map((port) => `node port ${port}`),
   ...addresses.map((address) => `address ${plainText(address)}`),
@@ -66,7 +68,7 @@ class Search {
   readonly #root: Key
   readonly #planned: ReadonlyMap<Key, PlannedObject>
   readonly #found: Conflicts
-  /** Key of the object that has each thing of `sharesOf`. */
+  /** For each node port, address or volume, the key of the object that uses it. */
   readonly #holders = new Map<string, Key>()
 
   constructor(calls: PatientCalls, root: Key, objects: readonly PlannedObject[], found: Conflicts) {
@@ -111,7 +113,7 @@ class Search {
     if (unreadable !== undefined) this.#doubt(planned, `${textOf(unreadable)} cannot be read`)
   }
 
-  /** A volume records its claim, and an IPAddress its parent. */
+  /** Describes the conflict if the object's volume is bound to another claim, or its IPAddress has another parent. */
   async #recordedRivalOf(object: PlannedObject): Promise<string | undefined> {
     const { volume, addresses = [] } = object.version.ties!
     for (const address of addresses) {

@@ -1,11 +1,12 @@
-// Finds the keys that an owner reference may mean. It names a kind, whereas keys have the name of a resource.
+// Maps a Kubernetes owner reference to the etcd keys that it may mean. The reference names a kind (ReplicaSet), but
+// keys contain the name of the resource (replicasets).
 
 import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.js'
 import { type StoredObject, directoriesOf, directoryOf, objectKey, storedObjectOf } from '../../../kubernetes/index.js'
 import { decodeKeyValue } from '../../../proto/index.js'
 import type { PatientCalls } from './undelete-calls.js'
 
-/** Directories of one root that are looked at. A cluster has one for each kind. */
+/** Limit on the resource prefixes, such as `pods/`, that are explored below one root such as `/registry/`. */
 const DIRECTORIES_MAX = 10_000
 
 export interface Owner {
@@ -18,7 +19,7 @@ export interface Owner {
 
 export class Kinds {
   readonly #calls: PatientCalls
-  /** Kinds by root and directory; empty for unreadable objects. */
+  /** The kind stored under each root (`/registry/`) and directory (`pods/`); '' if its objects cannot be decoded. */
   readonly #roots = new Map<Key, Map<string, string>>()
   readonly #explored = new Map<Key, Promise<void>>()
 
@@ -37,7 +38,10 @@ export class Kinds {
     return this.#explored.get(root)!
   }
 
-  /** An owner is in the namespace of its dependent, or in none. Groups may share the name of a kind. */
+  /**
+   * Returns all keys that the owner may have. There are several, since it is either in its dependent's namespace or
+   * cluster-scoped, and different API groups may have kinds of the same name.
+   */
   keysOf(root: Key, { apiVersion, kind, namespace, name }: Owner): Key[] {
     let guessed: string[] | undefined
     const keys: Key[] = []

@@ -14,10 +14,13 @@ import { parentsFirst } from './undelete-order.js'
 import { type PlannedObject, beforeMark } from './undelete-plan.js'
 import { type Deletions, type Source, isWithin } from './undelete-sources.js'
 
-/** An object `near` the namespace is outside it, and may turn out to belong to it. */
+/** `inside`: in the namespace. `near`: outside, but it may turn out to belong to it, as the volume of a claim does. */
 export type Place = 'inside' | 'near'
 
-/** The deletions to choose from. 'last' is the last deletion of the namespace; undefined is for the keys of a point. */
+/**
+ * Which deletions to undo: those in a range of revisions, or the namespace's 'last' one. Undefined when the keys come
+ * from a point in time instead.
+ */
 export type Span = Deletions | 'last' | undefined
 
 export class NamespaceChoice {
@@ -36,7 +39,7 @@ export class NamespaceChoice {
     this.#source = source
   }
 
-  /** Guesses from the key alone, for a value that is not to be had. */
+  /** Guesses from the key whether an object is in the namespace, for when its value cannot be read. */
   mayContain(key: Key): boolean {
     const [parent, name] = key.split('/').slice(-2)
     return parent === this.#name || (name === this.#name && `${parent}/` === Directory.namespaces)
@@ -56,11 +59,11 @@ export class NamespaceChoice {
     const deletions = await this.#deletionsIn(root)
     if (deletions === undefined) return undefined
     if (isInside) return isWithin(deletions, deletedAt) ? 'inside' : undefined
-    // Controllers delete volumes and dependents when the namespace is already gone.
+    // No upper bound here: controllers delete volumes and dependents even after the namespace is gone.
     return deletedAt >= deletions.first ? 'near' : undefined
   }
 
-  /** Whether an object was on its way out before the namespace was, and only ended during its deletion. */
+  /** Whether the object's deletion began before that of the namespace, and only finished during it. */
   async beganEarlier(root: Key, markedAt: number | undefined, deletedAt: number | undefined): Promise<boolean> {
     if (markedAt === undefined || deletedAt === undefined) return false
     if (markedAt >= (await this.#deletionsIn(root))!.first) return false
@@ -89,7 +92,10 @@ export class NamespaceChoice {
     return reasons
   }
 
-  /** `user` is the planned claim or Service that names the object. After an interrupted run, that may exist already. */
+  /**
+   * Returns why a volume or IPAddress belongs to the namespace, or undefined. `user` is the planned claim or Service
+   * that refers to it. There may be none in the plan, if an interrupted run has restored it already.
+   */
   async #tieOf(
     object: PlannedObject,
     user: PlannedObject | undefined,
@@ -111,7 +117,10 @@ export class NamespaceChoice {
     return isChosen ? reasonOf(service) : undefined
   }
 
-  /** The garbage collector deletes an object when all its owners are gone. Otherwise someone else has deleted it. */
+  /**
+   * Returns why an object belongs to the namespace through its owners, or undefined. All owners must belong to it: the
+   * garbage collector spares an object that has one left, so someone else must have deleted that object.
+   */
   async #ownerOf(object: PlannedObject, chosen: ReadonlyMap<PlannedObject, string>): Promise<string | undefined> {
     const { root, deletedAt, owners, version } = object
     const [first] = version.references
@@ -136,7 +145,7 @@ export class NamespaceChoice {
     return this.#lastDeletions.get(root)
   }
 
-  /** Finds it also if it is still going on, or if a namespace of that name exists again. */
+  /** Returns the revisions of the namespace's last deletion, even if that is unfinished or the name is in use again. */
   async #lastDeletion(key: Uint8Array): Promise<Deletions | undefined> {
     const now = await this.#calls.get(key)
     const isGoingOn = now !== undefined && readMetadata(now.value)?.isDeleting === true

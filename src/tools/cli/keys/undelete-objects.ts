@@ -13,7 +13,7 @@ import type { ObjectPlan, PlannedObject } from './undelete-plan.js'
 import { type Outcome, type Report, namespaceFlag } from './undelete-report.js'
 import type { Spool } from './undelete-spool.js'
 
-/** Within the defaults of --max-txn-ops and --max-request-bytes. */
+/** Limits of one transaction, chosen to fit the defaults of --max-txn-ops and --max-request-bytes. */
 const GROUP_KEYS_MAX = 128
 const GROUP_BYTES_MAX = 1024 * 1024
 /** Time for the controllers to see what was written. */
@@ -33,14 +33,14 @@ export interface ObjectWriterParts {
   readonly kinds: Kinds
   readonly plan: ObjectPlan
   readonly report: Report
-  /** Undefined if nothing is to be written. */
+  /** Holds the values to write; undefined in a dry run. */
   readonly spool: Spool | undefined
   readonly dropsLeases: boolean
 }
 
 export class ObjectWriter {
   readonly #parts: ObjectWriterParts
-  /** Recent reads of parents, which many objects share. */
+  /** Cache of the namespaces, CRDs and owners that were read, since many objects have the same ones. */
   readonly #lookups = new Map<Key, Promise<Present | undefined>>()
   #conflicts: Conflicts = { reasons: new Map(), doubts: new Map() }
 
@@ -76,7 +76,7 @@ export class ObjectWriter {
     await delay(SETTLE_MS)
     await inBatches(lasting, async ({ key, directory, version }) => {
       const now = await this.#read(key)
-      // The Endpoints of a Service with a selector are as good when they are made anew.
+      // A new UID means that the object was replaced. For Endpoints that is harmless: a controller recreates them.
       const isOther = directory !== Directory.endpoints && !maybeSame(now?.uid, version.uid)
       if (now === undefined || now.isDeleting || isOther)
         report.addWarning(`Kubernetes has deleted ${keyText(bytesOfKey(key))} again`)
@@ -106,7 +106,7 @@ export class ObjectWriter {
     }
   }
 
-  /** Returns the leader of a group with those that can be written in its transaction. */
+  /** Returns the group's first object, and those of the others that can be written in the same transaction. */
   async #fitting(group: readonly PlannedObject[]): Promise<PlannedObject[]> {
     const fitting: PlannedObject[] = []
     let bytes = 0
@@ -126,7 +126,7 @@ export class ObjectWriter {
         } else if (fitting.length === 0) break
       }
     } catch (error) {
-      // The object is tried alone, and reported then.
+      // Ignore a refused read here. `#restore` tries the object again alone, and reports the error.
       if (refusalOf(error) === undefined) throw error
     }
     return fitting
@@ -165,7 +165,9 @@ export class ObjectWriter {
     return now === undefined || lacksIt(readTies(root, Directory.services, now.value))
   }
 
-  /** Returns why an object would not stay. `leader` is written with it. */
+  /**
+   * Returns why Kubernetes would delete the object again. `leader` is in the same transaction, so counts as existing.
+   */
   async #obstacleOf(
     { root, containerKeys, version }: PlannedObject,
     leader?: PlannedObject,
@@ -243,7 +245,7 @@ const maybeSame = (uid: string | undefined, other: string | undefined): boolean 
 const isReplaceable = ({ directory, version }: PlannedObject): boolean =>
   version.ties?.service !== undefined || (REPLACEABLE.has(directory) && version.references.length > 0)
 
-/** Most objects are as good when they are made anew, but a new claim has none of the data. */
+/** Warns if a new volume claim has the deleted one's name. Unlike most recreated objects, it lacks the old data. */
 export const replacementWarning = (
   directory: string,
   uid: string | undefined,

@@ -4,11 +4,12 @@
 // dependents makes new ones under the same names: a StatefulSet gets empty claims. So an owner and its direct
 // dependents are written in one transaction.
 //
-// A third level must come later. The collector remembers deleted owners for good. If it sees a pod before the pod's
-// ReplicaSet, it examines that ReplicaSet, trusts its memory that the Deployment is gone, and deletes it.
+// Dependents of those dependents must be written later. The garbage collector caches which owners are gone. If it sees
+// a pod before the pod's ReplicaSet, it examines that ReplicaSet, finds the Deployment cached as gone, and deletes the
+// ReplicaSet.
 //
-// IPAddress objects come last of all. The API server deletes one that it sees before its Service, which one transaction
-// would not prevent: it watches each kind separately. It makes the missing ones itself.
+// IPAddress objects come last of all. The API server deletes an IPAddress that it sees before its Service. A common
+// transaction would not help, since the API server watches each kind separately. It recreates missing ones itself.
 
 import { Directory } from '../../../kubernetes/index.js'
 
@@ -18,7 +19,7 @@ const DEPTH_MAX = 32
 /** Objects that controllers make for each namespace, unless they exist. */
 const MADE_FOR_NAMESPACE = /\/(?:serviceaccounts\/[^/]+\/default|configmaps\/[^/]+\/kube-root-ca\.crt)$/
 
-/** Directories of what others use, or would make anew, without owning it. */
+/** Resources that are written early, because other objects use them, or would recreate them, without owning them. */
 const USED: ReadonlySet<string> = new Set([
   Directory.claims,
   Directory.volumes,
@@ -31,13 +32,15 @@ const USED: ReadonlySet<string> = new Set([
 export interface Ordered<T> {
   readonly key: string
   readonly directory: string
-  /** Its namespace and its definition, as far as they are restored too. */
+  /** The object's Namespace and CustomResourceDefinition, if they are restored too. */
   readonly containers: readonly T[]
-  /** Its owners that are restored too. */
+  /** The object's owners that are restored too. */
   readonly owners: readonly T[]
 }
 
-/** Returns stages, which are written one after the other. A stage has groups, each an object and those that join it. */
+/**
+ * Sorts objects into stages, which are written in order. A stage is a list of groups, each meant for one transaction.
+ */
 export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
   const claimOwners = new Set(
     objects.flatMap(({ directory, owners }) => (directory === Directory.claims ? owners : [])),
@@ -56,7 +59,8 @@ export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
     const [leader] = MADE_FOR_NAMESPACE.test(object.key) ? object.containers : object.owners
     const ahead = leader && places.get(leader)
     const others = parentsOf(object).filter((parent) => parent !== leader)
-    // An owner of claims leads a group of its own, because nothing matters more than their data.
+    // Join the owner's transaction if possible. An owner of volume claims starts its own instead, so that its claims
+    // are written with it, and their data is not replaced by empty ones.
     if (
       ahead?.group[0] === leader &&
       ahead !== undefined &&
@@ -67,7 +71,7 @@ export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
       ahead.group.push(object)
     } else place(object, Math.max(firstStageOf(object.directory), stageAfter(parentsOf(object))))
   }
-  // A transaction may not have room for a whole group.
+  // A group may not fit into one transaction, so put volume claims first and pods last.
   const rank = ({ directory }: T): number => (directory === Directory.claims ? 0 : directory === 'pods/' ? 2 : 1)
   return stages
     .filter(Boolean)

@@ -24,7 +24,7 @@ import type { Report } from './undelete-report.js'
 import type { Source } from './undelete-sources.js'
 import type { Spool, Spooled } from './undelete-spool.js'
 
-/** Each takes about a kilobyte of memory, whatever its size. */
+/** Limit on the objects in a plan. Each takes about a kilobyte of memory, whatever the size of its value. */
 const OBJECTS_MAX = 500_000
 const NONE: readonly never[] = []
 
@@ -35,29 +35,29 @@ interface Version {
   readonly references: readonly Owner[]
   readonly modRevision: number
   readonly valueBytes: number
-  /** Undefined if nothing is to be written. */
+  /** The value to write; undefined in a dry run. */
   readonly value: Spooled | undefined
-  /** Undefined if it may have ties, but is unreadable. */
+  /** Node ports, addresses and volume bindings; undefined if this kind may have some, but the value is unreadable. */
   readonly ties: Ties | undefined
   readonly warning: string | undefined
 }
 
-/** The facts about an object that its value does not tell. */
+/** Properties of an object that do not come from the restored value. */
 interface Origin {
   readonly lease: LeaseId
   readonly deletedAt: number | undefined
-  /** Revision that set its deletionTimestamp. */
+  /** Revision that set the object's deletionTimestamp. */
   readonly markedAt: number | undefined
-  /** Whether it is outside the chosen namespace. */
+  /** Whether the object is outside the namespace of `--namespace`. */
   readonly isOutside: boolean
 }
 
 export interface PlannedObject extends Ordered<PlannedObject>, Origin {
   readonly key: Key
   readonly root: Key
-  /** Keys of its namespace and its definition. */
+  /** Keys of the object's Namespace and CustomResourceDefinition. */
   readonly containerKeys: readonly Key[]
-  /** Revision at which its deletion began; Infinity if that is later than the chosen point. */
+  /** Revision at which the object's deletion began; Infinity if that is after the point in time being restored. */
   beganAt: number
   version: Version
   containers: readonly PlannedObject[]
@@ -67,7 +67,10 @@ export interface PlannedObject extends Ordered<PlannedObject>, Origin {
   isRestored: boolean
 }
 
-/** Returns the last KeyValue without a mark, undefined if that is compacted, and the oldest known revision with one. */
+/**
+ * Goes back through an object's history to its last value without a deletionTimestamp. Returns that as `kv` (undefined
+ * if it is compacted), and the oldest known revision with a deletionTimestamp as `markedAt`.
+ */
 export async function beforeMark(
   source: Pick<Source, 'at'>,
   last: mvccpb.KeyValue,
@@ -87,14 +90,14 @@ export class ObjectPlan {
   readonly #kinds: Kinds
   readonly #spool: Spool | undefined
 
-  /** Without `spool`, values are not kept. */
+  /** `spool` stores the values until they are written. A dry run has none. */
   constructor(source: Source, kinds: Kinds, spool: Spool | undefined) {
     this.#source = source
     this.#kinds = kinds
     this.#spool = spool
   }
 
-  /** Plans an object whose value from before its own mark is `kv`. */
+  /** Adds an object to the plan. `kv` is its last value without a deletionTimestamp. */
   async add(kv: mvccpb.KeyValue, object: StoredObject, origin: Origin): Promise<void> {
     const { root, directory, namespace, definition } = object
     const { lease, deletedAt, markedAt, isOutside } = origin
@@ -123,7 +126,7 @@ export class ObjectPlan {
     })
   }
 
-  /** Drops the objects outside the chosen namespace, but for those to which `choose` gives a reason. */
+  /** Drops the objects outside the chosen namespace, except those that `choose` returns as belonging to it. */
   async keepOutside(choose: () => Promise<ReadonlyMap<PlannedObject, string>>): Promise<void> {
     for (const object of this.objects.values()) this.#link(object)
     const reasons = await choose()
@@ -133,12 +136,14 @@ export class ObjectPlan {
     }
   }
 
-  /** Takes each object back to before the deletion of its parents began. Returns all of them, in key order. */
+  /**
+   * Gives each object its value from before the deletion of its namespace or owners began. Returns all, in key order.
+   */
   async finish(report: Report): Promise<PlannedObject[]> {
     const objects = [...this.objects.values()].sort((a, b) => (a.key < b.key ? -1 : 1))
     for (const object of objects) this.#link(object)
     for (const object of parentsFirst(objects, ({ containers, owners }) => [...containers, ...owners])) {
-      // A namespace whose key was deleted without a mark has taken nothing along.
+      // Only a namespace's deletionTimestamp counts. Deleting its key directly in etcd does not affect its contents.
       for (const { markedAt = Infinity } of object.containers) object.beganAt = Math.min(object.beganAt, markedAt)
       for (const { beganAt } of object.owners) object.beganAt = Math.min(object.beganAt, beganAt)
     }
@@ -176,7 +181,7 @@ export class ObjectPlan {
       metadata === undefined
         ? `it is ${whyUnreadable(value)}: its owners${ties ? '' : ', its conflicts'} and a mark for deletion cannot be seen`
         : undefined
-    // Without its claim, such a volume is released and deleted like a dependent.
+    // Treat the claim as an owner: with the reclaim policy Delete, Kubernetes deletes a volume whose claim is gone.
     if (ties?.isDeletedWithClaim === true) {
       references.push({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...ties.claim! })
       warning = 'its reclaim policy is Delete, so its storage may be gone'

@@ -7,7 +7,7 @@ import { bytesText } from '../../../api/status/index.js'
 import { countText, keyText, pluralText } from './text.js'
 
 const DELETIONS_SHOWN = 5
-/** Deletions whose keys are counted. Beyond it, the smaller half is forgotten. */
+/** Limit on the revisions for which deleted keys are counted. Beyond it, the half with the fewest keys is dropped. */
 const DELETIONS_MAX = 10_000
 
 /** Why a key is left alone on purpose, by the outcome in JSON. */
@@ -43,7 +43,7 @@ export interface Result {
   readonly reason?: string | undefined
   /** Why an object outside the chosen namespace belongs to it. */
   readonly belongs?: string | undefined
-  /** Why the key may not be back for good. */
+  /** Why the restore of this key may be incomplete, or may not last. */
   readonly warning?: string | undefined
 }
 
@@ -68,7 +68,7 @@ export class Report {
   #hasForgotten = false
   readonly #namespaces: string[] = []
 
-  /** With `offersChoices`, the summary of a plan names the flags that narrow it. */
+  /** With `offersChoices`, the summary of a dry run suggests flags that select fewer keys. */
   constructor(applies: boolean, isJson: boolean, offersChoices: boolean) {
     this.#applies = applies
     this.#isJson = isJson
@@ -79,7 +79,7 @@ export class Report {
     return this.restored + this.#skipped + this.#failed === 0
   }
 
-  /** Counts a result. Its line waits for `flush`. */
+  /** Counts the result for one key, and buffers its output line until `flush`. */
   add(result: Result): void {
     const { outcome, valueBytes, deletedAt, reason, belongs, warning } = result
     const key = keyText(result.key)
@@ -93,19 +93,19 @@ export class Report {
     this.#lines += `${this.#isJson ? json : lines.filter(Boolean).join('\n')}\n`
   }
 
-  /** Reports that a key, whose line is printed already, may not be back for good. */
+  /** Warns that the restore of a key may not last, after its line was already printed. */
   addWarning(text: string): void {
     this.#warned++
     this.notify(`Warning: ${text}`)
   }
 
-  /** Reports that some of the chosen deletions cannot be seen. */
+  /** Warns that a compaction hides some of the chosen deletions. With `--apply`, the command then fails at the end. */
   addHidden(text: string): void {
     this.#hasHidden = true
     this.notify(`Warning: ${text}`)
   }
 
-  /** Offers the deletion of a namespace as a choice. Its revisions alone would also choose what others deleted then. */
+  /** Suggests the flags that undo a namespace's deletion. `--deleted-at` alone would also select unrelated keys. */
   addNamespace(key: Uint8Array, first: number, last: number): void {
     const flags = `${namespaceFlag(key)} --deleted-at ${first}-${last}`
     if (this.#namespaces.length < DELETIONS_SHOWN)
@@ -149,7 +149,10 @@ export class Report {
     this.#showProgress?.()
   }
 
-  /** @throws CommandFailed if keys were to be written, and not all of them are back for good */
+  /**
+   * Prints the summary.
+   * @throws CommandFailed with `--apply`, if a key has failed, has a warning, or may be hidden by a compaction
+   */
   async end(): Promise<void> {
     await this.flush()
     if (!this.#isJson) await print(this.#summary())

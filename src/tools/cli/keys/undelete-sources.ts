@@ -1,4 +1,4 @@
-// The places from which `quorate undelete` takes former keys.
+// The sources from which `quorate undelete` reads deleted keys: a member's history, a snapshot file, or an archive.
 
 import type { RecoveryTarget } from '../../../backup/archive/index.js'
 import type { SnapshotChange } from '../../../backup/snapshot/index.js'
@@ -24,27 +24,32 @@ export interface ChosenKeys {
 export interface Deletions {
   readonly first: number
   readonly last: number
-  /** Of several deletions of one key, the last of these is chosen, or else the first after them. */
+  /** If a key was deleted several times, undo its last deletion in this narrower range, or else the first after it. */
   readonly preferred?: Deletions
 }
 
 export interface FormerKey {
   readonly key: Uint8Array
-  /** Revision of its deletion, if that is known. */
+  /** Revision at which the key was deleted, if known. */
   readonly deletedAt?: number
-  /** Returns its last KeyValue; undefined if that is compacted. */
+  /** Returns the key's last KeyValue; undefined if that is compacted. */
   read(): Promise<mvccpb.KeyValue | undefined>
 }
 
 type FormerKeys = AsyncIterable<readonly FormerKey[]>
 
-/** Receives the compact revision of a history before each page of its deletions, unless the only chosen key is found. */
+/**
+ * Receives the compact revision before each page of deleted keys, to warn of deletions that a compaction hides. It is
+ * not called if a single key was asked for and found.
+ */
 export type OnCompacted = (deletions: Deletions, compactRevision: number) => void
 
 export interface Source {
   /** Batches of the chosen keys; can be read once. */
   readonly keys: FormerKeys | Iterable<readonly FormerKey[]>
-  /** Set if these are the keys of the member's own deletions, none of which existed when it was listed. */
+  /**
+   * Set if `keys` are deleted keys from the member's own history. They are then known to have been absent when listed.
+   */
   readonly deletions?: Deletions | undefined
   /** Returns a chosen key as of an earlier revision; undefined if it did not exist, or if that is not known. */
   at(key: Uint8Array, revision: number): Promise<mvccpb.KeyValue | undefined>
@@ -151,7 +156,7 @@ async function* deletedKeys(
     const keys = page.entries
       .filter(({ key }) => isSelected(selection, key))
       .map(({ key, modRevision }) => ({ key, changes: [{ revision: modRevision, deleted: true }] }))
-    // The page has only the last deletion of each key, which may hide a chosen one.
+    // The page shows only each key's last deletion. If that is after the chosen range, search the key's history.
     const later = keys.filter(({ changes }) => changes[0]!.revision > last)
     await inBatches(later, async ({ key, changes }) => {
       let revision = Math.min(deletions.last, changes[0]!.revision - 1)
@@ -174,7 +179,9 @@ async function* deletedKeys(
   } while (selection.isPrefix && request.from.length > 0)
 }
 
-/** Yields the keys that existed at `revision`, or exist now if that is 0. Any server can tell. */
+/**
+ * Yields the keys that existed at `revision`, or exist now if that is 0. Uses only Range, so it works with etcd too.
+ */
 export async function* keysAt(calls: PatientCalls, { key, isPrefix }: ChosenKeys, revision: number): FormerKeys {
   const range = {
     key: key.length === 0 ? Uint8Array.of(0) : key,
@@ -182,7 +189,7 @@ export async function* keysAt(calls: PatientCalls, { key, isPrefix }: ChosenKeys
   }
   const reader = new RangePages(calls, range, revision)
   while (!reader.isDone) {
-    // Pages of the present need not agree on a revision, which could be compacted meanwhile.
+    // With revision 0, read each page at the newest revision. That of the first page could be compacted meanwhile.
     reader.revision = revision
     yield (await reader.next(false)).kvs.map((kv) => known(decodeKeyValue(kv)))
   }
@@ -215,7 +222,7 @@ async function* archivedKeys(
     onCorruption: warnOfCorruption({ warn }),
   })
   try {
-    // These checks read files that the keys do not need.
+    // These checks read further files of the archive. If they fail, the keys can still be restored.
     await warnAbout(archive, point, target, { warn }).catch((error: unknown) =>
       warn('cannot check whether the state lacks changes', { error }),
     )

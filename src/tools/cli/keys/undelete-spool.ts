@@ -1,5 +1,6 @@
-// Keeps values until they are written, so that a compaction cannot take them meanwhile. The first megabytes stay in
-// memory. The rest goes into a file without a name, encrypted with a key that only this process has: they are secrets.
+// Buffers the values that `quorate undelete` will write, since a compaction could remove them from the history. The
+// first megabytes stay in memory. The rest goes into an unlinked file, encrypted with a key that only this process has,
+// because values may be secrets.
 
 import { createCipheriv, randomBytes, randomUUID } from 'node:crypto'
 import { type FileHandle, open, unlink } from 'node:fs/promises'
@@ -19,7 +20,7 @@ export class Spool {
   #path = ''
   #file: Promise<FileHandle> | undefined
 
-  /** `value` is borrowed. */
+  /** Stores a copy of `value`, and returns the handle for `get`. */
   async put(value: Uint8Array): Promise<Spooled> {
     const { length } = value
     if (this.#memoryBytes + length <= MEMORY_BYTES_MAX) {
@@ -59,7 +60,7 @@ export class Spool {
     return file
   }
 
-  /** Counter mode is its own inverse. The position gives each value counters of its own. */
+  /** Encrypts or decrypts, which is the same in AES-CTR. The file position is the nonce, so no two values share one. */
   #crypt(bytes: Uint8Array, position: number): Uint8Array {
     const counter = Buffer.alloc(16)
     counter.writeBigUInt64BE(BigInt(position))

@@ -75,7 +75,7 @@ export const undelete = keyCommand('undelete', {
     if (selection.key.length === 0 && !selection.isPrefix) throw badArguments('the key is empty')
     const chosen = whenOf(flags)
     const namespace = namespaceOf(flags, chosen)
-    // What belongs to a namespace may be deleted after it.
+    // With --namespace, look at later deletions too: volumes and dependents may be deleted after the namespace.
     const when =
       namespace === undefined || typeof chosen === 'number' ? chosen : { ...chosen, last: Infinity, preferred: chosen }
     const archive = flags.isGiven('from') ? await archiveOf(flags, selection, report) : undefined
@@ -138,8 +138,9 @@ async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: Repor
 }
 
 /**
- * Reports the chosen revisions that are compacted: their deletions are not listed at all. Without `--deleted-at`, the
- * choice is the history as the command first finds it, so only a later compaction makes the result incomplete.
+ * Returns a callback that warns when the chosen revisions are compacted, since their deletions cannot be listed.
+ * Without `--deleted-at`, the user asks for whatever history exists, so only a compaction during the run counts as a
+ * failure.
  */
 function compactionReporter(flags: FlagValues, report: Report): OnCompacted {
   let known: number | undefined
@@ -254,7 +255,9 @@ class Restorer {
     return object && this.#choice.placeOf(keyOf(key), object, deletedAt)
   }
 
-  /** Returns undefined for an object that is now in the plan. */
+  /**
+   * Restores a plain key at once. A Kubernetes object is added to the plan instead, and the result is then undefined.
+   */
   async #restoreOrPlan(
     kv: mvccpb.KeyValue,
     object: StoredObject | undefined,
@@ -288,7 +291,7 @@ class Restorer {
     const { root, directory, metadata } = object
     const isContainer = directory === Directory.namespaces || directory === Directory.definitions
     const mayBeMarked = metadata === undefined && origin.deletedAt !== undefined && last.version > 1
-    // With a mark, it would take everything in it along once more.
+    // An unreadable Namespace or CRD may have a deletionTimestamp. Kubernetes would then delete all its contents again.
     if (mayBeMarked && isContainer && !origin.isOutside)
       return isEncrypted(last.value)
         ? { outcome: 'encrypted' }
@@ -309,7 +312,7 @@ class Restorer {
       const object = storedObjectOf(keyOf(last.key), last.value)
       if (object?.metadata?.isDeleting !== true || this.#choice?.contains(keyOf(last.key), object) === false) return
       const { kv, markedAt } = await beforeMark(this.#source, last)
-      // A deletion that began before the last compaction is no part of the history.
+      // `kv` is undefined if the deletion began before the last compaction, which is outside the searched history.
       const isChosen =
         kv !== undefined &&
         isWithin(deletions, markedAt!) &&

@@ -4,10 +4,10 @@ import { EMPTY_BYTES, equalBytes } from '../../../base/index.js'
 import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
 
-/** A value of one line is split like JSON from this length on. */
+/** A one-line value of at least this length is split into lines like JSON, so that its diff is readable. */
 const LONG_LINE = 100
 
-/** Returns the Kubernetes field manager that made a put, as it is stored. */
+/** Returns the Kubernetes field manager that made a put. The name is not yet escaped for a terminal. */
 export function managerOf(before: Uint8Array | undefined, after: Uint8Array): string | undefined {
   const metadata = readMetadata(after)
   return metadata && managerOfChange(readMetadata(before ?? EMPTY_BYTES), metadata)
@@ -39,6 +39,6 @@ function splitJson(text: string): string {
 export const yamlText = ({ key, value, modRevision }: mvccpb.KeyValue, showSecrets: boolean): Promise<string> =>
   yamlOfValue(key, value, { showSecrets, modRevision })
 
-/** Starts a YAML document with comments, each of which must be one safe line. */
+/** Starts a YAML document with comments. These must contain no line breaks or other control characters. */
 export const yamlHead = (comments: readonly string[]): string =>
   `---\n${comments.map((line) => `# ${line}\n`).join('')}`

@@ -13,7 +13,7 @@ export interface DiscoveryOptions {
   readonly domain: string
   /** Suffix of the service names; empty for none. */
   readonly serviceName: string
-  /** Accepts endpoints without TLS, and does not check the others. */
+  /** Accepts all endpoints, even those without TLS, and skips the check of their certificates. */
   readonly insecure: boolean
   /** Path of a CA bundle; empty for the system's CAs. */
   readonly caFile: string
@@ -29,7 +29,7 @@ interface Found extends ServiceRecord {
   readonly url: string
 }
 
-/** `caFlag` is the name of the flag with the CA bundle. */
+/** Reads the flags for SRV discovery. `caFlag` is the name of the flag with the CA bundle. */
 export const discoveryOf = (flags: FlagValues, caFlag: string): DiscoveryOptions => ({
   domain: flags.text('discovery-srv'),
   serviceName: flags.text('discovery-srv-name'),
@@ -96,7 +96,10 @@ const validate = async (
   }
 }
 
-/** The certificate has to name the domain, not the host, since records can be forged. */
+/**
+ * Tries a TLS handshake, and returns its error if any. The certificate must name the discovery domain, not the host,
+ * because a forged SRV record could name any host.
+ */
 const dialProblem = (
   { host, port }: ServiceRecord,
   domain: string,

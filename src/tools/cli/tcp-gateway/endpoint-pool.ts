@@ -24,7 +24,8 @@ export class PooledEndpoint {
 }
 
 /**
- * Next to weighted endpoints, one without weight gets one in this many connections (RFC 2782: "a very small chance").
+ * If other endpoints have weights, those of weight 0 get one in this many connections (RFC 2782: "a very small
+ * chance").
  */
 const WEIGHTLESS_SHARE = 100
 

@@ -23,7 +23,7 @@ import { TcpProxy } from './tcp-proxy.js'
 
 /** After this time an endpoint counts as failed until it responds; it is tried again every `--retry-delay`. */
 const DIAL_TIMEOUT_MS = 5_000
-/** Files that the process itself needs. Each client takes two of the others. */
+/** File descriptors set aside for the process itself. Of the rest, each proxied connection takes two. */
 const OWN_FILES = 150
 const OPEN_FILES_DEFAULT = 20_000
 
@@ -112,7 +112,7 @@ const addressesOf = async (hostname: string): Promise<string[]> => {
   try {
     return await systemResolver.addresses(hostname)
   } catch {
-    return [] // the caller says so
+    return [] // The caller reports that the name does not resolve.
   }
 }
 

@@ -65,7 +65,7 @@ Flags:
       --trusted-ca-file string      CA bundle that verifies discovered endpoints, with --discovery-srv
 `
 
-/** Replaces a delay that is not positive. */
+/** Used if `--retry-delay` is zero or negative. */
 const FALLBACK_RETRY_MS = 300_000
 
 export interface GatewayValues {
@@ -90,7 +90,7 @@ export const parseGatewayArgs = (args: readonly string[]): GatewayRequest => {
 
 const exit = (code: number, { stdout = '', stderr = '' }): GatewayRequest => ({ kind: 'exit', code, stdout, stderr })
 
-/** Their help is in `START_USAGE`, in the form that etcd gives to lists. */
+/** Flags of `gateway start`. Their help is written out in `START_USAGE`, to show list flags as etcd does. */
 const FLAGS: readonly Flag[] = [
   textFlag('discovery-srv', '', ''),
   textFlag('discovery-srv-name', '', ''),
@@ -106,7 +106,7 @@ const parseStartArgs = (args: readonly string[]): GatewayRequest => {
   if (outcome.kind === 'help') return exit(0, { stdout: `start the gateway\n\n${START_USAGE}` })
   if (outcome.kind === 'wrong')
     return exit(1, { stderr: wrongFlagText(outcome, 'etcd gateway start', `${START_USAGE}\n`) })
-  const { flags } = outcome // further words have no meaning, and do no harm
+  const { flags } = outcome // Positional arguments are ignored.
   const values: GatewayValues = {
     listenAddr: flags.text('listen-addr'),
     endpoints: flags.texts('endpoints').flatMap((text) => (text === '' ? [] : text.split(','))),
@@ -116,7 +116,7 @@ const parseStartArgs = (args: readonly string[]): GatewayRequest => {
   return { kind: 'start', values }
 }
 
-/** Checks the values. Errors are etcd's, for standard output. `discovered` endpoints precede those of the flag. */
+/** Checks the flag values, with etcd's error texts. `discovered` endpoints, if any, replace those of `--endpoints`. */
 export const gatewayOptions = (
   values: GatewayValues,
   discovered: readonly GatewayEndpoint[],
@@ -143,7 +143,7 @@ export const gatewayOptions = (
 /** `http://host:1/path` -> `host:1`: the proxy forwards bytes of any protocol. */
 const withoutScheme = (endpoint: string): string => /^[a-z][a-z0-9+.-]*:\/\/([^/?#]+)/i.exec(endpoint)?.[1] ?? endpoint
 
-/** Differs: etcd replaces an invalid port by port 0. */
+/** Differs: an invalid port is refused. etcd replaces it by port 0. */
 const portOf = (text: string): number | undefined => {
   const port = /^\d{1,5}$/.test(text) ? Number(text) : 0
   return port > 0 && port < 2 ** 16 ? port : undefined

@@ -17,11 +17,11 @@ export interface TcpProxyOptions {
   readonly connectionsMax: number
   readonly clock: Clock
   readonly logger: Logger
-  /** `retryDelayMs` in the form of the log. */
+  /** `retryDelayMs` as text for log lines. */
   readonly interval: string
 }
 
-/** Go's default, which etcd's gateway leaves alone. */
+/** Idle time before TCP keepalive probes start: Go's default, which etcd's gateway uses. */
 const PROBE_IDLE_MS = 15_000
 /** Sockets may be half open, so that a client that has finished sending can still receive the reply. */
 const SETTINGS = { allowHalfOpen: true, noDelay: true }
@@ -130,7 +130,7 @@ export class TcpProxy {
 
   #own(socket: Socket): void {
     this.#sockets.add(withTcpProbes(socket, PROBE_IDLE_MS))
-    socket.on('error', () => socket.destroy()) // its partner follows with `close`
+    socket.on('error', () => socket.destroy()) // `endWith` then closes the other side.
     socket.once('close', () => this.#sockets.delete(socket))
   }
 

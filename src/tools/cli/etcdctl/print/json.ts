@@ -17,7 +17,7 @@ const ENCODED = /^(?:kv|prevKv)s?$/
 
 const isEmpty = (value: unknown): boolean => !value || (value as { length?: number }).length === 0
 
-/** Returns a message with the names of its .proto file, and without fields that are zero. Its lists can be read once. */
+/** Converts a message to etcd's JSON field names, without zero values. Lists become generators, readable only once. */
 function plain(value: unknown, hexIds = false, field = ''): unknown {
   if (Array.isArray(value)) return eachOf(value, (item) => [plain(item, hexIds, field)])
   if (value instanceof Uint8Array) return ENCODED.test(field) ? plain(decodeKeyValue(value)) : value
@@ -38,7 +38,7 @@ const escaped = (character: string): string =>
 const isNested = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
 
-/** No piece is longer than one message without lists: the whole text may exceed the longest string. */
+/** Serializes JSON in small pieces, because the whole text may exceed V8's limit on the length of a string. */
 function* piecesOf(value: unknown): Generator<string> {
   if (!isNested(value)) {
     yield textOf(value)
@@ -72,7 +72,7 @@ function textOf(value: unknown): string {
   if (value instanceof Uint8Array)
     return `"${Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')}"`
   if (typeof value === 'string') {
-    // The odd parts are the characters that Go escapes and JavaScript does not, or otherwise.
+    // The split puts at odd positions the characters that Go escapes differently from `JSON.stringify`.
     const parts = value.split(/([<>&\u2028\u2029\p{Cs}])/u)
     return `"${parts.map((part, i) => (i % 2 === 1 ? escaped(part) : JSON.stringify(part).slice(1, -1))).join('')}"`
   }
@@ -86,7 +86,7 @@ const orNull = <T>(items: readonly T[]): readonly T[] | null => (items.length ==
 const message = ({ response }: { response: Headed }, { isHex }: PrintOptions): Printed =>
   line(plain(response, isHex && 'members' in response))
 
-/** The responses about leases have the header's fields among their own. */
+/** Prints a lease response. In etcdctl's JSON, these have the header's fields at the top level. */
 const flat = ({ header }: Headed, fields: object): Printed => line({ ...(plain(header) as object), ...fields })
 
 export const json: Printer = {

@@ -9,7 +9,7 @@ const message = <Response>({ response, codec }: Reply<Response>): Uint8Array => 
 const header = ({ response }: { response: Headed }): Uint8Array =>
   pb.ResponseHeaderCodec.encode(response.header ?? new pb.ResponseHeader())
 
-// Encodings that follow each other are one message, so pairs are encoded one at a time, in the order of the fields.
+// Concatenated protobuf messages decode as one. So a large response is encoded one KeyValue at a time, in field order.
 
 function* got({ response: { header, kvs, more, count }, codec }: Reply<pb.RangeResponse>): Generator<Uint8Array> {
   yield codec.encode(messageOf(pb.RangeResponse, { header }))

@@ -1,4 +1,5 @@
-// What commands hand to a printer. Texts stand for bytes as in `textOf`, so that any key passes unchanged.
+// The results that commands pass to a printer. Strings may carry bytes that are not UTF-8 (see `textOf`), so any key is
+// printed unchanged.
 
 import type { Codec } from '../../../../env/index.js'
 import { type etcdserverpb as pb, mvccpb } from '../../../../proto/index.js'
@@ -25,7 +26,7 @@ export interface AtEndpoint<Response> {
   readonly response: Response
 }
 
-/** A response that the simple format prints as lines of the command's choice. */
+/** A response, with the lines that `-w simple` prints for it. */
 type Told = Reply<Headed> & { readonly lines: readonly string[] }
 
 export interface Results {
@@ -42,11 +43,11 @@ export interface Results {
   alarms: Reply<pb.AlarmResponse>
   role: Reply<pb.AuthRoleGetResponse> & { readonly name: string }
   roles: Reply<pb.AuthRoleListResponse>
-  /** Its fields are those of the header. */
+  /** Confirmation of a change. `-w fields` prints its header. */
   change: Told
-  /** A change without a form in protobuf. */
+  /** Like `change`, but not available with `-w protobuf`. */
   revoke: Told
-  /** It has no fields. */
+  /** Like `change`, but not available with `-w fields`. */
   notice: Told
   health: readonly Health[]
   status: readonly AtEndpoint<pb.StatusResponse>[]
@@ -73,7 +74,7 @@ export function* eachOf<Item, Result>(
   for (const item of items) yield* convert(item)
 }
 
-/** One format. It lacks the results that etcdctl does not print in it. */
+/** The print functions of one output format. A kind of result is absent if etcdctl cannot print it in that format. */
 export type Printer = { readonly [Kind in keyof Results]?: (result: Results[Kind], options: PrintOptions) => Printed }
 
 export const eventsOf = ({ events }: pb.WatchResponse): mvccpb.Event[] =>
