@@ -1,4 +1,4 @@
-// etcdserverpb.Auth: users, roles and permissions. Every call goes through the log, even reads (as in etcd).
+// etcdserverpb.Auth: users, roles and permissions. Every call goes through the Raft log, even reads (as in etcd).
 
 import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import type { Headed, MemberApi } from '../../member/index.js'
@@ -10,7 +10,7 @@ const { AuthService, InternalRaftRequest } = etcdserverpb
 const { methods } = AuthService
 
 export function authService(member: MemberApi): Service {
-  /** Puts a request into its field of the log entry. */
+  /** Creates a handler that proposes its request. `fieldOf` places the request in the `InternalRaftRequest`. */
   const submit =
     <Req, Res extends Headed>(fieldOf: (request: Req) => Partial<etcdserverpb.InternalRaftRequest>) =>
     (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
@@ -29,7 +29,7 @@ export function authService(member: MemberApi): Service {
       unaryMethod({ ...methods.authStatus, handle: submit((authStatus) => ({ authStatus })) }),
       unaryMethod({
         ...methods.authenticate,
-        // Its client may still send the token that it comes to replace.
+        // The token is not checked: a client that logs in again may still send its expired token along.
         isPublic: true,
         handle: (request, call) => authenticate(member, request, call),
       }),

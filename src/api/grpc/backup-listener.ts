@@ -1,11 +1,11 @@
 import type { quoratepeer } from '../../proto/index.js'
 
-/** Receives what the services learn of backups. */
+/** Is notified by the gRPC services of backup activity: archivers' reports, and snapshots sent to clients. */
 export interface BackupListener {
-  /** Called with the header of an archiver or of `backup dismiss`, which may be malformed. */
+  /** Called with the unparsed `quorate-backup` header of a call from an archiver or from `backup dismiss`. */
   onReport(text: string): void
   /** Called when a client has been sent the last byte of a snapshot. */
   onSnapshotSent(): void
-  /** Takes the news of another member, and returns this member's. */
+  /** Takes what another member knows about the cluster's backups, and returns what this member knows. */
   exchange(news: quoratepeer.BackupNews): quoratepeer.BackupNews
 }

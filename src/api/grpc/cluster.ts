@@ -51,7 +51,8 @@ export function clusterService({ member, backups, parsePeerUrls }: ClusterServic
       }),
       unaryMethod({
         ...methods.memberUpdate,
-        // Differs: etcd logs any text, and each etcd member that applies it then exits, also at every restart.
+        // Differs: etcd writes invalid URLs to the Raft log. Each etcd member that applies the entry then exits, and
+        // does so again at every restart.
         handle: (request, call, caller) =>
           parsePeerUrls(request.peerUrls) === undefined
             ? call.fail(errors.memberBadUrls)
@@ -95,7 +96,7 @@ function add(
   })
 }
 
-/** Fills in `response`, which is owned, and sends it when the change is done. */
+/** Waits for the membership change, then fills in `response` and sends it. Takes ownership of `response`. */
 function respondAfter<Res extends ListsMembers>(
   member: MemberApi,
   change: Promise<MembersOutcome>,
@@ -108,7 +109,7 @@ function respondAfter<Res extends ListsMembers>(
   })
 }
 
-/** Membership has no revision: this service leaves the field out (as in etcd). */
+/** Adds the header and the sorted members. Membership has no revision, so the header's is 0 (as in etcd). */
 function complete<Res extends ListsMembers>(member: MemberApi, response: Res, members: etcdserverpb.Member[]): Res {
   response.header = member.header(0)
   response.members = members.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))

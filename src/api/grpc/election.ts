@@ -48,7 +48,10 @@ export function electionService(options: LockQueueOptions): Service {
   }
 }
 
-/** The response has the header of the candidacy, however late the candidate is elected (as in etcd). */
+/**
+ * Waits until the candidate is elected. As in etcd, the response has the header of the transaction that entered the
+ * candidate, however much later the election happens.
+ */
 async function campaign(
   options: LockQueueOptions,
   { name, lease, value }: v3electionpb.CampaignRequest,

@@ -4,8 +4,8 @@ import { Code, type Status, isFatal } from '../../env/index.js'
 export { errors } from '../../proto/index.js'
 
 /**
- * Returns the status for an error outside the catalogue: UNKNOWN with its plain text, as in etcd.
- * @throws an exception of the member's state, which a promise has carried here and which must still stop the process
+ * Returns the status for an error that is not one of etcd's known `errors`: UNKNOWN with its text, as in etcd.
+ * @throws `error` again if it is fatal: the member's state may be broken, so the process must stop
  */
 export function unmappedError(error: unknown): Status {
   if (isFatal(error)) throw error

@@ -16,7 +16,7 @@ const { HealthCheckResponse, HealthListResponse, HealthService, ServingStatus, S
 
 const UNKNOWN_SERVICE: Status = Object.freeze({ code: Code.notFound, message: 'unknown service' })
 
-/** State of the service; only the server as a whole has one (service name ""). */
+/** Serving status and its watchers. Only the whole server (service name "") has a status, single services do not. */
 export class HealthState {
   readonly #watchers = new Set<HealthWatch>()
   #serving = true
@@ -98,7 +98,7 @@ class HealthWatch implements StreamHandler<healthpb.HealthCheckRequest> {
     this.tell()
   }
 
-  /** Sends the status. A client that does not read gets only the newest one once it does. */
+  /** Sends the status if it has changed. A client that has stopped reading gets only the newest status, later. */
   tell(): void {
     const status = statusOf(this.#state)
     if (status === this.#told || this.#call.bufferedBytes > BUFFERED_MAX_BYTES) return

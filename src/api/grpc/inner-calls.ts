@@ -1,7 +1,8 @@
-// Calls of one service to KV, Watch and Lease, on behalf of its own client and through the same gate.
+// In-process calls that the Lock and Election services make to KV, Watch and Lease on behalf of their client. They pass
+// the same checks as the client's direct calls.
 //
-// Reads and watchers end when the client disconnects (`signal`). A write is no longer proposed then, but its result is
-// still awaited, since its effect must be known.
+// Reads and watches end when the client disconnects (`signal`), and no new write is proposed. A write that is already
+// proposed is still awaited, because the service must know whether it has a key to clean up.
 
 import type { LeaseId } from '../../base/index.js'
 import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.js'
@@ -12,14 +13,16 @@ import { errors, unmappedError } from './error-catalogue.js'
 const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcdserverpb
 const { WatchRequest, WatchService } = etcdserverpb
 
-/** All methods throw `CallFailed`. Requests are given away, responses are owned. */
+/** The methods take ownership of their requests, return responses that the caller owns, and throw `CallFailed`. */
 export class InnerCalls {
   readonly #channel: LocalChannel
   readonly #origin: ServerCall
   readonly #reader: Caller | undefined
   readonly #write: LocalCallOptions
 
-  /** `reader` makes the reads and watches. By default, and for writes, each request is identified by `origin`. */
+  /**
+   * Requests run with the credentials of `origin`. If `reader` is given, reads and watches run as that user instead.
+   */
   constructor(channel: LocalChannel, origin: ServerCall | UnaryCall<never>, reader?: Caller) {
     this.#reader = reader
     this.#channel = channel
@@ -92,8 +95,8 @@ export function throwIfDisconnected(signal: AbortSignal): void {
 }
 
 /**
- * Returns the status of an inner failure: its text, but UNKNOWN as code (as in etcd, whose services use a client for
- * these calls).
+ * Converts the failure of an inner call to the status for the client. The text stays, but most codes become UNKNOWN, as
+ * in etcd, whose services make these calls through its client library.
  */
 function statusOf(error: unknown): Status {
   if (!(error instanceof CallFailed)) return unmappedError(error)

@@ -56,7 +56,7 @@ interface InspectRequest {
   readonly serializable?: boolean
 }
 
-/** Also replaces the limit by the one that applies. */
+/** Validates the request, and overwrites its `limit` with the default or the maximum where those apply. */
 function validate(request: InspectRequest): Status | undefined {
   request.limit = Math.min(request.limit || LIMIT_DEFAULT, LIMIT_MAX)
   if (request.key?.length === 0) return errors.emptyKey

@@ -1,5 +1,6 @@
-// One stream of lease renewals. Each waits for a round trip to a quorum, so all start on arrival. They are answered in
-// order, and the first failure ends the stream. While memory is short, the stream is read as fast as it is answered.
+// One LeaseKeepAlive stream. Each renewal needs a round trip to a quorum, so renewals run concurrently, each starting
+// when it arrives. They are answered in order, and the first failure ends the stream. While memory is short, further
+// requests are read only when the earlier ones have been answered.
 
 import { type LeaseId, RingQueue } from '../../base/index.js'
 import type { Caller, Status, StreamCall, StreamHandler, TaskQueue } from '../../env/index.js'
@@ -7,7 +8,7 @@ import type { MemberApi, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
 
-/** Requests and responses after which a stream leaves the rest of the turn to others. */
+/** A stream yields after this many requests and responses, so that it does not block the event loop. */
 const SLICE_MESSAGES = 2048
 
 class Renewal implements ResultWaiter<number> {
@@ -38,7 +39,10 @@ export class KeepAliveCall implements StreamHandler<etcdserverpb.LeaseKeepAliveR
   readonly #tasks: TaskQueue
   readonly #call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>
   readonly #caller: Caller
-  /** Renewals without a response. After the end of the stream they stay until their outcome, and so stay counted. */
+  /**
+   * Unanswered renewals, oldest first. They stay here until they finish, even if the stream ends, so that they still
+   * count against the member's limit (`leases.backlog`).
+   */
   readonly #renewals = new RingQueue<Renewal>(4)
   #sliceLeft = SLICE_MESSAGES
   #halfClosed = false
@@ -79,7 +83,7 @@ export class KeepAliveCall implements StreamHandler<etcdserverpb.LeaseKeepAliveR
   }
 
   onDrain(): void {
-    // Each request causes one small response, and the transport stops reading requests by itself.
+    // Nothing to resume: responses are small, and the transport itself stops reading requests if they pile up.
   }
 
   readonly #answer = (): void => {

@@ -1,23 +1,24 @@
-// Shares one key between the calls of this member that have the same lease in the same queue. When one call gives up,
-// the others keep the key. The last one withdraws it, unless one of them acquired the lock or leadership with it.
+// Reference counts for the keys of Lock and Campaign calls on this member. Concurrent calls with the same name and
+// lease use the same key, so a call that gives up must not delete it under the others. The last call to end deletes the
+// key, unless one of the calls acquired the lock or leadership with it.
 
 import { type Key, TextMap, keyOf } from '../../base/index.js'
 import type { LeftKey, Withdrawals } from './withdrawals.js'
 
-/** Maximum of remembered grants. Forgetting one costs a write if its holder asks again. */
+/** Limit of `#grants`. Forgetting a grant is safe: if its holder locks again, the key is written once more. */
 const GRANTS_MAX = 10_000
 
 export interface KeyUse {
-  /** The key as these calls last wrote it; undefined when they have not. */
+  /** The key's state after the last write by one of these calls; undefined if none of them has written it. */
   written: LeftKey | undefined
-  /** Whether a call acquired the lock or leadership with the key, which its client then releases. */
+  /** Whether a call acquired the lock or leadership. Deleting the key is then up to the client. */
   isGranted: boolean
   calls: number
 }
 
 export class KeysInUse {
   readonly #uses = new TextMap<Key, KeyUse>()
-  /** Mod revisions of granted keys, oldest first. */
+  /** Mod revisions of the keys with which a call acquired a lock or leadership, oldest first. */
   readonly #grants = new Set<number>()
   readonly #withdrawals: Withdrawals
 
@@ -45,7 +46,7 @@ export class KeysInUse {
     return use.written?.modRevision === modRevision || this.#grants.has(modRevision)
   }
 
-  /** Ends a call. Resolves when the key is removed, if it has to be, or the first attempt has failed. */
+  /** Unregisters a call. If the key has to be deleted, resolves after the first attempt, successful or not. */
   async end(key: Uint8Array, use: KeyUse): Promise<void> {
     if (--use.calls > 0) return
     this.#uses.delete(keyOf(key))

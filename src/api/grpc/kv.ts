@@ -1,4 +1,26 @@
 // etcdserverpb.KV: reads, writes, transactions and compaction.
+//
+// This file stands between the transport and the member. A request arrives decoded, from gRPC, the JSON gateway or the
+// process itself, and `Invoker` has identified its caller. The handlers validate it (validate.ts) and choose its path
+// through the member. They keep no state, and leave permission checks to the member.
+//
+//   Put, DeleteRange, Compact,   member.propose -> Raft log -> commit -> apply -> ProposalResponder
+//   Txn that may write
+//
+//   Range, read-only Txn
+//     linearizable               member.readBarrier -> read index applied -----+
+//     serializable, of a         member.tryCatchUp -> the same, or a timeout --+--> read the local store
+//       revision not here yet                                                  |
+//     serializable otherwise     no wait --------------------------------------+
+//
+// `whenReadable` in responses.ts chooses among the three kinds of read. The middle one prevents this failure:
+//
+//   1. A client reads at member A, and sees revision 42.
+//   2. It sends a serializable Range at revision 42 to member B, as Go's STM does. B has applied only 41.
+//   3. B would refuse 42 as a future revision. Instead it waits briefly, applies 42, and responds.
+//
+// This is the hot path, so results come back through a small waiter object per call instead of a promise. A large
+// response is not built in memory: with `lazyCodec`, its values are read as fast as the client takes them.
 
 import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
@@ -76,13 +98,14 @@ function put(
 ): void {
   const proposal = new InternalRaftRequest()
   proposal.put = request
-  // Checked before validation: a full store refuses even invalid requests with "no space".
+  // The quota is checked before validation, as in etcd: a full store refuses even invalid requests with "no space".
   if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
   const refusal = checkPut(request)
   if (refusal !== undefined) return call.fail(refusal)
   member.propose(proposal, caller, new ProposalResponder(member, call))
 }
 
+/** Unlike `put`, does not check the quota: deleting keys is how an operator frees space. */
 function deleteRange(
   member: MemberApi,
   request: etcdserverpb.DeleteRangeRequest,
@@ -96,6 +119,7 @@ function deleteRange(
   member.propose(proposal, caller, new ProposalResponder(member, call))
 }
 
+/** Proposes the transaction, unless both branches hold only ranges: then it is served like a Range, without the log. */
 function txn(
   { member, txnOpsMax }: KvOptions,
   request: etcdserverpb.TxnRequest,
@@ -136,7 +160,10 @@ function compact(
   member.propose(proposal, caller, request.physical ? new AfterSweep(responder) : responder)
 }
 
-/** Responds when old revisions are removed, even with a refusal: another removal may be running then. */
+/**
+ * Delays the response to a `physical` compaction until the old revisions have been removed from the store. An "already
+ * compacted" error waits too, because the earlier compaction may still be removing them.
+ */
 class AfterSweep implements ProposalWaiter {
   readonly #responder: ProposalWaiter
 

@@ -1,5 +1,6 @@
-// The response that names the leader of an election. A large value stays lazy, as in the range that reads it, so a
-// crowd of callers holds no copies. Both messages have their pair in field 2.
+// Builds the response that names the leader of an election. A large value is read only while it is being sent, so that
+// many concurrent callers do not each hold a copy. The lazy key-value pair of the RangeResponse can be reused as it is,
+// because both messages have it in protobuf field 2.
 
 import { type Codec, joinParts } from '../../env/index.js'
 import { type PairSource, lazyPairsOf, messageOf, v3electionpb } from '../../proto/index.js'
@@ -9,7 +10,7 @@ import { type Queue, oldestIn } from './queue-requests.js'
 const { LeaderResponse, LeaderResponseCodec } = v3electionpb
 
 export interface LazyLeader extends v3electionpb.LeaderResponse {
-  /** Stands for `kv`. A response that has it must be sent. */
+  /** Replaces `kv` if the value is large. The response must then be sent, so that this source gets closed. */
   lazyKv?: PairSource | undefined
 }
 
@@ -18,7 +19,7 @@ export const leaderCodec: Codec<LazyLeader> = {
   source: (response) => response.lazyKv && joinParts([LeaderResponseCodec.encode(response), response.lazyKv]),
 }
 
-/** Without a leader, the response has only its header. */
+/** Reads the current leader's key and value. If there is no leader, the response has only a header. */
 export async function readLeader(calls: InnerCalls, queue: Queue, signal: AbortSignal): Promise<LazyLeader> {
   const range = await calls.range(oldestIn(queue), signal, (response) => lazyPairsOf(response) !== undefined)
   const response = messageOf(LeaderResponse, { header: range.header, kv: range.kvs[0] })

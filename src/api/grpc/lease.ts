@@ -1,4 +1,4 @@
-// etcdserverpb.Lease.
+// etcdserverpb.Lease: grants, revokes, renews and lists leases.
 
 import { type Key, type LeaseId, NO_LEASE, bytesOfKey } from '../../base/index.js'
 import {

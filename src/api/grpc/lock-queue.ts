@@ -9,8 +9,9 @@
 // Keys are attached to their leases: a client that stops renewing loses its queue entry, or the lock. When a client
 // disconnects while it waits, its key is removed (withdrawals.ts).
 //
-// The client's token is checked when it enters the queue. It cannot be renewed within the call, so from then on only
-// the permissions of its user count. Differs: etcd checks the token again when the call's turn comes.
+// The client's token is checked when the call enters the queue. The token may expire during the wait, and the call
+// cannot renew it, so later checks use only the user's permissions. Differs: etcd checks the token again after the
+// wait.
 
 import { type LeaseId, EMPTY_BYTES, NO_LEASE, copyBytes, equalBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
@@ -35,7 +36,10 @@ import type { KeyUse, KeysInUse } from './keys-in-use.js'
 /** TTL of leases that the server grants to clients without one; it does not renew them. */
 const LEASE_TTL_SECONDS = 60
 
-/** A client whose key took longer to be written may have continued with another member after it disconnected. */
+/**
+ * If writing a key takes longer than this and the client has disconnected, assume that the client may already be using
+ * the key through another member.
+ */
 const SLOW_ENTRY_MS = 500
 
 export interface LockQueueOptions {
@@ -48,7 +52,7 @@ export interface LockQueueOptions {
 /** The lease of a client in the queue. */
 export interface LockSession {
   readonly lease: LeaseId
-  /** Whether the client brought the lease: other calls of the client may use the same key. */
+  /** Whether the client supplied the lease. If so, other calls of that client may use the same key. */
   readonly isShared: boolean
 }
 
@@ -57,7 +61,7 @@ export async function openSession(calls: InnerCalls, lease: LeaseId): Promise<Lo
   return { lease: await calls.grant(LEASE_TTL_SECONDS), isShared: false }
 }
 
-/** One call's participation in a queue. */
+/** One Lock or Campaign call, from entering the queue until it is first in the queue or gives up. */
 export class Participant {
   readonly calls: InnerCalls
   readonly name: Uint8Array
@@ -73,19 +77,20 @@ export class Participant {
     name: Uint8Array,
     signal: AbortSignal,
   ) {
-    // A call from before `auth enable` has no user, but may have a certificate that names one.
+    // A call that starts before `auth enable` has no user. Its inner calls are then identified one by one, because its
+    // certificate may name a user once authentication is on.
     this.#user = caller.kind === 'user' ? options.member.auth.lasting(caller) : undefined
     this.calls = new InnerCalls(options.channel, call, this.#user)
-    // Copied: the call may wait for hours, and would keep the whole request in memory.
+    // Copy the name: a view would keep the whole request in memory, and the call may wait for hours.
     this.name = copyBytes(name)
     this.#signal = signal
     this.#options = options
   }
 
   /**
-   * Enters the queue with the key of `lease`, and waits until no older key is left. Without `value`, a key that exists
-   * keeps its own. Returns undefined if the key was deleted meanwhile.
-   * @throws CallFailed; the queue entry is then given up as well, unless it is unknown whether it was written.
+   * Enters the queue with the key of `lease`, and waits until no older key is left. If `value` is omitted, an existing
+   * key keeps its value. Returns undefined if the key was deleted during the wait.
+   * @throws CallFailed; the key is then withdrawn, unless it is unknown whether it was written.
    */
   async acquire(lease: LeaseId, value?: Uint8Array): Promise<QueueEntry | undefined> {
     const { keysInUse } = this.#options
@@ -109,9 +114,11 @@ export class Participant {
   }
 
   /**
-   * Creates the key, or takes over the one that exists. Returns undefined if that was deleted in between.
+   * Creates the key, or takes over an existing one by rewriting it. Returns undefined if the existing key was deleted
+   * before the rewrite.
    *
-   * Differs: etcd never writes a key that it finds, so the removal of an earlier call can delete a lock that is held.
+   * Differs: etcd does not rewrite an existing key, so the late cleanup of a canceled call can delete a lock that a
+   * newer call holds.
    */
   async #enter(
     queue: Queue,
@@ -131,7 +138,9 @@ export class Participant {
       use.written = { queue, key, createRevision, modRevision: createRevision, reuse }
       return queued
     }
-    // No removal deletes the oldest key once it was written a second time.
+    // A canceled call deletes its key later, unless the key has changed (withdrawals.ts). So an existing key must be
+    // rewritten before we rely on it. It is safe without that if this member wrote it and has not withdrawn it, or if
+    // it is the queue's first key and was rewritten before: the deletion spares such a key.
     const modRevision = modRevisionOf(found)
     const isSafe = keysInUse.isKept(use, modRevision) || (queued.isFirst && modRevision !== createRevision)
     if (isSafe && (value === undefined || equalBytes(value, valueOf(found)))) return queued
@@ -142,7 +151,7 @@ export class Participant {
     return queued
   }
 
-  /** Returns false when the key of `queued` was deleted. */
+  /** Waits until all older keys of the queue are gone. Returns false if the call's own key was deleted meanwhile. */
   async #waitUntilFirst(queued: QueueEntry): Promise<boolean> {
     const { calls } = this
     const signal = this.#signal
@@ -151,12 +160,12 @@ export class Participant {
       const before = kvs[0]
       if (before === undefined) break
       const create = watchAfter(header, keyBytesOf(before))
-      // A watcher canceled by a compaction ends: the next read shows the state.
+      // If a compaction cancels the watch, this loop just ends, and the outer loop reads the queue again.
       for await (const { events } of calls.watch(create, signal)) if (events.some(isDeletion)) break
     }
     const { header, kvs } = await calls.range(exactly(queued.key), signal)
     throwIfDisconnected(signal)
-    // The reads have shown only that the user may still read.
+    // The user may have lost the write permission during the wait. The reads above checked only the read permission.
     const refusal =
       this.#user && this.#options.member.check(put(queued.key, EMPTY_BYTES, NO_LEASE).requestPut!, this.#user)
     if (refusal !== undefined) throw new CallFailed(refusal)
@@ -165,18 +174,18 @@ export class Participant {
   }
 }
 
-/** A key in a queue, as found by the transaction that entered it. */
+/** A call's key in the queue, with what the transaction that created or found the key has returned. */
 export class QueueEntry {
   readonly queue: Queue
   readonly key: Uint8Array
   readonly session: LockSession
   readonly createRevision: number
-  /** The existing pair; undefined for a new key. */
+  /** The encoded key-value pair if the key already existed; undefined if the transaction created it. */
   readonly found: Uint8Array | undefined
   /** Whether there was no older key. */
   readonly isFirst: boolean
   readonly header: etcdserverpb.ResponseHeader | undefined
-  /** Header of the read that found no older key: its revision is greater than that of the previous holder's release. */
+  /** Header of the read that found no older key. Its revision includes the previous holder's unlock. */
   acquiredHeader: etcdserverpb.ResponseHeader | undefined
 
   constructor(queue: Queue, key: Uint8Array, session: LockSession, response: etcdserverpb.TxnResponse) {

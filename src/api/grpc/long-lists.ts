@@ -1,5 +1,6 @@
-// Responses whose last field is a list of any length. The encodings of a message's parts, one after the other, are the
-// encoding of the whole: so the list is measured in slices, and encoded slice by slice as the client reads.
+// Sends responses that end in a very long list, such as all leases, without blocking the event loop. Concatenated
+// protobuf encodings decode as one message, so the list can be encoded in slices: once to compute the total size, and
+// again as the client reads.
 
 import { type Clock, type Codec, type MessageSource, type UnaryCall, schedulerOf, sourceOf } from '../../env/index.js'
 
@@ -17,7 +18,7 @@ export interface ListField<Response, Item> {
 }
 
 export class LongLists<Response extends object, Item> {
-  /** Codec for the method that responds through this object. */
+  /** Response codec that the gRPC method must use. It finds the lazy encoding that `respond` has prepared. */
   readonly codec: Codec<Response>
   readonly #field: ListField<Response, Item>
   readonly #clock: Clock
@@ -29,7 +30,7 @@ export class LongLists<Response extends object, Item> {
     this.codec = { ...field.codec, source: (response) => this.#sources.get(response) }
   }
 
-  /** Responds with `response` and `items` as its list; at once when they are one slice. */
+  /** Sends `response` with `items` as its list. A list that fits into one slice is sent synchronously. */
   respond(call: UnaryCall<Response>, response: Response, items: readonly Item[]): void {
     if (this.#sliceEnd(items, 0) < items.length) return void this.#respondLater(call, response, items)
     this.#field.set(response, items)
@@ -55,7 +56,7 @@ export class LongLists<Response extends object, Item> {
       const part = field.create()
       field.set(part, items.slice(from, to))
       yield field.codec.encode(part)
-      // Many small items are enough work for one pull, however few their bytes.
+      // Pause after a full slice: encoding many items takes time even if they have few bytes.
       if (to - from === SLICE_ITEMS) yield
     }
   }

@@ -54,7 +54,7 @@ export function maintenanceService(member: MemberApi, backups?: BackupListener):
 
 /** The quota when 0 is configured. */
 const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
-/** etcdctl divides by the size of the database. */
+/** Smallest DB size that Status reports. etcdctl divides by it, so it must not be 0. */
 const DB_SIZE_MIN_BYTES = 1
 
 function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
@@ -107,7 +107,7 @@ function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverp
   })
 }
 
-/** etcd sends an empty message without header. */
+/** Transfers the leadership to `target`. As in etcd, the response is empty and has no header. */
 function moveLeader(member: MemberApi, target: MemberId, call: UnaryCall<etcdserverpb.MoveLeaderResponse>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())

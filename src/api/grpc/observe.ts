@@ -1,5 +1,6 @@
-// v3electionpb.Election.Observe: streams the announcements of leaders. The first message is that of the current leader;
-// nothing is sent while there is none. A slow reader may miss announcements, but never the newest one.
+// v3electionpb.Election.Observe: streams announcements, the values of the leader's key. The first message is the
+// current leader's; nothing is sent while there is no leader. A slow reader may miss announcements, but never the
+// newest.
 
 import { copyBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
@@ -44,7 +45,7 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
     this.#onDrain = undefined
   }
 
-  /** Returns when the stream cannot continue. */
+  /** Follows one leader after another, until the client disconnects or a compaction cancels the watch. */
   async #observe(queue: Queue): Promise<void> {
     const { signal } = this.#gone
     while (!signal.aborted) {
@@ -53,7 +54,10 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
     }
   }
 
-  /** Sends the announcement of the current leader, or else of the next. Returns undefined if that was missed. */
+  /**
+   * Sends the current leader's value, waiting for a leader if necessary. Returns undefined if a compaction cancels that
+   * wait.
+   */
   async #sendLeader(queue: Queue): Promise<{ key: Uint8Array; header: Header } | undefined> {
     const { signal } = this.#gone
     const current = await readLeader(this.#calls, queue, signal)
@@ -66,13 +70,13 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
     const first = kv === undefined ? await this.#firstPut(queue, header) : { header, kv }
     if (first === undefined) return undefined
     await this.#send(messageOf(LeaderResponse, first))
-    // A view would keep the value in memory.
+    // Copy the key: a view would keep the whole key-value pair in memory.
     return { key: copyBytes(keyBytesOf(first.kv)), header: first.header }
   }
 
   /**
-   * Returns the first announcement after the revision of `after`, as if it had been read at its own revision; undefined
-   * if it was missed.
+   * Waits for the first put in the queue after the revision of `after`, and returns it with its own revision in the
+   * header. Returns undefined if a compaction cancels the watch.
    */
   async #firstPut(queue: Queue, after: Header): Promise<Announcement | undefined> {
     const create = watchAfter(after, queue.prefix)

@@ -11,7 +11,7 @@ const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildRespon
   quoratepeer
 const { methods } = QueryService
 
-/** Queries for the leader are answered only by the leader: no request is forwarded twice. */
+/** Creates the service. A follower refuses queries that are meant for the leader, so none is forwarded twice. */
 export function peerQueryService(member: MemberApi, backups: Pick<BackupListener, 'exchange'>): Service {
   return {
     name: QueryService.name,
@@ -87,7 +87,7 @@ function timeToLive(
   })
 }
 
-/** Fills in `response`, which is owned, and sends it when the change is done. */
+/** Waits for the membership change, then fills in `response` and sends it. Takes ownership of `response`. */
 function respondWithMembers<Res extends quoratepeer.PromoteMemberResponse | quoratepeer.JoinMemberResponse>(
   call: UnaryCall<Res>,
   change: Promise<MembersOutcome>,

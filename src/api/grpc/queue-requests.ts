@@ -19,7 +19,7 @@ export const queueOf = (name: Uint8Array): Queue => ({
   end: concatBytes([name, Uint8Array.of(SLASH + 1)]),
 })
 
-/** Formats the lease as lower-case hex without padding; ids chosen by clients may be negative. */
+/** Returns the queue's key for `lease`: the prefix and the ID in unpadded hex. A client-chosen ID may be negative. */
 export const keyIn = ({ prefix }: Queue, lease: LeaseId): Uint8Array =>
   concatBytes([prefix, Buffer.from(lease.toString(16), 'latin1')])
 
@@ -51,7 +51,7 @@ export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
   return request
 }
 
-/** Leaves out the value, which each waiting call would hold. */
+/** Like `oldestIn`, but without the value, of which every waiting call would otherwise keep a copy in memory. */
 export const oldestKeyIn = (queue: Queue): etcdserverpb.RangeRequest =>
   Object.assign(oldestIn(queue), { keysOnly: true })
 

@@ -1,8 +1,8 @@
 // Streams a range in chunks, all of one revision. The messages together equal the response of Range: pairs in key
 // order, and header, count and more only in the last message.
 //
-// Each chunk is a range of its own, which is requested when the transport has room for it. Every read
-// checks the revision again, so a compaction beyond it ends the stream.
+// Each chunk is a separate range read, made when the transport can take more. Every read checks the revision again, so
+// a compaction beyond that revision ends the stream.
 //
 // Only key order can be continued from chunk to chunk. With another order the range is one read, like that of Range,
 // and each of its batches is a chunk. Differs: etcd sorts each chunk separately, which repeats some keys and omits
@@ -40,14 +40,14 @@ export interface RangeStreamOptions {
 
 const FIRST_CHUNK_KEYS = 10
 
-/** The response of a range in another order than by key, and its remaining chunks. */
+/** A range that is not sorted by key: the result of its single read, and the chunks that are still to be sent. */
 interface SortedRange {
   readonly whole: etcdserverpb.RangeResponse
   readonly chunks: Produced<Chunk>
 }
 
 interface Chunk {
-  /** Has only pairs. */
+  /** The chunk's key-value pairs. `header`, `count` and `more` are not set. */
   readonly response: etcdserverpb.RangeResponse
   readonly isLast: boolean
 }
@@ -216,7 +216,7 @@ export class RangeChunks {
   #started = false
   #done = false
 
-  /** `request` is given away. */
+  /** Takes ownership of `request`. */
   constructor(request: etcdserverpb.RangeRequest, targetBytes: number) {
     this.#request = copyRange(request)
     this.#targetBytes = targetBytes
@@ -240,7 +240,7 @@ export class RangeChunks {
     return request
   }
 
-  /** Converts a chunk, which is given away, to the message to send. */
+  /** Turns the result of `nextRequest` into the message to send, in place, and advances to the next chunk. */
   take(read: etcdserverpb.RangeResponse): etcdserverpb.RangeResponse {
     if (!this.#started) {
       this.#started = true
@@ -265,7 +265,7 @@ export class RangeChunks {
   }
 }
 
-/** Doubles small chunks and halves large ones; at least one key. */
+/** Returns the key limit of the next chunk: doubled if the last chunk was too small, halved if it was too large. */
 export function nextChunkKeys(keys: number, sizeBytes: number, targetBytes: number): number {
   if (sizeBytes < targetBytes / 2) return keys * 2
   if (sizeBytes > targetBytes * 2) return Math.max(1, Math.floor(keys / 2))

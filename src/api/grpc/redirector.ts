@@ -1,6 +1,6 @@
-// Sends the clients of a member that cannot serve to their other endpoints (docs/internals/consensus.md): Go clients
-// with `--quorate-redirect-clients`, and our own client if the cause is the disk, which that client is slow to see by
-// itself.
+// Makes clients switch to their other endpoints while this member is isolated: it reaches no quorum, or its disk keeps
+// it behind (docs/internals/consensus.md). Go clients are redirected with `--quorate-redirect-clients`. quorate's
+// client is redirected only for a slow disk, which it would take long to notice by itself.
 //
 // etcd's Go client takes its endpoints in turn, and repeats any call that fails with `REDIRECT`, even a write. So:
 // - A new call that needs a quorum gets that status, before anything could propose it.
@@ -33,13 +33,16 @@ import { API_VERSION, REQUIRE_LEADER } from './request-gate.js'
 /** The only error after which the Go client repeats a write (etcd client/v3/retry.go). */
 export const REDIRECT: Status = { code: Code.unavailable, message: 'there is no connection available' }
 
-/** Wait before a refusal. With it, the client's attempts outlast the request timeout. */
+/** Delay before each refusal, so that the Go client does not use up its 100 attempts before the request timeout. */
 const PAUSE_MS = 60
-/** Each new stream costs a login and all its watchers, so streams stay for this share of the isolation, up to a limit. */
+/**
+ * A stream is redirected only after it has been open for this fraction of the isolation's duration, up to the limit
+ * below. Reopening is expensive: the client logs in and creates all its watchers again.
+ */
 const STREAM_PAUSE_SHARE = 0.1
 const STREAM_PAUSE_MS_MAX = 1000
 
-/** Longest interval at which the member is checked. */
+/** Longest interval between two checks of whether the member is isolated. */
 const CHECK_MS_MAX = 100
 /** Metadata with which our client says that it has other endpoints. */
 const HAS_CHOICE = 'quorate-has-choice'
@@ -61,11 +64,11 @@ interface OpenStream {
   readonly service: string
 }
 
-/** Bound: the open calls of the transport. */
+/** Redirects calls while the member is isolated. It tracks only open calls, so the transport's limits bound it. */
 export class Redirector implements CallRedirector {
   readonly #options: RedirectorOptions
   readonly #tasks: TaskQueue
-  /** Calls that wait for a quorum, and may be executed twice. */
+  /** Pending reads and logins. They are safe to repeat, so they are redirected if the member becomes isolated. */
   readonly #reads = new Set<InvokedUnary>()
   readonly #streams = new Map<InvokedStream, OpenStream>()
   #timer: Timer | undefined
@@ -114,7 +117,9 @@ export class Redirector implements CallRedirector {
     this.#streams.delete(call)
   }
 
-  /** An isolation begins with the next check, and ends at once. */
+  /**
+   * Redirecting starts only when the periodic check has seen the isolation, but stops as soon as the isolation ends.
+   */
   #isIsolated(): boolean {
     return this.#isolatedSinceMs !== undefined && this.#options.member.isolation !== undefined
   }
@@ -148,7 +153,10 @@ export class Redirector implements CallRedirector {
     else logger.info('the disk has caught up with the cluster')
   }
 
-  /** Kubernetes relies on the error "no leader", with which the gate ends a watch that requires one. */
+  /**
+   * Reports whether the call is a watch that requires a leader, and is left to `RequestGate`. The gate ends it with the
+   * error "no leader", on which Kubernetes relies.
+   */
   #isForGate(call: ServerCall, service: string): boolean {
     return this.#cause === 'links' && service === WatchService.name && call.metadata.get(REQUIRE_LEADER) === 'true'
   }
@@ -181,7 +189,10 @@ export class Redirector implements CallRedirector {
   }
 }
 
-/** Other clients repeat no write after this error, and some drop their watchers when a stream ends. */
+/**
+ * Recognizes etcd's Go client. Redirecting would harm other clients: they do not retry a write after `REDIRECT`, and
+ * some drop their watchers when a stream ends.
+ */
 const isGoClient = ({ metadata, via }: ServerCall): boolean =>
   via === undefined &&
   metadata.get(API_VERSION) !== undefined &&

@@ -74,7 +74,8 @@ export class RequestGate implements CallGate {
     if (!member.isCapable) return errors.notCapable
     const refusal = member.isLearner ? learnerRefusal(member, method, request) : undefined
     const lacksLeader = member.lacksLeader && metadata.get(REQUIRE_LEADER) === 'true'
-    // etcd's client retries a refusal for the lag in silence; it passes on only "no leader".
+    // If a lagging replica also has no leader, report "no leader": etcd's client passes that error on to the
+    // application, whereas it would silently retry after the lag error.
     if (refusal !== undefined) return lacksLeader && refusal === member.lagRefusal ? errors.noLeader : refusal
     const version = metadata.get(API_VERSION)
     if (version?.includes(REPLACEMENT) === true) return errors.invalidClientApiVersion
@@ -82,7 +83,10 @@ export class RequestGate implements CallGate {
     return lacksLeader ? errors.noLeader : undefined
   }
 
-  /** Reopening streams costs clients much more than a refused call, so a short time without leader is tolerated. */
+  /**
+   * Ends the streams that this member can no longer serve, because it lags or has no leader. A short time without a
+   * leader is tolerated, since reopening streams is expensive for clients.
+   */
   #checkStreams(): void {
     if (this.#streams.size + this.#readers.size === 0) return this.close()
     const { lagRefusal, leader } = this.#options.member

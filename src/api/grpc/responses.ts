@@ -1,11 +1,11 @@
-// Converts results of the member to responses of calls. One small object per call, no closures.
+// Turns the member's results into gRPC responses. To stay cheap, a call allocates one small object and no closures.
 
 import type { Caller, Status, UnaryCall } from '../../env/index.js'
 import type { Headed, MemberApi, ApplyOutcome, ProposalWaiter, ReadWaiter, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
-/** Fills in member and cluster; a revision that is already in the header stays. */
+/** Fills in the header's cluster ID, member ID and Raft term. The revision is left as it is. */
 export function completeResponse<Res extends Headed>(member: MemberApi, response: Res): Res {
   const header = response.header ?? new etcdserverpb.ResponseHeader()
   response.header = member.completeHeader(header, header.revision)
@@ -32,7 +32,7 @@ export class ProposalResponder<Res extends Headed> implements ProposalWaiter {
 
   onApplied(outcome: ApplyOutcome): void {
     if (outcome.status !== undefined) this.call.fail(outcome.status)
-    // The member's response has the type that belongs to the request.
+    // The cast is safe: applying a request yields the matching response type.
     else this.call.respond(completeResponse(this.#member, outcome.response as unknown as Res))
   }
 
@@ -59,7 +59,9 @@ export function whenDone<T>(
   work.then(respond, (error: unknown) => call.fail(unmappedError(error)))
 }
 
-/** Refuses a call because the store is full, once the alarm is raised: the client must be able to see it. */
+/**
+ * Raises the NOSPACE alarm, and only then fails the call, so that a client that gets the error also finds the alarm.
+ */
 export function failForSpace(member: MemberApi, call: Pick<UnaryCall<never>, 'fail'>): void {
   member.raiseNoSpace(() => call.fail(errors.noSpace))
 }

@@ -1,4 +1,4 @@
-// Creates all services of the client port, as tables for a transport.
+// Creates the gRPC services of the client port. Each is a list of method handlers, independent of the transport.
 
 import type { LocalChannel } from '../invoker/index.js'
 import type { Clock, Service } from '../../env/index.js'

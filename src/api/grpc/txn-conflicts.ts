@@ -3,13 +3,13 @@
 //
 //   nested A puts k, later nested sibling B deletes k     passes
 //   nested A deletes k, later nested sibling B puts k     refused
-//   a list's own deletes          meet puts of every nested transaction of the list, whatever their order
+//   a list's own deletes          conflict with puts of every nested transaction of the list, whatever their order
 //   Then and Else of one nested   may both put k, or one delete what the other puts: only one of them runs
-//   delete with range_end 0x00    meets the puts that run after it
+//   delete with range_end 0x00    conflicts with the puts that run after it
 //
-// Differs: etcd takes the open end for the byte 0x00, so the last line never meets a put there. Such a put crashes
-// every member when it keeps the value or lease of a deleted key. Any other loses its key in a compaction at its
-// revision.
+// Differs: etcd's check reads range_end 0x00 as an ordinary key instead of "no end", and so misses the last conflict.
+// If such a put keeps the value or lease of the deleted key, it crashes every etcd member. Otherwise its key is lost in
+// a compaction at that revision.
 
 import sortedBtree from 'sorted-btree'
 import { type Key, OPEN_END, TextMap, keyOf } from '../../base/index.js'
@@ -20,8 +20,8 @@ export function opsConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
 }
 
 /**
- * Returns the lowest key from which an open-ended delete may have run when `ops` end; `start` is that before them.
- * Returns undefined when a put can follow a delete of its key.
+ * Checks puts against earlier open-ended deletes (range_end 0x00). All keys from `start` on may have been deleted
+ * before `ops`. Returns the same bound after `ops`, or undefined if a put can follow a delete of its key.
  */
 function openStart(ops: readonly etcdserverpb.RequestOp[], start: Key): Key | undefined {
   let lowest = start
@@ -76,7 +76,7 @@ function joinNested(writes: Writes, txn: etcdserverpb.TxnRequest): boolean {
   for (const branch of [then, otherwise]) {
     for (const key of branch.puts.keys()) if (writes.puts.has(key) || writes.deletes.has(key)) return false
   }
-  // A list that wrote nothing yet takes over the larger set instead of copying it, so that deep chains stay cheap.
+  // `union` reuses the larger set instead of copying it, so that deeply nested transactions stay cheap.
   writes.puts = union(writes.puts, union(then.puts, otherwise.puts))
   writes.deletes = writes.deletes.union(then.deletes).union(otherwise.deletes)
   return true
@@ -84,7 +84,7 @@ function joinNested(writes: Writes, txn: etcdserverpb.TxnRequest): boolean {
 
 type KeySet = Map<Key, true>
 
-/** Adds the smaller set to the larger one and returns that; both arguments are given away. */
+/** Adds the smaller set to the larger one and returns that. The caller must not use the arguments afterwards. */
 function union(a: KeySet, b: KeySet): KeySet {
   const [large, small] = a.size >= b.size ? [a, b] : [b, a]
   for (const key of small.keys()) large.set(key, true)
@@ -123,7 +123,7 @@ export class KeyRanges {
     return range !== undefined && key < range[1]
   }
 
-  /** Merges both objects, which are given away. */
+  /** Merges the smaller object into the larger one and returns that. Use only the result afterwards. */
   union(other: KeyRanges): KeyRanges {
     if (other.size > this.size) return other.union(this)
     other.#ends.forEachPair((lo, hi) => this.add(lo, hi))

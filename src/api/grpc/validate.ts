@@ -47,26 +47,26 @@ export function checkDeleteRange(request: etcdserverpb.DeleteRangeRequest): Stat
 }
 
 /**
- * Differs: etcd logs numbers that the enumeration does not have. Its members then exit, at once or when the cluster's
- * version goes down (server/storage/wal/version.go, `visitEnumNumber`).
+ * Differs: etcd writes unknown enum values to the Raft log. Its members then exit, at once or when the cluster version
+ * is lowered (server/storage/wal/version.go, `visitEnumNumber`).
  */
 export function checkAlarm({ action, alarm }: etcdserverpb.AlarmRequest): Status | undefined {
   return ALARM_ACTIONS.has(action) && ALARM_TYPES.has(alarm) ? undefined : errors.unknownMethod
 }
 
-/** Differs from etcd as `checkAlarm` does. */
+/** Refuses an unknown permission type. etcd accepts it, and its members may then exit: see `checkAlarm`. */
 export function checkGrant({ perm }: etcdserverpb.AuthRoleGrantPermissionRequest): Status | undefined {
   return perm === undefined || PERMISSION_TYPES.has(perm.permType) ? undefined : errors.permissionNotGiven
 }
 
-/** Validates the whole tree. `opsMax` is `--max-txn-ops`, at least 0. */
+/** Validates a transaction and all nested ones. `opsMax` is `--max-txn-ops`, at least 0. */
 export function checkTxn(request: etcdserverpb.TxnRequest, opsMax: number): Status | undefined {
   const refusal = checkTree(request, opsMax)
   if (refusal !== undefined) return refusal
   return opsConflict(request.success) || opsConflict(request.failure) ? errors.duplicateKey : undefined
 }
 
-/** Each nested transaction may use the part of the budget that its parent left; siblings do not share it. */
+/** `budget` is the number of operations allowed. Each nested transaction gets all that its parent has left over. */
 function checkTree(request: etcdserverpb.TxnRequest, budget: number): Status | undefined {
   const { compare, success, failure } = request
   const used = Math.max(compare.length, success.length, failure.length)

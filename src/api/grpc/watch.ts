@@ -1,4 +1,22 @@
-// etcdserverpb.Watch: one stream of watchers per call. Connects the transport with the member's watch hub.
+// etcdserverpb.Watch: connects a gRPC stream, which carries any number of watchers, to the member's watch hub.
+//
+// The hub (core/mvcc/watch/) matches events to watchers, reads history and builds the responses. The member checks
+// permissions (member/watch-pump.ts). This file adds the adapter `WatchCall`, which passes messages and back-pressure
+// between hub and transport, and the codec `watchCodec`.
+//
+// `WatchCall` has no queue. Back-pressure keeps a slow client from causing unbounded buffering:
+//
+//   transport                   WatchCall           hub
+//   create request          --> onMessage       --> creates the watcher
+//   queues the response     <-- send            <-- events of revision 7
+//   buffer is full          --> returns false   --> stops sending events to this stream
+//                                                   revisions 8 and 9 wait, if need be in the store's history
+//   client has read         --> onDrain         --> resumes
+//   queues the response     <-- send            <-- events of revisions 8 and 9
+//   client disconnects      --> onCancel        --> removes the stream's watchers
+//
+// The hub gives up on a client that reads nothing in two cases: the client keeps sending requests, whose responses pile
+// up (`onOverflow`), or other streams need the memory of its unread responses (`onStalled`).
 
 import {
   type Caller,
@@ -17,16 +35,23 @@ import { errors } from './error-catalogue.js'
 
 const { WatchService } = etcdserverpb
 
-/** A response with more bytes of events is sent in pieces: a copy of it would take too long for one turn. */
+/** Above this size of events, a response is copied to the connection bit by bit, so as not to block the event loop. */
 const COPIED_BYTES_MAX = 256 * 1024
-/** Average size from which events are not joined before they are copied into frames. */
+/** Above this average size, events are copied straight into frames, without joining them in one buffer first. */
 const PIECE_BYTES_MIN = 1024
 
+/**
+ * Encodes responses with as few copies of their events as possible. The transport tries these forms in order:
+ *
+ * 1. `source`, for a large response: the transport pulls its bytes as the client reads.
+ * 2. `pieces`, for large events: the already encoded events go straight into frames.
+ * 3. `encode`, for the rest: one buffer, which all streams reuse if the response is a `SharedWatchResponse`.
+ */
 export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSource }> = {
   ...DirectWatchCodec,
   pieces(response) {
     if (response instanceof SharedWatchResponse) {
-      // Further streams share one encoding.
+      // From the second stream on, fall back to `encode`, whose result all further streams reuse.
       if (response.wasSent) return undefined
       response.wasSent = true
     }
@@ -34,7 +59,7 @@ export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSo
     return eventFieldBytes(events) > events.length * PIECE_BYTES_MIN ? watchPieces(response) : undefined
   },
   source(response) {
-    // The responses of large revisions bring their source (core/mvcc/watch/large-response.ts).
+    // For a large revision, the hub has already attached a source (core/mvcc/watch/large-response.ts).
     if (response.source !== undefined) return response.source
     if (response instanceof SharedWatchResponse || eventFieldBytes(response.events) <= COPIED_BYTES_MAX)
       return undefined
@@ -56,6 +81,7 @@ export function watchService(member: MemberApi): Service {
   }
 }
 
+/** One Watch call. It is the transport's `StreamHandler` for requests, and the hub's `WatchSink` for responses. */
 class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
   readonly call: StreamCall<etcdserverpb.WatchResponse>
   caller: Caller
@@ -67,6 +93,7 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
     this.#watchers = member.openWatch(this, caller)
   }
 
+  /** Exposes `call` and the latest `caller`, so that reports can name the client of these watchers. */
   get owner(): this {
     return this
   }
@@ -88,6 +115,7 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
     this.#watchers.drained()
   }
 
+  /** Keeps `Redirector` from ending the stream while a watcher is still receiving history. */
   hasMoreToSend(): boolean {
     return this.#watchers.isCatchingUp
   }

@@ -1,14 +1,14 @@
-// Removes keys of disconnected clients from queues. The server does it with its own identity: the client's token may
-// have expired, and cannot be renewed.
+// Removes the keys of disconnected clients from lock and election queues. The server uses its own identity, because
+// the client's token may have expired, and cannot be renewed.
 //
 // A removal may be applied at any time, also after the client has called again with the same lease, through any member.
 // Two conditions in its transaction keep it harmless:
 //
 // - The key is unchanged since the withdrawing call wrote it. A call that finds a key writes it anew before it relies
 //   on it (lock-queue.ts), so no earlier removal matches any more.
-// - The key is not the oldest of its queue, which may be a lock that is held. Only the call that created the key may
-//   remove the oldest, since every other holder has written it anew. Members of etcd and of 0.2.0 do not write it anew,
-//   so a removal that is known to be late spares the oldest key too. A spared key ends with its lease.
+// - The key is not the oldest of its queue, which may be a lock that is held. The call that created the key skips this
+//   condition, because any other holder would have rewritten the key. But members that run etcd or quorate 0.2.0 do not
+//   rewrite it, so a removal that is known to be late keeps the condition. A spared key expires with its lease.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.js'
@@ -17,7 +17,7 @@ import { type Queue, createdAt, deletion, modifiedAt, onlyIf, operation } from '
 
 const { CompareResult, KVService } = etcdserverpb
 
-/** Maximum of removals that are repeated; beyond it a key whose first removal fails ends with its lease. */
+/** Most removals that are retried at a time. Beyond that, a key whose removal fails stays until its lease expires. */
 const RETRIES_MAX = 10_000
 /** Time between a failed removal and the next attempt. */
 const RETRY_MS = 1000
@@ -39,7 +39,7 @@ const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member',
 export class Withdrawals {
   readonly #channel: LocalChannel
   readonly #clock: Clock
-  /** Number of removals that are being repeated. A first attempt is part of its call. */
+  /** Number of removals that are being retried in the background. First attempts do not count. */
   #retries = 0
 
   constructor(channel: LocalChannel, clock: Clock) {
@@ -70,7 +70,7 @@ export class Withdrawals {
       await this.#channel.unary(KVService, KVService.methods.txn, request, { origin: ORIGIN, caller: MEMBER })
       return true
     } catch (error) {
-      // A stopping member leaves the key to its lease.
+      // A stopping member does not retry: the key is deleted when its lease expires.
       return !(error instanceof CallFailed) || error.status === errors.stopped
     }
   }

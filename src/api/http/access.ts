@@ -1,4 +1,4 @@
-// Access checks for plain HTTP: host names against DNS rebinding, and origins of browsers.
+// Access checks for plain HTTP: the host whitelist, which prevents DNS rebinding, and CORS.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Logger } from '../../env/index.js'

@@ -35,7 +35,7 @@ export interface MonitoringDeps {
   readonly health: HealthSource
   readonly metrics: MetricsRegistry
   readonly logger: Logger
-  /** Content of /quorate/journal, to which the handler adds the build. */
+  /** Returns the content of /quorate/journal. The handler adds quorate's version and commit. */
   readonly eventHistory: () => object
   /** Timeout of each read of the health checks. */
   readonly requestTimeoutMs: number
@@ -99,7 +99,7 @@ export const createClientHandler = (deps: ClientHttpDeps): Respond => {
   })
   const checked = withAccess(deps.access, respond)
   return (request, response) => {
-    // Old clients use the API under this name.
+    // Old clients call the JSON gateway under /v3beta/.
     if (request.url?.startsWith('/v3beta/') === true)
       request.url = GATEWAY_PREFIX + request.url.slice('/v3beta/'.length)
     checked(request, response)
@@ -110,8 +110,9 @@ export const createClientHandler = (deps: ClientHttpDeps): Respond => {
 export const createMetricsHandler = (deps: MonitoringDeps): Respond => route(monitoringPaths(deps), notFound)
 
 /**
- * Creates the listener for the client port of a member that does not serve yet. It serves monitoring. Of the other
- * requests, `hold` gets all but the status page, or only the calls of the gateway; the rest gets 503.
+ * Creates the HTTP handler for the client port of a member that is still starting. Monitoring paths are served. `held`
+ * selects the requests that go to `hold`, to wait for the start: all except the status page, or only JSON gateway
+ * calls. The rest get 503.
  */
 export const createWaitingHandler = (
   deps: MonitoringDeps,

@@ -16,7 +16,7 @@ export interface HealthSource {
   refusal(): string | undefined
   /** Reads one key from the local state. */
   serializableRead(): Promise<void>
-  /** Reads one key as of now. */
+  /** Reads one key linearizably, which needs a quorum. */
   linearizableRead(): Promise<void>
 }
 
@@ -40,7 +40,7 @@ export const healthPaths = (options: HealthOptions): Map<string, Respond> => {
   return paths
 }
 
-/** Alarms that the response names; there are no others so far. */
+/** Alarm types that /health reports by name. Any other type is reported as UNKNOWN. */
 const ALARMS = new Set(['NOSPACE', 'CORRUPT'])
 
 const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): Respond => {
@@ -54,7 +54,7 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
     const serializable = query?.get('serializable') === 'true'
     if (!serializable && !source.leaderKnown()) return 'RAFT NO LEADER'
     try {
-      // Liveness probes ask for the serializable read, which must pass during a long start.
+      // The serializable read skips `forClients`: liveness probes use it, and must pass during a long start-up.
       const read = serializable ? source.serializableRead() : forClients(source, source.linearizableRead())
       await withTimeout(read, requestTimeoutMs, 'context deadline exceeded')
       return ''
@@ -95,10 +95,10 @@ class Checks {
     this.#runs = metrics.counters('etcd_server_healthchecks_total', '', ['type', 'name', 'status'])
   }
 
-  /** `root` is the endpoint of all checks, from which some can be excluded. */
+  /** Creates a handler that runs the checks `names`. `root` means /livez or /readyz itself, which accepts `exclude`. */
   endpoint(type: 'livez' | 'readyz', names: readonly CheckName[], root: boolean): Respond {
     const path = root ? `/${type}` : `/${type}/${names.join()}`
-    /** A failure is logged when its reason changes: probes repeat every few seconds while a member waits. */
+    /** The previous result. Probes repeat every few seconds, so a failure is logged as an error only if it differs. */
     let logged = ''
     return (request, response) => {
       const query = targetOf(request)?.query
@@ -169,7 +169,7 @@ class Checks {
   }
 }
 
-/** Fails a read that a client could not make. */
+/** Awaits `read`, and fails even after a successful read if the member currently refuses its clients. */
 const forClients = async (source: HealthSource, read: Promise<void>): Promise<void> => {
   await read
   const refusal = source.refusal()

@@ -29,7 +29,7 @@ export interface PeerHttpDeps {
     readonly leases: Pick<MemberApi['leases'], 'renewHere' | 'timeToLiveHere'>
     readonly cluster: Pick<MemberApi['cluster'], 'promoteHere'>
   }
-  /** Origin of the member's data, for members that join or replace themselves. */
+  /** State from which the cluster began: empty, or restored. Sent to members that join or replace themselves. */
   readonly origin?: Origin
   /** Returns the members in any order. */
   readonly members: () => readonly MemberRecord[]
@@ -87,7 +87,10 @@ const membersJson = (members: readonly MemberRecord[]): string => {
   return `[${sorted.map(encodeMemberJson).join(',')}]\n`
 }
 
-/** Only the leader may send 404, because clients then give up the keys of the lease. `renewHere` ensures that. */
+/**
+ * Handles a forwarded lease renewal. 404 tells the client that its lease and keys are gone, which only the leader can
+ * know. So `renewHere` fails on every other member.
+ */
 const renew = ({ member }: PeerHttpDeps): Respond => {
   const decode = (bytes: Buffer): LeaseId => etcdserverpb.LeaseKeepAliveRequestCodec.decode(bytes).id
   return withBody(decode, (id, response) => {
@@ -105,7 +108,7 @@ const renew = ({ member }: PeerHttpDeps): Respond => {
 const timeToLive = ({ member }: PeerHttpDeps): Respond => {
   const decode = (bytes: Buffer): etcdserverpb.LeaseTimeToLiveRequest => {
     const { leaseTimeToLiveRequest: asked } = leasepb.LeaseInternalRequestCodec.decode(bytes)
-    // Differs: etcd ends the connection.
+    // Differs: etcd closes the connection if the inner request is missing. We respond with 400.
     if (asked === undefined) throw new Error('no request')
     return asked
   }
@@ -124,7 +127,9 @@ const timeToLive = ({ member }: PeerHttpDeps): Respond => {
   })
 }
 
-/** `code` is the HTTP status for a member that is not the leader. Callers retry after all of these errors. */
+/**
+ * Responds with 408 for a timeout, otherwise with `code`, as when this member is not the leader. Callers retry both.
+ */
 const sendLeaseError = (response: ServerResponse, code: number, status: Status): void => {
   if (status === errors.timeoutWaitAppliedIndex || status === errors.timeout) {
     sendError(response, 408, 'waiting for node to catch up its applied index has timed out')
@@ -153,7 +158,7 @@ const hashKv = ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): Respo
   }
 }
 
-/** Reads `{"revision":3}`; 0 is the newest. */
+/** Returns the revision from a body such as `{"revision":3}`. 0 means the newest revision. */
 const parseHashRequest = (bytes: Buffer): number => {
   const request: unknown = JSON.parse(bytes.toString())
   const isObject = typeof request === 'object' && !Array.isArray(request)
@@ -162,14 +167,16 @@ const parseHashRequest = (bytes: Buffer): number => {
   return revision as number
 }
 
-/** Like Go, leaves out zeros. */
+/** Encodes a HashKV response as JSON. Like etcd, it omits fields that are 0. */
 const hashJson = ({ hash, compactRevision, hashRevision, revision }: HashKvResponse & { kind: 'ok' }): string => {
   const given = (value: number): number | undefined => (value === 0 ? undefined : value)
   const fields = { hash: given(hash), compact_revision: given(compactRevision), hash_revision: given(hashRevision) }
   return goJson({ header: { revision: given(revision) }, ...fields })
 }
 
-/** The id is decimal, and the last part of the path. Never forwarded: the caller finds the next leader. */
+/**
+ * Handles /members/promote/ID, with a decimal ID. A follower does not forward it: the caller finds the leader itself.
+ */
 const promote =
   ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): RespondAt =>
   (request, response, digits) => {
@@ -213,7 +220,7 @@ const PROMOTE_ERRORS: ReadonlyMap<string, readonly [code: number, text: string]>
   [errors.learnerNotReady.message, [412, errors.learnerNotReady.message]],
 ])
 
-/** Like etcd's lease endpoints, does not name the allowed method. */
+/** Refuses every method but POST. Like etcd's lease endpoints, it sends no `Allow` header. */
 const onlyPost =
   (respond: Respond): Respond =>
   (request, response) => {

@@ -1,7 +1,8 @@
 // Serves /debug/pprof/ for `go tool pprof`. As in etcd, it needs no login.
 //
 // Differs: a profile blocks the thread once, for a time that grows with the heap. It is refused if that could cause an
-// election. Rejected: exempting followers. A collector asks all members at once, and the leader would lose its quorum.
+// election. This applies to followers too: a collector profiles all members at once, so the leader would lose its
+// quorum.
 
 import type { ServerResponse } from 'node:http'
 import { type Clock, type Logger, type ProfileKind, type Profiler, sleep } from '../../env/index.js'
@@ -23,7 +24,7 @@ const KINDS = new Map<string, ProfileKind>([
 ])
 const SECONDS_DEFAULT = 30
 const SECONDS_MAX = 300
-/** The cooldown is this multiple of the time for which a request has blocked the thread. */
+/** After a profile, the next is refused for this multiple of the time for which the thread was blocked. */
 const COOLDOWN_FACTOR = 20
 const COOLDOWN_MS_MIN = 1000
 
@@ -64,12 +65,12 @@ export class Profiles {
     this.#running?.abort()
   }
 
-  /** Never rejects. */
+  /** Records a profile and sends it, or sends the error. Never rejects. */
   async #serve(response: ServerResponse, kind: ProfileKind, seconds: number): Promise<void> {
     const { clock, logger } = this.#options
     const running = (this.#running = new AbortController())
     const abort = (): void => running.abort()
-    // A pipelined response that waits for its turn has no event for this.
+    // Listen on the socket: a pipelined response that is queued behind others is not told of a disconnect.
     const { socket } = response.req
     socket.once('close', abort)
     this.#blockedMs = 0
@@ -96,7 +97,7 @@ export class Profiles {
     const recording = this.#blocking(() => profiler.start(kind))
     try {
       await sleep(this.#options.clock, seconds * 1000, signal)
-      // The heap may have grown meanwhile.
+      // Stopping a heap profile blocks the thread, and the heap may have grown since the first check.
       if (kind === 'heap') await this.#checkPause(profiler, kind, signal)
       return await this.#blocking(() => recording.stop())
     } finally {
@@ -107,7 +108,8 @@ export class Profiles {
   /** @throws Error if the pause would be too long, or once `signal` has aborted. */
   async #checkPause(profiler: Profiler, kind: ProfileKind, signal: AbortSignal): Promise<void> {
     const { clock, electionMs, heartbeatMs } = this.#options
-    // The last heartbeat may be one interval old. Half of the rest is left for errors of the estimate.
+    // The last heartbeat may be one interval old, so an election can start after `electionMs - heartbeatMs`. Allow only
+    // half of that, because the pause is an estimate.
     const pauseMsMax = Math.floor((electionMs - heartbeatMs) / 2)
     const pauseMs = Math.ceil(this.#blocking(() => profiler.estimatePauseMs(kind)))
     if (pauseMs > pauseMsMax) {
@@ -116,7 +118,7 @@ export class Profiles {
           `More than ${pauseMsMax} ms could cause an election; a longer --election-timeout allows more`,
       )
     }
-    // Lets the heartbeats leave that have become due.
+    // Yield first, so that heartbeats that are due are sent before the thread blocks.
     await clock.yieldTurn()
     signal.throwIfAborted()
   }
@@ -134,6 +136,6 @@ export class Profiles {
 
 const STOPPING = 'the member is stopping'
 
-/** `go tool pprof` prints the text only with Go's header. */
+/** Sends an error with the header `X-Go-Pprof`, without which `go tool pprof` does not print the text. */
 const refuse = (response: ServerResponse, status: number, text: string, headers: Headers = {}): void =>
   sendError(response, status, text, { ...headers, 'X-Go-Pprof': 1 })

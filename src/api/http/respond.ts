@@ -5,7 +5,7 @@ import { asError } from '../../base/index.js'
 
 export type Respond = (request: IncomingMessage, response: ServerResponse) => void
 
-/** `path` is decoded. */
+/** A request handler that also gets the request's percent-decoded path. */
 export type RespondAt = (request: IncomingMessage, response: ServerResponse, path: string) => void
 
 export type Headers = Readonly<Record<string, string | number>>
@@ -31,7 +31,7 @@ export const sendText = (response: ServerResponse, text: string): void => {
   send(response, 200, NO_SNIFF, text)
 }
 
-/** Sends a body without a type, which Go guesses as plain text. */
+/** Sends plain text with the headers that Go sends when a handler sets no content type. */
 export const sendGuessed = (response: ServerResponse, text: string): void => {
   send(response, 200, PLAIN, text)
 }
@@ -41,8 +41,8 @@ export const sendJson = (response: ServerResponse, text: string, headers: Header
 }
 
 /**
- * Returns a function for an exception of a handler that runs after the request's own callbacks, as in a promise. It
- * raises 'error' at the response, where the port contains it like any other (`net/guards.ts`).
+ * Returns a `catch` callback for a handler's promise. It emits the exception as 'error' on the response, where
+ * `net/guards.ts` handles it like an exception that the handler threw directly.
  */
 export const failRequest =
   (response: ServerResponse) =>

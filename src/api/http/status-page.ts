@@ -19,7 +19,7 @@ export interface StatusPageOptions {
 
 const HISTORY = '/ui/history.json'
 const MANUAL = '/ui/manual/'
-/** Content type by file extension; pages have none in their path. */
+/** Content type by file extension. A path without an extension is an HTML page. */
 const TYPES: Readonly<Record<string, string>> = {
   '.js': 'text/javascript; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
@@ -83,10 +83,10 @@ export function policyFor(clientUrls: readonly string[]): string {
   ].join('; ')
 }
 
-/** Returns undefined for URLs that no browser reaches, and for names that would end the directive. */
+/** Converts a URL to a CSP source. Returns undefined unless it is HTTP(S), with a host that is safe in the header. */
 function sourceOf(url: string): string | undefined {
   const [, scheme, host, port = ''] = /^(https?):\/\/(\[[\da-f:.]+\]|[\w.-]+)(:\d+)?\/?$/i.exec(url) ?? []
   if (scheme === undefined || host === undefined) return undefined
-  // Policies cannot express IPv6 addresses.
+  // A content security policy cannot name an IPv6 address, so allow any host on that port.
   return `${scheme}://${host.startsWith('[') ? '*' : host}${port}`
 }

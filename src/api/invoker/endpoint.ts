@@ -16,7 +16,7 @@ interface EndpointOf<M extends Method> {
   readonly info: MethodInfo
   /** Whether the method is served without identifying its caller. */
   readonly isPublic: boolean
-  /** Returns the watcher to notify of a request's answer; calls may share one. */
+  /** Returns the observer that is told how `request` was answered. It may return the same object for many calls. */
   readonly watch: ((request: unknown) => AnswerWatcher) | undefined
 }
 
@@ -26,7 +26,7 @@ export type Endpoint = UnaryEndpoint | StreamEndpoint
 
 export const isUnary = (endpoint: Endpoint): endpoint is UnaryEndpoint => endpoint.method.kind === 'unary'
 
-/** Keys are `/service/method`. */
+/** Returns the methods of all `services` by their gRPC path, `/service/method`. */
 export function endpointsOf(
   services: readonly Service[],
   requests: RequestWatcher | undefined,

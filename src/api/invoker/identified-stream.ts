@@ -12,13 +12,16 @@ export interface StreamIdentity {
   /** Opens the service's handler. Returns undefined if that ended the call. */
   open(caller: Caller): StreamHandler<unknown> | undefined
   fail(status: Status): void
-  /** Takes an exception of a request that had to wait, since the transport's own call has returned by then. */
+  /** Handles an exception from a delayed request. The transport cannot catch it, as its callback has returned. */
   onException(error: unknown): void
-  /** Makes the transport keep further requests, or pass them on again. */
+  /** Pauses (true) or resumes (false) the transport's delivery of requests. */
   hold?(isHeld: boolean): void
 }
 
-/** Largest number of waiting requests where the transport cannot hold them, as in JSON; a client with more loses its stream. */
+/**
+ * Most requests that may wait for their caller to be identified; one more ends the stream. It matters for transports
+ * that cannot pause requests, such as the JSON gateway.
+ */
 export const WAITING_REQUESTS_MAX = 1000
 
 const TOO_MANY_WAIT: Status = Object.freeze({

@@ -39,7 +39,7 @@ import { IdentifiedStream } from './identified-stream.js'
 /** `startedMs` of a call that has not reached a service. */
 export const NOT_STARTED = -1
 
-/** State of the invoker within the adapter's call object, which saves an object per call. */
+/** The invoker's state for one call. It is stored in the adapter's call object, to save an allocation. */
 interface Invoked extends MeasuredCall {
   /**
    * Time at which the service was called, on the clock's monotonic scale; `NOT_STARTED` at first. Set by the invoker.
@@ -47,11 +47,11 @@ interface Invoked extends MeasuredCall {
   startedMs: number
   /** The caller if the adapter knows it; otherwise the invoker identifies it. */
   readonly caller?: Caller | undefined
-  /** Set by the invoker; `ANONYMOUS` at first. */
+  /** The identified caller. Set by the invoker; `ANONYMOUS` at first. */
   identity: Caller
-  /** Size of the messages so far that are not recorded yet. Set by the invoker; 0 at first. */
+  /** Bytes of the call's messages, for the `LoadRecorder`. Set by the invoker; 0 at first. */
   sizeBytes: number
-  /** State of an invoker that audits the call. */
+  /** The audit log's state for this call, if auditing is on. */
   trail?: unknown
   /** Ends the call because its deadline has passed. */
   onDeadline(): void
@@ -59,23 +59,23 @@ interface Invoked extends MeasuredCall {
 
 export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
   startedMs: number
-  /** Set and cleared by the invoker; undefined at first. */
+  /** Observer that is told how the call was answered. Set and cleared by the invoker; undefined at first. */
   watcher: AnswerWatcher | undefined
 }
 
 export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {
-  /** Request of a stream that is not endless, which `decodeRequest` returns. Set by the invoker; undefined at first. */
+  /** The request of a finite stream such as Snapshot, for `decodeRequest`. Set by the invoker; undefined at first. */
   onlyRequest: unknown
-  /** Like `holdRequests`, and independent of it, while the caller is being identified. */
+  /** Pauses or resumes requests while the caller is being identified. Independent of the service's `holdRequests`. */
   holdForCaller?(isHeld: boolean): void
 }
 
-/** Sends clients elsewhere. It sees the calls that the gate has admitted, before their callers are identified. */
+/** Redirects clients to other members. It sees each call after the gate's checks, before the caller is identified. */
 export interface CallRedirector {
-  /** True if it ends the call itself, which then must not reach its service. */
+  /** Returns true if the redirector will fail the call. The call must then not be passed to its service. */
   refuses(method: MethodInfo, request: unknown, call: InvokedUnary): boolean
   onEnded(call: InvokedUnary): void
-  /** It may abort the stream until `onClosed`. */
+  /** Registers an open stream, which the redirector may abort at any time until `onClosed`. */
   onOpened(method: MethodInfo, call: InvokedStream, handler: StreamHandler<unknown>): void
   onClosed(call: InvokedStream): void
 }
@@ -89,21 +89,24 @@ export interface InvokerOptions {
   readonly observer?: CallObserver | undefined
   readonly requests?: RequestWatcher | undefined
   readonly limiter?: CallLimiter | undefined
-  /** Gets unary calls only together with `requests`, for which a call keeps its request. */
+  /**
+   * Records the load per client. Unary calls are recorded only if `requests` is set, which makes them keep their
+   * request.
+   */
   readonly load?: LoadRecorder | undefined
   /**
    * Identifies the caller; without it every caller is anonymous. Returns undefined if that takes time; `identifyLater`
    * then does it.
    */
   readonly identify?: ((call: ServerCall) => Caller | undefined) | undefined
-  /** Never rejects. Its result is ignored after `gaveUp` has aborted. */
+  /** Identifies a caller asynchronously. Never rejects. The result is ignored after `gaveUp` has aborted. */
   readonly identifyLater?: ((call: ServerCall, gaveUp: AbortSignal) => Promise<Caller>) | undefined
 }
 
 export class Invoker {
-  /** Shared by the calls from inside the process, for their large responses. */
+  /** Task queue in which all in-process calls decode their large responses, slice by slice. */
   readonly slices: TaskQueue
-  /** Contains the exceptions of services. The adapters use it for their own. */
+  /** Turns an exception of a service or an adapter into the failure of one call, instead of a crash. */
   readonly edge: Edge
   readonly #endpoints: ReadonlyMap<string, Endpoint>
   readonly #services: ReadonlySet<string>
@@ -131,7 +134,7 @@ export class Invoker {
     this.#identifyLater = options.identifyLater
   }
 
-  /** `path`: `/service/method`. */
+  /** Looks up a method by its gRPC path, `/service/method`. */
   find(path: string): Endpoint | undefined {
     return this.#endpoints.get(path)
   }
@@ -161,7 +164,7 @@ export class Invoker {
     if (this.#redirector?.refuses(endpoint.info, request, call) === true) return
     const caller = this.#callerNow(endpoint, call)
     if (caller !== undefined) return this.#handle(endpoint, request, sizeBytes, call, caller)
-    // The caller is not known yet, so the call has to keep its request for the watcher.
+    // Set the watcher before waiting for the caller: an adapter keeps the request only if the call has a watcher.
     call.watcher = endpoint.watch?.(request)
     const gaveUp = new AbortController()
     call.onCancel(() => gaveUp.abort())
@@ -189,7 +192,8 @@ export class Invoker {
 
   #callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
     const found = this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
-    // It reads the member's users and tokens, and `behindEdge` sees no rejection.
+    // Identifying reads the member's auth state, so an exception in it is fatal. `behindEdge` marks only synchronous
+    // exceptions as fatal, so a rejection is marked here.
     return found.catch((error: unknown) => Promise.reject(asFatal(error)))
   }
 
@@ -273,7 +277,7 @@ export class Invoker {
     this.#gate?.closeStream(call)
     this.#redirector?.onClosed(call)
     this.#handled(endpoint.info, call.startedMs, code)
-    // Clients end endless streams by canceling them.
+    // Clients normally end an endless stream by canceling it, so only an exceeded limit is recorded as a failure.
     if (endpoint.method.endless !== true || code === Code.resourceExhausted)
       this.#record(endpoint, call, code !== Code.ok)
   }
@@ -294,7 +298,7 @@ export class Invoker {
     this.#observer?.handled(info, code, (this.#clock.monotonicMs() - startedMs) / 1000)
   }
 
-  /** Counts the call from here on. Returns false if its deadline has passed, which ends it. */
+  /** Starts the call's timing and metrics. If its deadline has already passed, ends the call and returns false. */
   #start({ info }: Endpoint, call: Invoked, caller: Caller): boolean {
     call.identity = caller
     call.startedMs = this.#clock.monotonicMs()

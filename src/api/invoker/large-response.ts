@@ -1,4 +1,5 @@
-// Passes a large response to a receiver inside the process: pulled and decoded in slices, no faster than it is taken.
+// Delivers a large response to an in-process receiver. It is read and decoded in slices, as fast as the receiver takes
+// it.
 
 import {
   Code,
@@ -21,19 +22,22 @@ export interface LargeReceiver extends PartReceiver {
 }
 
 export interface LargeOwner {
-  /** Whether no slice may run; `resume` follows. */
+  /** Whether delivery is paused. The owner calls `LargeResponse.resume` when the pause ends. */
   readonly isPaused: boolean
   /** Returns the status for an unexpected exception of the decoder or the receiver. */
   contain(error: unknown): Status
-  /** Called once, unless the response was closed before. Without `failure` the receiver is to be completed. */
+  /** Called once when delivery ends, but not after `close`. On success the owner calls `receiver.onComplete`. */
   onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void
 }
 
 const MALFORMED: Status = { code: Code.internal, message: 'response is malformed' }
 
 /**
- * Returns a response as bytes, or as a source, which the caller owns; with `prefersParts` every large one as a source.
- * Services answer with views of reused memory and in forms made for encoding; the decoded copy has neither.
+ * Encodes a response as bytes, or as a source, which the caller owns. With `prefersParts`, every large response becomes
+ * a source.
+ *
+ * Even in-process calls encode and decode their responses, because a service's response may point into reused memory,
+ * and may have lazy fields that only its codec understands.
  */
 export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts: boolean): Uint8Array | MessageSource {
   const source = codec.source?.(message)
@@ -52,7 +56,7 @@ export class WholeReceiver extends PartJoiner implements LargeReceiver {
   }
 
   onSliceEnd(): void {
-    // The parts are joined as they come.
+    // Nothing to flush between slices: `PartJoiner` has already added each part to the message.
   }
 
   onComplete(): void {
@@ -104,7 +108,7 @@ export class LargeResponse implements PullListener {
     if (this.#isDue) this.resume()
   }
 
-  /** False when nothing more can be done in this turn. */
+  /** Pulls or decodes one part of the response. Returns false if no more progress is possible right now. */
   #step(): boolean {
     this.#isDue = false
     const reader = this.#reader

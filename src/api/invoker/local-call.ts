@@ -21,9 +21,12 @@ export interface LocalCallOptions {
   readonly caller?: Caller | undefined
   /** Cancels the call. */
   readonly signal?: AbortSignal | undefined
-  /** Its end keeps a write from being proposed. Unlike `signal`, it leaves the call open for the result of one that was. */
+  /**
+   * Once the requester has canceled, a write is no longer proposed. Unlike with `signal`, a write that is already
+   * proposed still gets its result.
+   */
   readonly requester?: Requester | undefined
-  /** Chooses responses that the caller takes as the service gave them. It must send or close their sources. */
+  /** Returns true for a response that is to be passed on without a copy. The caller must send or close its source. */
   readonly takesAsIs?: ((response: never) => boolean) | undefined
   /** Deadline on the clock's monotonic scale. */
   readonly deadlineMs?: number | undefined
@@ -41,7 +44,7 @@ export class CallFailed extends Error {
 }
 
 export abstract class LocalCall implements ServerCall {
-  /** Set by the invoker. */
+  /** Monotonic time at which the service was called. The invoker sets this field and the next three. */
   startedMs = NOT_STARTED
   identity = ANONYMOUS
   sizeBytes = 0

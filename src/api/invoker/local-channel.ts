@@ -43,7 +43,7 @@ export class LocalChannel {
     return new Promise((resolve, reject) => {
       if (endpoint === undefined || !isUnary(endpoint)) return reject(notServed(service, method))
       new LocalUnary(this.#invoker, endpoint, this.#clock, options, {
-        // The method determines the type of the response.
+        // The cast is safe: the endpoint of `method` responds with `Res`.
         resolve: (response) => resolve(response as Res),
         reject,
       }).start(request)
@@ -63,7 +63,7 @@ export class LocalChannel {
     const endpoint = this.#invoker.find(`/${service.name}/${method.name}`)
     if (endpoint === undefined || isUnary(endpoint)) throw notServed(service, method)
     const stream = new LocalStream(this.#invoker, endpoint, this.#clock, options, {
-      // The method determines the type, as above.
+      // The cast is safe: the endpoint of `method` sends `Res`.
       onMessage: (message) => receiver.onMessage(message as Res),
       onEnd: (status) => receiver.onEnd(status),
     })
@@ -102,7 +102,7 @@ class ResponseIterator<Res> implements StreamReceiver<Res> {
   #resolve: ((message: Res | undefined) => void) | undefined
   #reject: ((failure: CallFailed) => void) | undefined
 
-  /** Call it once, before the stream has delivered anything. */
+  /** Attaches the stream and pauses it until `next`. Call it once, before the stream has delivered anything. */
   begin(stream: LocalRequests<never>): void {
     this.#stream = stream
     stream.pause()

@@ -26,7 +26,7 @@ const HIGH_WATER_BYTES = 1024 * 1024
 export interface StreamReceiver<Res> {
   /** Called in order; the receiver owns the message. */
   onMessage(message: Res): void
-  /** Returns the receiver of the next message, a large one, instead of `onMessage`. `onEnd` may interrupt it. */
+  /** Returns a receiver that takes a large message in parts, in place of `onMessage`. `onEnd` may come mid-message. */
   receiveLarge?(): LargeReceiver
   /**
    * Called once after the last message, unless the receiver itself canceled the stream. `status.code` is 0 for a
@@ -56,10 +56,10 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   /** Receiver of the messages; undefined after the end of the delivery. */
   #receiver: StreamReceiver<unknown> | undefined
   readonly #waiting = new RingQueue<Uint8Array | MessageSource>(4)
-  /** Delivers the first waiting message, if that is a source. */
+  /** The delivery in progress, if the first message in `#waiting` is a large one (a `MessageSource`). */
   #large: LargeResponse | undefined
   #sourceCount = 0
-  /** Status of the service, while it waits for the sources. */
+  /** Status with which the service ended the stream. It takes effect when all large messages are delivered. */
   #lastStatus: Status | undefined
   #handler: StreamHandler<unknown> | undefined
   #bufferedBytes = 0
@@ -96,14 +96,14 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     return this.onlyRequest
   }
 
-  /** Call it once. */
+  /** Opens the stream at its service. Call it once. */
   open(): void {
     if (!this.armCancellation()) return
     const handler = this.#invoker.open(this.#endpoint, this)
     if (!this.#isOver()) this.#handler = handler
   }
 
-  /** `sizeBytes`: size in which the client sent the message, if there is a client. */
+  /** Passes a request to the service. `sizeBytes` is its encoded size, or 0 if no remote client sent it. */
   request(message: unknown, sizeBytes = 0): void {
     if (this.#isOver()) return
     this.#invoker.received(this.#endpoint, this, message, sizeBytes)
@@ -190,7 +190,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     return this.isEnded || this.#lastStatus !== undefined
   }
 
-  /** Closes all sources, and drops the first one with everything after it. */
+  /** Discards the first waiting large message and everything after it, so that the receiver sees no gap. */
   #dropSources(): void {
     if (this.#sourceCount === 0) return
     const large = this.#large
@@ -249,7 +249,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     }
   }
 
-  /** Drops the messages that wait too: a watcher would not notice that one before them is missing. */
+  /** Ends the stream after a message was lost. Later messages are dropped too: a watcher would not notice the gap. */
   #endBeforeGap(status: Status): void {
     const receiver = this.#receiver
     this.cancel()

@@ -18,7 +18,7 @@ import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.j
 export interface UnaryReceiver {
   /** The receiver owns `response`. */
   resolve(response: unknown): void
-  /** Returns the receiver of a large response, instead of `resolve`. `reject` may still follow. */
+  /** Returns a receiver that takes a large response in parts, in place of `resolve`. `reject` may still follow. */
   receiveLarge?(): LargeReceiver
   reject(failure: CallFailed): void
 }
@@ -32,7 +32,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   readonly #endpoint: UnaryEndpoint
   readonly #outcome: UnaryReceiver
   readonly #takesAsIs: LocalCallOptions['takesAsIs']
-  /** The call ends only after its large response has arrived. */
+  /** The delivery of a large response, if there is one. The call stays open until the delivery ends. */
   #large: LargeResponse | undefined = undefined
   #request: unknown = undefined
   #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
@@ -57,7 +57,8 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   }
 
   /**
-   * Call it once. Takes ownership of `request`. `sizeBytes`: size in which the client sent it, if there is a client.
+   * Starts the call, once. Takes ownership of `request`. `sizeBytes` is its encoded size, or 0 if no remote client sent
+   * it.
    */
   start(request: unknown, sizeBytes = 0): void {
     if (!this.armCancellation()) return
@@ -120,7 +121,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
       encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
       if (encoding instanceof Uint8Array) copy = response.decode(encoding, 0, encoding.length)
     } catch (error) {
-      // The member is the caller, so an exception that went further would be fatal.
+      // Fail only this call. The member's code has called us, and an exception that reached it would stop the process.
       return void this.#finish(this.contain(error))
     }
     this.#invoker.sent(this.#endpoint, this, sizeOfPart(encoding))

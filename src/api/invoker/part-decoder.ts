@@ -1,32 +1,35 @@
 // Decodes a large message in parts, without knowing its type.
 //
-// A run of whole fields is itself a valid encoding, so the codec decodes one run at a time. A field that is too large
-// for a part is entered if it holds a message: its runs are then decoded inside the tags of all entered fields. The
-// codec also tells what a field holds: decoding it with no content gives either a record or bytes.
+// In protobuf, any run of whole fields is itself a valid message, so the codec can decode one run at a time. If a
+// nested message is too large for one part, the decoder "enters" it: each run of its fields is wrapped in the tags of
+// the enclosing fields, and then decoded. To learn whether a field is a nested message or plain bytes, the decoder lets
+// the codec decode that field with empty content. A "record" is the decoded object of a message.
 
 import { EMPTY_BYTES, invariant } from '../../base/index.js'
 import type { Codec } from '../../env/index.js'
 
 export type Fields = Record<string, unknown>
 
-/** Receives a message in the order of its encoding. Owns all records. */
+/** Receives a decoded message part by part, in wire order. It owns the objects that it is given. */
 export interface PartReceiver {
   /** Receives more fields of the current record: absent ones have their defaults, and lists continue earlier ones. */
   onFields(fields: Fields): void
-  /** Makes `empty` the current record, as the value of the field `name`, or as its next item. */
+  /**
+   * Begins a nested message in the field `name`, or a new item if that is a list. `empty` becomes the current record.
+   */
   onEnter(name: string, empty: Fields): void
-  /** Returns to the record around the current one. */
+  /** Ends a nested message. Its parent becomes the current record again. */
   onLeave(): void
 }
 
 export const PART_BYTES = 64 * 1024
 const Wire = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const
 
-/** An entered field. */
+/** A field with a nested message that is being decoded in parts. */
 interface EnteredField {
   readonly tag: number
   readonly name: string
-  /** Position of its end in the whole message. */
+  /** Offset in the whole message at which the field ends. */
   readonly end: number
 }
 
@@ -37,7 +40,7 @@ export class PartDecoder {
   /** Beginning of a field that is not complete yet, and its position in the whole message. */
   #rest: Uint8Array = EMPTY_BYTES
   #restPos = 0
-  /** Size of that field, if it is known. */
+  /** Full size of the incomplete field in `#rest`; 0 if unknown. */
   #fieldBytes = 0
   /** Position after the last varint that was read. */
   #pos = 0
@@ -117,7 +120,7 @@ export class PartDecoder {
     return value === undefined ? undefined : this.#pos + (wire === Wire.delimited ? value : 0)
   }
 
-  /** Returns the name and an empty value of the current record's field, if that is a message. */
+  /** If the field `tag` of the current record is a nested message, returns its name and an empty instance. */
   #recordAt(tag: number): { name: string; record: Fields } | undefined {
     for (const [name, value] of Object.entries(this.#decode(Uint8Array.from([...varintOf(tag), 0])))) {
       const record = firstOf(value)

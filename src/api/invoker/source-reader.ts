@@ -4,14 +4,14 @@
 import { BLOCK_BYTES, EMPTY_BYTES, type LentBytes, RingQueue } from '../../base/index.js'
 import { closeSource, Code, type MessageSource, type Status } from '../../env/index.js'
 
-/** Receives the answer to each pull, possibly before `pull` returns; nothing after `close`. */
+/** Receives the result of each pull, possibly before `pull` returns. It is not called after `close`. */
 export interface PullListener {
   onPulled(): void
-  /** The source is closed already. */
+  /** Called when the source has failed. The reader has already closed it. */
   onPullFailed(status: Status): void
 }
 
-/** A pull ends with the block that reaches this size, or with this many blocks. */
+/** One pull reads blocks from the source until it has `PULL_BYTES` bytes or `PULL_BLOCKS` blocks. */
 const PULL_BYTES = BLOCK_BYTES / 2
 const PULL_BLOCKS = 1024
 
@@ -19,7 +19,7 @@ const TOO_LONG: Status = { code: Code.internal, message: 'response is longer tha
 const TOO_SHORT: Status = { code: Code.internal, message: 'response is shorter than announced' }
 
 export class SourceReader {
-  /** Set by a sender before it queues the source: however small, it is pulled in turn with the large ones. */
+  /** Makes the transport schedule this message with the large ones, even if it is small. Set it before queuing. */
   isDeferred = false
   /** Size of the message with its prefix. */
   readonly sizeBytes: number
@@ -35,11 +35,11 @@ export class SourceReader {
   readonly #pieces = new RingQueue<LentBytes>(4)
   /** Bytes of the first piece that were taken. */
   #offset = 0
-  /** Size of the prefix until the first bytes are ready. */
+  /** Size of the prefix, as long as it is not counted in `readyBytes`; 0 after the first bytes were pulled. */
   #prefixBytes: number
-  /** Bytes that the unanswered pull has got so far. */
+  /** Bytes that the pull in progress has read so far. */
   #pulledBytes = 0
-  /** Set while the generator runs, which cannot be closed then. */
+  /** Set while the source's generator runs. A running generator cannot be closed, so `close` leaves that to `#run`. */
   #isRunning = false
 
   /** Owns `source`. `prefix` (frozen) becomes ready together with the first bytes of the source. */
@@ -58,7 +58,8 @@ export class SourceReader {
   }
 
   /**
-   * Allowed while no pull is unanswered and `readyBytes < leftBytes`. False if the source needs another turn.
+   * Reads more bytes from the source. Returns false if the source paused without any, and must be pulled again in a
+   * later turn. Call it only if `isPulling` is false and `readyBytes < leftBytes`.
    */
   pull(): boolean {
     const before = this.readyBytes
@@ -100,7 +101,8 @@ export class SourceReader {
       this.#isRunning = true
       const step = source.blocks.next()
       const { done, value } = step
-      // A `yield*` keeps its last result, and with it a block that is long sent, until the next pull.
+      // A `yield*` in the source keeps this result object until the next pull. Clear it, so that the block can be
+      // freed.
       step.value = undefined
       this.#isRunning = false
       if (this.#source === undefined) return closeSource(source)

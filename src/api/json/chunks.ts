@@ -3,7 +3,7 @@
 
 import type { Allowance } from '../../env/index.js'
 
-/** Memory of the gathered messages of all streams. */
+/** Memory limit, shared by all streams, for large messages that are buffered until they are complete. */
 export interface GatherBudget {
   gatheredBytes: number
   readonly gatheredBytesMax: number
@@ -18,7 +18,7 @@ export class MessageChunks {
   #partBytes = 0
   /** Bytes counted against the budget: the parts, and chunks that the client has not taken. */
   #heldBytes = 0
-  /** Set while a message that found no room is sent part by part. */
+  /** Set while a message that exceeded the budget is sent as several chunks. */
   #isSplitting = false
 
   constructor(budget: GatherBudget) {
@@ -36,7 +36,8 @@ export class MessageChunks {
       this.#budget.gatheredBytes += part.length
       return []
     }
-    // Differs: without room the message becomes several chunks. Waiting would let one stalled client stop the others.
+    // Differs: a message that exceeds the budget is split into several chunks. Waiting for memory instead would let one
+    // stalled client block the others.
     this.#isSplitting = !isLast
     const [parts, sizeBytes] = [this.#parts, this.#partBytes]
     this.#parts = []

@@ -32,7 +32,7 @@ export const routingFailures = {
   wrongMethod: { code: Code.unimplemented, message: 'Method Not Allowed' },
 } as const satisfies Readonly<Record<string, Status>>
 
-/** Form `3.5` is for clients that read fields which later releases of etcd removed. */
+/** The etcd version whose JSON error format is used. Some clients read fields of 3.5 that later versions removed. */
 export type ErrorForm = '3.5' | '3.7'
 
 /**

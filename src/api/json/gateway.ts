@@ -23,9 +23,9 @@ export interface GatewayOptions {
   readonly partialRequestBytes?: number | undefined
   /** Replaces `GATEWAY_LIMITS.gatheredBytes`. */
   readonly gatheredBytes?: number | undefined
-  /** Lowers those two limits while memory is short. */
+  /** Lowers `partialRequestBytes` and `gatheredBytes` while memory is short. */
   readonly memory?: { readonly partialRequests: Allowance; readonly gathered: Allowance } | undefined
-  /** Status of endless calls when the server stops. */
+  /** Status with which open-ended calls, such as watches, fail when the server stops. */
   readonly stoppedStatus: Status
   /** Returns address and port of a client, for logs. */
   readonly peerOf: (socket: IncomingMessage['socket']) => string
@@ -71,7 +71,7 @@ export class Gateway {
     return this.#budget.partialBytes
   }
 
-  /** Bytes of large stream messages that are gathered, or wait for their clients. */
+  /** Bytes of large stream messages that are buffered to form one HTTP chunk, or wait for their clients. */
   get gatheredBytes(): number {
     return this.#budget.gatheredBytes
   }
@@ -109,7 +109,8 @@ export class Gateway {
     const call = this.#open(head, outlet, request)
     let ignoredBytes = 0
     request.on('data', (chunk: Buffer) => {
-      // A client whose request was refused for a broken body must not find that it has taken effect.
+      // Ignore input once the response has ended. Otherwise a request that the HTTP server has refused for a malformed
+      // body could still take effect.
       if (call !== undefined && !call.isFull && !response.writableEnded) call.push(chunk)
       else {
         ignoredBytes += chunk.length

@@ -9,10 +9,10 @@ import { GATEWAY_LIMITS } from './limits.js'
 import type { Outlet } from './outlet.js'
 
 const JSON_TYPE = { 'Content-Type': 'application/json' } as const
-/** etcd's gateway forwards this header of gRPC. */
+/** Headers of a successful response. etcd's gateway also passes on gRPC's content type, so we do too. */
 const MESSAGE_FIELDS = { ...JSON_TYPE, 'Grpc-Metadata-Content-Type': 'application/grpc' } as const
 
-/** A shorter message is copied into one write with its framing. */
+/** A message below this size is joined with its chunk framing, so that it takes one write instead of three. */
 const SMALL_MAX = 16 * 1024
 
 export class HttpOutlet implements Outlet {
@@ -42,7 +42,7 @@ export class HttpOutlet implements Outlet {
     return this.#response.writableLength
   }
 
-  /** The HTTP server ends the response itself when the rest of the request is broken, while the call may still run. */
+  /** Reports whether the response is closed. The HTTP server may end it mid-call, if the request body is malformed. */
   #isOver(): boolean {
     return this.#response.destroyed || this.#response.writableEnded
   }
@@ -128,7 +128,7 @@ export class HttpOutlet implements Outlet {
     }
     this.#chunks.onWritten()
     if (!this.#isEnding) return true
-    // Node.js writes the last chunk.
+    // Hand the framing back to Node.js, so that `end` writes the terminating empty chunk.
     if (this.#isFraming) response.chunkedEncoding = true
     response.end()
     return true

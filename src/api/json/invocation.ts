@@ -28,7 +28,7 @@ export interface InvocationSetup {
 }
 
 export interface Invocation {
-  /** `sizeBytes` is the size in gRPC's encoding. */
+  /** Passes a request to the service. `sizeBytes` is its size in gRPC's encoding. */
   request(message: unknown, sizeBytes: number): void
   /** Called when the client sends no more requests. */
   halfClose(): void
@@ -48,7 +48,8 @@ export function startInvocation(setup: InvocationSetup): Invocation {
       call.pause()
       onBlocked()
     }
-    // The member calls this, and the call has ended by then.
+    // Exceptions are caught here, because they would be fatal in the member's code, which calls this. The call has
+    // already ended, so the error goes straight to the outlet.
     const sendLast = (json: () => string): void => {
       try {
         outlet.respond(json())
@@ -83,7 +84,7 @@ export function startInvocation(setup: InvocationSetup): Invocation {
       sendResult(json(), true)
     } catch (error) {
       const status = stream.contain(error)
-      // `cut` would still deliver the messages that wait, and a watcher would not notice the gap before them.
+      // Use `cancel`, not `cut`: that would deliver the queued messages, and a watcher would not notice the lost one.
       stream.cancel()
       outlet.fail(status, streamFailureJson(status, errorForm))
     }

@@ -8,7 +8,7 @@ import { failureJson } from './failures.js'
 import { type Invocation, type InvocationSetup, startInvocation } from './invocation.js'
 import { GATEWAY_LIMITS } from './limits.js'
 
-/** Size up to which a request passes while memory is short: it may be one that frees memory. */
+/** Requests up to this size are accepted even while memory is short, because they may be the ones that free memory. */
 const SMALL_REQUEST_BYTES = 64 * 1024
 
 /** Memory used by all calls of a gateway. */
@@ -65,7 +65,7 @@ export class JsonCall {
     return this.#isFull
   }
 
-  /** Reads a chunk, which is borrowed. */
+  /** Parses more of the client's input. `chunk` is not used after the call returns. */
   push(chunk: Uint8Array): void {
     if (this.#isFull) return
     this.#reader.push(chunk)
@@ -157,7 +157,10 @@ export class JsonCall {
     this.#countUnread()
   }
 
-  /** @throws CallFailed when all calls together hold too many bytes. */
+  /**
+   * Updates this call's unparsed bytes in the shared budget.
+   * @throws CallFailed when all calls together exceed the budget.
+   */
   #countUnread(): void {
     const { budget } = this.#setup
     // The reader keeps at most one request, however much white space arrived with it.

@@ -1,11 +1,13 @@
-// Receiver of the response to one request.
+// The interface through which a JSON call writes its responses, to HTTP or to a websocket.
 
 import type { Status } from '../../env/index.js'
 
 export interface Outlet {
   /** Bytes that the client's socket has not taken. */
   readonly queuedBytes: number
-  /** Sends a part of a large message, whose last part goes to `respond` or `message`. Returns as `message` does. */
+  /**
+   * Sends a part of a large message; the last part goes to `respond` or `message`. Returns false if the client lags.
+   */
   part(json: string, isOfStream: boolean): boolean
   /** Sends the response of a unary call, and ends. */
   respond(json: string): void

@@ -18,11 +18,11 @@ export const isUpgradeRequest = (request: IncomingMessage): boolean =>
   (request as { readonly upgrade?: unknown }).upgrade === true
 
 interface SocketListener {
-  /** Called for each message, followed by a line break; borrowed. */
+  /** Called with each message, and then with a line break. `text` is valid only during the call. */
   onText(text: Uint8Array): void
   /** Called when another message may follow, after `part` or `message` returned false. */
   onDrain(): void
-  /** Called once, in every case. */
+  /** Called once when the websocket closes, for whatever reason. */
   onClose(): void
 }
 
@@ -94,7 +94,7 @@ export class JsonSocket implements Outlet {
       listener.onText(data)
       listener.onText(LINE_END)
     })
-    // 'close' follows.
+    // Errors need no handling here, because a 'close' event follows each.
     socket.on('error', () => undefined)
     socket.on('close', () => listener.onClose())
     socket.resume()
@@ -133,7 +133,7 @@ export class JsonSocket implements Outlet {
     this.#socket.close(NORMAL_CLOSURE)
   }
 
-  /** Returns false if the client must read first. */
+  /** Sends a message or a fragment. Returns false if too much is buffered; `onDrain` is then called later. */
   #sendPaced(text: string, isLast: boolean): boolean {
     const socket = this.#socket
     if (socket.readyState !== socket.OPEN) return true
@@ -146,7 +146,7 @@ export class JsonSocket implements Outlet {
     return !isBlocked
   }
 
-  /** `done` is called in a later turn, in every case. */
+  /** Sends `text`, and disconnects a client that stalls. Calls `done` asynchronously, even after a failure. */
   #send(text: string, isLast: boolean, done: () => void): void {
     this.#isMidMessage = !isLast
     const timer = this.#clock.after(GATEWAY_LIMITS.stalledWriteMs, () => this.#socket.terminate())

@@ -1,33 +1,38 @@
 // Decides whether a member has caught up, for `quorate status`, `quorate leave` and the status page. Runs in browsers too.
 //
-// A member has caught up when it has stored what the cluster had a moment ago. So the test takes two readings: a mark,
-// and the member's index `CATCH_UP_MS` later. A lag in entries cannot decide it: under load a sound member trails by
-// thousands, and in a quiet cluster a stuck one by a single entry.
+// A member has caught up when it has stored what the cluster had a moment ago. So the test takes two readings: the
+// cluster's newest index (the "mark"), and the member's index `CATCH_UP_MS` later. A lag in entries cannot decide it:
+// under load a healthy member trails by thousands, and in a quiet cluster a stuck one by a single entry.
 
-/** Time that a member has to reach a mark. */
+/** Time within which a member must store the cluster's newest entry to count as caught up. */
 export const CATCH_UP_MS = 5000
 
 /** The indexes of one member at one time. */
 export interface Progress {
-  /** Its own report. The commit index proves nothing about its disk; the applied index does. */
+  /** Indexes that the member itself reports. Only the applied index proves that its disk has stored the entries. */
   readonly status: { readonly committed: number; readonly applied: number } | undefined
-  /** Index up to which the leader knows it to have stored the log. etcd's leaders do not report that. */
+  /** The leader's match index for this member. Leaders that run etcd do not report it. */
   readonly matched: number | undefined
 }
 
-/** Returns the cluster's newest index. It includes the leader's log: while most followers are stuck, nothing commits. */
+/**
+ * Returns the cluster's newest log index. Uncommitted entries count too: while most followers are stuck, the commit
+ * index stands still, and they would seem to have caught up.
+ */
 export const markOf = (members: readonly Progress[]): number =>
   Math.max(0, ...members.flatMap(({ status, matched }) => [status?.committed ?? 0, matched ?? 0]))
 
-/** Returns the number of entries up to an earlier `mark` that one of `members` lacks; undefined when nobody reports it. */
+/**
+ * Returns how many entries a member lacks up to `mark`, an earlier result of `markOf`; undefined if that is unknown.
+ */
 export function lackOf({ status, matched }: Progress, mark: number, members: readonly Progress[]): number | undefined {
   if (status === undefined && matched === undefined) return undefined
-  // A new leader may have dropped uncommitted entries of the mark.
+  // The log may now end before `mark`, because a new leader can drop uncommitted entries.
   const goal = Math.min(mark, markOf(members))
   return Math.max(0, goal - Math.max(status?.applied ?? 0, matched ?? 0))
 }
 
-/** Describes a member that has not reached its mark in time. */
+/** Describes a member that still lacks `entries` after `CATCH_UP_MS`. */
 export const lackText = (entries: number): string =>
   `it lacks ${entries.toLocaleString('en')} ${entries === 1 ? 'entry' : 'entries'} that the cluster had ${CATCH_UP_MS / 1000} s ago. ` +
   'If that lasts, check its disk, and whether large packets reach it (MTU)'

@@ -1,5 +1,6 @@
-// The report that an archiver adds to each of its MemberList calls. etcd and older releases ignore it. Members show it
-// without a login, so it holds no path and no error text; and it has ages, since clocks differ.
+// The status report that a backup archiver sends as a header with each of its MemberList calls. etcd and older releases
+// ignore it. Members show it without a login, so it contains no path and no error text. It gives ages instead of
+// timestamps, because clocks differ.
 //
 //   quorate-backup: archive=1f2e3d4c lag-ms=1200 reasons=log_failed,behind
 //
@@ -18,7 +19,10 @@ export interface ArchiverReport {
   readonly reasons: readonly string[]
 }
 
-/** The only reason in the report that stands for a dismissed archive. As a reason, it passes through 0.9.0 intact. */
+/**
+ * Marks an archive that the operator has dismissed, as the only entry of `reasons`. It is not a separate field, so that
+ * members of 0.9.0 pass it on intact.
+ */
 export const DISMISSED = 'dismissed'
 /** An archiver that has reported within this time counts as running, and cannot be dismissed. */
 export const RUNNING_MS = 60_000
@@ -27,10 +31,10 @@ export const isDismissed = ({ reasons }: Pick<ArchiverReport, 'reasons'>): boole
 
 export const dismissalText = (archive: string): string => `dismiss=${archive}`
 
-/** Returns the archive; undefined for any other text. */
+/** Returns the archive ID of a `dismiss=ID` header; undefined for any other text. */
 export const parseDismissal = (text: string): string | undefined => /^dismiss=([0-9a-f]{8})$/.exec(text)?.[1]
 
-/** Later releases may append fields. */
+/** Matches a report. It allows trailing text, so that later releases can append fields. */
 const REPORT = /^archive=([0-9a-f]{8}) lag-ms=(\d{0,15}) reasons=([a-z_,]{0,128})(?: |$)/
 
 export const reportText = ({ archive, lagMs, reasons }: ArchiverReport): string =>

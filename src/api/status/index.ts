@@ -1,4 +1,4 @@
-// The rules and words that members, `quorate status` and the status page share. Runs in browsers too.
+// Problem detection and text formatting that members, `quorate status` and the status page share. Runs in browsers too.
 
 export {
   type ArchiverReport,

@@ -1,8 +1,9 @@
-// The problems that a member lists at /quorate/journal. No health check depends on them: a supervisor would restart
-// the member, which mends none.
+// The problems that a member lists at /quorate/journal. They fail no health check, because a supervisor would then
+// restart the member, which fixes none of them.
 //
-// The rules here need only facts that etcd or older releases report too. A member applies them to itself, and a viewer
-// to the members that list no problems. Each other rule stands beside the state that it judges.
+// This file detects only the problems that show in data which etcd or older releases report too. So `quorate status`
+// and the status page can detect them for members that list no problems themselves. The other problems are detected in
+// the modules that they concern.
 
 import { bytesText } from './words.js'
 
@@ -13,11 +14,11 @@ export interface MemberProblem {
   readonly title: string
   /** One sentence with the cause and the remedy, without a full stop. Anybody may read it without a login. */
   readonly text: string
-  /** Page of the manual, with a heading. */
+  /** Link to the section of the manual that explains the problem. */
   readonly manual: string
 }
 
-/** Title and page below docs/operating/, by name. */
+/** For each problem's name: its title, and its section of the manual under docs/operating/. */
 export const PROBLEMS = {
   'certificate-expiring': ['A certificate expires soon', 'security.md#replace-certificates'],
   'certificate-expired': ['A certificate has expired', 'security.md#replace-certificates'],

@@ -1,4 +1,4 @@
-// Reads what each member says of its problems and of the backup, and combines that for a viewer.
+// Combines the members' reports on their problems and on the backup, for `quorate status` and the status page.
 
 import { isDismissed } from './archiver-report.js'
 import type { MemberProblem } from './problems.js'
@@ -20,7 +20,7 @@ export interface BackupState {
   readonly snapshotAgeSeconds?: number
 }
 
-/** A part of /quorate/journal, which older releases lack. */
+/** The problems and the backup state in a member's /quorate/journal. Older releases report neither. */
 export interface Findings {
   /** Problems that need an operator, although the member may be healthy now. */
   readonly problems?: readonly MemberProblem[]
@@ -29,11 +29,11 @@ export interface Findings {
 
 /** All problems with one title. */
 interface ClusterProblem extends Omit<MemberProblem, 'text'> {
-  /** Each sentence once, after the names of the members that it concerns. */
+  /** The distinct descriptions, each prefixed with the names of the members that report it. */
   readonly texts: readonly string[]
 }
 
-/** Keeps only well-formed fields of a journal. `clean` makes a text fit for display. */
+/** Extracts the well-formed findings from a /quorate/journal response. `clean` sanitizes each text for display. */
 export function findingsIn(page: unknown, clean: (text: string) => string = String): Findings {
   const textOf = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
   const { problems, backup } = recordOf(page)
@@ -60,12 +60,15 @@ export function findingsIn(page: unknown, clean: (text: string) => string = Stri
   }
 }
 
-/** Problems of the backup concern the whole cluster, so one member speaks for all. */
+/**
+ * Groups the members' problems by title. Backup problems concern the whole cluster, so they come from one member only.
+ */
 export function clusterProblems(members: readonly (Findings & { readonly name: string })[]): ClusterProblem[] {
   const isOfBackup = ({ name }: MemberProblem): boolean => name.startsWith('backup-')
   const own = members.flatMap(({ name, problems = [] }) => problems.map((problem) => ({ ...problem, who: name })))
   const { problems = [], backup } = bestInformed(members) ?? {}
-  // A member of 0.9.0 passes a dismissal on, but takes it for one more report, and warns when no other follows.
+  // Hide warnings about dismissed archives. A member of 0.9.0 takes a dismissal for an ordinary report, and later warns
+  // that the archiver is silent.
   const dismissed = (backup?.archives ?? []).filter(isDismissed).map(({ id }) => `archive ${id} `)
   const ofBackup = problems.filter(isOfBackup).filter(({ text }) => !dismissed.some((words) => text.includes(words)))
   const all = [

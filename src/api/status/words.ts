@@ -18,7 +18,7 @@ export interface Release {
   readonly version?: string | undefined
 }
 
-/** Returns an empty text if nothing is known. */
+/** Formats the program and version that a member runs; empty if nothing is known. */
 export function versionText({ program, build, version = '' }: Release): string {
   if (build !== undefined) return `quorate ${build.version} (${build.commit})`
   if (program === 'quorate') return 'quorate (older release)'

@@ -12,7 +12,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
 export class AccessView {
   readonly #gateway: GatewayClient
   readonly #onChange: () => void
-  /** Whether the next picture may be older than the session. */
+  /** Set just after a sign-in. The next refresh may have begun before it, so its demand for a login is ignored. */
   #isFresh = false
 
   constructor(gateway: GatewayClient, onChange: () => void) {

@@ -7,7 +7,7 @@ const SPANS_MIN = [1, 2, 5, 15, 60]
 const HISTORY_MS = 60 * 60_000
 /** Points older than `FINE_MS` are reduced to one per `COARSE_MS`, like on the server. */
 const [FINE_MS, COARSE_MS] = [5 * 60_000, 10_000]
-/** A longer pause is a gap in the line. */
+/** Points that are further apart than this are not connected by the line. */
 const GAP_MS = 25_000
 const [WIDTH, HEIGHT] = [300, 64]
 
@@ -51,7 +51,7 @@ export class Chart {
     this.#points = points.flatMap(({ atMs, value }) => (value === undefined ? [] : [{ atMs, value }]))
   }
 
-  /** An undefined `value` is a gap. `text` is the newest value as it is shown elsewhere. */
+  /** Adds a point, unless `value` is undefined, and redraws. `text` is the formatted value for the caption. */
   add(atMs: number, value: number | undefined, text: string): void {
     if (value !== undefined) this.#points.push({ atMs, value })
     this.#points = thinnedOut(this.#points, atMs)

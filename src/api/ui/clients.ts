@@ -32,14 +32,14 @@ export interface ClientLoads {
 
 export class ClientsReader {
   readonly #gateway: GatewayClient
-  /** The session of a user without root. Asking again would only fill the audit log with refusals. */
+  /** The login session that was refused for lacking the root role. Asking again would only fill the audit log. */
   #deniedSession: number | undefined
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
   }
 
-  /** Returns undefined if the member that served the page does not tell. `others` are the other quorate members. */
+  /** Sums the client load of the member that served the page and of `others`. Returns undefined if the former fails. */
   async read(others: readonly Listed[]): Promise<ClientLoads | undefined> {
     const { session } = this.#gateway
     if (session === this.#deniedSession) return undefined

@@ -37,7 +37,7 @@ export function tableRow(title: Child, ...numbers: readonly string[]): HTMLEleme
   return element('tr', '', head, ...numbers.map((text) => element('td', 'number', text)))
 }
 
-/** Leaves equal text alone, so that a selection in it stays. */
+/** Sets a node's text only if it has changed, so that a refresh does not clear the user's selection. */
 export const setText = (node: Node, text: string): void => {
   if (node.textContent !== text) node.textContent = text
 }
@@ -47,7 +47,9 @@ export interface DomRow<T> {
   readonly show: (item: T) => void
 }
 
-/** Children of one element, one for each item; an element stays as long as its key does. */
+/**
+ * Renders a list of items as the children of one element. A child is reused as long as its item's key is in the list.
+ */
 export class DomRows<T> {
   readonly #parent: HTMLElement
   readonly #make: () => DomRow<T>

@@ -1,9 +1,9 @@
-// Figures of the last seconds, computed from the metrics of one member.
+// Recent rates and latencies, computed from the metrics of one member.
 
 import { type Latency, latencyBetween } from './latency.js'
 import type { Buckets, MetricsText } from './metrics-text.js'
 
-/** Period of rates and latencies before the newest reading. */
+/** Rates and latencies are computed over this period, which ends at the newest reading. */
 const WINDOW_MS = 10_000
 
 export interface Reading {
@@ -34,7 +34,7 @@ const DURATIONS = 'etcd_server_request_duration_seconds'
 /** Codes that indicate a failure of the server and not of the request, as in etcd's alert rules. */
 const SERVER_FAILURES = ['Unknown', 'ResourceExhausted', 'Internal', 'Unavailable', 'DataLoss', 'DeadlineExceeded']
 
-/** Keeps as many readings as the period needs. */
+/** A sliding window of /metrics readings that covers the last `WINDOW_MS`. */
 export class Readings {
   #readings: Reading[] = []
 
@@ -42,7 +42,7 @@ export class Readings {
     return this.#readings.at(-1)
   }
 
-  /** Returns undefined until there are two readings of the same process. */
+  /** Adds a reading, and returns the window's figures; undefined until there are two readings of the same process. */
   add(reading: Reading): Figures | undefined {
     if (startOf(this.newest) !== startOf(reading)) this.#readings = []
     this.#readings.push(reading)

@@ -5,7 +5,7 @@ export type Obstacle =
   | 'lost'
   /** The member has no JSON gateway. */
   | 'off'
-  /** The member needs a user. */
+  /** Authentication is on, and the user is not signed in or the token is no longer valid. */
   | 'anonymous'
   /** The user has no permission. */
   | 'denied'
@@ -22,10 +22,10 @@ export class GatewayRefused extends Error {
 }
 
 const TIMEOUT_MS = 4000
-/** For reads that the user asked for: nothing repeats them, and a walk through millions of keys takes seconds. */
+/** Long timeout for reads that the user starts. They are not retried, and scanning millions of keys takes seconds. */
 export const PATIENT_MS = 60_000
 
-/** Such names refer to the member's machine, not to the browser's. */
+/** Reports whether the URL has a loopback or wildcard host, which reaches a member only from its own machine. */
 const isLocal = (url: string): boolean => /^(localhost|127\..*|\[::1\]|0\.0\.0\.0|\[::\])$/.test(new URL(url).hostname)
 
 /** Reports whether a browser that opened `page` reaches the same member at this URL. */
@@ -56,7 +56,7 @@ export class GatewayClient {
 
   /** `base` is the URL of a member, or empty for the one that served the page. */
   async call(base: string, path: string, request: object = {}, timeoutMs = TIMEOUT_MS): Promise<unknown> {
-    // Browsers let a page with TLS call the loopback without it.
+    // A page loaded over HTTPS never sends the token over plain HTTP, which browsers allow for loopback addresses.
     const token = base.startsWith('http:') && location.href.startsWith('https:') ? undefined : this.#token
     const headers = { 'Content-Type': 'application/json', ...(token && { Authorization: token }) }
     const url = `${base === '' || base.endsWith('/') ? base : `${base}/`}v3/${path}`
@@ -95,7 +95,7 @@ async function ask(
 
 function refusalOf(status: number, text: string): GatewayRefused {
   const message = messageOf(text)
-  // Codes do not distinguish these from other refusals; etcd's texts do, and they are the same in all its releases.
+  // Match the text, because the codes are ambiguous. These texts are the same in all etcd versions.
   if (/user name is empty|invalid auth token|revision of auth store is old/.test(message))
     return new GatewayRefused('anonymous', message)
   if (/permission denied/.test(message)) return new GatewayRefused('denied', message)
@@ -127,7 +127,7 @@ export const textField = (body: unknown, field: string): string => {
 
 export const numberField = (body: unknown, field: string): number => Number(textField(body, field))
 
-/** Returns a field of bytes, with one character for each. */
+/** Decodes a base64 field to a string with one character per byte. */
 export const bytesField = (body: unknown, field: string): string => atob(textField(body, field))
 
 export const fieldOf = (body: unknown, field: string): unknown =>

@@ -1,4 +1,4 @@
-// The last hour as recorded by the member, for the time before the page was opened, or while it was hidden.
+// Loads the member's record of the last hour, which fills the charts for the time when the page was closed or hidden.
 
 import { fetchText } from './gateway.js'
 import { latencyBetween } from './latency.js'

@@ -16,11 +16,11 @@ export interface Comparison {
   readonly choice: HTMLElement
 }
 
-/** `value` is undefined for a deletion. */
+/** Renders a key's value, and its diff against `other` if that is given. `value` is undefined for a deletion. */
 export async function contentOf(key: string, value: string | undefined, other?: Comparison): Promise<HTMLElement> {
   const { readable, diffLines } = await import('./readable.js')
   const [now, before] = await Promise.all([readable(key, value ?? ''), readable(key, other?.value ?? '')])
-  // These scroll, also with the keyboard.
+  // `tabIndex` makes the text boxes focusable, so that the keyboard can scroll them.
   const pre = (id: string): HTMLElement => Object.assign(element('pre'), { id, tabIndex: 0 })
   const [diff, text, cut] = [pre('diff'), pre('value'), element('p', 'note')]
   const reveal = Object.assign(element('button'), { id: 'reveal' })
@@ -53,7 +53,7 @@ function linesOf(lines: readonly string[]): HTMLElement[] {
   const shown: HTMLElement[] = []
   for (const line of lines.slice(0, LINES_SHOWN)) {
     const [sign, rest] = [line.charAt(0), line.slice(1)]
-    // One long line must not hide the others.
+    // Truncate each line, so that one very long line does not push the others out of view.
     const text = `${sign} ${rest.length > LINE_SHOWN ? `${rest.slice(0, LINE_SHOWN)}… (cut)` : rest}`
     shown.push(sign === '@' ? element('span', 'gap', line) : element(TAGS[sign] ?? 'span', '', text))
   }

@@ -1,4 +1,5 @@
-// One key: its revisions, and of one of them the value and the difference from another. Only these two values are read.
+// The details of one key: its revisions, the value at the chosen revision, and a diff against another revision. Only
+// these two values are read from the member.
 
 import { element, linkTo } from './dom.js'
 import {
@@ -18,7 +19,7 @@ import { type Address, fragmentOf } from './location.js'
 import { bytesText, countText, durationText } from './words.js'
 
 const REVISIONS_SHOWN = 50
-/** Bytes of a key that are shown whole. */
+/** Keys longer than this many bytes are shortened in the heading. */
 const KEY_SHOWN = 16 * 1024
 
 interface Change {
@@ -28,7 +29,7 @@ interface Change {
 }
 
 interface History {
-  /** Newest first. The one after the first `REVISIONS_SHOWN` is only there for comparison. */
+  /** The key's changes, newest first. There may be one more than is shown, to compare the oldest shown change with. */
   readonly changes: readonly Change[]
   readonly compactRevision: number
 }
@@ -52,7 +53,7 @@ export async function readKeyDetails(gateway: GatewayClient, at: Address): Promi
     return [...head, element('p', 'note', `This key has no revisions${upTo}. ${compacted}`)]
   }
 
-  // The oldest revision of a key may be below the compaction, and is read at that.
+  // A key's oldest change may precede the compact revision. A read there would fail, so read at the compact revision.
   const read = async ({ revision: of, isDeleted }: Change): Promise<unknown> => {
     const request = { key: btoa(key), revision: Math.max(of, compactRevision), serializable: true }
     return isDeleted ? undefined : listField(await gateway.call('', 'kv/range', request, PATIENT_MS), 'kvs')[0]
@@ -78,7 +79,7 @@ export async function readKeyDetails(gateway: GatewayClient, at: Address): Promi
   return [...head, element('p', 'note', notes.join(' ')), content]
 }
 
-/** Returns the changes up to `revision`; 0 means the store's. */
+/** Returns the key's changes up to `revision`; 0 means the current revision. */
 async function readHistory(gateway: GatewayClient, key: string, revision: number): Promise<History> {
   const request = { key: btoa(key), revision, limit: REVISIONS_SHOWN + 1, serializable: true }
   const body = await gateway.call('', 'quorate/history', request, PATIENT_MS)
@@ -117,7 +118,7 @@ async function factsOf(gateway: GatewayClient, { revision }: Change, kv: unknown
   return `Revision ${countText(revision)}: version ${version}, value of ${bytesText(bytesField(kv, 'value').length)}${leased}.`
 }
 
-/** Returns nothing without a leader, which alone knows the time. */
+/** Formats a lease's remaining TTL. Returns an empty text if the query fails, as it does without a leader. */
 async function leftOf(gateway: GatewayClient, id: string): Promise<string> {
   const body = await gateway.call('', 'lease/timetolive', { ID: id }).catch(() => undefined)
   if (body === undefined) return ''

@@ -29,7 +29,7 @@ export async function readKeyPage(gateway: GatewayClient, at: Address, signal: A
   }))
   // A client that wants a lock or a leadership puts the key NAME/LEASE.
   const queued = entries.filter(({ key, lease }) => lease !== '' && key.endsWith(`/${lease}`))
-  // The results of a search may belong to different locks.
+  // Show no lock holder for search results, because they may belong to different locks.
   const first = search === '' ? queued[0] : undefined
   const holder = first && (await oldestBelow(gateway, first.key.slice(0, -first.lease.length)))
   const rows = entries.map((one) => {

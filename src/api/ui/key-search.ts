@@ -1,5 +1,5 @@
-// Searches the names of keys. The browser reads pages of Inspect.Keys and compares them itself, so the member does
-// no work of a new kind, and returns only keys that the user may read.
+// Searches the names of keys. The browser pages through Inspect.Keys and matches the names itself. So the member needs
+// no search API, and the results hold only keys that the user may read.
 
 import { type GatewayClient, PATIENT_MS, bytesField, listField } from './gateway.js'
 import { shortKeyText } from './key-text.js'
@@ -18,7 +18,7 @@ export interface Found {
   readonly note: string
 }
 
-/** Leaves bytes beyond ASCII alone: they are parts of characters. */
+/** Lower-cases only ASCII letters. Other bytes are parts of UTF-8 sequences, which a change would corrupt. */
 const lowerCase = (bytes: string): string => bytes.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
 
 /** Returns up to `limit` keys below the prefix that contain all words of the search. */

@@ -25,12 +25,12 @@ function escaped(bytes: string, unsafe: RegExp, mark: string): string {
   return bytes.replace(new RegExp(`${unsafe.source}|[\\x80-\\xff]`, 'gu'), (byte) => hexOf(byte, mark))
 }
 
-// The next two functions have twins in src/tools/cli/keys/text.ts. A test compares them.
+// `keyText` and `valueText` are duplicated in src/tools/cli/keys/text.ts. A test checks that they agree.
 
 /** Returns a key in one line, with `%XX` for control characters, direction marks and bytes that are not UTF-8. */
 export const keyText = (key: string): string => escaped(key, KEY_UNSAFE, '%')
 
-/** Returns a value with its line breaks and tabs, and `\xXX` for such bytes. */
+/** Returns a value for display. It escapes like `keyText`, but as `\xXX`, and keeps line breaks, tabs and `%`. */
 export const valueText = (value: string): string => escaped(value, VALUE_UNSAFE, '\\x')
 
 /** Reverses `keyText` and `urlText`. A `%` without two digits stands for itself. */

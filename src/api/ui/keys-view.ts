@@ -13,7 +13,7 @@ const listOf = ({ prefix, search, deleted, from }: Address): Partial<Address> =>
 export class KeysView {
   readonly #gateway: GatewayClient
   #at = parseAddress('')
-  /** Starts of the pages that led to this one. The member lists keys only forwards. */
+  /** Start keys of the previous pages, for the Previous button: the member can list keys only forwards. */
   #earlier: string[] = []
   #next = ''
   /** ID of the element in the details that had the focus before they were read again. */
@@ -51,7 +51,7 @@ export class KeysView {
     part('keys-next').addEventListener('click', () => go({ from: this.#next }))
   }
 
-  /** `shown` is the address that this view shows so far, if any. */
+  /** Shows the address `at`. The list is reloaded only if it differs from that of `shown`, the previous address. */
   open(at: Address, shown: Address | undefined): void {
     this.#at = at
     input('keys-deleted').checked = at.deleted

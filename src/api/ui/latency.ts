@@ -12,7 +12,9 @@ export interface Latency {
 
 export interface Quantile {
   readonly seconds: number
-  /** The first and last buckets only show that the value is below their upper bound, or above the last one. */
+  /**
+   * Where the true value lies relative to `seconds`. The first and the last bucket give only a bound, not an estimate.
+   */
   readonly side: 'below' | 'within' | 'above'
 }
 
@@ -34,6 +36,6 @@ function quantile({ bounds, counts }: Buckets, share: number): Quantile | undefi
   if (high === Infinity) return { seconds: low, side: 'above' }
   const below = counts[i - 1] ?? 0
   const seconds = low + ((high - low) * (rank - below)) / ((counts[i] ?? 0) - below)
-  // Rounding may exceed the bound.
+  // Floating-point rounding may put the result above the bucket's upper bound.
   return { seconds: Math.min(seconds, high), side: 'within' }
 }

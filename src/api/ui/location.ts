@@ -2,7 +2,7 @@
 //
 //   #cluster     #space?prefix=/a/     #keys?prefix=/a/&search=web&key=/a/web&revision=7&against=5
 //
-// The released form `#prefix=/a/&key=/a/web` opens the keys.
+// Links from earlier releases name no view (`#prefix=/a/&key=/a/web`). They open the keys view.
 
 import { parseKey, urlText } from './key-text.js'
 
@@ -21,11 +21,11 @@ export interface Address {
   readonly key: string
   /** The key is shown as of this revision; 0 for its newest. */
   readonly revision: number
-  /** Revision with which it is compared; 0 for the one before. */
+  /** Revision to compare the shown value with; 0 for the key's previous revision. */
   readonly against: number
 }
 
-/** Any fragment is an address: unknown and malformed parts have their defaults. */
+/** Parses a URL fragment. Never fails: unknown or malformed parts get their defaults. */
 export function parseAddress(fragment: string): Address {
   const [, name = '', query = ''] = /^#?(?:(\w+)(?:\?|$))?(.*)/s.exec(fragment) ?? []
   const fields = new Map(query.split('&').map((field) => [field.split('=', 1)[0], field.replace(/^[^=]*=?/, '')]))
@@ -45,7 +45,7 @@ export function parseAddress(fragment: string): Address {
 
 const FIELDS = ['prefix', 'search', 'deleted', 'from', 'key', 'revision', 'against'] as const
 
-/** Fields that are missing have their defaults, and the view is that of the keys. */
+/** Formats an address as a URL fragment. Fields with default values are omitted, and the view defaults to `keys`. */
 export function fragmentOf(address: Partial<Address>): string {
   const fields = FIELDS.flatMap((field) => {
     const value = address[field]

@@ -62,10 +62,10 @@ function makeRow(): DomRow<Shown> {
   return { root, show }
 }
 
-/** Uses the words of `quorate status`. `unknown` is a member that the browser cannot reach. */
+/** Returns a member's health in the terms of `quorate status`. `unknown` means that the browser cannot reach it. */
 function healthOf(member: MemberView): 'ok' | 'unhealthy' | 'down' | 'unknown' {
   const { status, isLinked } = member
   if (status === undefined) return isDown(member) ? 'down' : isLinked === undefined ? 'unknown' : 'ok'
-  // A status from the metrics has no term, and names a leader only on the leader itself.
+  // Term 0 marks a status derived from metrics. There a follower never names its leader, which is no sign of trouble.
   return status.term > 0 && status.leader === undefined ? 'unhealthy' : 'ok'
 }

@@ -21,7 +21,7 @@ export interface ShownStatus {
   readonly committed: number
   readonly applied: number
   readonly storeBytes: number
-  /** Its report of a stalled disk. */
+  /** The member's error text if its disk has stalled. */
   readonly stall?: string | undefined
 }
 
@@ -35,11 +35,11 @@ export interface MemberView {
   readonly isSelf: boolean
   /** Status that the member reported; undefined when the browser got none. */
   readonly status: ShownStatus | undefined
-  /** Whether this member is connected to it; undefined when unknown. */
+  /** Whether the member that served the page is connected to this one; undefined when unknown. */
   readonly isLinked: boolean | undefined
   /** Whether it is an etcd member. */
   readonly isEtcd: boolean
-  /** Index up to which the leader knows the member's log; undefined on other members. */
+  /** The leader's match index for this member; undefined unless the leader served the page. */
   readonly matched: number | undefined
 }
 
@@ -64,7 +64,7 @@ export async function listMembers(gateway: GatewayClient): Promise<readonly List
   return members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
 }
 
-/** Lists the members without the gateway: only their ids. */
+/** Lists the members from /metrics, for when the JSON gateway is unavailable. Only their IDs are known. */
 export const membersOfMetrics = (metrics: MetricsText): readonly Listed[] =>
   metrics
     .samples('etcd_network_known_peers')
@@ -122,7 +122,7 @@ export const statusOfMetrics = (metrics: MetricsText, self: string): ShownStatus
   storeBytes: metrics.total('etcd_mvcc_db_total_size_in_bytes'),
 })
 
-/** Returns what this member knows of the other one: the link, the program, and how much of its log is there. */
+/** Returns what the serving member's metrics say about member `id`: connected or not, etcd or not, its match index. */
 export function seenBySelf(metrics: MetricsText, id: string): Pick<MemberView, 'isLinked' | 'isEtcd' | 'matched'> {
   const [link] = metrics.samples('etcd_network_active_peers', { Remote: id })
   const matched = metrics.total('quorate_raft_match_index', { To: id })

@@ -14,7 +14,7 @@ const LEVELS_SHOWN = 16
 export class Navigation {
   readonly #gateway: GatewayClient
   readonly #browsers: { readonly space: SpaceView; readonly keys: KeysView }
-  /** The gateway's session whose data is shown; undefined while the user may see none. */
+  /** The login session for which the shown data was read; undefined while the user has no access. */
   #session: number | undefined
   #at = parseAddress(location.hash)
 
@@ -42,7 +42,7 @@ export class Navigation {
     this.#open()
   }
 
-  /** `before` is the address whose data is shown; without it, everything is read again. */
+  /** Shows the view that the URL names. Data already loaded for `before`, the previous address, is reused. */
   #open(before?: Address): void {
     const at = (this.#at = parseAddress(location.hash))
     const shown = before?.view === at.view ? before : undefined

@@ -4,7 +4,7 @@
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true })
 const strict = new TextDecoder('utf-8', { fatal: true })
 
-/** `Buffer.from` is added below: its parameters are not those of `Uint8Array.from`. */
+/** Stand-in for `Buffer`. Its `from` is attached below, because the signature conflicts with `Uint8Array.from`. */
 class Bytes extends Uint8Array {
   static byteLength(text: string): number {
     return new TextEncoder().encode(text).length
@@ -52,10 +52,10 @@ export function isUtf8(bytes: Uint8Array): boolean {
   }
 }
 
-/** Results of `inflateAhead`, by the memory of the stream. */
+/** Results of `inflateAhead`, keyed by the buffer of the compressed input. */
 const inflated = new WeakMap<ArrayBufferLike, Uint8Array>()
 
-/** A browser inflates only asynchronously, so this must precede `inflateRawSync`. It stops beyond `bytesMax`. */
+/** Inflates up to `bytesMax` bytes for a later `inflateRawSync` to return. Browsers can inflate only asynchronously. */
 export async function inflateAhead(stream: Uint8Array, bytesMax: number): Promise<void> {
   const content = new Uint8Array(bytesMax)
   let length = 0
@@ -78,12 +78,12 @@ export function inflateRawSync(stream: Uint8Array): Uint8Array {
 
 export const randomBytes = (length: number): Bytes => crypto.getRandomValues(new Bytes(length))
 
-/** Digest for each fingerprint of a message. */
+/** The random digest that `createHmac` has assigned to each message, keyed by the message's hash. */
 const digests = new Map<number, Bytes>()
 
 /**
- * A browser has no synchronous HMAC, and none at all without TLS. The marks of masked secrets only need a digest that is
- * the same for the same message and tells nothing about it, so each new message gets random bytes.
+ * A fake HMAC: browsers have no synchronous one, and none at all without TLS. It serves only the placeholders of masked
+ * secrets, which must be equal for equal secrets and reveal nothing. So each new message gets random bytes.
  */
 export function createHmac(_algorithm: string, key: Uint8Array) {
   // FNV-1a.

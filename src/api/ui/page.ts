@@ -13,7 +13,7 @@ import { Observer } from './picture.js'
 import { VerdictView } from './verdict-view.js'
 
 const INTERVAL_MS = 2000
-/** After a longer pause the charts are redrawn. */
+/** After a gap between refreshes longer than this, the charts are reloaded from the member's history. */
 const SILENCE_MS = 10_000
 
 const gateway = new GatewayClient()
@@ -44,7 +44,7 @@ for (;;) {
   const startedMs = performance.now()
   const picture = await observer.observe()
   if (picture.lost === undefined) {
-    // A member of an earlier release has no history.
+    // The fetch may fail: a member of an earlier release does not serve history.json.
     if (picture.heardMs - heardMs > SILENCE_MS) own.remember(await fetchHistory().catch(() => []))
     heardMs = picture.heardMs
   }

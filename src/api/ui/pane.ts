@@ -11,7 +11,7 @@ export class Pane<T> {
     this.#show = show
   }
 
-  /** Aborts the signal of the previous read. */
+  /** Aborts the previous read, and shows `note` until `read` has a result. */
   load(read: (signal: AbortSignal) => Promise<T>, note = 'Reading…'): void {
     this.clear(note)
     const { signal } = this.#reading

@@ -46,11 +46,11 @@ export interface Picture {
   readonly metrics: MetricsText | undefined
   /** Rates and latencies of this member; undefined before its second response. */
   readonly figures: Figures | undefined
-  /** The gateway's session when the picture was begun. */
+  /** The login session (`GatewayClient.session`) in which this refresh began. */
   readonly session: number
   /** Load by client; undefined for a user without root. */
   readonly loads: ClientLoads | undefined
-  /** Space of all keys, while the store is full or nearly so. */
+  /** Space usage by prefix. It is measured only while the store is full or nearly full. */
   readonly space: Space | undefined
 }
 
@@ -58,12 +58,15 @@ export class Observer {
   readonly #gateway: GatewayClient
   readonly #readings = new Readings()
   #figures: Figures | undefined
-  /** The last list from the gateway. */
+  /** The member list that the gateway returned last. */
   #listed: readonly Listed[] = []
-  /** The newest mark that is due, and all later ones. */
+  /**
+   * The cluster's newest index at each refresh, and the time by which all members should have stored it. The first
+   * entry is the latest one that is due.
+   */
   readonly #marks = [{ dueMs: 0, index: 0 }]
   readonly #clients: ClientsReader
-  /** Whether the last list was refused. */
+  /** Whether the last request for the member list failed. */
   #isRefused = true
   #space: { readonly session: number; atMs: number; result: Space | undefined } | undefined
 
@@ -92,7 +95,7 @@ export class Observer {
     // The status of newly listed members was not requested yet.
     const missing = listed.filter(({ id }) => !statuses.has(id))
     for (const [id, status] of refused === undefined ? await this.#askAll(missing) : []) statuses.set(id, status)
-    // The status may need a login, which is a write, and so fails on a stalled disk.
+    // Fall back to /health to learn of a stalled disk. Status may need a login, which is a write and so fails then.
     const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
     const stall = isWriteOld && statuses.get(self) === undefined ? stallIn([await fetchIllness()]) : undefined
     const members = listed.map((member): MemberView => {
@@ -122,7 +125,7 @@ export class Observer {
     }
   }
 
-  /** Returns the last result, and measures again in the background when that is old. */
+  /** Returns the last measured space usage, and measures again in the background if that is old. */
   #spaceFor(isNeeded: boolean): Space | undefined {
     const { session } = this.#gateway
     if (!isNeeded || this.#space?.session !== session) this.#space = undefined
@@ -146,7 +149,7 @@ export class Observer {
     this.#listed = await listMembers(this.#gateway)
   }
 
-  /** etcd members have no event history, and do not report their clients. */
+  /** Returns the other members, except those that run etcd: they report neither an event history nor their clients. */
   #otherQuorateMembers(): readonly Listed[] {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)

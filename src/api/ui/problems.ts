@@ -17,7 +17,7 @@ export interface Problem {
   readonly manual: string
 }
 
-/** Pages of the manual, each with a heading. */
+/** Links to sections of the manual. */
 export const MANUAL = {
   lostMajority: 'lost-majority',
   corrupt: 'lost-majority#a-damaged-member',
@@ -56,7 +56,7 @@ export function behindOf(member: MemberView, { members, figures }: Picture): num
   return behind <= Math.max(10, figures?.commitsPerSecond ?? 0) ? 0 : behind
 }
 
-/** Returns why a running member has not caught up; undefined if it has, or if nobody tells. */
+/** Returns why a running member has not caught up; undefined if it has, or if its progress is unknown. */
 export function whyBehind(member: MemberView, { members, mark }: Picture): string | undefined {
   const lack = isDown(member) ? undefined : lackOf(member, mark, members)
   return member.status?.stall ?? (lack ? lackText(lack) : undefined)
@@ -145,7 +145,7 @@ function alarms({ metrics, members, space }: Picture): Problem[] {
   })
 }
 
-/** The problems that the members list themselves. The alarm NOSPACE is left to `alarms`, which knows more. */
+/** Returns the problems that members report themselves. During a NOSPACE alarm, `alarms` covers the lack of space. */
 function listed({ eventHistories, metrics, space }: Picture): Problem[] {
   return clusterProblems(eventHistories)
     .filter(({ name }) => !isFull(metrics) || (name !== 'no-space' && name !== 'quota-low'))
@@ -193,7 +193,7 @@ function lagging(picture: Picture): Problem[] {
   })
 }
 
-/** Links to a member that is down are left to `absent`. */
+/** Returns the broken links between members, except links to a member that is down, which `absent` reports. */
 function links({ eventHistories, members }: Picture): Problem[] {
   const isUp = (id: string): boolean => members.some((member) => member.id === id && member.status !== undefined)
   return eventHistories

@@ -1,5 +1,6 @@
-// Values as text. This is a script of its own, with the table of Kubernetes' fields, which the page loads when the first
-// key is opened. Decoding in the browser costs the member nothing, and needs no check beside that of the Range.
+// Decodes values, including Kubernetes objects, to text. This is a separate script with Kubernetes' field table, loaded
+// when the first key is opened. Decoding in the browser costs the member nothing, and needs only the permission for
+// Range.
 
 import { describeValue, frameOf, isOfKubernetes } from '../../kubernetes/index.js'
 import { valueText } from './key-text.js'
@@ -10,7 +11,7 @@ export { diffLines } from '../../kubernetes/index.js'
 export interface ReadableValue {
   /** Text with secrets masked. */
   readonly masked: string
-  /** The same as `masked` if the value has no secrets. */
+  /** Text with secrets revealed; equal to `masked` if the value has none. */
   readonly open: string
 }
 

@@ -6,10 +6,10 @@ import type { MetricsText } from './metrics-text.js'
 import type { Space } from './usage.js'
 import { bytesText, countText } from './words.js'
 
-/** A deeper prefix is named if it has this share of all bytes. */
+/** The advice names a second-level prefix instead of its parent if it holds at least this fraction of all bytes. */
 const NAMED_SHARE = 0.25
 
-/** Returns undefined without a quota. */
+/** Returns the member's storage quota in bytes; undefined if it has none. */
 export const quotaOf = (metrics: MetricsText | undefined): number | undefined => {
   const bytes = metrics?.total('etcd_server_quota_backend_bytes') ?? 0
   return bytes > 0 ? bytes : undefined
@@ -25,14 +25,14 @@ const isNearQuota = (metrics: MetricsText | undefined): boolean =>
 
 export const isShortOfSpace = (metrics: MetricsText | undefined): boolean => isFull(metrics) || isNearQuota(metrics)
 
-/** `space` is that of all keys; undefined while it is unknown. */
+/** Returns advice on how to free space. `space` is the usage of the whole key space; undefined while it is unknown. */
 export function spaceAdvice(space: Space | undefined, metrics: MetricsText | undefined): string {
   const quotaBytes = quotaOf(metrics)
   const inUseBytes = metrics?.total('etcd_mvcc_db_total_size_in_use_in_bytes') ?? 0
   if (space === undefined || space.isPartial) return 'Compact and defragment, or raise the quota'
   const named = largestText(space)
   const freed = bytesText(space.reclaimableBytes)
-  // A full disk raises the alarm too, and so does the quota of another member.
+  // NOSPACE can be active although this member is below its quota: a disk is full, or another member is at its quota.
   if (quotaBytes === undefined || !isNearQuota(metrics))
     return `${named}A compaction frees ${freed}. This member is below its quota: check the disks, compact and defragment`
   if (inUseBytes < quotaBytes * QUOTA_SHARE && space.reclaimableBytes < inUseBytes / 2)
@@ -42,7 +42,7 @@ export function spaceAdvice(space: Space | undefined, metrics: MetricsText | und
   return `${named}A compaction alone will not help: it frees ${freed}. Delete keys, compact and defragment, or raise the quota`
 }
 
-/** Names the largest prefix, unless the keys that no prefix accounts for take more. */
+/** Returns a sentence on what takes the most space: the largest prefix, or the keys outside all listed prefixes. */
 function largestText({ children, bytes }: Space): string {
   const share = (part: number): string => `${bytesText(part)} (${countText((100 * part) / bytes)} %)`
   const [first] = children

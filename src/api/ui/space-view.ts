@@ -1,4 +1,4 @@
-// The view of the space below a prefix: a row of blocks for each of two levels, and a table of the first.
+// Shows the space usage under a prefix: a block diagram of the next two prefix levels, and a table of the first level.
 
 import { element, linkTo, part, setText, tableRow } from './dom.js'
 import type { GatewayClient } from './gateway.js'
@@ -9,7 +9,7 @@ import { type PrefixSpace, type Space, readSpace } from './usage.js'
 import { bytesText, countText } from './words.js'
 
 const ROWS_SHOWN = 20
-/** Narrower blocks could not be clicked; they count as the rest. */
+/** Smallest fraction of the total that gets its own block. A narrower block could not be clicked. */
 const BLOCK_SHARE_MIN = 0.005
 
 export class SpaceView {
@@ -21,7 +21,7 @@ export class SpaceView {
     new ResizeObserver(fitLabels).observe(part('space-picture'))
   }
 
-  /** `shown` is the address that this view shows so far, if any. */
+  /** Loads the usage of `prefix`, unless `shown`, the previous address, has the same prefix. */
   open({ prefix }: Address, shown: Address | undefined): void {
     if (prefix !== shown?.prefix) this.#pane.load(() => readSpace(this.#gateway, prefix))
   }
@@ -65,7 +65,7 @@ function rowsOf(space: Space): HTMLElement[] {
     : [...rows, row('other keys', rest('keys'), rest('liveBytes'), rest('historyBytes'))]
 }
 
-/** Returns the columns of the first level, and one for the keys that have none. */
+/** Returns a column for each large first-level prefix, and one for all other keys. */
 function withRest(space: Space): HTMLElement[] {
   const restBytes = space.bytes - shownOf(space, space.bytes).reduce((sum, { bytes }) => sum + bytes, 0)
   const block = element('span', '', labelOf('other keys', restBytes))
@@ -93,7 +93,7 @@ const columnsOf = (parent: PrefixSpace, totalBytes: number): HTMLElement[] =>
 const labelOf = (name: string, bytes: number): HTMLElement =>
   element('span', 'label', name, element('small', '', bytesText(bytes)))
 
-/** Shows the labels that fit into their blocks. The other blocks have their title. */
+/** Shows only the labels that fit into their blocks. The other blocks still have a tooltip. */
 function fitLabels(): void {
   const labels = [...part('space-picture').querySelectorAll<HTMLElement>('.label')]
   const fits = labels.map((label) => label.offsetWidth <= (label.parentElement?.clientWidth ?? 0))

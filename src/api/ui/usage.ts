@@ -9,7 +9,7 @@ export interface PrefixSpace {
   readonly keys: number
   readonly liveBytes: number
   readonly historyBytes: number
-  /** Sum of the two. */
+  /** Sum of `liveBytes` and `historyBytes`. */
   readonly bytes: number
   /** The largest prefixes of the next level, largest first. */
   readonly children: PrefixSpace[]

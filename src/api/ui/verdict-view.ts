@@ -56,7 +56,7 @@ export class VerdictView {
     if (text !== this.#wanted) [this.#wanted, this.#wantedSinceMs] = [text, atMs]
     if (atMs - this.#wantedSinceMs > FORGOTTEN_AFTER_MS) setText(part('announcement'), '')
     if (text === this.#announced || atMs - this.#wantedSinceMs < ANNOUNCED_AFTER_MS) return
-    // The first state is read with the page.
+    // Do not announce the first state: a screen reader reads it as part of the page.
     if (this.#announced !== '') setText(part('announcement'), text)
     this.#announced = text
   }
@@ -73,7 +73,7 @@ function summaryOf(picture: Picture): string {
   return `${count} member${members.length === 1 ? '' : 's'} up.${led}${heldText(picture)}`
 }
 
-/** The cluster waits for an operator to raise its version. */
+/** Returns a notice if the cluster waits for an operator to raise its version; otherwise an empty text. */
 function heldText({ metrics }: Picture): string {
   if (metrics?.total('quorate_cluster_version_held') !== 1) return ''
   const version = metrics.samples('etcd_cluster_version').find(({ value }) => value === 1)?.labels['cluster_version']

@@ -11,7 +11,7 @@ export const NOTHING = '–'
 
 export const countText = (value: number): string => whole.format(value)
 
-/** Two digits below ten, whole numbers above. */
+/** Formats a number with two significant digits below 10, and as a whole number otherwise. */
 export const shortText = (value: number): string => (value < 10 ? precise.format(value) : whole.format(value))
 
 export const secondsText = (seconds: number): string =>
