@@ -43,7 +43,7 @@ export function listenSpecs(urls: readonly string[]): ListenSpec[] {
   const byAddress = new Map<string, ListenSpec>()
   for (const [i, url] of urls.entries()) {
     const spec = listenSpecOf(url)
-    // Each port 0 stands for a different port.
+    // URLs with port 0 never share a listener: the system picks a different port for each.
     const key = spec.address.kind === 'tcp' && spec.address.port === 0 ? `new ${i}` : addressText(spec.address)
     const known = byAddress.get(key)
     byAddress.set(key, {
@@ -72,5 +72,5 @@ export async function bindChoices(host: string): Promise<string[]> {
 
 export const isWildcard = (host: string): boolean => host === '::' || host === '0.0.0.0'
 
-/** An IPv6 address may have a zone. */
+/** Reports whether `host` is an IP address. An IPv6 address may have a zone, as in `fe80::1%eth0`. */
 const isIpLiteral = (host: string): boolean => isIp(host.includes(':') ? host.replace(/%.*$/, '') : host)

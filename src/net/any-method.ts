@@ -84,7 +84,7 @@ export function createAnyMethodServer(options: ServerOptions, listener: RequestL
 
 const REFUSAL_FIELDS = { 'Content-Type': 'text/plain; charset=utf-8', Connection: 'close' }
 
-/** In the form of Go's server. */
+/** Sends an error response in the format of Go's HTTP server, and closes the socket. */
 function refuse(socket: Duplex, { status, body }: RefusedRequest): void {
   if (!socket.writable) {
     socket.destroy()
@@ -105,7 +105,7 @@ function respondNow(listener: RequestListener, request: IncomingMessage, socket:
   try {
     response.assignSocket(socket)
   } catch {
-    // Node.js is sending a response of its own without an event, and ends the connection with it.
+    // The socket is taken: Node.js is sending a response of its own, without telling us, and closes it afterwards.
     socket.destroy()
     return
   }
@@ -114,8 +114,8 @@ function respondNow(listener: RequestListener, request: IncomingMessage, socket:
 }
 
 /**
- * Node's server accepts any stream with the methods that it calls; HTTP/2 requests arrive in such streams
- * (`grpc/http-bridge.ts`).
+ * Reports whether the stream can be used as a socket. Not `instanceof`, because HTTP/2 requests arrive on in-memory
+ * streams that only imitate sockets (`grpc/http-bridge.ts`).
  */
 const isSocket = (stream: Duplex): stream is Socket => 'setKeepAlive' in stream
 
@@ -134,7 +134,7 @@ function endSocket(socket: Duplex, text: string): void {
 /** Returns the request at which the parser failed, if its method is the reason. Its body is not read. */
 function oddRequest({ rawPacket, bytesParsed = 0 }: ParseError, socket: Socket): IncomingMessage | undefined {
   if (rawPacket === undefined) return undefined
-  // The parser stops at the method, or at the end of its line.
+  // The parser fails either within the method or just after the request line, so try both positions.
   const [method, url, lines] =
     requestAt(rawPacket, lineStart(rawPacket, bytesParsed)) ??
     requestAt(rawPacket, lineStart(rawPacket, bytesParsed - 1)) ??
@@ -153,7 +153,7 @@ function oddRequest({ rawPacket, bytesParsed = 0 }: ParseError, socket: Socket):
     request.rawHeaders.push(name, value)
     request.headers[name.toLowerCase()] ??= value
   }
-  // Otherwise its end would count as a lost connection.
+  // Without this flag, Node.js would treat the end of the request as a lost connection.
   request.complete = true
   request.push(null)
   return request

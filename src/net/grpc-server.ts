@@ -7,11 +7,11 @@ import type { Allowance, Clock, Status } from '../env/index.js'
 
 /** Memory that the clients of a server may use now. */
 interface ClientMemory {
-  /** The least that `outputBytesMax` returns. Default: `sendQueueBytes`. */
+  /** Lowest value that `outputBytesMax` can return. Default: `sendQueueBytes`. */
   readonly outputFloorBytes?: number
-  /** Limit of all queued responses. Beyond: large ones wait, and streams whose clients read nothing are reset. */
+  /** Limit of all queued responses. At the limit, large ones wait, and streams whose clients read nothing are reset. */
   outputBytesMax(): number
-  /** Reports whether there is memory for another connection, or streaming call. Otherwise it is refused. */
+  /** Reports whether there is memory for one more connection, streaming call, or large request of a long-lived call. */
   hasRoomFor(kind: 'connection' | 'stream' | 'request'): boolean
   /** Lowers `partialRequestBytes` while memory is short. */
   readonly partialRequests?: Allowance
@@ -25,11 +25,14 @@ export interface GrpcServerOptions {
   readonly clock: Clock
   /** Largest request message in bytes, after decompression. */
   readonly receiveBytesMax: number
-  /** Bytes of incomplete requests on all connections together. Beyond: as for the limit of one connection. */
+  /** Limit of incomplete requests on all connections. A call that exceeds it ends with RESOURCE_EXHAUSTED. */
   readonly partialRequestBytes?: number | undefined
-  /** Pulled bytes of large responses on all connections together. Beyond: only connections that hold none may pull. */
+  /**
+   * Limit of the buffered bytes of large responses on all connections. At the limit, only connections that have none
+   * buffered may produce more.
+   */
   readonly sendQueueBytes?: number | undefined
-  /** Bytes of large unary requests between their length and their response. Beyond: they wait, by flow control. */
+  /** Limit of the total size of large unary requests in progress. Flow control makes further ones wait. */
   readonly largeRequestBytes?: number | undefined
   /** Flow-control window of each stream, on a server without `largeRequestBytes`. Default 1 MiB. */
   readonly windowBytes?: number | undefined
@@ -44,7 +47,7 @@ export interface GrpcServerOptions {
   readonly keepaliveMinTimeMs: number
   /** Called when a connection is ended for too many resets, pings or other frames. */
   readonly onFlood?: (() => void) | undefined
-  /** Status of endless streams when the server stops. */
+  /** Status with which open-ended streams, such as watches, fail when the server stops. */
   readonly stoppedStatus: Status
   /** Handles HTTP/2 requests other than gRPC, on TLS connections only. Without it they are refused with 415. */
   readonly http?: RequestListener | undefined
@@ -57,7 +60,7 @@ export interface GrpcServerOptions {
 export type RequestListener = (request: IncomingMessage, response: ServerResponse) => void
 
 export interface GrpcServer {
-  /** Takes ownership of `socket`; the preface was recognised and is still unread. */
+  /** Serves a connection, and takes ownership of `socket`. Its HTTP/2 preface must still be unread. */
   accept(socket: Socket): void
   readonly connectionCount: number
   readonly openCallCount: number
@@ -65,13 +68,13 @@ export interface GrpcServer {
   readonly connectionBytes: number
   /** Bytes of responses in memory that wait for their clients. Visits every connection. */
   readonly queuedBytes: number
-  /** Part of `queuedBytes` that is not framed yet. Visits no connection. */
+  /** Part of `queuedBytes` that is not in HTTP/2 frames yet. Cheap to read, since it is a running total. */
   readonly outputBytes: number
   /** Bytes that large requests have reserved. */
   readonly reservedBytes: number
   /** Bytes of requests that are incomplete, or wait to start. */
   readonly partialBytes: number
-  /** Memory that is kept for the connections with a raised window. */
+  /** Memory set aside for connections whose initial stream window has been raised (grpc/raised-windows.ts). */
   readonly raisedBytes: number
   /**
    * Sends GOAWAY to all clients, ends endless streams at once, lets other calls finish for at most `graceMs`, then

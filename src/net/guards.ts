@@ -1,4 +1,5 @@
-// Applies the edge (env/edge.ts) to Node's sockets and HTTP messages, whose listeners are spread over many files.
+// Catches exceptions in the event listeners of sockets and HTTP messages, so that a bug there closes one connection
+// instead of stopping the process (env/edge.ts). It wraps `emit`, because the listeners are spread over many files.
 
 import type { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
@@ -7,8 +8,8 @@ import type { RequestListener } from './grpc-server.js'
 import { addressOf } from './remote.js'
 
 /**
- * Closes `socket` if one of its listeners throws. Those of 'close' stay unguarded: they give back the connection's
- * memory and its place among the open ones, which would be lost for good if one were skipped.
+ * Closes `socket` if one of its listeners throws. An exception in a 'close' listener is not caught: the remaining
+ * listeners would be skipped, and the connection would count against the memory and connection limits forever.
  */
 export function guardSocket(edge: Edge, socket: Duplex & Parameters<typeof addressOf>[0]): void {
   guardEvents(socket, (error, event) => {
@@ -19,8 +20,8 @@ export function guardSocket(edge: Edge, socket: Duplex & Parameters<typeof addre
 }
 
 /**
- * Returns a listener that closes the connection if `listener` throws, or later a listener of the request or response.
- * Promises and timers are out of its sight; handlers pass their failures to `failRequest` of `api/http/`.
+ * Wraps `listener` so that an exception closes the connection, also one from an event listener of the request or
+ * response. It cannot catch exceptions in promises and timers: handlers pass those to `failRequest` of `api/http/`.
  */
 export const guardRequests =
   (edge: Edge, listener: RequestListener): RequestListener =>
@@ -39,7 +40,7 @@ export const guardRequests =
     }
   }
 
-/** Passes the exceptions of all listeners of `emitter` to `fail`, and an 'error' for which it has no listener. */
+/** Calls `fail` when a listener of `emitter` throws, or when an 'error' event has no listener. */
 export function guardEvents(
   emitter: EventEmitter,
   fail: (error: unknown, event: string | symbol, args: unknown[]) => void,

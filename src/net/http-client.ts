@@ -21,7 +21,7 @@ export interface HttpOptions extends RequestOptions {
   readonly body?: string | Uint8Array
   /** Limit of the response's body. Default: 8 MiB. */
   readonly bytesMax?: number
-  /** Repeats the request if a connection that `agent` kept breaks. The server may then get the request twice. */
+  /** Retries if a reused keep-alive connection turns out to be closed. The server may then get the request twice. */
   readonly retriesStale?: boolean
   /** Clock of the timeout. Default: the system's. */
   readonly clock?: Pick<Clock, 'after'>
@@ -36,7 +36,7 @@ export interface HttpResponse<Body = Buffer> {
 export type TextResponse = HttpResponse<string>
 
 const BODY_BYTES_MAX = 8 * 1024 * 1024
-/** Errors of a kept connection that the other side has closed. */
+/** Error codes that show that the server has closed a keep-alive connection. */
 const STALE: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
 
 /** Returns an agent for plain HTTP that connects through `sockets`, by default the system's. */
@@ -57,7 +57,7 @@ export const httpGet = (url: URL, timeoutMs: number, options: HttpOptions): Prom
   send({ ...urlToHttpOptions(url), agent: false, ...options }, timeoutMs, `no response within ${timeoutMs} ms`)
 
 /**
- * Sends a request to the member at `url`, which may name a socket file. A timeout has Go's text.
+ * Sends a request to the member at `url`, which may name a socket file. A timeout fails with Go's "i/o timeout".
  * @throws like `httpGet`
  */
 export async function requestMember(url: string, timeoutMs: number, options: HttpOptions): Promise<HttpResponse> {

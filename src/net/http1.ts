@@ -11,9 +11,14 @@ import { PacedReader } from './paced-reader.js'
 import { HEADER_BYTES_MAX, RefusedRequest, RequestText } from './request-text.js'
 
 const IDLE_CHECK_MS = 50
-/** A connection is in use for this time after a response: closing it could fail a request that is on its way. */
+/**
+ * A connection counts as idle only this long after its last response. Closing it sooner could fail the next request.
+ */
 const IN_USE_MS = 5000
-/** The same once its client has returned from such a pause. Of clients that poll, the longest idle sends next. */
+/**
+ * Replaces `IN_USE_MS` once an idle connection has been used again, which suggests that its client polls. Among such
+ * clients the one that has been idle longest sends next, so it is the worst one to close.
+ */
 const POLLING_MS = 300_000
 /** A connection that a pipelined request has blocked for this long is closed, at the latest after twice this time. */
 const BLOCKED_MS = 30_000
@@ -75,7 +80,7 @@ export class HttpServer {
     return server.prependListener('upgrade', watch).prependListener('connect', watch)
   }
 
-  /** Puts our reader between the socket and node's parser, which listens for data like any user of a socket. */
+  /** Replaces the 'data' listener of Node's parser, so that all input passes `PacedReader` and `RequestText` first. */
   #readThrough(socket: Socket, server: Server, text: RequestText, activity: Activity): void {
     const [parse] = socket.listeners('data')
     invariant(parse !== undefined, 'the HTTP server listens for data')
@@ -228,10 +233,10 @@ class Activity {
 const openServer = (headerTimeoutMs: number, listener: RequestListener): Server => {
   const server = createAnyMethodServer(
     {
-      // Line ends may have grown on the way.
+      // Twice the limit, because `RequestText` may have expanded line ends from LF to CRLF.
       maxHeaderSize: 2 * HEADER_BYTES_MAX,
       headersTimeout: headerTimeoutMs,
-      // `Activity` decides about idle connections. TCP's probes find those whose other end is gone.
+      // Disable Node's idle timeout: `Activity` handles idle connections, and TCP keep-alive detects dead ones.
       keepAliveTimeout: 0,
       connectionsCheckingInterval: Math.min(headerTimeoutMs, 30_000),
       // Bodies may take any time (a watch over JSON stays open).

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 /** Estimated memory of a connection. */
 const PLAIN_BYTES = 16 * 1024
 const TLS_BYTES = 64 * 1024
-/** The newest connections up to this size always stay: closing a client between two calls could fail the second. */
+/** The most recently used connections, up to this much memory, are never closed: that could fail their next request. */
 const KEPT_BYTES = 4 * 1024 * 1024
 
 export class IdleConnections {
@@ -28,7 +28,7 @@ export class IdleConnections {
     return Math.max(0, this.#bytes - KEPT_BYTES)
   }
 
-  /** `socket` must not be among them. */
+  /** Marks `socket` as idle. It must not be marked already. */
   add(socket: Socket): void {
     this.#sockets.add(socket)
     this.#bytes += sizeOf(socket)

@@ -27,9 +27,9 @@ import {
   refusalOf,
 } from './tls/tls-settings.js'
 
-/** Servers that take over connections, with ownership. */
+/** The servers to which the listener hands over its connections, by protocol. */
 export interface ProtocolServers {
-  /** `later`: these connections wait for the next call of `serve`. */
+  /** Server for HTTP/2. With `later`, such connections wait until the next call of `serve`. */
   readonly grpc: { accept(socket: Socket): void } | 'later' | undefined
   readonly http: { accept(socket: Socket): void } | undefined
 }
@@ -72,7 +72,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 /** Time for a TLS handshake, after which the connection is closed. */
 const HANDSHAKE_TIMEOUT_MS = 10_000
-/** Clients of gRPC give up a connection that gets no response in 20 s, and open another one. */
+/** Longest wait of a connection for the gRPC server. gRPC clients give up after 20 s, and open another connection. */
 const WAIT_MAX_MS = 30_000
 
 export class Listener {
@@ -83,15 +83,15 @@ export class Listener {
   #tlsServer: tls.Server | undefined
   /** Connections that no protocol server has taken over yet. */
   readonly #unclaimed = new Set<Socket>()
-  /** HTTP/2 connections that wait for a server, with the end of their wait. */
+  /** HTTP/2 connections that wait for the gRPC server, each with the function that ends its wait. */
   readonly #waiting = new Map<Socket, () => void>()
-  /** Connections during their handshake, by remote address; on unix sockets they are only limited by its timeout. */
+  /** Connections in their TLS handshake, by remote address. Unix sockets have none, so only the timeout closes them. */
   readonly #handshakes = new Map<string, Socket>()
   /** Certificate and key in the context of new TLS connections. */
   #material: TlsMaterial | undefined
   #cas: readonly string[] | undefined
   #trusted: TrustedCas | undefined
-  /** The CAs in the context of each connection: the file may be replaced during a handshake. */
+  /** The CAs with which each connection began its handshake. The CA file may be replaced before the handshake ends. */
   readonly #trustedBy = new WeakMap<Socket, TrustedCas | undefined>()
   #servers: ProtocolServers | undefined
   #address: string
@@ -121,7 +121,7 @@ export class Listener {
     return this.#address
   }
 
-  /** 0 for unix sockets. */
+  /** The bound TCP port; 0 for a unix socket. */
   get port(): number {
     const address = this.#server.address()
     return address === null || typeof address === 'string' ? 0 : address.port
@@ -151,7 +151,7 @@ export class Listener {
         break
       } catch (error) {
         const code = error instanceof ListenFailed ? error.code : ''
-        // This machine has no IPv6: the next choice is IPv4 alone.
+        // These two codes mean that the machine has no IPv6. Then try the next choice, which is IPv4 only.
         if (i + 1 === choices.length || (code !== 'EAFNOSUPPORT' && code !== 'EADDRNOTAVAIL')) throw error
       }
     }
@@ -165,7 +165,7 @@ export class Listener {
     this.#servers = servers
     const { spec, tls } = this.#options
     if (spec.secure) {
-      // While gRPC waits, clients of both protocols get HTTP/1.1: health checks would wait too.
+      // Prefer HTTP/1.1 while gRPC is not served yet. Otherwise health checks that offer both protocols would wait too.
       this.#tlsServer = this.#createTlsServer(tls!, servers.grpc === 'later' ? ['http/1.1', 'h2'] : ['h2', 'http/1.1'])
       this.#material = undefined
     }
@@ -183,7 +183,7 @@ export class Listener {
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve) => {
       for (const socket of [...this.#unclaimed, ...this.#handshakes.values()]) socket.destroy()
-      // The callback of close() waits for open connections too, but listening ends at once.
+      // Do not wait for the callback of close(), which waits for all open connections. Listening ends at once.
       if (this.#server.listening) this.#server.close()
       resolve()
     })
@@ -192,12 +192,12 @@ export class Listener {
 
   #listen(target: { host: string; port: number } | { path: string }, kind: 'tcp' | 'unix'): Promise<void> {
     return new Promise((resolve, reject) => {
-      // A name is reported by its address, as in Go; the wildcard keeps its original form.
+      // As in Go, the error names the resolved address of a host name, but a wildcard as the user wrote it.
       const isName = 'host' in target && !isWildcard(target.host)
       const address = isName ? joinHostPort(target.host, target.port) : this.#address
       const fail = (error: NodeJS.ErrnoException): void => reject(new ListenFailed(address, kind, error))
       this.#server.once('error', fail)
-      // The option is missing in the type declarations.
+      // `reusePort` is missing in Node's type declarations, so the options are built outside the call.
       const options = kind === 'tcp' && this.#options.reusePort === true ? { ...target, reusePort: true } : target
       this.#server.listen({ ...options, backlog: LISTEN_BACKLOG }, () => {
         this.#server.removeListener('error', fail)
@@ -209,7 +209,7 @@ export class Listener {
 
   #onConnection(socket: Socket): void {
     schedulerOf(this.#options.clock).onAccepted()
-    // Node.js keeps an address that it was asked for once; that of a closed connection it cannot find out any more.
+    // Ask for the remote address now, so that Node.js caches it. After a disconnect it could not be found for the log.
     addressOf(socket)
     this.#claimLater(socket)
     if (this.#servers !== undefined) this.#sniff(socket, false)
@@ -263,7 +263,7 @@ export class Listener {
       this.#reject(socket, NOT_TLS)
       return
     }
-    // Only etcd's plain client port inspects unknown protocols; everywhere else its HTTP server responds with 400.
+    // As in etcd, an unknown protocol gets HTTP's 400, except on the plain client port, which closes the connection.
     const isHttp1 = protocol === 'http1' || (protocol === 'unknown' && (secured || this.#options.endpoint !== 'client'))
     const server = protocol === 'http2' ? this.#servers?.grpc : isHttp1 ? this.#servers?.http : undefined
     if (server === undefined) {
@@ -280,8 +280,8 @@ export class Listener {
   }
 
   /**
-   * Leaves the connection unread: a client of gRPC then uses other endpoints, and waits if it has none. The end of an
-   * unread connection shows late, so each one has a limit.
+   * Leaves the connection unread until gRPC is served. Its client then uses other endpoints, or waits if it has none.
+   * The wait is limited, because a disconnect is noticed late on a socket that is not read.
    */
   #letWait(socket: Socket): void {
     const timer = this.#options.clock.after(WAIT_MAX_MS, () => socket.destroy())
@@ -321,7 +321,8 @@ export class Listener {
   }
 
   #createTlsServer(given: TlsSettings, protocols: string[]): tls.Server {
-    // Differs: clients of a socket file have no address to compare; etcd refuses each certificate with names there.
+    // Differs: on a unix socket the certificate's names are not checked, as the client has no address to compare them
+    // with. etcd refuses every certificate that has names there.
     const settings = this.spec.address.kind === 'unix' ? { ...given, clientNames: undefined } : given
     const server = tls.createServer({
       ALPNProtocols: protocols,
@@ -331,15 +332,16 @@ export class Listener {
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,
     })
-    // The listeners below parse certificates, which anybody can send.
+    // The listeners below parse certificates from anybody, so an exception in them must close only that connection.
     guardEvents(server, (error, _event, args) => {
       const socket = args.find((arg) => arg instanceof Socket)
       if (socket === undefined) throw error
       this.#contain(socket, error)
     })
-    // Node.js ties two things to `rejectUnauthorized`: the alert for a client without a certificate, and closing every
-    // connection that OpenSSL has not verified. `refusalOf` replaces the second; no other event has the socket in
-    // time. A runtime that ignores this refuses more clients, never fewer.
+    // `rejectUnauthorized` does two things: it sends an alert to a client without a certificate, and closes connections
+    // that OpenSSL could not verify. We want only the first, since `refusalOf` verifies by Go's rules. So the flag is
+    // cleared in 'keylog', the only event that has the socket early enough. If a runtime ignores this, it refuses more
+    // clients, never fewer.
     if (settings.requireClientCert) {
       server.on('keylog', (_line, socket) => Object.assign(socket, { _rejectUnauthorized: false }))
     }
@@ -367,7 +369,7 @@ export class Listener {
     return server
   }
 
-  /** Not read until the revocation list is decoded and the names are looked up, which may take as long as a handshake. */
+  /** Serves the socket after the asynchronous checks of its certificate (revocation list, DNS), within a timeout. */
   #sniffUnlessRefused(socket: tls.TLSSocket, cas: TrustedCas, settings: TlsSettings): void {
     const timer = this.#options.clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#reject(socket, 'i/o timeout'))
     socket.once('close', () => timer.cancel())
@@ -394,14 +396,14 @@ export class Listener {
     return {
       cert: Buffer.from(material.cert),
       key: Buffer.from(material.key),
-      // An empty list trusts no CA; without one the runtime's own would be used.
+      // Always pass a list: an empty one trusts no CA, whereas none at all would trust Node's built-in CAs.
       ca,
       ciphers: withGoKeySizes(settings.ciphers),
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,
       honorCipherOrder: true,
-      // A client is judged once, by a whole handshake. A resumed session has no chain to verify or to look up in a
-      // revocation list, and a renegotiation could bring another certificate.
+      // A client's certificate is checked once, after a full handshake. So disable session resumption, which brings no
+      // chain to check, and renegotiation, which could bring another certificate.
       ...(settings.requireClientCert && {
         secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
       }),
@@ -435,7 +437,7 @@ const rejectedFields = (socket: Socket, error: string): LogFields => {
   }
 }
 
-/** The connection that TLS runs on: it was asked for its address in time. */
+/** Returns the TCP socket under a TLS socket. It has the remote address cached, even after it has closed. */
 const underneath = (socket: Socket): Socket => (socket as { _parent?: Socket | null })._parent ?? socket
 
 /** Names in the client's certificate, for the log. */

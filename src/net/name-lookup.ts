@@ -10,11 +10,11 @@ import type { Clock } from '../env/index.js'
 import { systemResolver } from '../host/index.js'
 
 export const LOOKUP_LIMITS = {
-  /** Names that are remembered or wait for their lookup. */
+  /** Most host names that are cached or being looked up. */
   names: 256,
-  /** A lookup that takes longer is slow. */
+  /** Time that a caller waits for a lookup before it gets the previous result instead. */
   slowMs: 500,
-  /** Age up to which a result stands in for a slow lookup. */
+  /** Greatest age of a previous result that may be used in place of a slow lookup. */
   recentMs: 120_000,
 } as const
 
@@ -22,7 +22,7 @@ type Addresses = readonly LookupAddress[]
 
 interface NameState {
   readonly host: string
-  /** Lookup that runs. */
+  /** The lookup in progress, if any. */
   next: Promise<Addresses> | undefined
   /** The last finished lookup; it may have failed. */
   last: { readonly result: Promise<Addresses>; readonly atMs: number; readonly isSlow: boolean } | undefined
@@ -39,8 +39,8 @@ export class NameLookups {
   }
 
   /**
-   * Returns the addresses of `host`, however long the resolver takes. Rejects with the resolver's error. Unless
-   * `mayBeOld`, no previous result stands in.
+   * Returns the addresses of `host`, or rejects with the resolver's error. There is no timeout. With `mayBeOld`, a
+   * recent previous result is returned if the lookup is slow.
    */
   addressesOf(host: string, mayBeOld = true): Promise<Addresses> {
     const name = this.#names.get(host) ?? this.#add(host)
@@ -86,7 +86,7 @@ export class NameLookups {
 const lookup = async (host: string): Promise<Addresses> =>
   (await systemResolver.addresses(host)).map((address) => ({ address, family: isIP(address) }))
 
-/** One for the process. */
+/** The lookup cache that the whole process shares. */
 const system = new NameLookups(lookup, {
   monotonicMs: () => performance.now(),
   after: (delayMs, callback) => {
@@ -95,7 +95,7 @@ const system = new NameLookups(lookup, {
   },
 })
 
-/** See `NameLookups.addressesOf`. */
+/** Resolves a member's host name through the process-wide cache; see `NameLookups.addressesOf`. */
 export const memberAddresses = (host: string, mayBeOld?: boolean): Promise<Addresses> =>
   system.addressesOf(host, mayBeOld)
 

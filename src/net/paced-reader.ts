@@ -1,5 +1,5 @@
-// Reads sockets within the scheduler's time for requests. Otherwise a turn would serve every socket that has bytes, and
-// grow with the number of clients, while the event loop accepts only one connection in it.
+// Limits the time that one turn of the event loop spends on reading sockets. Otherwise turns would grow with the number
+// of clients, and new clients would starve, because Node.js accepts only one connection per turn.
 
 import type { Readable } from 'node:stream'
 import { type Clock, type Scheduler, type TaskQueue, schedulerOf } from '../env/index.js'
@@ -15,15 +15,16 @@ export class PacedReader {
   }
 
   /**
-   * Returns a listener for the 'data' of `socket`. A chunk that has to wait goes back into the paused socket, so its end
-   * waits too. The owner may pause the socket only within `onChunk`.
+   * Returns a 'data' listener for `socket` that calls `onChunk` when the scheduler has time. A delayed chunk is put
+   * back into the paused socket, so that 'end' cannot overtake it. The owner may pause the socket only within
+   * `onChunk`.
    */
   listener(socket: Readable, onChunk: (chunk: Buffer) => void): (chunk: Buffer) => void {
     const scheduler = this.#scheduler
     let state: 'reading' | 'waiting' | 'due' = 'reading'
     const readOn = (): void => {
       state = 'due'
-      // `read` emits the chunk at once, within this slice.
+      // `read` emits the chunk synchronously, so that handling it counts against this task's time.
       if (!socket.destroyed) socket.resume().read()
     }
     return (chunk) => {

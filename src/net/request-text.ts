@@ -25,7 +25,9 @@ export class RefusedRequest extends Error {
 export const HEADER_BYTES_MAX = 64 * 1024
 /** Maximum size of a chunk's first line, and of the trailer, bytes. */
 const CHUNK_LINE_MAX = 4096
-/** Maximum overhead of a chunked body, bytes, beyond 16 per chunk and twice the data. */
+/**
+ * Limit of a chunked body's framing overhead, in bytes. As in Go, each chunk gets 16 bytes plus twice its data free.
+ */
 const CHUNK_EXCESS_MAX = 16 * 1024
 /** Maximum number of line breaks ignored between a POST and the next request. */
 const BREAKS_AFTER_POST = 4
@@ -59,7 +61,7 @@ interface Head {
  */
 type State = 'head' | 'length' | 'size' | 'chunk' | 'break' | 'trailer' | 'handed' | 'over'
 
-/** Reader of one connection. */
+/** Parses and normalizes the HTTP/1 requests of one connection. */
 export class RequestText {
   #state: State = 'head'
   /** Start of an incomplete line. */
@@ -80,7 +82,7 @@ export class RequestText {
     return this.#state === 'over' || this.#state === 'handed'
   }
 
-  /** Tells whether a head is incomplete. */
+  /** Whether a request's head (request line and headers) has begun but is not complete. */
   get isInHead(): boolean {
     return this.#state === 'head' && this.#headBytes > 0
   }
@@ -89,7 +91,7 @@ export class RequestText {
     return this.#state === 'head' && this.#headBytes === 0
   }
 
-  /** Set by the `push` that found a refused request. The bytes that it returned precede that request. */
+  /** The error, once `push` has found an invalid request. The bytes that this `push` returned come before the error. */
   get refusal(): RefusedRequest | undefined {
     return this.#refusal
   }
@@ -141,7 +143,7 @@ export class RequestText {
     return end
   }
 
-  /** Returns the position after the line. */
+  /** Reads one line, or as much of it as has arrived. Returns the position after the consumed bytes. */
   #takeLine(bytes: Buffer, start: number): number {
     if (this.#state === 'head' && this.#headBytes === 0 && this.#breaksAllowed > 0) {
       const isBreak = bytes[start] === LINE_FEED || bytes[start] === CARRIAGE_RETURN
@@ -203,7 +205,7 @@ export class RequestText {
     else if (minor === 0) text += 'Connection: keep-alive\r\n'
     for (const { name, known, value } of fields) {
       if (FRAMING.has(known) || PERSISTENCE.has(known)) continue
-      // Upgrades to other protocols are ignored.
+      // Drop `Upgrade` unless it is for a websocket or CONNECT, and `Host` if the URL has replaced it.
       if ((known === 'upgrade' && !takesOver) || (known === 'host' && authority !== undefined)) continue
       text += `${name}: ${value}\r\n`
     }
@@ -219,7 +221,7 @@ export class RequestText {
     else this.#beginHead()
   }
 
-  /** A line feed alone is refused here: other servers would find another end of the chunk. */
+  /** Parses a chunk's size line. It must end in CRLF: servers disagree on where a chunk with a bare LF ends. */
   #onSize(line: string): void {
     if (line.indexOf('\r') !== line.length - 1) throw new RefusedRequest()
     const [size = ''] = line
@@ -235,7 +237,7 @@ export class RequestText {
     this.#state = bytes > 0 ? 'chunk' : 'trailer'
   }
 
-  /** Detects an empty line after the last chunk, which nearly all clients send. */
+  /** Fast path for the usual empty trailer: ends the request if CRLF follows the last chunk. */
   #endsPlainly(bytes: Buffer, pos: number): boolean {
     if (
       this.#state !== 'trailer' ||
@@ -250,8 +252,8 @@ export class RequestText {
   }
 
   /**
-   * Reads the trailer, usually an empty line. Its fields are dropped. Their lines may end with a line feed alone, as in
-   * a head, but only if an empty line with both characters follows. Returns the bytes of the next request.
+   * Reads the trailer, and drops its fields. Their lines may end in a bare LF, but only if CRLF CRLF follows. Returns
+   * the remaining bytes, which belong to the next request.
    */
   #takeTrailer(arrived: string): string {
     const text = this.#line + arrived
@@ -282,8 +284,8 @@ const URL_AUTHORITY = /^[a-zA-Z][a-zA-Z0-9+\-.]*:\/\/(?:[^/?@]*@)?([^/?]+)/
 /** Fields that determine the length of a body. */
 const FRAMING = new Set(['content-length', 'transfer-encoding', 'trailer'])
 /**
- * Fields by which node's parser decides whether a connection goes on. If it disagreed with this reader, it would keep a
- * connection whose further requests are ignored here.
+ * Fields from which Node's parser decides on keep-alive. We replace them with our own decision, or Node.js might keep a
+ * connection open whose further requests this reader ignores.
  */
 const PERSISTENCE = new Set(['connection', 'proxy-connection'])
 
@@ -297,7 +299,7 @@ const requestLine = (line: string): Head => {
   return { method, target, major: Number(version[1]), minor: Number(version[2]), fields: [] }
 }
 
-/** Go's `url.ParseRequestURI`. */
+/** Tells whether Go's `url.ParseRequestURI` would accept `target`. */
 const isRequestTarget = (target: string): boolean => {
   if (target === '' || CONTROL.test(target) || target.includes('\t')) return false
   if (target === '*') return true
@@ -315,7 +317,7 @@ const isRequestTarget = (target: string): boolean => {
 const AUTHORITY =
   /^(?:[A-Za-z0-9\-._:~!$&'()*+,;=%@]*@)?(?:\[[0-9a-fA-F:.]*(?:%25[^\]]*)?\]|(?:[A-Za-z0-9\-_.~!$&'()*+,;=<>"\x80-\xff]|%[89a-fA-F][0-9a-fA-F])*)(?::\d*)?$/
 
-/** A line that begins with a blank continues the one before. */
+/** Parses a header line into `fields`. A line that begins with a space or tab continues the previous field. */
 const addFieldLine = (fields: HeadField[], line: string): void => {
   if (line.startsWith(' ') || line.startsWith('\t')) {
     const last = fields.at(-1)
@@ -331,7 +333,7 @@ const addFieldLine = (fields: HeadField[], line: string): void => {
 
 const trimmed = (text: string): string => text.replace(/^[ \t]+|[ \t]+$/g, '')
 
-/** Returns values by lower-case name. `checkSupport` refuses blanks in names later. */
+/** Validates the fields, and groups their values by lower-case name. Spaces in names are left to `checkSupport`. */
 const valuesIn = (fields: readonly HeadField[]): Map<string, string[]> => {
   const values = new Map<string, string[]>()
   for (const { name, known, value } of fields) {
@@ -349,7 +351,7 @@ const chunked = (encodings: readonly string[] = []): boolean => {
   throw new RefusedRequest('501 Not Implemented', 'Unsupported transfer encoding')
 }
 
-/** Returns undefined without a field. */
+/** Parses the values of Content-Length, which must all be equal. Returns undefined if there is none. */
 const contentLength = (values: readonly string[] | undefined): bigint | undefined => {
   if (values === undefined) return undefined
   const lengths = values.map(trimmed)

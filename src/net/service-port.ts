@@ -61,7 +61,7 @@ export class ServicePort {
     )
   }
 
-  /** Handler of HTTP in the last call of `serve`. */
+  /** The HTTP handler that was last passed to `serve`. */
   get httpListener(): RequestListener | undefined {
     return this.#httpListener
   }
@@ -80,9 +80,9 @@ export class ServicePort {
   }
 
   /**
-   * Starts serving clients. Takes ownership of `grpc`. Without a handler, connections of that protocol are closed
-   * without a response; with `later`, those of gRPC wait for the next call. Called again, replaces the handlers; open
-   * connections end with their request, except those of an unchanged `http`.
+   * Starts serving, and takes ownership of `grpc`. Connections of a protocol without a handler are closed. With `grpc:
+   * 'later'`, gRPC connections wait for the next `serve`. A further call replaces the handlers, and gracefully closes
+   * the open connections; HTTP connections stay if `http` is unchanged.
    */
   serve(handlers: { grpc?: GrpcServer | 'later' | undefined; http?: RequestListener | undefined }): void {
     void this.#grpc?.close(REPLACED_GRACE_MS)

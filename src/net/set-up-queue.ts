@@ -1,16 +1,19 @@
-// Spreads the set-up of connections over turns. A TLS handshake takes about a millisecond, so a crowd that connects at
-// once would otherwise stop heartbeats for seconds.
+// Spreads the set-up of connections over turns of the event loop. A TLS handshake takes about a millisecond, so
+// thousands of clients that connect at once would otherwise stop Raft's heartbeats for seconds.
 
 import type { Readable } from 'node:stream'
 import { CONNECT_MS, type Clock, type TaskQueue, schedulerOf } from '../env/index.js'
 
-/** A client that has ended its side after such a wait has given up. Earlier, its bytes still get their verdict. */
+/**
+ * A client that has waited this long and has closed its side is assumed to have given up, and is dropped. After a
+ * shorter wait, what it has sent is still processed.
+ */
 const LONG_WAIT_MS = 1000
 
 export class SetUpQueue {
   readonly #clock: Clock
   readonly #tasks: TaskQueue
-  /** Oldest first; at most one for each open connection. */
+  /** Pending set-ups, oldest first; at most one for each open connection. */
   readonly #steps = new Set<() => void>()
   #isDue = false
 
@@ -19,7 +22,7 @@ export class SetUpQueue {
     this.#tasks = schedulerOf(clock).queue('request')
   }
 
-  /** Calls `setUp` in a later slice, unless the connection has closed or its client has given up by then. */
+  /** Queues `setUp`. It is skipped if the connection has closed, or its client has given up, by its turn. */
   add(socket: Readable, setUp: () => void): void {
     const lateMs = this.#clock.monotonicMs() + LONG_WAIT_MS
     const forget = (): void => void this.#steps.delete(step)
@@ -44,11 +47,15 @@ export class SetUpQueue {
     if (step === undefined) return
     this.#steps.delete(step)
     step()
-    // Node.js does the work of a handshake in the next tick, where the scheduler cannot count it.
+    // Node.js runs the handshake in the next tick, unseen by the scheduler. So check the time ourselves, after that
+    // tick.
     process.nextTick(() => (this.#clock.monotonicMs() < endMs ? this.#runUntil(endMs) : this.#schedule()))
   }
 }
 
-/** No public property shows an end behind unread bytes. Without this one, every client counts as present. */
+/**
+ * Tells whether the client has closed its side, even if unread bytes remain. Only a private field of Node.js shows
+ * that; if the field is missing, the result is false.
+ */
 const hasReceivedEnd = (socket: Readable): boolean =>
   (socket as { _readableState?: { ended?: boolean } })._readableState?.ended === true

@@ -6,7 +6,7 @@
  */
 export type Protocol = 'http1' | 'http2' | 'tls' | 'more' | 'unknown'
 
-/** RFC 9113, 3.4. */
+/** The first bytes that every HTTP/2 client sends (RFC 9113, 3.4). */
 export const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1')
 
 /** Maximum length of a request line with an unusual method. */
@@ -18,7 +18,7 @@ const HTTP1_STARTS = ['OPTIONS ', 'GET ', 'HEAD ', 'POST ', 'PUT ', 'DELETE ', '
   Buffer.from(method, 'latin1'),
 )
 
-/** Returns `more` only for less than `REQUEST_LINE_BYTES_MAX` bytes, so a caller never has to buffer more than that. */
+/** Detects the protocol from a connection's first bytes. It never needs more than `REQUEST_LINE_BYTES_MAX` of them. */
 export function protocolOf(bytes: Uint8Array): Protocol {
   if (bytes.length === 0) return 'more'
   if (bytes[0] === TLS_HANDSHAKE) return 'tls'

@@ -16,9 +16,9 @@ const PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103
  */
 export async function clearSocketPath(path: string): Promise<string | undefined> {
   const length = Buffer.byteLength(path)
-  // Differs: with an empty name Go binds a random abstract address.
+  // Differs: we refuse an empty path, for which Go binds a random abstract address.
   if (length === 0 || length > PATH_BYTES_MAX) return 'EINVAL'
-  // Node.js would report a missing permission.
+  // Check the directory ourselves: Node.js would report a missing one as "permission denied".
   if (!existsSync(dirname(path))) return 'ENOENT'
   if (statSync(path, { throwIfNoEntry: false })?.isSocket() === true && !(await isListening(path))) {
     rmSync(path, { force: true })

@@ -3,7 +3,7 @@
 import { type NetConnectOpts, type Server, type ServerOpts, type Socket, connect, createServer } from 'node:net'
 import { withTcpProbes } from '../host/index.js'
 
-/** Length of a listen queue. The system lowers it to its own maximum, which Go uses too; Node.js would take 511. */
+/** Requested listen backlog. The kernel caps it at its own maximum, which Go uses too. Node's default is only 511. */
 export const LISTEN_BACKLOG = 2 ** 31 - 1
 
 export interface Sockets {
@@ -11,7 +11,7 @@ export interface Sockets {
   connect(target: NetConnectOpts): Socket
 }
 
-/** All their connections have etcd's keep-alive probes. */
+/** Real sockets. Every connection gets TCP keep-alive probes, as in etcd. */
 export const systemSockets: Sockets = {
   createServer: (options, onConnection) => createServer(options, (socket) => onConnection(withTcpProbes(socket))),
   connect: (target) => withTcpProbes(connect(target)),

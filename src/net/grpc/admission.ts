@@ -1,4 +1,4 @@
-// Checks of a request before its method is looked up. Of several errors it reports the same one as grpc-go.
+// Checks a request's headers before its method is looked up. The order is grpc-go's, so that the errors are the same.
 
 import { type Parsed, failed, parsed } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
@@ -12,7 +12,7 @@ export interface RequestRefusal {
   readonly status: Status
 }
 
-/** A shorter timeout has expired before it can be checked. */
+/** A call with a timeout below this is refused at once, as already expired. */
 const TIMEOUT_MIN_MS = 1e-3
 
 /** Returns the timeout of the call in milliseconds (Infinity without a limit), or a refusal. */

@@ -1,6 +1,8 @@
-// Base of unary and stream calls: end, deadline and decoding.
+// What unary and streaming calls have in common: decoding, sending, memory accounting, the deadline and the end.
 //
-// A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
+// A large response is a `MessageSource` ("source"), whose bytes are produced as the client reads. So a call ends in two
+// stages: first the service ends it, and the status follows when all sources are sent. In between, a deadline or a
+// shutdown can still cut the call short, and metrics count it as open.
 
 import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
 import { poison, EMPTY_BYTES } from '../../base/index.js'
@@ -40,13 +42,16 @@ export interface ServerContext {
   readonly partialAllowance: Allowance | undefined
   /** Sum of the connections' `partialBytes`. */
   partialBytes: number
-  /** Part of `partialBytes` in large requests that cannot wait at their clients, and its limit. */
+  /** Part of `partialBytes` in large requests that flow control does not hold back (see `isPaced`), and its limit. */
   unpacedBytes: number
   readonly unpacedBytesMax: number
   openCalls: number
   /** Open calls with a stream of responses. */
   openStreams: number
-  /** Large requests that calls keep for as long as they last. They count like streams. */
+  /**
+   * Bytes of large requests that long-lived calls, such as Lock, keep in memory. Part of the server's
+   * `connectionBytes`.
+   */
   keptBytes: number
   readonly hasRoomToKeep: () => boolean
 }
@@ -58,7 +63,7 @@ export interface ConnectionContext {
   partialBytes: number
   /** Calls that wait until the client has read more of the earlier responses, oldest first. */
   readonly waiting: Set<{ start(): void }>
-  /** Set while a new call that may have a large response has to join `waiting`. */
+  /** Whether so many response bytes are unread that a call with a possibly large response must join `waiting`. */
   readonly isFull: boolean
   /** Returns the metadata of a request; requests with equal header blocks share it. */
   metadataOf(request: Http2Request): CallMetadata
@@ -80,7 +85,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   readonly #request: Http2Request
   readonly #endpoint: Endpoint
   readonly #context: ConnectionContext
-  /** Set by the invoker. */
+  /** Monotonic time at which the service was called. The invoker sets this field and the next three. */
   startedMs = NOT_STARTED
   identity = ANONYMOUS
   sizeBytes = 0
@@ -88,7 +93,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   #deadline: Deadline | undefined = undefined
   #hasSentHeaders = false
   #isEnded = false
-  /** Status that follows the sources of an ended call. */
+  /** Status with which the service ended the call, while large responses are still being sent before it. */
   #lastStatus: Status | undefined = undefined
   #heldBytes = 0
   #keptBytes = 0
@@ -138,7 +143,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   abstract onData(bytes: Buffer, start: number, end: number): void
   abstract onEnd(): void
   abstract decodeRequest(): unknown
-  /** Tells the service that the call ended for another reason than its response. */
+  /** Tells the service that the call was canceled: by the client, its deadline, the transport or a shutdown. */
   protected abstract notify(cause: CancelCause): void
   /** Reports the end of the call to the invoker. */
   protected abstract reportEnd(status: Status): void
@@ -174,12 +179,12 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return this.#context
   }
 
-  /** Whether the request has a reservation (large-requests.ts). */
+  /** Whether memory has been reserved for this call's large request (large-requests.ts). */
   protected get isReserved(): boolean {
     return false
   }
 
-  /** Whether a large request waits at its client until it has a reservation. */
+  /** Whether flow control holds back a large request of this call until memory is reserved for it. */
   protected get isPaced(): boolean {
     return false
   }
@@ -207,7 +212,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
       context.partialBytes <= GRPC_LIMITS.partialRequestBytes &&
       server.partialBytes <= server.partialBytesMax &&
       (unpacedBytes === 0 || server.unpacedBytes <= server.unpacedBytesMax)
-    // A first window arrives unasked, into a buffer of up to twice its size. A reservation has its memory already.
+    // The client may send its initial window unasked, and the buffer for that may be twice as large. That much is
+    // accepted even while memory is short, and so is a request whose memory is already reserved.
     const needsMemory = sizeBytes > 2 * GRPC_LIMITS.firstWindowBytes && !this.isReserved
     if (isWithin && (!needsMemory || server.partialAllowance?.fits(0) !== false)) return true
     this.cut('canceled', grpcText.tooManyPartial)
@@ -218,7 +224,10 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return heldBytes > GRPC_LIMITS.largeRequestBytes && !this.isPaced ? heldBytes : 0
   }
 
-  /** Counts the request of a call that may last without limit. False when there is no memory, which ends the call. */
+  /**
+   * Accounts for a request that stays in memory during a long-lived call. Without memory, ends the call and returns
+   * false.
+   */
   protected keepRequest(sizeBytes: number): boolean {
     if (sizeBytes <= GRPC_LIMITS.largeRequestBytes) return true
     if (!this.server.hasRoomToKeep()) {
@@ -264,7 +273,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   }
 
   /**
-   * Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message.
+   * Sends one message, after the headers if it is the first. If the call has ended, only frees the message's resources.
    */
   protected sendMessage(message: unknown, codec: Codec<unknown>): void {
     let source: MessageSource | undefined
@@ -273,7 +282,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
       source = codec.source?.(message)
       if (source === undefined && !this.#isEnded) bytes = codec.pieces?.(message) ?? codec.encode(message)
     } catch (error) {
-      // The member is the caller, so an exception that went further would be fatal.
+      // Fail only this call. The member's code has called us, and an exception that reached it would stop the process.
       return this.contain(error)
     }
     if (this.#isEnded) closeSource(source)
@@ -315,7 +324,10 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return true
   }
 
-  /** Ends the call for any other reason. A message that was sent in part is never followed by a status. */
+  /**
+   * Ends the call from outside the service, and notifies the service. If a message was sent only in part, the stream is
+   * reset, because a status cannot follow half a message.
+   */
   protected cut(cause: CancelCause, status: Status): void {
     const wasEnded = this.#isEnded
     if (wasEnded && this.#lastStatus === undefined) return
@@ -352,5 +364,5 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   }
 }
 
-/** Reused, since streams copy it. The flag stays 0: responses are not compressed. */
+/** Scratch buffer for the 5-byte prefix of a message; streams copy it. Its first byte stays 0, for "not compressed". */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)

@@ -69,7 +69,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     })
   }
 
-  /** See `Http2Connection.queuedBytes`. */
+  /** Bytes of responses in memory that the socket has not taken. */
   get queuedBytes(): number {
     return this.#http2.queuedBytes
   }
@@ -84,7 +84,9 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     this.server.slices.soon(() => this.#startWaiting())
   }
 
-  /** Starts the oldest waiting call; one in each turn, so that its response can count before the next one starts. */
+  /**
+   * Starts only the oldest waiting call, so that its response can count towards `isFull` before the next call starts.
+   */
   #startWaiting(): void {
     this.#sliceDue = false
     const [call] = this.waiting
@@ -104,7 +106,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     if (this.#setup.options.keepaliveTimeMs > 0) this.#watchSilence(this.#setup.options.keepaliveTimeMs)
   }
 
-  /** See `Http2Connection.check`. */
+  /** Runs the periodic check for timeouts and stalled streams; see `Http2Connection.check`. */
   check(nowMs: number, isMemoryShort: boolean): void {
     this.#http2.check(nowMs, isMemoryShort)
   }
@@ -198,7 +200,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
       : grpcText.unknownService(service)
   }
 
-  /** Checks again when the silence may have lasted too long; then the client has to acknowledge a ping. */
+  /** Sets the keepalive timer. When it fires, pings the client if it has sent nothing for `keepaliveTimeMs`. */
   #watchSilence(afterMs: number): void {
     const { clock } = this.server
     const { keepaliveTimeMs } = this.#setup.options

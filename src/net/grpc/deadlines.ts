@@ -1,10 +1,10 @@
-// Deadlines of all calls of a server on one timer: a wheel of lists. Adding and removing one costs a few assignments.
+// A timing wheel for the deadlines of all calls of a server. It needs one timer, and adds and removes in constant time.
 
 import { type Clock, type Timer, type TaskQueue, schedulerOf } from '../../env/index.js'
 import { GRPC_LIMITS } from './limits.js'
 
 const TICK_MS = GRPC_LIMITS.deadlineTickMs
-/** A power of two. A deadline more than one round (10 s) away is skipped until its round. */
+/** Number of slots in the wheel. A deadline more than one rotation (10 s) away stays in its slot until it is due. */
 const SLOTS = 1024
 
 export interface DeadlineOwner {
@@ -58,7 +58,7 @@ export class Deadlines {
     this.#count++
   }
 
-  /** Idempotent. */
+  /** Cancels a deadline. Idempotent. */
   remove(deadline: Deadline): void {
     const { slot, previous, next } = deadline
     if (slot === -1) return
@@ -91,7 +91,9 @@ export class Deadlines {
     this.#fire(due, 0)
   }
 
-  /** Fires `due` from `start` on. Very many calls can share one deadline, so the rest follows in the next turn. */
+  /**
+   * Fires `due` from `start` on, a limited number per turn, so that many calls expiring together do not block the loop.
+   */
   #fire(due: readonly Deadline[], start: number): void {
     const end = Math.min(due.length, start + GRPC_LIMITS.deadlinesPerTurn)
     for (let i = start; i < end; i++) {

@@ -7,7 +7,7 @@ import { grpcText } from './grpc-text.js'
 import { readUint32 } from '../http2/protocol.js'
 
 export const MESSAGE_HEAD_BYTES = 5
-/** Minimum memory for a message that arrives in pieces. */
+/** Smallest initial buffer for a message that arrives in several pieces, unless the message itself is smaller. */
 const PIECE_BYTES = 16 * 1024
 const HUGE_BYTES = 4 * 1024 * 1024
 
@@ -22,21 +22,21 @@ export class MessageReader {
   flag = 0
   /** Position in the last input of `next` where reading continues. */
   pos = 0
-  /** Status that ends the call: a message exceeds the limit. */
+  /** Set when a message exceeds `bytesMax`: the status with which the call must end. */
   problem: Status | undefined = undefined
   readonly #head = new Uint8Array(MESSAGE_HEAD_BYTES)
   #headBytes = 0
   #body: Buffer | undefined
   #bodyBytes = 0
   #wantedBytes = 0
-  /** Size of the largest message that has arrived in pieces. Messages up to twice that size need one allocation. */
+  /** Size of the largest message that has arrived in pieces. The next buffer starts at up to twice this size. */
   #largestBytes = 0
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
   }
 
-  /** Bytes held of an incomplete message. */
+  /** Memory that is allocated for the incomplete message. */
   get heldBytes(): number {
     return this.#headBytes + (this.#body?.length ?? 0)
   }
@@ -98,13 +98,16 @@ export class MessageReader {
     return true
   }
 
-  /** Allocates memory in proportion to the bytes that the stream has brought, not for the announced length. */
+  /**
+   * Appends to the incomplete message. The buffer grows with the bytes that have arrived, so that a client cannot claim
+   * memory just by announcing a large length.
+   */
   #append(bytes: Uint8Array, start: number, end: number): void {
     const total = this.#bodyBytes + end - start
     if (total === 0) return
     let body = this.#body
     if (body === undefined || total > body.length) {
-      // Doubling would copy half of a huge message in one turn.
+      // Grow huge messages faster: with doubling, the last growth would copy half the message and block the event loop.
       const factor = total > HUGE_BYTES ? 32 : 2
       const capacity = Math.min(
         this.#wantedBytes,
@@ -129,7 +132,7 @@ export class MessageReader {
 export const isKnownEncoding = (encoding: string | undefined): boolean =>
   encoding === undefined || encoding === 'gzip' || encoding === 'identity' || encoding === ''
 
-/** Returns the message in a frame whose flag is not 0, or the status that ends the call. Owned result. */
+/** Decompresses a message whose flag byte is not 0. Returns a new buffer, or the status that ends the call. */
 export function unpack(
   flag: number,
   encoding: string | undefined,

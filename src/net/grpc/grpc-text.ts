@@ -5,7 +5,7 @@ import { quoted, headerText } from './header-text.js'
 
 const status = (code: Code, message: string): Status => ({ code, message })
 
-/** Values from header fields have one code unit per byte. */
+/** The statuses by name. Arguments taken from header fields are raw strings, with one character per byte. */
 export const grpcText = {
   unknownService: (service: string) => status(Code.unimplemented, `unknown service ${headerText(service)}`),
   unknownMethod: (service: string, method: string) =>

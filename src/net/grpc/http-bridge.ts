@@ -34,11 +34,11 @@ export class HttpBridge {
   readonly #listener: RequestListener
   readonly #edge: Edge
   /**
-   * The method of each connection's request, which does not travel with it. Node's client would change it to upper case,
-   * refuse some, and take the response to CONNECT for the start of a tunnel, so that the stream would get none.
+   * The real HTTP method of each bridged request, passed outside the connection. Node's client would convert it to
+   * upper case, refuse some methods, and treat the response to CONNECT as the start of a tunnel.
    */
   readonly #methods = new WeakMap<Duplex, string>()
-  /** Created with the first request. */
+  /** The HTTP/1.1 server that runs the handlers; created with the first request. */
   #server: Server | undefined
 
   constructor(listener: RequestListener, edge: Edge) {
@@ -78,7 +78,7 @@ class BridgedRequest implements StreamReader {
   readonly #isHead: boolean
   #response: IncomingMessage | undefined
   #isOver = false
-  /** Runs from the end of the response to that of the request. */
+  /** Timer that runs while a complete response waits for the end of its request; see `LINGER_MS`. */
   #linger: NodeJS.Timeout | undefined
 
   constructor(stream: Http2Stream, { method, path, authority, fields }: Http2Request, near: Duplex, edge: Edge) {
@@ -172,7 +172,9 @@ class BridgedRequest implements StreamReader {
   }
 }
 
-/** Escapes the blanks that HTTP/2 allows in a path, and that Go's client leaves in a query. HTTP/1.1 ends it at one. */
+/**
+ * Escapes spaces, which would end the target in HTTP/1.1. HTTP/2 allows them, and Go's client sends them in queries.
+ */
 const requestTarget = (path: string): string => path.replaceAll(' ', '%20')
 
 /** Creates the two ends of a connection in memory. */

@@ -1,5 +1,6 @@
-// Flow control of large unary requests. A request reserves its size as soon as its length is known, and keeps it until
-// its response. Without room it waits in order of arrival: its stream gets no credit, so the client keeps the rest.
+// Limits the memory of large unary requests. A request reserves its size as soon as its length is known, until it is
+// answered. If it does not fit, it waits in order of arrival: its stream gets no flow-control credit, so the rest of
+// the request stays at the client.
 //
 // Rejected: pausing the socket. Small requests, pings and window updates would wait behind the large ones.
 
@@ -9,7 +10,7 @@ import { GRPC_LIMITS } from './limits.js'
 export interface LargeRequest {
   /** Whether the whole request has arrived. */
   readonly isReceived: boolean
-  /** Called when a request that had to wait has its reservation. */
+  /** Called when memory has been reserved for a request that had to wait. */
   onReserved(): void
 }
 
@@ -21,7 +22,7 @@ export class LargeRequests {
   /** Sizes of the waiting requests, oldest first. */
   readonly #waiting = new Map<LargeRequest, number>()
   #reservedBytes = 0
-  /** Runs while requests wait. */
+  /** Timer for `#passSlowSenders`. It runs only while requests wait. */
   #timer: Timer | undefined
 
   constructor(clock: Clock, bytesMax: number, allowance?: Allowance) {
@@ -38,7 +39,7 @@ export class LargeRequests {
     return this.#reserved.has(request)
   }
 
-  /** Reports whether `request` has its reservation; otherwise `onReserved` follows. Idempotent. */
+  /** Reserves memory for `request`. Returns false if it has to wait; `onReserved` is then called later. Idempotent. */
   reserve(request: LargeRequest, sizeBytes: number): boolean {
     if (this.#reserved.has(request)) return true
     if (this.#waiting.size === 0 && this.#take(request, sizeBytes)) return true
@@ -69,7 +70,10 @@ export class LargeRequests {
     return true
   }
 
-  /** A slow sender keeps its credit, counts only as an incomplete request, and reserves again when it is complete. */
+  /**
+   * Takes the reservation away from requests that are still incomplete after `uploadMs`, so that slow clients do not
+   * block the queue. Such a client may go on sending, and its request reserves again when it is complete.
+   */
   #passSlowSenders(): void {
     const oldMs = this.#clock.monotonicMs() - GRPC_LIMITS.uploadMs
     for (const [request, { sinceMs }] of [...this.#reserved]) {

@@ -1,36 +1,39 @@
 // Limits of gRPC calls, in addition to those of HTTP/2.
 
 export const GRPC_LIMITS = {
-  /** Bytes queued for one stream above which `send` returns false ... */
+  /** A stream's `send` returns false when more bytes than this are queued. */
   highWaterBytes: 1024 * 1024,
-  /** ... and at or below which `onDrain` follows. */
+  /** After `send` has returned false, `onDrain` is called when the stream's queue has shrunk to this size. */
   lowWaterBytes: 256 * 1024,
-  /** Bytes of incomplete requests on one connection. Beyond: the call that brings more ends with RESOURCE_EXHAUSTED. */
+  /** Limit of incomplete requests on one connection. A call that exceeds it ends with RESOURCE_EXHAUSTED. */
   partialRequestBytes: 256 * 1024 * 1024,
-  /** Size above which a unary request needs a reservation (large-requests.ts). */
+  /** Size above which a unary request must reserve memory (large-requests.ts). */
   largeRequestBytes: 16 * 1024,
-  /** While calls keep fewer bytes of such requests, one more is admitted like a stream. Beyond, it is refused sooner. */
+  /**
+   * Long-lived calls keep their requests in memory. Up to this total, a large one passes the same memory check as a new
+   * stream. Above it, a stricter check applies.
+   */
   fewKeptBytes: 1024 * 1024,
-  /** First window of a stream on a server with such reservations: the most that a waiting request has sent ... */
+  /** Initial stream window on a server that limits large requests: the most that a client can send of a waiting one. */
   firstWindowBytes: 64 * 1024,
   /**
-   * ... unless its connection has a raised window (raised-windows.ts). Those may fill the memory for incomplete requests
-   * up to this part. Beyond: a large request takes two round trips.
+   * Connections get a larger initial window (raised-windows.ts) only until this fraction of the memory for incomplete
+   * requests is used. On other connections a large request takes two round trips.
    */
   raisedPart: 1 / 2,
-  /** Part of such a server's memory for incomplete requests that large ones may take if they cannot wait. */
+  /** Fraction of the memory for incomplete requests that may go to large ones which flow control does not hold back. */
   unpacedPart: 3 / 4,
-  /** Time after which an incomplete request loses its reservation to those that wait. */
+  /** Time after which a large request that is still incomplete loses its reserved memory to waiting requests. */
   uploadMs: 1000,
   /** Estimated memory of an idle connection, and of an idle streaming call. */
   connectionBytes: 32 * 1024,
   streamBytes: 3 * 1024,
-  /** Size of one response, as in etcd. Beyond: the call ends with RESOURCE_EXHAUSTED. */
+  /** Largest response, as in etcd. A larger one ends the call with RESOURCE_EXHAUSTED. */
   sendBytes: 2 ** 31 - 1,
   /** Longest text of a status; the rest is cut. Clients accept header lists of at least 16 KiB. */
   statusTextBytes: 8192,
   /** Precision of deadlines. */
   deadlineTickMs: 10,
-  /** Deadlines of one tick that fire in one turn. */
+  /** Most deadlines that fire in one turn of the event loop; the rest follow in later turns. */
   deadlinesPerTurn: 1024,
 } as const

@@ -11,7 +11,7 @@ export class FieldMetadata implements CallMetadata {
     this.fields = fields
   }
 
-  /** Decodes base64 for names that end in `-bin`. */
+  /** Returns the first value of the header `name`, base64-decoded if the name ends in `-bin`. */
   get(name: string): string | undefined {
     const { fields } = this
     for (let i = 0; i < fields.length; i++) {

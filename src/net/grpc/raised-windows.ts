@@ -1,13 +1,13 @@
-// Saves large requests their second round trip. A call begins with a small window, so that a request without a
-// reservation waits at its client (large-requests.ts). A connection that has brought a larger request gets a first
-// window that fits any request, as long as memory is free.
+// Raises the initial stream window of connections that send large requests, which saves each request a round trip. The
+// window is normally small, so that flow control can hold back a request until memory is reserved for it
+// (large-requests.ts). After one larger request, a connection gets a window that fits any request, if memory is free.
 //
-// Credit cannot be taken back: once a request has to wait, the window is lowered, but the client may have used it for
-// any number of calls by then. Only the connection's own window bounds those bytes, since its further credit follows
-// the lowering. So each raised connection counts as that many bytes in the ledger, until its client has
-// acknowledged the lowering.
+// The window is lowered again when a request has to wait. But credit cannot be taken back: until the client sees the
+// change, it may use the raised window for any number of calls. Only the connection-level window bounds those bytes. So
+// each raised connection counts as a full connection window of memory, until its client acknowledges the lowering.
 //
-// Rejected: counting one request for each connection. A burst would then be refused, where it waits without a raise.
+// Rejected: counting only one request per connection. A burst would then exceed the limit and be refused, whereas with
+// a small window it only waits.
 
 import type { Allowance } from '../../env/index.js'
 import { HTTP2_LIMITS, type StreamWindows } from '../http2/index.js'
@@ -16,13 +16,13 @@ import { GRPC_LIMITS } from './limits.js'
 
 const LOAN_BYTES = HTTP2_LIMITS.connectionWindowBytes
 
-/** Checks after which an unused window is lowered, although no other connection wants its memory. */
+/** A raised window is lowered after this many periodic checks without a large request, even if memory is plentiful. */
 const UNUSED_CHECKS_MAX = 60_000 / HTTP2_LIMITS.checkPeriodMs
 
-/** The number of checks since the connection's last large request, until its window is being lowered. */
+/** State of a raised window: the number of periodic checks since its last large request, or 'lowering'. */
 type State = number | 'lowering'
 
-/** The server's incomplete requests. */
+/** The server's limits and its current total of partly received requests. */
 interface PartialRequests {
   readonly receiveBytesMax: number
   readonly partialBytesMax: number
@@ -33,23 +33,25 @@ export class RaisedWindows {
   readonly #requests: PartialRequests
   readonly #allowance: Allowance | undefined
   readonly #raised = new Map<StreamWindows, State>()
-  /** Set when a request had to wait since the last check. Under such a load, each raise would be lowered at once. */
+  /** Set if a request had to wait since the last check. No window is raised then, as it would soon be lowered again. */
   #isBusy = false
-  /** Set when a connection found no memory since the last check. */
+  /**
+   * Set if a window could not be raised for lack of memory since the last check. Unused ones are then lowered early.
+   */
   #isWanted = false
 
-  /** Without an `allowance` that knows of free memory, no window is raised. */
+  /** `allowance.isFree` tells whether memory is free. If it is missing, no window is ever raised. */
   constructor(requests: PartialRequests, allowance: Allowance | undefined) {
     this.#requests = requests
     this.#allowance = allowance
   }
 
-  /** Memory that is kept for the raised connections. */
+  /** Memory set aside for all connections with a raised window. */
   get heldBytes(): number {
     return this.#raised.size * LOAN_BYTES
   }
 
-  /** Called when the length of a large request is known; `waits` if it has got no reservation. */
+  /** Called when the length of a large request is known. `waits` is true if the request has to wait for memory. */
   onRequest(windows: StreamWindows, sizeBytes: number, waits: boolean): void {
     if (MESSAGE_HEAD_BYTES + sizeBytes <= GRPC_LIMITS.firstWindowBytes) return
     const state = this.#raised.get(windows)
@@ -60,7 +62,7 @@ export class RaisedWindows {
     else if (state === undefined && !this.#isBusy) this.#raise(windows)
   }
 
-  /** Lowers all windows if memory has become short, and unused ones after a minute, or for another connection. */
+  /** Lowers all windows if memory is short. Lowers unused ones after a minute, or sooner if others need the memory. */
   check(): void {
     const isShort = this.#raised.size > 0 && !this.#hasRoomFor(0)
     for (const [windows, state] of this.#raised) {

@@ -11,7 +11,7 @@ const CONTENT_TYPE = new PreparedField('content-type', 'application/grpc', true)
 export const RESPONSE_FIELDS: readonly PreparedField[] = [STATUS_200, CONTENT_TYPE]
 const OK_TRAILERS: readonly PreparedField[] = [new PreparedField('grpc-status', '0', true)]
 
-/** Prepared fields by status. Statuses of the catalogue are reused; entries for others are collected with them. */
+/** Cache of encoded trailers by status object. It is weak, so entries of one-off statuses are garbage-collected. */
 const prepared = new WeakMap<Status, readonly PreparedField[]>()
 
 /** Returns the trailers after the last message. */
@@ -48,7 +48,6 @@ export function encodeText(text: string): string {
     const byte = bytes[i]!
     encoded += isPlain(byte) ? String.fromCharCode(byte) : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
   }
-  // A field's value must not begin or end with a blank.
   return encoded
 }
 

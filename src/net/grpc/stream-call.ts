@@ -16,7 +16,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   readonly #method: StreamMethod<unknown, unknown>
   readonly #reader: MessageReader
   #handler: StreamHandler<unknown> | undefined = undefined
-  /** `send` has returned false. */
+  /** Set from the moment that `send` returns false until `onDrain`. */
   #isBlocked = false
   #isHeldByService = false
   #isHeldForCaller = false
@@ -26,7 +26,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   #isReceived = false
   #isEndedByClient = false
   #isReading = false
-  /** Set while the reader's current message, which is compressed, waits for its slice. */
+  /** Set while the reader's current message waits for the scheduler to decompress it. */
   #isInflating = false
   #hasTask = false
   #isHalfClosed = false
@@ -104,7 +104,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   onEnd(): void {
     this.#isEndedByClient = true
     if (this.#unread.length > 0 || this.#isInflating) return
-    // Some clients end their side just before they cancel: wait a turn, so that only the reset counts.
+    // Some clients half-close just before they cancel. Wait a turn, so that the service sees only the cancellation.
     this.server.clock.soon(() => this.#endRequests())
   }
 
@@ -116,7 +116,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     this.#readOn()
   }
 
-  /** Inflates one request in each step: a chunk can hold dozens of the largest size. */
+  /** Decompresses one request per step. One socket read can hold dozens that each expand to the maximum size. */
   *#inflateSteps(): Steps<void> {
     while (this.#isInflating && !this.isEnded) {
       this.#isReading = true
@@ -144,7 +144,9 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     handler?.onCancel(cause)
   }
 
-  /** Reading pauses while a request waits for its slice, requests are held, or the client reads no responses. */
+  /**
+   * Reading pauses during decompression, on request of the service or invoker, or while the client reads no responses.
+   */
   #isPaused(): boolean {
     if (this.#isInflating || this.#isHeldByService || this.#isHeldForCaller) return true
     return this.#isBlocked && this.#method.kind === 'bidi_stream'
@@ -171,7 +173,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     else if (this.countHeld(reader.heldBytes + this.#unreadBytes) && reader.isPartial) this.#handler?.onArriving?.()
   }
 
-  /** Reads held requests while the client reads the responses. */
+  /** Resumes reading with the bytes that were buffered during a pause, unless the call is still paused. */
   #readOn(): void {
     if (this.#isReading) return
     while (!this.isEnded && !this.#isPaused()) {
@@ -185,10 +187,12 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     if (this.#isEndedByClient) this.#endRequests()
   }
 
-  /** Keeps a copy: the received piece shares memory with others that are no longer needed. */
+  /**
+   * Buffers bytes that cannot be read yet. `bytes` must be a copy, since a view would keep its whole chunk in memory.
+   */
   #keep(bytes: Buffer): void {
     this.#unread.push(bytes)
-    // Many small pieces would cost more than their bytes.
+    // Merge the pieces: the overhead of many tiny buffers would exceed the bytes that are counted.
     if (this.#unread.length >= UNREAD_PIECES_MAX) this.#unread.splice(0, UNREAD_PIECES_MAX, Buffer.concat(this.#unread))
     this.#unreadBytes += bytes.length
     this.stream.hold()
@@ -201,14 +205,14 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     this.stream.hold()
   }
 
-  /** Handles the reader's current message. Returns its size without compression, or an upper bound. */
+  /** Decodes the reader's current message, and passes it to the service. */
   #onMessage(): void {
     const { flag, bytes, start, end } = this.#reader
     this.#reader.forget()
     if (this.#isReceived && this.#method.kind === 'server_stream') return
     const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
     if (decoded === undefined) return
-    // The invoker keeps it as `onlyRequest`.
+    // The invoker keeps such a request until the call ends (`onlyRequest`), so its memory must be counted.
     const isKept = this.#method.kind === 'server_stream' && !this.isEndless
     if (isKept && !this.keepRequest(decoded.end - decoded.start)) return
     this.#isReceived = true

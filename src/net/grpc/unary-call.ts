@@ -13,19 +13,19 @@ import { GRPC_LIMITS } from './limits.js'
 const NO_BYTES = new Uint8Array(0)
 
 export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
-  /** Set by the invoker. It may read the request until it has been told of the response. */
+  /** Observer of the call's result, set by the invoker. It may decode the request until it has been told the result. */
   watcher: AnswerWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint
   /** Only used for a request that arrives in pieces. */
   #reader: MessageReader | undefined = undefined
   #isReceived = false
-  /** Set from the first request for a reservation until its release. */
+  /** Set while this call has memory reserved in `LargeRequests`, or waits for it there. */
   #isLarge = false
-  /** The request is kept in `#bytes[#start, #end)` while there is a watcher, or while the call waits to start. */
+  /** The encoded request is `#bytes[#start, #end)`. It is kept only while the call waits to start, or for `watcher`. */
   #bytes: Uint8Array = NO_BYTES
   #start = 0
   #end = 0
-  /** Flag of a request that waits. */
+  /** gRPC's "compressed" flag of the request in `#bytes`, while the call waits to start. */
   #flag = 0
   #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
 
@@ -90,7 +90,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     } else if (reader.problem !== undefined) this.finish(reader.problem)
     else if (this.countHeld(reader.heldBytes) && !this.#isLarge) {
       if (!this.#reserve(reader.wantedBytes)) this.stream.hold()
-      // The rest then takes one round trip, whatever its size.
+      // Widen the window to the request's size, so that the client can send the rest after one WINDOW_UPDATE.
       if (this.#isLarge) this.stream.widen(Math.min(reader.wantedBytes, HTTP2_LIMITS.connectionWindowBytes))
     }
   }
@@ -134,7 +134,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
 
   #onMessage(flag: number, bytes: Uint8Array, start: number, end: number): void {
     this.#isReceived = true
-    // The client needs no further credit.
+    // The only request is complete, so a WINDOW_UPDATE for this stream would be wasted.
     this.stream.hold()
     const isReserved = this.#reserve(end - start)
     if (flag === 0 && isReserved && !this.#mustWaitForOutput()) {
@@ -143,7 +143,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     }
     if (!this.countHeld(end - start)) return
     this.#flag = flag
-    // A copy, since a view would keep its whole chunk.
+    // Copy the request: a view would keep the whole socket chunk in memory while the call waits.
     this.#bytes = new Uint8Array(bytes.subarray(start, end))
     if (isReserved) this.#startLater()
   }
@@ -152,15 +152,21 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     return this.stream.isAdmitted && this.connection.isFull
   }
 
-  /** One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices. */
+  /**
+   * Starts the call through the scheduler, or once the client has read enough responses. Compressed requests always
+   * come this way: one socket read can hold dozens, and decompressing them all at once would block the event loop.
+   */
   #startLater(): void {
     if (!this.#mustWaitForOutput()) return this.server.slices.soon(() => this.start())
-    // A client that does not read must not hold up the requests of others.
+    // Give up the reserved memory, so that a client that reads no responses does not block others' large requests.
     if (this.#isLarge) this.server.clock.soon(() => this.#release())
     this.connection.waiting.add(this)
   }
 
-  /** Reports whether a request of this size may go on. An endless call would never return its reservation. */
+  /**
+   * Reserves memory if the request is large, and returns false if it has to wait. Calls such as Lock are exempt,
+   * because they could keep the reservation forever.
+   */
   #reserve(sizeBytes: number): boolean {
     if (sizeBytes <= GRPC_LIMITS.largeRequestBytes || !this.isPaced) return true
     this.#isLarge = true
@@ -173,7 +179,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     this.server.largeRequests.release(this)
   }
 
-  /** Returns the size of the request without compression, or an upper bound. */
+  /** Decodes the request, and passes it to the invoker. */
   #invoke(flag: number, bytes: Uint8Array, start: number, end: number): void {
     const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcText.malformedRequest)
     if (received === undefined) return

@@ -27,8 +27,8 @@ export class HpackDecoder {
   #oversize = false
 
   /**
-   * `tableBytesMax` is our SETTINGS_HEADER_TABLE_SIZE. A list beyond `listBytesMax` (RFC 9113, 6.5.2) is cut; the
-   * tables still follow the whole block.
+   * `tableBytesMax` is our SETTINGS_HEADER_TABLE_SIZE. Fields beyond `listBytesMax` (RFC 9113, 6.5.2) are dropped, but
+   * still decoded, so that the dynamic table stays in sync with the peer's.
    */
   constructor(tableBytesMax: number, listBytesMax: number) {
     this.#tableBytesMax = tableBytesMax
@@ -41,7 +41,7 @@ export class HpackDecoder {
     return this.#generation
   }
 
-  /** Tells whether the last list exceeded the limit. */
+  /** Whether the last decoded block exceeded `listBytesMax`, and so lost fields. */
   get oversize(): boolean {
     return this.#oversize
   }

@@ -15,7 +15,7 @@ export class DynamicTable {
     this.#maxBytes = maxBytes
   }
 
-  /** `age` 0 is the newest entry; undefined beyond the oldest. */
+  /** Returns the entry at `age`, where 0 is the newest; undefined if there is none. */
   at(age: number): HeaderField | undefined {
     return age < this.#count ? this.#slots[(this.#newest - age) & (this.#slots.length - 1)] : undefined
   }

@@ -6,7 +6,7 @@ import { DYNAMIC_START, staticFieldIndex, staticNameIndex } from './static-table
 
 /** Initial table size of both sides (RFC 9113, 6.5.2). */
 const INITIAL_TABLE_BYTES = 4096
-/** Maximum size of the kept fields in the peer's table. Invariant: no entry is ever evicted. */
+/** Most bytes that we add to the peer's dynamic table. Invariant: no entry is ever evicted. */
 const KEPT_BYTES_MAX = 1024
 
 /** A pre-encoded field. Frozen and shared by all connections. */
@@ -17,7 +17,7 @@ export class PreparedField {
   readonly joining: Uint8Array | undefined
   readonly sizeBytes: number
 
-  /** `kept` fields are added to the peer's table: for a few constants only. `value` holds one byte per code unit. */
+  /** With `kept`, the field goes into the peer's dynamic table; use it for a few constants only. `value` is Latin-1. */
   constructor(name: string, value: string, kept = false) {
     const index = staticFieldIndex(name, value)
     this.sizeBytes = name.length + value.length + FIELD_OVERHEAD_BYTES

@@ -18,7 +18,7 @@ export const HeaderKind = {
   grpcTimeout: 9,
   grpcEncoding: 10,
   host: 11,
-  /** The name demands base64, and the value is invalid. */
+  /** A `-bin` field whose value is not valid base64. */
   badBinary: 12,
   /** Belongs to an HTTP/1 connection (RFC 9113, 8.2.2). gRPC servers ignore it. */
   hopByHop: 13,
@@ -43,7 +43,7 @@ const KINDS = new Map<string, HeaderKind>([
   ['grpc-timeout', HeaderKind.grpcTimeout],
   ['grpc-encoding', HeaderKind.grpcEncoding],
   ['host', HeaderKind.host],
-  // gRPC servers refuse it too.
+  // Unlike the other hop-by-hop fields below, `connection` is refused even by gRPC servers.
   ['connection', HeaderKind.bad],
   ['keep-alive', HeaderKind.hopByHop],
   ['proxy-connection', HeaderKind.hopByHop],
@@ -51,7 +51,7 @@ const KINDS = new Map<string, HeaderKind>([
   ['upgrade', HeaderKind.hopByHop],
 ])
 
-/** Frozen. Name and value hold one code unit per byte. */
+/** An immutable header field. Name and value are raw strings, with one character per byte. */
 export class HeaderField {
   readonly name: string
   readonly value: string

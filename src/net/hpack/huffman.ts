@@ -41,7 +41,7 @@ let scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
  * bits.
  */
 export function huffmanDecode(bytes: Uint8Array, start: number, end: number): string {
-  // The shortest code has 5 bits.
+  // The shortest code has 5 bits, which bounds the decoded length.
   const most = Math.ceil(((end - start) * 8) / 5)
   if (most > scratch.length) scratch = Buffer.allocUnsafeSlow(most)
   const out = scratch
@@ -70,7 +70,7 @@ export function huffmanLength(text: string): number {
   return Math.ceil(bits / 8)
 }
 
-/** Owned result. */
+/** Encodes `text`, which has one character per byte, into a new buffer. */
 export function huffmanEncode(text: string): Uint8Array {
   const out = new Uint8Array(huffmanLength(text))
   let pos = 0
@@ -79,7 +79,7 @@ export function huffmanEncode(text: string): Uint8Array {
   for (let i = 0; i < text.length; i++) {
     const symbol = text.charCodeAt(i) & 0xff
     const length = CODE_LENGTHS[symbol]!
-    // At most 7 + 30 bits: too many for 32-bit operators.
+    // Multiply instead of shifting: `held` may need 7 + 30 bits, too many for JavaScript's 32-bit operators.
     held = held * 2 ** length + CODES[symbol]!
     bits += length
     while (bits >= 8) {
@@ -129,7 +129,7 @@ function buildTransitions(): { transitions: Uint32Array; mayEnd: Uint8Array } {
   for (let state = 0; state < states; state++) {
     for (let nibble = 0; nibble < 16; nibble++) transitions[state * 16 + nibble] = walk(tree, state, nibble)
   }
-  // Padding is at most seven ones.
+  // A string may end only in the states that valid padding reaches: up to seven 1 bits from the root.
   const mayEnd = new Uint8Array(states)
   for (let node = 0, ones = 0; ones <= 7; ones++, node = tree[2 * node + 1]!) mayEnd[node] = 1
   return { transitions, mayEnd }

@@ -64,7 +64,7 @@ vary
 via
 www-authenticate`
 
-/** Position i holds index i + 1. */
+/** The static table's fields. HPACK counts from 1, so element i has the index i + 1. */
 export const STATIC_TABLE: readonly HeaderField[] = ROWS.split('\n').map((row) => {
   const space = row.indexOf(' ')
   return space === -1 ? new HeaderField(row, '') : new HeaderField(row.slice(0, space), row.slice(space + 1))

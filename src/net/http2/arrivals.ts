@@ -21,15 +21,15 @@ type Internals = Record<symbol, unknown> & { readonly _handle?: { useUserBuffer?
 
 /** Read buffers shared by the connections of a server. */
 export class Arrivals {
-  /** Every read of every socket first ends up here, and is copied before the next one. */
+  /** The buffer into which all sockets read. Each read is copied out of it before the next one. */
   readonly #landing = Buffer.allocUnsafeSlow(READ_BYTES)
   #memory = Buffer.allocUnsafeSlow(HTTP2_LIMITS.sharedBytes)
   #usedBytes = 0
 
   /**
-   * Calls `onChunk` with everything that arrives on `socket`, starting with bytes that are already waiting; frozen. A
-   * small chunk may keep `sharedBytes` of shared memory alive. Pausing, resuming and all events but 'data' work as
-   * usual.
+   * Calls `onChunk` with everything that arrives on `socket`, starting with bytes that are already waiting. Chunks are
+   * never overwritten, but a small one keeps a whole block of `sharedBytes` alive. Pausing, resuming and all events but
+   * 'data' work as usual.
    */
   listen(socket: Socket, onChunk: (chunk: Buffer) => void): void {
     // With `readInto`, 'data' events only bring bytes that were unshifted.

@@ -11,7 +11,7 @@ export class BlockCache<T> {
   #generation = -1
   #oldest = 0
 
-  /** Returns the decoded value of `bytes[start, end)` in the same generation of the table. */
+  /** Returns the cached value of the block `bytes[start, end)`, unless HPACK's table has changed (`generation`). */
   get(generation: number, bytes: Buffer, start: number, end: number): T | undefined {
     if (generation !== this.#generation) return undefined
     const blocks = this.#blocks
@@ -21,7 +21,7 @@ export class BlockCache<T> {
     return undefined
   }
 
-  /** Caches a block; `bytes` is borrowed. `generation` is that of the table before and after decoding. */
+  /** Caches a copy of the block. Decoding it must not have changed HPACK's table, whose version is `generation`. */
   add(generation: number, bytes: Buffer, start: number, end: number, value: T): void {
     if (generation !== this.#generation) {
       this.#generation = generation

@@ -29,11 +29,11 @@ export interface ConnectionOwner {
    * (ENHANCE_YOUR_CALM).
    */
   onPing(connection: Http2Connection): string | undefined
-  /** Called when the reader of a stream expects `sizeBytes`, see `Http2Stream.widen`. */
+  /** Called when a stream's window is widened for a large request of `sizeBytes`; see `Http2Stream.widen`. */
   onWidened?(stream: Http2Stream, sizeBytes: number): void
   /**
    * Called for an unexpected exception while frames are read or written; the connection is then closed.
-   * @throws the exception if it is fatal, as does an owner without this method
+   * @throws the exception again if it is fatal. If the owner lacks this method, every exception is rethrown.
    */
   onException?(error: unknown): void
   /** Called when the connection ends with ENHANCE_YOUR_CALM. */
@@ -45,18 +45,21 @@ export interface ConnectionOwner {
 }
 
 export interface ConnectionOptions {
-  /** Owned. */
+  /** The connection takes ownership of the socket. */
   readonly socket: Socket
   readonly clock: Clock
   readonly batcher: IoBatcher
   readonly owner: ConnectionOwner
   /** Maximum of open streams, 1..2^32-1. */
   readonly concurrentStreamsMax: number
-  /** Window of a new stream, at least 65,535. Its first credit widens a smaller one to `streamWindowBytes`, the default. */
+  /**
+   * Initial window of a stream, at least 65,535. Default: `streamWindowBytes`. A smaller one grows to that size with
+   * the stream's first WINDOW_UPDATE.
+   */
   readonly firstWindowBytes?: number | undefined
 }
 
-/** Purpose of a PING, which its acknowledgement returns. */
+/** Payload of our PINGs, which tells what an acknowledgement belongs to. */
 const PingMark = { none: 0, keepalive: 1, goAway: 2 } as const
 type PingMark = (typeof PingMark)[keyof typeof PingMark]
 
@@ -67,13 +70,13 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   readonly sender: Sender
   readonly control: ControlFrames
   readonly windows: StreamWindows
-  /** Time on the clock's monotonic scale. */
+  /** Monotonic time at which bytes from the client were last read. */
   lastReceivedMs: number
   /** Set when HEADERS or DATA were sent since the owner last cleared it. */
   hasSent = false
 
   readonly #socket: Socket
-  /** Set by the first request for it. */
+  /** Cache for the getter `commonName`, filled on first use. */
   #commonName: { readonly value: string | undefined } | undefined
   readonly #clock: Clock
   readonly #batcher: IoBatcher
@@ -162,20 +165,24 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     }
   }
 
-  /** Ends the waiting for windows that a client does not open. */
+  /** Restarts large responses that would otherwise wait forever for window or memory. */
   #checkWindows(): void {
     const { sender } = this
     const checks = ++sender.checksWithoutCredit
-    // A client may return credit only once its whole window is used; such a client gets no reserve.
+    // Some clients send WINDOW_UPDATE only when their window is used up. Saving a part of it for small responses would
+    // then deadlock, so stop doing that.
     if (checks > 1 && sender.isHeldByReserve) {
       sender.reservedBytes = 0
       this.onQueued()
     }
-    // Other connections may have released their pulled bytes.
+    // Try again to produce large responses: other connections may have freed the shared memory meanwhile.
     if (sender.canPull) this.onQueued()
   }
 
-  /** Resets streams whose client takes nothing: those that hold a revision, and soon those that hold scarce memory. */
+  /**
+   * Resets streams whose client reads nothing. A response that pins a store revision gets `stalledWriteMs`. While
+   * memory is short, any response that occupies memory gets only `stalledShortMs`.
+   */
   #resetStalled(isMemoryShort: boolean): void {
     const { sender } = this
     if (!sender.hasSources && sender.queuedBytes === 0) return
@@ -225,7 +232,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#socket.destroy()
   }
 
-  // ---- calls of streams
+  // ---- called by the streams
 
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {
     this.sender.writeHeaders(stream, fields, end)
@@ -257,7 +264,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#owner.onWidened?.(stream, sizeBytes)
   }
 
-  // ---- calls of the sender
+  // ---- called by the sender
 
   onQueued(): void {
     if (this.#turnDue || this.#isClosed) return
@@ -279,7 +286,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.onQueued()
   }
 
-  // ---- calls of the receiver
+  // ---- called by the receiver
 
   openStream(id: number, request: Http2Request, ended: boolean): void {
     const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
@@ -318,12 +325,12 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#isEnding = true
     if (code === Http2Error.enhanceYourCalm) this.#owner.onFlood?.()
     this.control.goAway(this.#receiver.lastStreamId, code, text)
-    // The client no longer reads responses.
+    // Cancel all calls now: after a connection error the client reads no more responses.
     this.#loseStreams()
     this.#clock.after(HTTP2_LIMITS.lingerMs, () => this.#socket.destroy())
   }
 
-  // ---- turns
+  // ---- writing
 
   onTurnEnd(): void {
     if (this.control.isHoldingProbe && !this.#isEnding) this.control.releaseProbe(this.#clock.monotonicMs())
@@ -340,13 +347,13 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     }
   }
 
-  /** Each step pulls one source and writes a part of the large messages. */
+  /** Sends large messages. Each step lets one of them produce more bytes, and writes about `sliceBytes`. */
   *#largeSteps(): Steps<void> {
     const { sender } = this
     try {
       while (!this.#isClosed) {
         const hasPulled = sender.pull()
-        // Behind a blocked socket the buffer stays free for small messages.
+        // While the socket is blocked, add nothing large to the output buffer, so that small messages still fit.
         const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
         const goesOn = (hasPulled || writtenBytes > 0) && this.#hasLargeWork()
         this.#sliceDue = goesOn
@@ -363,7 +370,9 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     return this.sender.canPull || (this.sender.canPumpLarge && !this.#output.isBlocked)
   }
 
-  /** Every write to a TLS socket ends here, and mostly nothing has waited for it. */
+  /**
+   * Called when a delayed write completes, as every TLS write does. Schedules a flush only if something waits for one.
+   */
   #onOutputTaken(): void {
     const { sender } = this
     if (this.#output.heldBytes > 0 || sender.canPump || this.#isPaused || this.isLeaving) this.onQueued()
@@ -394,7 +403,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     for (const stream of streams) stream.reset(Http2Error.noError)
   }
 
-  /** Returns the number of bytes written. */
+  /** Frames and writes queued bytes, until the socket blocks or `maxBytes` is reached. Returns the bytes written. */
   #flush(withLarge: boolean, maxBytes: number): number {
     const { sender } = this
     let writtenBytes = 0
@@ -440,7 +449,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (this.#unreadBytes > 0) this.#balanceReading()
   }
 
-  /** Owned. */
+  /** Parses a received chunk, and takes ownership of it. */
   readChunk(chunk: Buffer): void {
     this.#unreadBytes -= chunk.length
     if (this.#isEnding || this.#isClosed) return
@@ -485,7 +494,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#loseStreams()
   }
 
-  /** Closes all streams. Their readers are told in slices; after the last one, the owner is told of a closed socket. */
+  /** Closes all streams, and notifies their readers in batches. Then calls `onClosed` if the socket has closed. */
   #loseStreams(): void {
     if (this.#lost.length > 0) return
     this.#lost = this.streams.clear()

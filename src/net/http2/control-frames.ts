@@ -8,7 +8,7 @@ import { type Http2Error, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, wri
 const GO_PROBE = Buffer.of(2, 4, 16, 16, 9, 14, 7, 7)
 
 export class ControlFrames {
-  /** Arrival of a probe that is not acknowledged yet. */
+  /** Arrival time of the grpc-go bandwidth ping whose acknowledgement is being delayed; see `pongOrHold`. */
   #probedMs: number | undefined
   readonly #output: Output
   readonly #onWritten: () => void
@@ -19,7 +19,7 @@ export class ControlFrames {
     this.#onWritten = onWritten
   }
 
-  /** Writes a complete frame, which is borrowed. */
+  /** Copies an already encoded frame to the output. */
   raw(frame: Uint8Array): void {
     const pos = this.#output.reserve(frame.length)
     this.#output.chunk.set(frame, pos)
@@ -31,7 +31,7 @@ export class ControlFrames {
     writeUint32(this.#output.chunk, pos, code)
   }
 
-  /** `id` 0 is the connection. */
+  /** Grants `bytes` of credit to the stream `id`, or to the connection if `id` is 0. */
   windowUpdate(id: number, bytes: number): void {
     const pos = this.#begin(FrameType.windowUpdate, 0, id, 4)
     writeUint32(this.#output.chunk, pos, bytes)
@@ -41,7 +41,7 @@ export class ControlFrames {
     this.#begin(FrameType.settings, Flag.ack, 0, 0)
   }
 
-  /** The payload of a ping is zeros and `mark`. */
+  /** Sends a PING with `mark` in the last four bytes of its payload. */
   ping(mark: number): void {
     const pos = this.#begin(FrameType.ping, 0, 0, 8)
     writeUint32(this.#output.chunk, pos, 0)
@@ -55,9 +55,9 @@ export class ControlFrames {
   }
 
   /**
-   * Like `pong`, but holds back the acknowledgement of grpc-go's probe until `releaseProbe`. That client probes after
-   * each response unless a probe is open, which doubles the reads and writes of a server. It sets no deadline, and its
-   * windows only grow faster.
+   * Like `pong`, but delays the acknowledgement of grpc-go's bandwidth ping ("probe") until `releaseProbe`. That client
+   * pings after each response unless a ping is outstanding, which would double the server's reads and writes. The delay
+   * is harmless: the ping has no deadline, and the client's windows only grow faster.
    */
   pongOrHold(bytes: Buffer, start: number, nowMs: number): void {
     if (this.#probedMs === undefined && GO_PROBE.compare(bytes, start, start + 8) === 0) this.#probedMs = nowMs
@@ -68,14 +68,14 @@ export class ControlFrames {
     return this.#probedMs !== undefined
   }
 
-  /** Acknowledges a probe that has been held for `probeHoldMs`. */
+  /** Acknowledges the delayed bandwidth ping, if it has waited for at least `probeHoldMs`. */
   releaseProbe(nowMs: number): void {
     if (this.#probedMs === undefined || nowMs - this.#probedMs < HTTP2_LIMITS.probeHoldMs) return
     this.#probedMs = undefined
     this.pong(GO_PROBE, 0)
   }
 
-  /** `text` is ASCII. */
+  /** Sends GOAWAY, with `text` (ASCII) as its debug data. */
   goAway(lastId: number, code: Http2Error, text: string): void {
     const pos = this.#begin(FrameType.goAway, 0, 0, 8 + text.length)
     writeUint32(this.#output.chunk, pos, lastId)

@@ -1,5 +1,5 @@
-// One HTTP/2 connection, the client's side (RFC 9113). Output, flow control and the splitting of frames are the
-// server's own parts. Every violation of the protocol ends the whole connection: its owner dials again.
+// One HTTP/2 connection, the client's side (RFC 9113). It shares the code for output, flow control and frame parsing
+// with the server. Every violation of the protocol ends the whole connection, and its owner dials again.
 
 import type { Socket } from 'node:net'
 import type { Clock } from '../../env/index.js'
@@ -29,7 +29,7 @@ import { type Body, Http2Stream, type StreamOwner } from './stream.js'
 export interface ResponseReceiver {
   /** Receives the header fields, and later the trailers. */
   onFields(fields: readonly HeaderField[]): void
-  /** Receives a piece of the body: `bytes[start, end)`, frozen. */
+  /** Receives a piece of the body, `bytes[start, end)`. The bytes may be kept, but not modified. */
   onData(bytes: Buffer, start: number, end: number): void
   /** Called when the socket has taken everything that was written to the stream. */
   onDrained?(): void
@@ -52,7 +52,7 @@ export class ProtocolError extends Error {
   }
 }
 
-/** Explains a URL that responds in HTTP/1.x, or refuses HTTP/2 in its TLS handshake. */
+/** Error text for a URL that responds in HTTP/1.x, or refuses HTTP/2 in its TLS handshake. */
 export const ONLY_HTTP1 = 'the URL speaks only HTTP/1.1, as a reverse proxy does'
 
 interface DialedStream {
@@ -61,7 +61,7 @@ interface DialedStream {
 }
 
 export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
-  // Only servers ask for the identity of the other side.
+  // `StreamOwner` requires these two fields, but only the server's side uses them.
   readonly peer = ''
   readonly commonName = undefined
   /** Number of reads from the socket: a sign of life. */
@@ -79,23 +79,23 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   readonly #frames = new FrameReader(this, HTTP2_LIMITS.frameBytes)
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
   readonly #exchanges = new Map<number, DialedStream>()
-  /** Exchanges whose readers wait for `onDrained`. */
+  /** Streams whose readers wait for `onDrained`. */
   readonly #undrained = new Set<DialedStream>()
   readonly #blocks = new BlockCache<readonly HeaderField[]>()
   readonly #windowBytes: number
   #block: HeaderBlock | undefined
   #nextId = 1
   #streamsMax = STREAM_ID_MAX
-  /** Received bytes for which the server has not got the connection's credit back. */
+  /** Received bytes that no connection-level WINDOW_UPDATE has credited back yet. */
   #owedBytes = 0
-  /** Bytes of answers to the server's frames since the output was last within its limit. */
+  /** Bytes of acknowledgements and window updates queued while the output is over its limit; see `#isFlood`. */
   #answerBytes = 0
   #hasSettings = false
   #isLeaving = false
   #turnDue = false
   #error: Error | undefined
 
-  /** `socket` is connected, and owned. `windowBytes` is the initial window of each response. */
+  /** Takes ownership of `socket`, which must be connected. `windowBytes` is the initial window of each response. */
   constructor(
     socket: Socket,
     clock: Clock,
@@ -140,7 +140,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     return this.#isLeaving || this.#socket.destroyed
   }
 
-  /** HEADERS have no flow control, so calls wait while the socket is behind. Those that give up then cost nothing. */
+  /**
+   * Whether a stream may be opened now. Flow control does not limit HEADERS, so new calls must wait while the socket is
+   * backed up. Otherwise even the calls that give up would pile up in the output.
+   */
   get hasRoom(): boolean {
     if (!this.#hasSettings || this.isLeaving) return false
     return this.#exchanges.size < this.#streamsMax && this.#output.heldBytes < HTTP2_LIMITS.outputBytes
@@ -178,7 +181,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.onQueued()
   }
 
-  // ---- calls of streams and of the sender
+  // ---- called by the streams and the sender
 
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {
     this.#sender.writeHeaders(stream, fields, end)
@@ -233,10 +236,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     if (this.#isLeaving && this.#exchanges.size === 0) return this.#endSocket()
     if (this.hasRoom) this.#owner.onChanged()
     if (output.isBlocked) return
-    // Writers of large messages go on in the next turn, so that ticks and heartbeats come in between.
+    // After a large write, continue in the next turn, so that Raft's ticks and heartbeats can run in between.
     if (writtenBytes >= CHUNK_BYTES) return this.onQueued()
     if (this.#undrained.size === 0) return
-    // A copy, since a reader that writes again joins anew.
+    // Iterate over a copy: a reader that writes in `onDrained` is added to the set again.
     for (const exchange of [...this.#undrained]) {
       if (exchange.stream.queuedBytes > 0) continue
       this.#undrained.delete(exchange)
@@ -251,7 +254,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.#output.flush()
     this.#output.close()
     socket.end().unref()
-    // Not on the clock: this may outlast the owner, which leaves no timers there.
+    // Destroy the socket if the server does not close its side in time.
     const timer = this.#clock.after(HTTP2_LIMITS.lingerMs, () => socket.destroy())
     socket.once('close', () => timer.cancel())
   }
@@ -267,8 +270,8 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   }
 
   /**
-   * Detects a server that asks for acknowledgements or credit, and reads nothing. Only the answers count: our own
-   * HEADERS and resets also pile up behind a server that merely pauses.
+   * Detects a server that keeps sending frames which need a reply, but reads nothing, so that our output would grow
+   * without limit. Only the replies count, because our HEADERS and resets also pile up if a server merely pauses.
    */
   #isFlood(type: number, heldBytesBefore: number): boolean {
     if (heldBytesBefore < HTTP2_LIMITS.outputBytes) this.#answerBytes = 0
@@ -282,8 +285,8 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   }
 
   /**
-   * Returns false for an invalid frame, as the methods below. Frames of closed streams and of unknown types are
-   * skipped.
+   * Handles one frame. Like the methods below, returns false if the frame is invalid. Frames of closed streams and of
+   * unknown types are skipped.
    */
   #read(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
     const block = this.#block

@@ -1,18 +1,19 @@
 // Limits the rate of frames that cost the server more than the client. Both counters are token buckets, which forget
 // old events, so a connection may live forever.
 //
-// A flood of resets starts work without waiting for any of it. So two kinds of cancellations are free: one for each
-// response, which ends every `KeepAliveOnce` of Go's client, and those of calls that have waited, as at a deadline.
+// Resets: an attacker starts calls and cancels them at once, so that the server works for nothing. Two ordinary kinds
+// of cancellation are not counted: one per response, which is how Go's client ends every `KeepAliveOnce`, and that of a
+// call which has waited for a while, as at a deadline.
 //
-// Idle frames also belong to calls that succeed: window updates, and the END_STREAM that grpc-js sends after the
-// response. Those of a whole batch of calls can arrive in a row, so each useful frame pays for one idle frame.
+// Idle frames carry neither a request nor data. Successful calls cause some too: window updates, and the END_STREAM
+// that grpc-js sends after the response. Those of many calls can arrive in a row, so each useful frame earns one token.
 
 import { HTTP2_LIMITS } from './limits.js'
 
 export class FloodGuard {
   #idleTokens: number = HTTP2_LIMITS.idleFrames
   #resetTokens: number = HTTP2_LIMITS.resetBurst
-  /** Responses that no cancellation has been set against. */
+  /** Number of free cancellations that the client has left. Each response earns one. */
   #responses = 0
   #refilledMs: number
 
@@ -20,7 +21,7 @@ export class FloodGuard {
     this.#refilledMs = nowMs
   }
 
-  /** Called when bytes arrive: credits the time until now. */
+  /** Called when bytes arrive. Refills both token buckets for the time that has passed. */
   onArrival(nowMs: number): void {
     const seconds = (nowMs - this.#refilledMs) / 1000
     const { idleFrames, idleFramesPerSecond, resetBurst, resetsPerSecond } = HTTP2_LIMITS
@@ -31,7 +32,7 @@ export class FloodGuard {
     this.#resetTokens = Math.min(this.#resetTokens + seconds * resetsPerSecond, resetBurst)
   }
 
-  /** Called when a request, a part of one, or a response is transferred: the connection is useful. */
+  /** Called when a request or response, or a part of one, is transferred. Refills the tokens for idle frames. */
   onUse(): void {
     this.#idleTokens = Math.min(Math.max(this.#idleTokens + 1, HTTP2_LIMITS.idleFrames), HTTP2_LIMITS.earnedIdleFrames)
   }
@@ -46,7 +47,7 @@ export class FloodGuard {
     if (this.#responses < HTTP2_LIMITS.openStreams) this.#responses++
   }
 
-  /** Returns the cost of the client's reset of a stream that is open since `openedMs`, or is already closed. */
+  /** Returns the tokens that a client's RST_STREAM costs, 0 or 1. Omit `openedMs` if the stream is already closed. */
   cancelCost(openedMs = Infinity): number {
     if (this.#refilledMs - openedMs >= HTTP2_LIMITS.rapidResetMs) return 0
     if (this.#responses === 0) return 1

@@ -4,11 +4,11 @@
 
 import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
 
-/** Flags of each piece of a DATA frame but the last. No frame on the wire has this bit. */
+/** Internal flag on all but the last piece of a DATA frame that is passed on in pieces. It never occurs on the wire. */
 export const EARLY_PIECE = 0x100
 
 export interface FrameSink {
-  /** Receives a frame with the payload `bytes[start, end)`, frozen. False stops the reader for good. */
+  /** Receives a frame with the read-only payload `bytes[start, end)`. Returning false stops the reader permanently. */
   onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean
   /** Called when a frame head announces more than the allowed size; the reader stops. */
   onOversizeFrame(): void
@@ -34,7 +34,7 @@ export class FrameReader {
     this.#partial = undefined
   }
 
-  /** Reads `chunk[pos..]`, which is frozen. */
+  /** Parses `chunk` from `pos` on. The caller must not modify it afterwards, since payloads are views of it. */
   read(chunk: Buffer, pos: number): void {
     while (this.#partial !== undefined && pos < chunk.length) pos = this.#fill(this.#partial, chunk, pos)
     const { length } = chunk
@@ -91,7 +91,9 @@ export class FrameReader {
     return pos + taken
   }
 
-  /** Only the last piece has the frame's flags, since they may end the stream. */
+  /**
+   * Passes on the next piece of a DATA frame. Only the last piece gets the frame's flags, which may include END_STREAM.
+   */
   #passPiece(head: Buffer, chunk: Buffer, pos: number): number {
     const end = Math.min(pos + this.#missingBytes, chunk.length)
     this.#missingBytes -= end - pos

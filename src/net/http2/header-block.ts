@@ -7,7 +7,7 @@ export class HeaderBlock {
   readonly id: number
   /** Flags of the HEADERS frame. */
   readonly flags: number
-  /** Time on the clock's monotonic scale. */
+  /** Monotonic time at which the HEADERS frame arrived. */
   readonly startedMs: number
   readonly #parts: Buffer[] = []
   #sizeBytes = 0
@@ -18,7 +18,7 @@ export class HeaderBlock {
     this.startedMs = startedMs
   }
 
-  /** Adds `bytes[start, end)`, frozen. False when the block is too long or has too many pieces. */
+  /** Adds `bytes[start, end)` without a copy. Returns false if the block is too long or has too many pieces. */
   add(bytes: Buffer, start: number, end: number): boolean {
     this.#parts.push(bytes.subarray(start, end))
     this.#sizeBytes += end - start

@@ -6,7 +6,7 @@ export const HTTP2_LIMITS = {
    * RST_STREAM, FLOW_CONTROL_ERROR.
    */
   streamWindowBytes: 1024 * 1024,
-  /** The same for a whole connection; the most that etcd's grows to. Its credit returns as the bytes are read. */
+  /** Receive window of a whole connection, equal to the largest that etcd uses. Credit returns as bytes are read. */
   connectionWindowBytes: 16 * 1024 * 1024,
   /** Largest frame accepted. Beyond: GOAWAY, FRAME_SIZE_ERROR. */
   frameBytes: 16_384,
@@ -24,49 +24,57 @@ export const HTTP2_LIMITS = {
    */
   openStreams: 250_000,
   /**
-   * Burst of useless frames between two useful ones (SETTINGS, PING, PRIORITY, unknown frames, empty DATA,
-   * WINDOW_UPDATE, and frames of streams that were never opened) ...
+   * Number of useless frames that a client may send in a row: SETTINGS, PING, PRIORITY, unknown frames, empty DATA,
+   * WINDOW_UPDATE, and frames of streams that were never opened.
    */
   idleFrames: 10_000,
-  /** ... and the rate of further ones per second. Beyond: GOAWAY, ENHANCE_YOUR_CALM. */
+  /** Useless frames allowed per second once `idleFrames` is used up. Beyond: GOAWAY, ENHANCE_YOUR_CALM. */
   idleFramesPerSecond: 100,
-  /** Each useful frame adds one to that burst, up to this size: four for each stream that can be open. */
+  /** Each useful frame allows one more useless frame, up to this total: four for each stream that can be open. */
   earnedIdleFrames: 1_000_000,
-  /** Age up to which the cancellation of an unanswered stream is rapid. */
+  /** Canceling an unanswered stream within this time counts as a "rapid reset", against `resetBurst`. */
   rapidResetMs: 100,
-  /** Burst of streams that a client may cancel rapidly, or make the server reset ... */
+  /** Number of streams that a client may cancel rapidly, or make the server reset, in one burst. */
   resetBurst: 20_000,
-  /** ... and the rate of further ones per second. Beyond: GOAWAY, ENHANCE_YOUR_CALM ("rapid reset"). */
+  /** Resets allowed per second once `resetBurst` is used up. Beyond: GOAWAY, ENHANCE_YOUR_CALM. */
   resetsPerSecond: 2000,
-  /** Cost of a reset caused by the client's own error, in resets. */
+  /** A reset that the client's protocol error causes counts as this many resets. */
   errorResetCost: 10,
   /**
-   * Bytes of responses in memory, without the largest one, that wait for a client to open its windows. Beyond: calls
-   * that may have large responses wait. Beyond it without the responses of such calls: new streams get REFUSED_STREAM.
+   * Limit of a connection's unsent responses in memory, not counting the largest. Above it, calls that may have large
+   * responses wait to start. If the responses of the other calls alone exceed it, new streams get REFUSED_STREAM.
    */
   queuedBytes: 128 * 1024 * 1024,
-  /** Streams with at most this many queued bytes go first; larger ones get one frame after each such amount. */
+  /**
+   * Streams with at most this many queued bytes are sent first. So that larger ones do not starve, they get one frame
+   * whenever small ones have sent this amount.
+   */
   smallBytes: 64 * 1024,
-  /** Part of the client's connection window that only small responses use, unless the client waits for its use. */
+  /**
+   * Part of the client's connection window that large responses leave free for small ones. It is given up if the client
+   * sends no credit until its window is used up.
+   */
   reservedWindowBytes: 4096,
   /** Bytes of large responses that one connection writes before the next one may write. */
   sliceBytes: 256 * 1024,
   /**
-   * Unanswered pulls of a connection's large sources, and pulls of its small ones per turn. Beyond: the others wait.
+   * A pull asks a lazily produced response for its next bytes. Per connection, this many pulls of large responses may
+   * be in progress, and this many small responses are pulled per turn.
    */
   pulls: 8,
-  /** Pulled bytes of a connection that wait for windows. Beyond: no source is pulled. */
+  /** A connection stops producing large responses while this many of their bytes wait to be sent. */
   pulledBytes: 32 * 1024 * 1024,
   /**
-   * Output of a TLS connection that may follow a write before it is reported. Node.js reports such writes a turn later
-   * at best, so one at a time would limit a connection to 64 KiB in a turn ...
+   * Output that a TLS connection may queue behind an unfinished write. Node.js completes TLS writes a turn later at
+   * best, so waiting for each would limit a connection to 64 KiB per turn.
    */
   aheadBytes: 768 * 1024,
   /**
-   * ... unless a write has taken this long within the last second: small responses would then wait behind that output.
+   * A write that takes longer than this disables `aheadBytes` for a second. On a slow connection, small responses would
+   * wait too long behind the queued output.
    */
   slowWriteMs: 100,
-  /** Time after which the next output acknowledges a bandwidth probe of grpc-go; without output the next check does. */
+  /** Least delay before grpc-go's bandwidth ping is acknowledged, with the next output or the next periodic check. */
   probeHoldMs: 50,
   /** Received bytes of a connection that wait to be read. Beyond: its socket is paused until half of them are read. */
   unreadBytes: 256 * 1024,
@@ -80,18 +88,24 @@ export const HTTP2_LIMITS = {
    * connections, with 64 buffers kept: nine full collections a second, a fifth of all time.)
    */
   pooledBuffers: 512,
-  /** Chunks of up to half this size share memory blocks of this size; keeping one chunk keeps its whole block alive. */
+  /**
+   * Size of the memory blocks that small socket reads (up to half a block) share. One live chunk keeps its block alive.
+   */
   sharedBytes: 16 * 1024,
   /** Bytes written to one socket per turn; the rest follows in the next turn, after the other connections. */
   turnBytes: 1024 * 1024,
   /**
-   * Time after which a socket that takes none of the waiting bytes is closed, and a stream with a lazy source is reset
-   * whose window stays closed.
+   * Time after which a socket that accepts no bytes is closed. A stream whose window stays closed this long is reset if
+   * its response pins a store revision.
    */
   stalledWriteMs: 120_000,
-  /** The same for every stream with queued bytes, while the output of all connections is at its limit ... */
+  /**
+   * While the server's memory for responses is used up, any stream whose client reads nothing is reset after this time.
+   */
   stalledShortMs: 10_000,
-  /** ... and `queuedBytes` at that limit, for the responses of calls that can wait. */
+  /**
+   * While the server's memory for responses is used up, this replaces `queuedBytes` for calls that can wait to start.
+   */
   queuedShortBytes: 256 * 1024,
   /**
    * Time after which a connection is closed that has sent its preface but no SETTINGS, or an unfinished header block.
@@ -108,7 +122,7 @@ export const HTTP2_LIMITS = {
    * discard our last frames.
    */
   lingerMs: 1000,
-  /** Interval at which the two timeouts above are checked. */
+  /** Interval at which connections are checked for stalled output and for `settingsTimeoutMs`. */
   checkPeriodMs: 5000,
   /** Calls of a lost connection that are canceled in one turn. */
   lostStreamsPerSlice: 1024,

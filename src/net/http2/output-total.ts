@@ -1,28 +1,29 @@
-// Counts the responses that wait for their clients, on all connections of a server.
+// Counts the responses that wait for their clients, on all connections of a server. A large response is produced bit by
+// bit ("pulled"), so its memory can be limited by pulling no more:
 //
 //   pulled bytes at `shareBytes`   only connections that hold none may pull
 //   pulled bytes at `bytesMax`     no connection may pull
 //   all bytes at `bytesMax`        streams whose clients read nothing are reset, and their connections start no reads
 //
-// Watches cannot take it all. The responses of other calls, here named reads, may always have `floorBytes` pulled.
+// So that watches cannot starve them, all other calls ("reads") may always pull, up to `floorBytes` together.
 
 interface Waiter {
   onQueued(): void
 }
 
 export class OutputTotal {
-  /** Bytes that were pulled from large sources. */
+  /** Bytes of large responses that have been produced but not sent yet. */
   #pulledBytes = 0
-  /** Part of `#pulledBytes` that belongs to reads. */
+  /** Part of `#pulledBytes` that does not belong to watches. */
   #readBytes = 0
-  /** Bytes of all other responses. */
+  /** Unsent bytes of responses that are small, or in memory as a whole. */
   #heldBytes = 0
   readonly #shareBytes: number
   readonly #floorBytes: number
   readonly #bytesMax: () => number
   readonly #waiting = new Set<Waiter>()
 
-  /** `bytesMax` never returns less than `floorBytes`, and is not called below that. */
+  /** `bytesMax` returns the current limit, at least `floorBytes`. It is only asked once that many bytes are in use. */
   constructor(
     shareBytes = Number.POSITIVE_INFINITY,
     bytesMax = (): number => Number.POSITIVE_INFINITY,
@@ -53,7 +54,7 @@ export class OutputTotal {
     return this.#reaches(this.bytes)
   }
 
-  /** Both sizes are changes, and may be negative. */
+  /** Adjusts the totals by these amounts, which may be negative. Wakes waiting connections if memory became free. */
   add(pulledBytes: number, heldBytes: number, isRead: boolean): void {
     const wereBelowFloor = this.areReadsBelowFloor
     if (isRead) this.#readBytes += pulledBytes
@@ -64,12 +65,12 @@ export class OutputTotal {
     else this.callWaiting()
   }
 
-  /** Ends the waits if there is memory. Also called now and then, since other holders may have released some. */
+  /** Wakes the waiting connections if there is memory. Also called periodically, since `bytesMax` may have risen. */
   callWaiting(): void {
     if (this.#waiting.size > 0 && !this.stopsPulls) this.#endWaits()
   }
 
-  /** Calls `onQueued` once `stopsPulls` has ended, or reads have fallen below their floor. */
+  /** Registers a connection that waits for memory. Its `onQueued` is called once, when it may be able to pull again. */
   wait(waiter: Waiter): void {
     this.#waiting.add(waiter)
   }

@@ -18,7 +18,7 @@ const FEW_CONNECTIONS = 4
 /** With less free space than this a buffer counts as full. */
 export const ROOM_BYTES_MIN = 1024
 const SLOW_FOR_MS = 1000
-/** Placeholder for a buffer that returned to the pool before its write was reported. */
+/** Entry in `#written` for a buffer that went back to the pool before its write callback ran. */
 const RETURNED = Buffer.alloc(0)
 
 export interface ChunkReader {
@@ -35,7 +35,7 @@ interface BatchMember {
  * turn.
  */
 export class IoBatcher {
-  /** Work on large messages, which follows the output of small ones. */
+  /** Task queue for work on large messages. It runs after small messages have been written. */
   readonly slices: TaskQueue
   readonly output: OutputTotal
   readonly arrivals = new Arrivals()
@@ -51,7 +51,7 @@ export class IoBatcher {
   #members: BatchMember[] = []
   #spare: BatchMember[] = []
   #isEnding = false
-  /** Number of connections in the last turn. */
+  /** Number of connections that had output in the last flush. */
   #lastCount = 0
   readonly #run = (): void => this.#endTurn()
 
@@ -84,7 +84,7 @@ export class IoBatcher {
   *#readSteps(): Steps<void> {
     for (;;) {
       this.#readers.shift()!.readChunk(this.#chunks.peek()!)
-      // The chunk counts until it is read, so that one that arrives meanwhile starts no second task.
+      // Dequeue the chunk only now. Otherwise one that arrives during `readChunk` could start a second task.
       this.#chunks.shift()
       if (this.#chunks.length === 0) return
       yield
@@ -92,8 +92,8 @@ export class IoBatcher {
   }
 
   /**
-   * Calls `onTurnEnd` once, after everything that arrives in this turn was read; when few connections have output,
-   * already after the current callback. Call it once per turn.
+   * Schedules one call of `member.onTurnEnd`: after all input of this turn has been read, or right after the current
+   * callback if few connections have output. Do not add a member again before that call.
    */
   add(member: BatchMember): void {
     if (this.#members.length === 0) this.#schedule()
@@ -130,7 +130,7 @@ export class IoBatcher {
     this.#spare = members
   }
 
-  /** Moves members that the deadline has cut off to the front of the next slice. */
+  /** Defers the connections for which this flush had no time left. They go first in the next one. */
   #putOff(members: readonly BatchMember[]): void {
     if (this.#members.length === 0) this.#writing.soon(this.#run)
     this.#members.unshift(...members)
@@ -152,7 +152,7 @@ export class Output {
   /** Set while the client counts as slow, see `slowWriteMs`. */
   #isSlow = false
   #slowUntilMs = 0
-  /** Buffers of writes that were not reported yet, in order. */
+  /** Buffers of the writes whose callbacks have not run yet, oldest first. */
   readonly #written = new RingQueue<Buffer>(4)
   /** Size of the write that the socket did not take at once; 0 when there is none. */
   #inFlightBytes = 0
@@ -184,7 +184,7 @@ export class Output {
     return CHUNK_BYTES - this.#length
   }
 
-  /** The buffer that `reserve` returned a position of. */
+  /** The current buffer, to be filled at the position that `reserve` returned. */
   get chunk(): Buffer {
     return this.#chunk!
   }
@@ -203,14 +203,14 @@ export class Output {
     return pos
   }
 
-  /** Returns the last `sizeBytes` of the reserved space. */
+  /** Gives back the last `sizeBytes` of the reserved space, which the writer did not need. */
   unreserve(sizeBytes: number): void {
     this.#length -= sizeBytes
   }
 
   /**
-   * Writes the gathered output and returns the number of bytes. Behind a write in flight only a full buffer is queued,
-   * unless the socket is behind.
+   * Writes the current buffer, and returns its size. While another write is in progress, the buffer is queued if it is
+   * full and the socket is not blocked. Otherwise it stays open for more output, and the result is 0.
    */
   flush(): number {
     const sizeBytes = this.#length
@@ -244,7 +244,7 @@ export class Output {
   #write(chunk: Buffer, sizeBytes: number): void {
     if (this.#closed) return
     this.#socket.write(sizeBytes === chunk.length ? chunk : chunk.subarray(0, sizeBytes), this.#report)
-    // The system has taken the bytes already, though the write is reported later.
+    // If the kernel has taken all bytes, the buffer can be reused now, without waiting for the write callback.
     if (this.#socket.writableLength === 0) {
       this.#batcher.give(chunk)
       this.#written.push(RETURNED)
@@ -272,5 +272,8 @@ export class Output {
   }
 }
 
-/** Above this much output messages are queued at their streams instead: fair turns need a short queue at the socket. */
+/**
+ * With more pending output than this, new messages go to their streams' queues instead of the output buffer. Only those
+ * queues are served fairly.
+ */
 export const DIRECT_OUTPUT_BYTES = HTTP2_LIMITS.outputBytes / 4

@@ -78,5 +78,5 @@ export function writeUint32(out: Uint8Array, pos: number, value: number): void {
 export const readUint32 = (bytes: Uint8Array, pos: number): number =>
   ((bytes[pos]! << 24) | (bytes[pos + 1]! << 16) | (bytes[pos + 2]! << 8) | bytes[pos + 3]!) >>> 0
 
-/** Ignores the reserved bit. */
+/** Reads a stream ID or a window increment: 32 bits without the reserved top bit. */
 export const readUint31 = (bytes: Uint8Array, pos: number): number => readUint32(bytes, pos) & 0x7fff_ffff

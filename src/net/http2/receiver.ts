@@ -2,7 +2,7 @@
 //
 // There are two kinds of errors: a stream error ends one stream (RST_STREAM), a connection error everything (GOAWAY,
 // then the socket). Clients were written against etcd, so a violation of RFC 9113 that grpc-go's server ignores is no
-// error here. It only counts as an idle frame. docs/internals/transport.md lists every case.
+// error here. It only counts against the limit of useless frames. docs/internals/transport.md lists every case.
 
 import type { Clock } from '../../env/index.js'
 import { CompressionError, type HeaderField, HpackDecoder } from '../hpack/index.js'
@@ -34,7 +34,7 @@ export interface ReceiverHost {
   /** Called after a PING was acknowledged. A returned text ends the connection. */
   onPing(): string | undefined
   onPong(mark: number): void
-  /** Tells every stream, writes GOAWAY and stops reading. */
+  /** Handles a connection error: cancels every stream, writes GOAWAY and stops reading. */
   onFailure(code: Http2Error, text: string): void
 }
 
@@ -71,7 +71,7 @@ export class Receiver implements FrameSink {
     this.#reader = new FrameReader(this, HTTP2_LIMITS.frameBytes)
   }
 
-  /** Reads `chunk[pos..]`, which is frozen; `nowMs` is on the clock's monotonic scale. */
+  /** Parses `chunk` from `pos` on; it must not be modified afterwards. `nowMs` is monotonic time. */
   read(chunk: Buffer, pos: number, nowMs: number): void {
     this.#guard.onArrival(nowMs)
     this.#reader.read(chunk, pos)
@@ -165,8 +165,8 @@ export class Receiver implements FrameSink {
       end -= bytes[start]!
       start++
     }
-    // Return credit at once: the connection's window limits bytes in flight, the streams' windows limit bytes that wait
-    // here.
+    // Return the connection's credit without waiting for the bytes to be consumed. That window only limits the bytes in
+    // flight; the streams' windows limit what is buffered here.
     this.#owedBytes += sizeBytes
     if (this.#owedBytes >= HTTP2_LIMITS.connectionWindowBytes / 16) {
       this.#host.control.windowUpdate(0, this.#owedBytes)
@@ -186,7 +186,7 @@ export class Receiver implements FrameSink {
 
   #onBody(stream: Http2Stream, frameBytes: number, bytes: Buffer, start: number, end: number, ended: boolean): void {
     stream.receiveWindow -= frameBytes
-    // An empty frame needs no window, which a lowered first window can have made negative.
+    // An empty frame is allowed even if the window is negative, as it can be after we lowered the initial window.
     if (stream.receiveWindow < 0 && frameBytes > 0) {
       this.#streamError(stream, Http2Error.flowControlError)
       return
@@ -214,8 +214,8 @@ export class Receiver implements FrameSink {
   }
 
   /**
-   * Drops DATA on a stream that is not open. The rest of a request that we have cut short is no flood, however long it
-   * is. A frame that arrives in pieces counts once.
+   * Drops DATA on a stream that is not open. It counts as a useless frame, unless it is the rest of a request that we
+   * have reset: an honest client may still have much of that in flight. A frame that arrives in pieces counts once.
    */
   #onLateData(id: number, flags: number, isEmpty: boolean): void {
     if (flags === EARLY_PIECE) return
@@ -370,8 +370,8 @@ export class Receiver implements FrameSink {
       this.#fail(Http2Error.frameSizeError, 'RST_STREAM of wrong size')
       return
     }
-    // gRPC's C core resets a call that is canceled before its HEADERS were written. `lastStreamId` stays, since calls
-    // with lower ids may still follow.
+    // Tolerate a reset of an unopened stream: gRPC's C core sends one for a call that is canceled before its HEADERS.
+    // Do not advance `lastStreamId`, since calls with lower IDs may still follow.
     if (id > this.lastStreamId) {
       this.#countIdleFrame()
       return
@@ -415,8 +415,8 @@ export class Receiver implements FrameSink {
   }
 
   /**
-   * A client that leaves closes the connection itself. Only it knows when the last response has arrived: if we closed
-   * the socket, its next frame would cause a TCP reset, which discards the bytes that are still on their way.
+   * Ignores a valid GOAWAY, and leaves closing to the client, which alone knows when the last response has arrived. If
+   * we closed the socket, the client's next frame would cause a TCP reset, which discards responses still in flight.
    */
   #onGoAway(id: number, sizeBytes: number): void {
     if (id !== 0) this.#fail(Http2Error.protocolError, 'GOAWAY on a stream')

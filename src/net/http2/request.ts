@@ -6,13 +6,15 @@
 
 import { HeaderKind, type HeaderField } from '../hpack/index.js'
 
-/** Frozen: requests with equal header blocks share one instance. Values hold one code unit per byte. */
+/**
+ * A request's parsed headers, with one character per byte. Immutable: requests with equal headers share an instance.
+ */
 export class Http2Request {
   readonly fields: readonly HeaderField[]
   readonly method: string
   readonly scheme: string
   readonly path: string
-  /** The first `host` field when `:authority` is missing. */
+  /** Value of `:authority`, or of the first `host` field if that is missing. */
   readonly authority: string
   /** The first gRPC content type, else the last one of any kind; empty when absent. */
   readonly contentType: string
@@ -44,7 +46,7 @@ export class Http2Request {
     this.badBinary = found.badBinary
   }
 
-  /** Parses `fields`, which the request then owns. A text describes an error in them. */
+  /** Parses `fields`, and takes ownership of them. Returns an error text if they are invalid. */
   static parse(fields: readonly HeaderField[]): Http2Request | string {
     const found = new RequestFields()
     const problem = found.read(fields)
@@ -65,7 +67,7 @@ class RequestFields {
   /** The last violation that is tolerated in gRPC requests only. */
   flaw: string | undefined = undefined
 
-  /** Returns a violation that is never tolerated. */
+  /** Collects the values of `fields`. Returns an error text for a violation that not even gRPC requests may have. */
   read(fields: readonly HeaderField[]): string | undefined {
     let regular = false
     for (let i = 0; i < fields.length; i++) {

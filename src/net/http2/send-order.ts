@@ -1,4 +1,5 @@
-// Decides which stream of a connection sends the next frame, and which source is pulled next.
+// Decides which stream of a connection sends the next frame, and which source is pulled next. A source is a response
+// that is produced lazily; pulling it produces its next bytes.
 //
 // A stream with queued bytes and an open window waits in one of these queues, each served round-robin:
 //
@@ -30,7 +31,7 @@ export class SendOrder {
   #prefersPulled = false
   #prefersReads = false
 
-  /** Whether no stream has bytes to send, as after most writes: they go to the output directly. */
+  /** Whether no stream is ready to send. This is the usual case, since most messages bypass the queues. */
   get isEmpty(): boolean {
     return this.#small.length + this.#large.length + this.#pulled.length === 0
   }

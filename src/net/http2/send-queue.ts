@@ -1,10 +1,12 @@
-// Body bytes of one stream that wait to be sent: pieces in memory and sources, in order.
+// Body bytes of one stream that wait to be sent, in order: buffers ("pieces") and lazily produced messages ("sources").
 
 import { type LentBytes, RingQueue } from '../../base/index.js'
 import { SourceReader } from '../../api/invoker/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 
-/** A small source is pulled whatever others hold, so it counts like bytes in memory from the start. */
+/**
+ * Reports whether a source is small enough to skip the memory limits for pulling. Its whole size then counts at once.
+ */
 export const isSmall = (source: SourceReader): boolean =>
   source.sizeBytes <= HTTP2_LIMITS.smallBytes && !source.isDeferred
 const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmall(source)
@@ -12,22 +14,22 @@ const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmall(s
 export class SendQueue {
   /** All bytes, those that sources have yet to produce included. */
   sizeBytes = 0
-  /** Bytes of pieces, and of sources that are small or in memory as a whole. */
+  /** Bytes that count as in memory: all buffers, and the sources that are small or already wholly in memory. */
   heldBytes = 0
   sourceCount = 0
-  /** Sources that are not in memory. Each holds a revision of the store. */
+  /** Number of sources that are still to be read from the store. Each pins a revision. */
   lazyCount = 0
-  /** The sender's last readings of `sourceCount`, `heldBytes` and `pulledBytes`, which its totals contain. */
+  /** Values of `sourceCount`, `heldBytes` and `pulledBytes` when `Sender` last added this queue to its totals. */
   countedSources = 0
   countedHeldBytes = 0
   countedPulledBytes = 0
-  /** Number of the connection's checks since bytes were last taken. */
+  /** Number of periodic checks since this queue last sent bytes; used to detect a stalled stream. */
   idleChecks = 0
   readonly #items = new RingQueue<LentBytes | SourceReader>(4)
   /** Bytes of the first piece that are already sent. */
   #offset = 0
 
-  /** The source that is next to be sent; only it is pulled. */
+  /** The source at the head of the queue, if any. Sources further back produce no bytes yet. */
   get source(): SourceReader | undefined {
     const first = this.#items.peek()
     return first instanceof SourceReader ? first : undefined
@@ -39,7 +41,7 @@ export class SendQueue {
     return source === undefined || isHeld(source) ? 0 : source.countedBytes
   }
 
-  /** Tells whether a part of a source's message was taken, but not all of it. */
+  /** Whether the source at the head of the queue has been sent in part. */
   get isWithinSource(): boolean {
     const { source } = this
     return source !== undefined && source.leftBytes < source.sizeBytes
@@ -94,7 +96,7 @@ export class SendQueue {
     }
   }
 
-  /** Closes all sources, and drops the first one with everything behind it. */
+  /** Closes all sources, and cuts the queue off before the first of them. */
   dropSources(): void {
     if (this.sourceCount === 0) return
     const items = this.#items.drain()

@@ -34,9 +34,9 @@ export interface SenderOwner {
 export class Sender implements SourceWriter {
   /** Part of the connection's window that large messages leave to small ones. */
   reservedBytes = 0
-  /** Number of the connection's checks since its last credit. */
+  /** Number of periodic checks since the last WINDOW_UPDATE for the connection. */
   checksWithoutCredit = 0
-  /** Number of the connection's checks since queued bytes were last sent. */
+  /** Number of periodic checks since queued bytes were last sent. */
   idleChecks = 0
   readonly #output: Output
   readonly #owner: SenderOwner
@@ -47,7 +47,7 @@ export class Sender implements SourceWriter {
   #streamWindow = INITIAL_WINDOW_BYTES
   #frameBytes = FRAME_BYTES_MIN
   /**
-   * Totals of the streams' queues, see `SendQueue`; `#admittedBytes` is the part of `#heldBytes` at admitted streams.
+   * Sums over all streams' `SendQueue`s. `#admittedBytes` is the part of `#heldBytes` in streams with `isAdmitted`.
    */
   #heldBytes = 0
   #admittedBytes = 0
@@ -55,11 +55,11 @@ export class Sender implements SourceWriter {
   #sourceCount = 0
   /** Part of `#pulledBytes` that does not belong to watches. */
   #readBytes = 0
-  /** Unanswered pulls of large sources. */
+  /** Number of large responses that are producing their next bytes right now (`SourceReader.pull`). */
   #pulls = 0
   /**
-   * Body bytes written directly to the output in this turn: a socket that takes everything at once must not get
-   * everything at once.
+   * Body bytes that bypassed the queues in this turn. They are limited to `turnBytes`, so that a fast socket cannot
+   * take up the whole turn.
    */
   #directBytes = 0
   /** The stream that holds the most bytes, as of the last search. */
@@ -80,7 +80,7 @@ export class Sender implements SourceWriter {
     return this.#sourceCount > 0
   }
 
-  /** The connection's window. */
+  /** Remaining send window of the connection. */
   get window(): number {
     return this.#window
   }
@@ -106,7 +106,10 @@ export class Sender implements SourceWriter {
     return this.#heldBytes - heldAt(this.#largest) > HTTP2_LIMITS.queuedBytes
   }
 
-  /** Like `isFull`, without the bytes of admitted streams. */
+  /**
+   * Reports whether new streams must be refused: like `isFull`, but ignoring calls that can wait instead
+   * (`isAdmitted`).
+   */
   holdsTooMuch(streams: Iterable<Http2Stream>): boolean {
     return this.#heldBytes - this.#admittedBytes > HTTP2_LIMITS.queuedBytes && this.isFull(streams)
   }
@@ -126,7 +129,7 @@ export class Sender implements SourceWriter {
     for (const stream of streams) this.onStreamCredit(stream, change)
   }
 
-  /** Applies a WINDOW_UPDATE for the connection. False when credit beyond the largest window was dropped. */
+  /** Applies a WINDOW_UPDATE for the connection. Returns false if the window overflowed and was capped. */
   onConnectionCredit(bytes: number): boolean {
     const windowBytes = this.#window + bytes
     this.#window = Math.min(windowBytes, WINDOW_BYTES_MAX)
@@ -135,7 +138,7 @@ export class Sender implements SourceWriter {
     return windowBytes <= WINDOW_BYTES_MAX
   }
 
-  /** The same for a stream. */
+  /** Applies a WINDOW_UPDATE for a stream. Returns false if the window overflowed and was capped. */
   onStreamCredit(stream: Http2Stream, bytes: number): boolean {
     const windowBytes = stream.sendWindow + bytes
     stream.sendWindow = Math.min(windowBytes, WINDOW_BYTES_MAX)
@@ -247,9 +250,9 @@ export class Sender implements SourceWriter {
   }
 
   /**
-   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. Large
-   * messages follow the small ones if `withLarge`, otherwise they get only their guaranteed share. True when bytes were
-   * moved.
+   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. Small
+   * messages go first. Without `withLarge`, large ones get only the occasional frame that keeps them from starving.
+   * Returns true if bytes were moved.
    */
   pump(withLarge = true): boolean {
     const order = this.#order
@@ -285,24 +288,25 @@ export class Sender implements SourceWriter {
     return this.#mayPullAny() || this.#mayPullRead()
   }
 
-  /** A read waits for no watch, whether of this connection or of another. */
+  /** Reports whether a response other than a watch's may be pulled, even if watches have used up the memory. */
   #mayPullRead(): boolean {
     if (!this.#order.hasStarvedRead || this.#readBytes > 0) return false
     return this.#total.areReadsBelowFloor || (this.#pulls === 0 && !this.#total.stopsPulls)
   }
 
   #mayPullAny(): boolean {
-    // Clients that do not read must not stop the others.
+    // At the server's limit, a connection with nothing buffered may still pull, so that stalled clients do not block
+    // it.
     if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
   }
 
-  /** Tells whether a source waits for memory that all connections share. */
+  /** Whether a large response cannot be produced because the server's memory for responses is used up. */
   get isStarved(): boolean {
     return this.#order.wantsPull && this.#total.stopsPulls
   }
 
-  /** Pulls the next large source, if one may be pulled. False if it needs another turn. */
+  /** Lets the next large response produce more bytes. Returns false if none may, or if it needs another turn. */
   pull(): boolean {
     return this.canPull && this.#pull(this.#order.nextStarved(this.#mayPullAny())!)
   }

@@ -20,18 +20,18 @@ const UNLIMITED_STREAMS = 2 ** 32 - 1
 
 type Pair = readonly [name: number, value: number]
 
-/** Encodes the settings of our server as a frame. Owned result. */
+/** Encodes the initial SETTINGS frame of our server. */
 export const settingsFrame = (concurrentStreamsMax: number, windowBytes: number): Uint8Array =>
   frameWith(
     windowBytes,
     concurrentStreamsMax < UNLIMITED_STREAMS ? [[Setting.maxConcurrentStreams, concurrentStreamsMax]] : [],
   )
 
-/** The same for our client. */
+/** Encodes the initial SETTINGS frame of our client. */
 export const clientSettingsFrame = (windowBytes: number): Uint8Array =>
   frameWith(windowBytes, [[Setting.enablePush, 0]])
 
-/** Encodes a change of the first window of streams. */
+/** Encodes a SETTINGS frame that changes only SETTINGS_INITIAL_WINDOW_SIZE. */
 export const windowSettingsFrame = (windowBytes: number): Uint8Array =>
   frameOf([[Setting.initialWindowSize, windowBytes]])
 

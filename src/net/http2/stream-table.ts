@@ -7,14 +7,16 @@
 
 import type { Http2Stream } from './stream.js'
 
-/** A power of two: more streams than most connections ever have open at once. */
+/** Initial number of slots: a power of two, and more than most connections have open streams. */
 const SLOTS_MIN = 16
 /** A table with more slots shrinks once it is empty. */
 const SLOTS_KEPT_MAX = 1024
 
 /** A hash table whose chains are linked through the streams themselves; it has at least as many slots as streams. */
 export class StreamTable implements Iterable<Http2Stream> {
-  /** Odd and unknown to the client, which chooses the ids and could otherwise choose them to collide. */
+  /**
+   * Random odd multiplier of the hash. The client chooses the stream IDs, and must not be able to make them collide.
+   */
   readonly #factor = Math.floor(Math.random() * 2 ** 32) | 1
   #slots = emptySlots(SLOTS_MIN)
   /** 32 minus the number of bits that select a slot. */

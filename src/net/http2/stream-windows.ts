@@ -1,8 +1,8 @@
-// The windows that we give to the streams of a connection.
+// The receive windows of a connection's streams.
 //
-// A stream begins with the first window, which SETTINGS announce. Its credit then keeps the window at
-// `streamWindowBytes`, unless its reader holds it or widens it. The first window can be raised for a while. A change
-// also moves the windows of open streams (RFC 9113, 6.9.2), and their `owedBytes` make up for that.
+// A stream begins with the initial window (`firstBytes`) that our SETTINGS announce. WINDOW_UPDATEs then keep it at
+// `streamWindowBytes`, unless the reader calls `hold` or `widen`. The initial window can be raised for a while. That
+// also changes the windows of open streams (RFC 9113, 6.9.2), so their `owedBytes` are adjusted by the opposite amount.
 
 import type { ControlFrames } from './control-frames.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -12,10 +12,12 @@ import type { Http2Stream } from './stream.js'
 export class StreamWindows {
   readonly #control: ControlFrames
   readonly #streams: Iterable<Http2Stream>
-  /** The first window while it is not raised. */
+  /** The initial window when it is not raised. */
   readonly #usualBytes: number
   #firstBytes: number
-  /** Our SETTINGS that the client has not acknowledged, beginning with those of the preface. */
+  /**
+   * Number of our SETTINGS frames that the client has not acknowledged. The first is sent when the connection opens.
+   */
   #unacknowledged = 1
   #onLowered: (() => void) | undefined
 
@@ -37,15 +39,15 @@ export class StreamWindows {
     stream.owedBytes = 0
   }
 
-  /** Raises the first window. Not to be called between `lower` and its callback. */
+  /** Raises the initial window. Must not be called between `lower` and its callback. */
   raise(sizeBytes: number): void {
     this.#announce(sizeBytes)
     this.#move(sizeBytes)
   }
 
   /**
-   * Takes back `raise`. The client may use the raised window until it has read this, so it applies here until the
-   * acknowledgement, when `onLowered` is called.
+   * Undoes `raise`. The client may use the raised window until it reads our SETTINGS, so the smaller window is enforced
+   * only from its acknowledgement on. `onLowered` is called then.
    */
   lower(onLowered: () => void): void {
     this.#announce(this.#usualBytes)
@@ -72,7 +74,7 @@ export class StreamWindows {
     for (const stream of this.#streams) {
       stream.receiveWindow += change
       stream.owedBytes -= change
-      // Credit usually follows DATA, which a stream without a window cannot send.
+      // Credit is normally sent when DATA arrives. A stream that is left without a window would wait for it forever.
       if (stream.receiveWindow <= 0 && !stream.isHeld) this.giveCredit(stream)
     }
   }

@@ -9,18 +9,18 @@ import type { SendQueue } from './send-queue.js'
 
 /** Receives the client's side of a stream, until the server ends or resets the stream. */
 export interface StreamReader {
-  /** Receives a piece of the body: `bytes[start, end)`, frozen, not empty. */
+  /** Receives a non-empty piece of the body, `bytes[start, end)`. The bytes may be kept, but not modified. */
   onData(bytes: Buffer, start: number, end: number): void
   /** Called when the client has ended its side. */
   onEnd(): void
   /**
-   * Called when the client, or with `lost` the connection, ended the stream. Nothing can be sent, and no further call
-   * follows.
+   * Called when the stream is aborted: by the client, or by the connection if `lost` is true. Nothing can be sent any
+   * more, and no further callback follows.
    */
   onReset(lost: boolean): void
   /** Called when queued bytes of `write` were sent. */
   onTaken(sizeBytes: number): void
-  /** Called when a source has failed: the reader has to drop the stream's sources or to reset it. */
+  /** Called when a lazily produced message has failed. The reader must call the stream's `dropSources` or `reset`. */
   onSourceFailed?(status: Status): void
 }
 
@@ -32,16 +32,16 @@ export interface StreamOwner {
   readonly commonName: string | undefined
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void
-  /** Writer of sources; undefined where none are sent. */
+  /** Sends lazily produced messages. Undefined on the client's side, which has none. */
   readonly sources?: SourceWriter
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
   resetStream(stream: Http2Stream, code: Http2Error): void
   giveCredit(stream: Http2Stream): void
-  /** Called by `widen`. */
+  /** Called when `Http2Stream.widen` has widened a stream's window for a request of `sizeBytes`. */
   onWidened?(stream: Http2Stream, sizeBytes: number): void
 }
 
-/** Bytes in one piece or in several, which are framed alike. */
+/** Body bytes: one buffer, or several that are sent as if they were concatenated. */
 export type Body = LentBytes | readonly Uint8Array[]
 
 export const sizeOfBody = (body: Body): number => (body instanceof Uint8Array ? body.length : sizeOfParts(body))
@@ -55,26 +55,31 @@ export class Http2Stream {
   readonly id: number
   readonly owner: StreamOwner
   reader: StreamReader | undefined = undefined
-  /** Set when the call waited for room on the connection, or would have: its bytes make no other stream be refused. */
+  /**
+   * Set for a call that waits to start while the connection has too much unsent output. That already limits its
+   * response, so its bytes do not count towards refusing new streams.
+   */
   isAdmitted = false
-  /** Set before the first response of a stream that lasts until its client leaves (output-total.ts). */
+  /**
+   * Set, before the first response, for watches and other open-ended streams. output-total.ts counts them separately.
+   */
   isWatch = false
 
   // The fields below are used by the connection.
-  /** Arrival of the request; a whole number, which needs no allocation. */
+  /** Monotonic time at which the request arrived, rounded down so that V8 needs no allocation to store it. */
   openedMs = 0
-  /** May be negative (RFC 9113, 6.9.2). */
+  /** Bytes that we may still send. A change of SETTINGS can make it negative (RFC 9113, 6.9.2). */
   sendWindow: number
-  /** The same. */
+  /** Bytes that the peer may still send. Like `sendWindow`, it can be negative. */
   receiveWindow: number = HTTP2_LIMITS.streamWindowBytes
-  /** Received bytes for which the client has not got its credit back; negative while a raised window lasts. */
+  /** Credit that the next WINDOW_UPDATE will grant. It can be negative while the initial window is raised. */
   owedBytes = 0
-  /** Set while credit is held back because the reader has enough. */
+  /** Set between `hold` and `release`, while the stream gets no WINDOW_UPDATE. */
   isHeld = false
   /** Bytes still missing according to the content-length field; -1 without one. */
   promisedBytes: number
   queue: SendQueue | undefined = undefined
-  /** Set while the stream is in the queue of those that may send. */
+  /** Set while the stream is in one of the queues of `SendOrder`. */
   isReady = false
   /** Trailers to send after the queue; undefined for none. */
   trailers: readonly PreparedField[] | undefined = undefined
@@ -84,7 +89,7 @@ export class Http2Stream {
   isEnded = false
   isEndedByPeer: boolean
   isClosed = false
-  /** Link of the connection's stream table. */
+  /** Next stream in the same hash slot of the connection's `StreamTable`. */
   nextInSlot: Http2Stream | undefined = undefined
 
   constructor(id: number, owner: StreamOwner, sendWindow: number, promisedBytes: number, isEndedByPeer: boolean) {
@@ -113,7 +118,9 @@ export class Http2Stream {
     if (!this.isClosed && !this.isEnding) this.owner.writeHeaders(this, fields, end)
   }
 
-  /** Sends body bytes, in order: `prefix` (borrowed, may be empty), then `bytes` (frozen until they are released). */
+  /**
+   * Sends `prefix`, which is copied and may be empty, and then `bytes`, which must not change until they are released.
+   */
   write(prefix: Uint8Array, bytes: Body): void {
     if (!this.isClosed && !this.isEnding) this.owner.writeBody(this, prefix, bytes)
   }
@@ -124,7 +131,9 @@ export class Http2Stream {
     else this.owner.sources!.writeSource(this, prefix, source)
   }
 
-  /** Drops the first source and everything behind it. False when a part of it was sent: only a reset may follow. */
+  /**
+   * Drops the first queued source and all after it. Returns false if it was partly sent: the stream must then be reset.
+   */
   dropSources(): boolean {
     const isClean = this.queue?.isWithinSource !== true
     this.owner.sources?.dropSources(this)
@@ -146,7 +155,7 @@ export class Http2Stream {
     this.isHeld = true
   }
 
-  /** Widens the window to at least `sizeBytes` with the next credit, for a reader that has the memory. */
+  /** Makes the next WINDOW_UPDATE grow the window to at least `sizeBytes`. The reader must account for that memory. */
   widen(sizeBytes: number): void {
     this.owedBytes = Math.max(this.owedBytes, sizeBytes - this.receiveWindow)
     this.owner.onWidened?.(this, sizeBytes)

@@ -1,4 +1,4 @@
-// The accepting end of a lane: one stream dialled by another member.
+// The receiving end of a lane: a gRPC stream on which another member sends its Raft messages to this one.
 
 import type { Socket } from 'node:net'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
@@ -75,7 +75,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     })
   }
 
-  // ---- calls of the dialer's stream
+  // ---- called by the gRPC stream
 
   onMessage(frame: ReceivedFrame): void {
     if (this.#isOver) return
@@ -91,7 +91,10 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     else if (frame.goAway !== undefined) this.#leave(() => this.#call.end())
   }
 
-  /** The dialer's pings wait behind its messages, and it cannot see how far those have come: an empty reply tells it. */
+  /**
+   * Sends an empty reply now and then while bytes arrive. On a slow link the sender's pings are stuck behind its large
+   * messages, so it would otherwise get no reply and time out.
+   */
   onArriving(): void {
     if (this.#instruments === undefined) return
     this.#heardMs = this.#context.nowMs()
@@ -107,10 +110,10 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   }
 
   onDrain(): void {
-    // Responses are few and small, so nothing waits for room.
+    // Nothing to resume: replies are few and small, so they never wait for the stream to drain.
   }
 
-  // ---- calls of the inbox
+  // ---- called by the inbox
 
   onConsumed(batch: ReceivedBatch): void {
     const credit = creditOf(batch.sizeBytes)
@@ -131,7 +134,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     this.#instruments?.receivedFailures.inc()
   }
 
-  // ----
+  // ---- handling of frames
 
   #onHello(hello: quoratepeer.Hello): void {
     this.from = hello.fromId
@@ -157,7 +160,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
 
   #onBatch(batch: ReceivedBatch, instruments: PeerInstruments): void {
     instruments.receivedBytes.inc(batch.sizeBytes)
-    // A sender exceeds its credit by at most one frame and the urgent messages.
+    // A correct sender exceeds its credit by at most one frame, plus heartbeats and votes. More ends the stream.
     const boundBytes = this.#creditBytes + this.#largestBytes + PEER_LIMITS.urgentBytes
     if (this.#heldBytes > boundBytes) {
       this.#leave(() => this.#call.fail(STREAM_OVERFLOW))

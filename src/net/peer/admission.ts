@@ -1,4 +1,4 @@
-// Admits streams of other members after a handshake, and keeps the streams of each member.
+// Checks the handshakes of streams that other members open to this one, and tracks the accepted streams by member.
 
 import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
@@ -13,8 +13,8 @@ export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin'> {
   isRemoved(id: MemberId): boolean
   isMember(id: MemberId): boolean
   /**
-   * Adds a member that is not in the list, to respond to it at these URLs until `onUnheard`. False when there are
-   * too many.
+   * Registers a sender that is not in the member list, so that it gets responses at `urls` until `onUnheard`. Returns
+   * false if there are too many such senders.
    */
   adopt(id: MemberId, urls: readonly string[]): boolean
   /** Called when a member has reached us, so that its lanes are dialled without delay. */
@@ -22,7 +22,8 @@ export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin'> {
   /** Called when the last stream of a member has ended. */
   onUnheard(id: MemberId): void
   /**
-   * Returns the process to which a lane is open at a listed URL of the member; 0 without one, or when it sends no id.
+   * Returns the incarnation ID of the process that we are connected to at the member's listed URL; 0 if there is none,
+   * or it sent no ID.
    */
   listedIncarnationOf(id: MemberId): bigint
 }
@@ -32,7 +33,7 @@ export interface AcceptedStream {
   readonly lane: number
   readonly from: MemberId
   readonly incarnationId: bigint
-  /** Set on an admitted control lane. */
+  /** The hello and the callback tunnels, if this stream is an accepted control lane. */
   readonly control?: AcceptedControl | undefined
   /** Ends the stream and tells its dialer the reason. Idempotent. */
   goAway(code: PeerCode): void
@@ -81,7 +82,7 @@ export class AdmittedStreams implements ClusterView {
       this.#streams.set(hello.fromId, streams)
     }
     streams.add(stream)
-    // The dialer has given up its previous stream, which may not be closed here yet.
+    // A new stream replaces the member's old one for the same lane, whose end we may not have noticed yet.
     if (stream.lane !== Lane.LANE_CALLBACK) {
       for (const old of [...streams]) if (old !== stream && old.lane === stream.lane) old.goAway(PeerCode.CLOSING)
     }
@@ -113,7 +114,7 @@ export class AdmittedStreams implements ClusterView {
     if (this.#hasStreamOfOther(id, incarnationId)) this.goAway(id, PeerCode.DUPLICATE_INCARNATION)
   }
 
-  /** Ends the streams of members that reach us by a detour. */
+  /** Ends the streams of members that have reached us by a detour, not at our listed peer URLs. */
   endDetours(): void {
     for (const id of [...this.#streams.keys()]) {
       if (this.controlOf(id)?.hello.isDetour === true) this.goAway(id, PeerCode.CLOSING)
@@ -136,7 +137,7 @@ export class AdmittedStreams implements ClusterView {
     for (const id of [...this.#streams.keys()]) this.goAway(id, PeerCode.CLOSING)
   }
 
-  // ---- calls of the handshake
+  // ---- called by the handshake
 
   isRemoved(id: MemberId): boolean {
     return this.#members.isRemoved(id)
@@ -161,7 +162,7 @@ export class AdmittedStreams implements ClusterView {
   }
 
   #complain(code: PeerCode, hello: quoratepeer.Hello): void {
-    // A start passes by itself, and a probe expects its refusal.
+    // Do not log expected refusals: we are still starting, or the dialer only probes for our identity.
     if (code === PeerCode.NOT_READY || hello.lane === Lane.LANE_PROBE) return
     if (code === PeerCode.ORIGIN_MISMATCH) return this.#members.onOtherOrigin(hello.fromId, hello)
     const [message, fields] = refusalLog(code, this.#context.options, hello)

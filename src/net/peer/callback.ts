@@ -43,7 +43,7 @@ export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
     this.#tunnel = tunnel
   }
 
-  /** `route` is that of an open lane. */
+  /** Dials the member on `route`, the route of the lane on which it has asked for the callback. */
   open(route: Route): void {
     const context = this.#context
     const timer = context.options.clock.after(context.options.dialTimeoutMs + context.readTimeoutMs, () => {
@@ -145,7 +145,7 @@ export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedS
   }
 
   send(data: Uint8Array): boolean {
-    // Messages are frozen, and `data` is only borrowed.
+    // Copy `data`: the caller may reuse it, while the stream needs its message unchanged until it is sent.
     return this.#call.send(frameOf({ data: Buffer.from(data) }))
   }
 

@@ -1,4 +1,4 @@
-// Warnings about other members that would repeat with every attempt.
+// Rate-limits warnings about other members, which would otherwise repeat with every dial.
 
 import type { LogFields } from '../../env/index.js'
 import type { PeerContext } from './context.js'
@@ -15,7 +15,7 @@ export class Complaints {
     this.#context = context
   }
 
-  /** Logs a warning, unless that with the same `key` is recent. */
+  /** Logs a warning, unless one with the same `key` was logged within `COMPLAIN_AGAIN_MS`. */
   warn(key: string, message: string, fields: LogFields): void {
     const nowMs = this.#context.nowMs()
     const lastMs = this.#saidMs.get(key)

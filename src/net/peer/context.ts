@@ -17,17 +17,17 @@ import { PeerMetrics } from './peer-metrics.js'
 import { Redials } from './redials.js'
 import type { AcceptedControl } from './tunnel.js'
 
-/** One route to a member. */
+/** One way to connect to a member: a URL to dial, or a callback (routes.ts). */
 export interface Route {
   readonly url: string
-  /** Set when the member list does not have this route. */
+  /** Whether this route is something other than a peer URL from the member list. */
   readonly isDetour: boolean
   /**
    * Makes the connection instead of a dial of `url`.
    * @throws Error when it cannot
    */
   readonly connect?: () => Socket
-  /** Reason why dials skip HTTP/2 and use the tunnel; `fallback.ts` sets it. */
+  /** If set, dials use the HTTP/1.1 tunnel instead of HTTP/2, and this text says why. `fallback.ts` sets it. */
   tunnelCause?: string | undefined
 }
 
@@ -40,7 +40,7 @@ export class PeerContext {
   readonly incarnationId: bigint
   readonly readTimeoutMs: number
   readonly writeTimeoutMs: number
-  /** Limit of one lane's queue, and the bytes in all of them. */
+  /** Limit of the bytes in one lane's queue. `queued` counts the bytes in all queues. */
   readonly queueBytesMax: number
   readonly queued = { bytes: 0 }
   /** Aborted when the network closes. */
@@ -49,7 +49,10 @@ export class PeerContext {
    * Server for connections through callbacks; set when the network opens. Without one, this member does not call back.
    */
   server: TunnelServer | undefined
-  /** Set once another running process is known to be this member. From then on it is reached by no detour. */
+  /**
+   * Set once another running process is known to have our member ID. This one may then run on a copy of the data
+   * directory, so it accepts no detours: others reach it only at the listed URLs.
+   */
   isCopy = false
   #batcher: IoBatcher | undefined
 
@@ -102,7 +105,7 @@ export class PeerContext {
     return delayMs * (0.8 + (0.4 * this.options.random.below(1000)) / 1000)
   }
 
-  /** Tells whether a member that applies only these kinds of entries may receive the log. */
+  /** Tells whether a member that understands the `known` kinds of log entries can apply this cluster's log. */
   isEnough(known: KnownEntries): boolean {
     return this.options.isEnough?.(known) ?? true
   }
@@ -134,12 +137,15 @@ export interface NetworkHooks {
   onTooOld(id: MemberId): void
   /** A member of our cluster reports that we were removed. */
   onRemoved(): void
-  /** A handshake with the member, in either direction, was refused because its origin differs. */
+  /**
+   * A handshake with the member, in either direction, was refused because its data has a different origin, as after a
+   * restore of only one of the two.
+   */
   onOtherOrigin(id: MemberId, history: History): void
   /** Returns the control lane that the member has opened to us. */
   controlOf(id: MemberId): AcceptedControl | undefined
   /** The process `incarnationId` responds at a listed URL of the member. */
   onListed(id: MemberId, incarnationId: bigint): void
-  /** Another running process is this member. */
+  /** Another running process has been found to use our member ID. */
   onCopy(): void
 }

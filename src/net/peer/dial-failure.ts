@@ -11,7 +11,7 @@ const SYSTEM: Readonly<Record<string, string>> = {
   ENOENT: 'connect: no such file or directory',
 }
 
-/** Explains a TLS handshake that failed on this side. A refusal by `trust/` has Go's text already. */
+/** Returns Go's text for a failed outgoing TLS handshake. Certificate errors from `trust/` already have it. */
 export function handshakeFailure(error: TlsError): string {
   const code = error.code ?? ''
   const alert = alertOf(code)

@@ -22,7 +22,7 @@ export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets
   readonly connect?: (() => Socket) | undefined
   /** Makes a connection to a URL that has turned out to speak only HTTP/1.1. Without it the dial fails. */
   readonly overHttp1?: (() => Socket) | undefined
-  /** Calls `overHttp1` at once. */
+  /** Skips the HTTP/2 attempt, and connects through `overHttp1` right away. */
   readonly skipsHttp2?: boolean
   /** Initial flow-control window of each response. Default: as for requests to our server. */
   readonly windowBytes?: number
@@ -34,13 +34,13 @@ export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets
 
 export interface ProxyTunnel {
   readonly address: HostPort
-  /** Resolves when the socket leads to the member. */
+  /** Asks the proxy on `socket` to connect to the member, and resolves when it has. */
   open(socket: Socket): Promise<void>
 }
 
-/** Never called within a method of `Dial`, nor after `cut`. */
+/** Receives the events of a `Dial`. They always come asynchronously, and never after `cut`. */
 export interface DialOwner {
-  /** Called when `connection` was made, may have room again, or leaves. */
+  /** Called when `connection` is established, may accept more streams again, or begins to shut down. */
   onChanged(): void
   /** Called once, when the dial has failed or its connection is closed. */
   onLost(reason: string): void
@@ -57,7 +57,7 @@ export class Dial {
   readonly #address: MemberAddress
   readonly #options: DialOptions
   readonly #owner: DialOwner
-  /** Sockets of the attempts under way; later the winner alone. */
+  /** Sockets of the connection attempts in progress. Once one succeeds, only that one remains. */
   readonly #sockets = new Set<Socket>()
   #untried: NetConnectOpts[] = []
   #timer: Timer | undefined
@@ -71,7 +71,10 @@ export class Dial {
     this.#owner = owner
   }
 
-  /** @throws as `options.connect` */
+  /**
+   * Starts connecting.
+   * @throws the error of `options.connect`
+   */
   start(): void {
     const { connect, overHttp1, skipsHttp2 = false } = this.#options
     this.isOverHttp1 = skipsHttp2
@@ -114,18 +117,18 @@ export class Dial {
     else if (this.#sockets.size === 0) this.#lose(this.#failure)
   }
 
-  /** Never rejects. */
+  /** Tries to connect to one address. Never rejects. */
   async #attempt(target: NetConnectOpts): Promise<void> {
     let socket: Socket
     try {
       socket = (this.#options.sockets ?? systemSockets).connect(target)
     } catch (error) {
-      // The port is out of range.
+      // `connect` throws synchronously if the port is out of range.
       return this.#lose(connectFailure((error as Error).message))
     }
     this.#sockets.add(socket)
     const error = await new Promise<Error | undefined>((resolve) => socket.on('error', resolve).on('connect', resolve))
-    // The failure of an address that took the connection is more informative.
+    // If another address has already accepted a connection, keep its error, which says more than this one.
     if (error !== undefined)
       return this.#onFailed(socket, this.isConnected ? this.#failure : connectFailure(error.message))
     this.isConnected = true
@@ -139,7 +142,7 @@ export class Dial {
     }
   }
 
-  /** `carrier` is `socket`, or TLS on top of it. */
+  /** Starts HTTP/2 on `carrier`, which is `socket` itself or TLS on top of it. */
   #greet(socket: Socket, carrier: Socket): void {
     const { clock, batcher, windowBytes } = this.#options
     const owner: DialedOwner = {

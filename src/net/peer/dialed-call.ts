@@ -21,7 +21,7 @@ export interface CallListener<Reply> {
   onReply(reply: Reply): void
   /** Called when the previous write has completed. */
   onWritable(): void
-  /** Called at the end; nothing follows. */
+  /** Called once when the call has ended. No other callback follows. */
   onEnd(reason: string, code: Code): void
 }
 
@@ -43,7 +43,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
   #hasReply = false
   #isOver = false
 
-  /** `channel` must not be spent. */
+  /** Starts a call on `channel`, which must still accept calls (`isSpent` is false). */
   constructor(
     channel: DialedChannel,
     path: string,
@@ -65,13 +65,16 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     return this.#unsent === undefined && !this.#isOver
   }
 
-  /** Tells whether the URL itself has accepted HTTP/2, but nothing shows that the call has reached a member. */
+  /** Whether a proxy may have failed to forward this call: the URL accepted HTTP/2, but no member has responded. */
   get isUncarried(): boolean {
     if (this.#channel.connection === undefined || this.#channel.isOverHttp1 || this.#hasReply) return false
     return this.#status === undefined || UNROUTED.includes(this.#status.code)
   }
 
-  /** Allowed only while `isWritable`; `bytes` must stay unchanged until then again. `isLast` ends the request. */
+  /**
+   * Sends one message; `isLast` ends the request. Call it only if `isWritable`, and leave `bytes` unchanged until that
+   * is true again.
+   */
   write(bytes: Body, isLast = false): void {
     this.#unsent = bytes
     this.#isLast = isLast
@@ -89,7 +92,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     this.#stream?.reset(Http2Error.cancel)
   }
 
-  // ---- calls of the channel
+  // ---- called by the channel
 
   begin(connection: DialedConnection): void {
     this.#stream = connection.request(this.#channel.fieldsOf(this.#path), this)
@@ -102,7 +105,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     this.#listener.onEnd(code === Code.ok ? 'ended by the remote member' : message, code)
   }
 
-  // ---- calls of the connection
+  // ---- called by the connection
 
   onFields(fields: readonly HeaderField[]): void {
     const status = grpcStatusIn(fields)

@@ -1,4 +1,4 @@
-// A connection to one URL of a member, with its gRPC calls. It is dialled once: its owner replaces a spent channel.
+// A connection to one URL of a member, with its gRPC calls. It never reconnects: its owner creates a new channel.
 
 import { authorityOf, memberAddress } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
@@ -68,7 +68,7 @@ export class DialedChannel implements DialOwner {
     return this.#isClosed || this.#dial.connection?.isLeaving === true
   }
 
-  /** Closes after all written bytes; the calls must have ended. Idempotent. */
+  /** Closes the channel once all written bytes are sent. Its calls must have ended. Idempotent. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -91,7 +91,7 @@ export class DialedChannel implements DialOwner {
     return fields
   }
 
-  /** Allowed only until `isSpent`. */
+  /** Starts `call`, or queues it until the connection can take it. Must not be called once `isSpent` is true. */
   add(call: QueuedCall): void {
     this.#calls.add(call)
     const { connection } = this.#dial
@@ -105,7 +105,7 @@ export class DialedChannel implements DialOwner {
     this.#waiting.delete(call)
   }
 
-  // ---- calls of the dial
+  // ---- called by the dial
 
   onChanged(): void {
     const { connection } = this.#dial

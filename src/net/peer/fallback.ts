@@ -15,7 +15,7 @@ import { identifyOn, noGrpc } from './identify.js'
 export class Fallback {
   readonly #context: PeerContext
   readonly #onReturn: (route: Route) => void
-  /** Routes that returned to gRPC, and on which no lane has opened since. */
+  /** Routes that have switched from the tunnel back to gRPC, and on which no lane has opened since. */
   readonly #returned = new WeakSet<Route>()
 
   /** `onReturn` is called when a route with an open lane has turned out to carry gRPC. */
@@ -35,9 +35,10 @@ export class Fallback {
     return triesTunnel
   }
 
-  /** Notes an open lane. Never rejects. */
+  /** Called when a lane has opened. If it uses the tunnel, probes once whether gRPC works after all. Never rejects. */
   async onOpen(route: Route): Promise<void> {
-    // A proxy that buffers responses passes the probe, whose response ends, but no lane.
+    // Do not probe again if the last return to gRPC failed. Behind a proxy that buffers responses the short probe
+    // succeeds, but a lane never does, so the route would switch back and forth forever.
     if (this.#returned.delete(route) || route.tunnelCause === undefined) return
     const { identity } = await identifyOn(this.#context, { ...route, tunnelCause: undefined })
     if (typeof identity === 'string' || route.tunnelCause === undefined) return

@@ -25,10 +25,10 @@ const SEQ_TAG = 8
 const MESSAGE_TAG = 18
 const ENTRY_TAG = 58
 const DATA_TAG = 34
-/** Size above which the data of an entry is sent from where it is. */
+/** Entry data above this size is not copied into the frame's buffer, but sent as a separate piece. */
 const COPIED_BYTES_MAX = 1024
 
-/** Estimates the encoded size of a message; never far too low. */
+/** Cheaply estimates the encoded size of a message. The result is never much too low. */
 export function messageBytes(message: raftpb.Message): number {
   const { entries } = message
   let size = 64 + message.context.length
@@ -36,21 +36,22 @@ export function messageBytes(message: raftpb.Message): number {
   return size
 }
 
-/** Returns the credit that a frame costs, with an overhead that also limits the number of small frames. */
+/** Returns the flow-control credit that a frame costs. The fixed overhead also limits the number of tiny frames. */
 export const creditOf = (frameBytes: number): number => frameBytes + 64
 
 /** Encodes the batches of all lanes of a server. */
 export class BatchWriter {
   readonly #writer = new Writer()
-  /** Reused for a message without its entries. */
+  /** Scratch object for encoding a message's fields other than its entries. */
   readonly #head = new raftpb.Message()
-  /** Reused for an entry without its data. */
+  /** Scratch object for encoding an entry's fields other than its data. */
   readonly #entry = new raftpb.Entry()
 
-  /** Encodes one frame as frozen pieces. `messages` are borrowed. */
+  /** Encodes `messages` as one frame, in pieces that must not be modified. The caller may reuse the array. */
   write(messages: readonly raftpb.Message[], seq: number): Uint8Array[] {
     const writer = this.#writer
-    // Data that is not copied, last one first, with the number of written bytes behind it. Each length counts it.
+    // The frame is written back to front. Large entry data is left out and spliced in at the end: each gap records how
+    // many written bytes follow it. The length prefixes must still include the gaps.
     const gaps: { readonly data: Uint8Array; readonly behindBytes: number }[] = []
     let frameBefore = 0
     writer.clear()
@@ -97,7 +98,7 @@ export class BatchWriter {
     raftpb.writeEntry(this.#writer, entry)
   }
 
-  /** Completes a message whose entries are written. */
+  /** Writes a message's other fields, length and tag in front of its entries, which are already written. */
   #headOf(message: raftpb.Message, sizeBefore: number): void {
     const head = this.#head
     head.type = message.type
@@ -126,7 +127,7 @@ export class ReceivedBatch {
   readonly #reader: Reader
 
   /**
-   * The frame is `bytes[start, end)`, frozen.
+   * Wraps the frame `bytes[start, end)`, which must not change afterwards.
    * @throws MalformedMessage when it is not a single batch.
    */
   constructor(bytes: Uint8Array, start: number, end: number) {

@@ -47,7 +47,7 @@ export function helloOf(
   return Object.assign(hello, failoverOf(options), historyOf(options, to))
 }
 
-/** The sender's origin, and its knowledge of the receiver. */
+/** Handshake fields: the origin of the sender's data, and whether it knows that the receiver has served before. */
 export type History = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
 
 export const historyOf = ({ origin, hasServed }: PeerNetworkOptions, to: quoratepeer.Hello['toId']): History => ({
@@ -83,13 +83,13 @@ export interface ClusterView {
   readonly isReady: boolean
   isRemoved(id: quoratepeer.Hello['fromId']): boolean
   isMember(id: quoratepeer.Hello['fromId']): boolean
-  /** Adds a member that is not in the list, to respond to it at its URLs. False when there are too many. */
+  /** Registers a sender that is not in the member list, so that it gets responses. False if there are too many. */
   adopt(hello: quoratepeer.Hello): boolean
   /** Tells whether another process with that member id has an open stream, or responds at its listed URL. */
   hasOtherIncarnation(id: quoratepeer.Hello['fromId'], incarnationId: bigint): boolean
 }
 
-/** Checks a hello, in etcd's order where etcd has the check. */
+/** Decides whether to accept a dialer. Checks that etcd also has run in etcd's order. */
 export function checkHello(
   options: PeerNetworkOptions,
   hello: quoratepeer.Hello,
@@ -99,7 +99,7 @@ export function checkHello(
   const { fromId } = hello
   if (!isCompatible(options, hello)) return PeerCode.INCOMPATIBLE_VERSION
   if (hello.clusterId !== options.clusterId) return PeerCode.CLUSTER_ID_MISMATCH
-  // A removal in another history must not end the dialer.
+  // Check the origin first: MEMBER_REMOVED stops the dialer, and a removal in a different history must not do that.
   if (originsDiffer(options.origin, parseOrigin(hello.origin))) return PeerCode.ORIGIN_MISMATCH
   if (cluster.isRemoved(fromId)) return PeerCode.MEMBER_REMOVED
   if (hello.toId !== options.memberId || hello.lane !== lane) return PeerCode.TO_MISMATCH

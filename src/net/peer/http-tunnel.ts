@@ -24,12 +24,12 @@ import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions, TunnelServer } from './options.js'
 import { type Carrier, Tunnel } from './tunnel.js'
 
-/** Below `/raft`, for proxies that forward only etcd's paths. */
+/** Path of the tunnel's requests. It is under `/raft`, because some proxies forward only etcd's paths. */
 export const TUNNEL_PATH = '/raft/tunnel'
 const TUNNEL = 'x-quorate-tunnel'
 const SEQUENCE = 'x-quorate-sequence'
 const NEW = 'new'
-/** Starts the response, because some proxies hold its headers back until the body begins. */
+/** Filler that is sent at once as the first byte of the body, because some proxies hold the headers back until then. */
 const LEAD = '\n'
 const OCTETS = 'application/octet-stream'
 
@@ -37,7 +37,7 @@ const BYPASS = 'let the proxy forward TCP, or advertise a URL that bypasses it'
 
 const tunnelFailure = (cause: string, reason: string): string => `${cause}, and the tunnel through it failed: ${reason}`
 
-/** Explains a tunnel in which nothing arrives. `cause` is the reason for the tunnel. */
+/** Returns the error text for a tunnel that timed out. `cause` says why the tunnel was used. */
 export const silentTunnel = (cause = ONLY_HTTP1): string =>
   tunnelFailure(cause, `i/o timeout; if the member runs, turn off response buffering, ${BYPASS}`)
 
@@ -52,14 +52,14 @@ export const lacksTunnel = (failure: string): boolean => failure.endsWith(status
 
 type TunnelOptions = Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'>
 
-/** Returns a connection to the member at `url`; it closes with an error that names `cause` and its own failure. */
+/** Opens a tunnel to the member at `url`. `cause` says why a tunnel is needed, and is included in its errors. */
 export function dialTunnel(url: string, options: TunnelOptions, cause = ONLY_HTTP1): Socket {
   const tunnel = new Tunnel()
   new DialedTunnel(url, options, tunnel, cause).open()
   return tunnel.socket
 }
 
-/** The dialling end. */
+/** The client's end of a tunnel: receives through one endless GET, and sends through POSTs. */
 class DialedTunnel implements Carrier {
   readonly #url: string
   readonly #options: TunnelOptions
@@ -72,7 +72,7 @@ class DialedTunnel implements Carrier {
   /** Bytes for the next posts. */
   #unsent: Buffer[] = []
   #unsentBytes = 0
-  /** Size of a full post. It follows the speed of the link, since the member sees nothing of a post before its end. */
+  /** Current size limit of a POST. It adapts to the link's speed, because only a complete POST counts as progress. */
   #postBytes: number = PEER_LIMITS.tunnelPieceBytes
   #isPosting = false
   #isCut = false
@@ -120,7 +120,7 @@ class DialedTunnel implements Carrier {
     return this.#unsentBytes < this.#postBytes
   }
 
-  /** After an orderly end, the bytes that were written get some time to leave. */
+  /** Closes the tunnel. After a graceful end, pending POSTs get up to `silenceMs` to finish. */
   close(): void {
     if (!this.#isPosting || !this.#tunnel.writableEnded) this.#cut()
     else this.#linger ??= this.#options.clock.after(PEER_LIMITS.silenceMs, () => this.#cut())
@@ -170,11 +170,12 @@ class DialedTunnel implements Carrier {
       this.#postBytes = Math.min(tunnelPostBytes / 2, 2 * this.#postBytes)
   }
 
-  /** Sends one post. The users of the connection have shorter timeouts of their own. */
+  /** Sends one POST. Its timeout is long, because the lanes and queries inside the tunnel have shorter ones. */
   async #request(post: Pick<HttpOptions, 'headers' | 'body'>): Promise<HttpResponse> {
     const options = { ...this.#requestOptions(), ...post, method: 'POST', clock: this.#options.clock }
     const attempt = () => requestMember(this.#url, PEER_LIMITS.tunnelIdleMs, options)
-    // The proxy may have closed the kept connection just then. `retriesStale` would also repeat a post that was cut.
+    // Retry once, since the proxy may just have closed the keep-alive connection. The option `retriesStale` does not
+    // fit: it would also retry a POST that `#cut` has aborted.
     return attempt().catch((error: Error) => (this.#isCut ? Promise.reject(error) : attempt()))
   }
 
@@ -200,13 +201,13 @@ class DialedTunnel implements Carrier {
 
 interface AcceptedTunnel {
   readonly tunnel: Tunnel
-  /** Number of the next post. */
+  /** Sequence number that the next POST must have. */
   sequence: number
-  /** Set by bytes in either direction. */
+  /** Whether any bytes were sent or received since the last idle check. */
   wasUsed: boolean
 }
 
-/** The accepting ends of one peer port. They end with their connections at `server`. */
+/** The server's ends of the tunnels on one peer port. Each is a connection of `server`, and closes with it. */
 export class AcceptedTunnels {
   readonly #clock: Pick<Clock, 'every'>
   readonly #server: TunnelServer
@@ -217,7 +218,7 @@ export class AcceptedTunnels {
     this.#server = server
   }
 
-  /** Handles one request. False for those of no tunnel. */
+  /** Handles a request if it belongs to a tunnel. Returns false for all other requests. */
   respond(request: IncomingMessage, response: ServerResponse): boolean {
     const id = request.headers[TUNNEL]
     if (request.url !== TUNNEL_PATH || typeof id !== 'string') return false
@@ -232,7 +233,7 @@ export class AcceptedTunnels {
     const [id, tunnel] = [randomUUID(), new Tunnel()]
     const accepted: AcceptedTunnel = { tunnel, sequence: 0, wasUsed: false }
     this.#open.set(id, accepted)
-    // A proxy may keep its connection to us when the dialer is gone.
+    // Close idle tunnels: a proxy may keep its connection to us open after the dialer has gone.
     const idleCheck = this.#clock.every(PEER_LIMITS.tunnelIdleMs, () => {
       if (!accepted.wasUsed) tunnel.destroy()
       accepted.wasUsed = false
@@ -257,7 +258,7 @@ export class AcceptedTunnels {
     this.#server.accept(tunnel.socket)
   }
 
-  /** A post takes effect as a whole, or not at all. */
+  /** Handles a POST. Its body enters the tunnel only when it is complete, so that a broken POST can be repeated. */
   #receive(id: string, request: IncomingMessage, response: ServerResponse): void {
     const accepted = this.#open.get(id)
     if (accepted === undefined) return refuse(response, 410)
@@ -281,6 +282,6 @@ export class AcceptedTunnels {
   }
 }
 
-/** Closes the connection, since the rest of an upload is not read. */
+/** Responds with `status` and closes the connection, since the rest of the request body is not read. */
 const refuse = (response: ServerResponse, status: number): void =>
   void response.writeHead(status, { connection: 'close' }).end()

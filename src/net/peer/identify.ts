@@ -1,4 +1,5 @@
-// Identifies the member at a peer URL, without opening a lane: every release refuses the handshake with its identity.
+// Finds out which member is at a peer URL, without opening a lane. It sends a handshake that every release refuses, and
+// reads the member's identity from the refusal.
 
 import { NO_MEMBER, errorText } from '../../base/index.js'
 import { quoratepeer } from '../../proto/index.js'
@@ -12,7 +13,7 @@ import { CONTROL_LANE } from './lane.js'
 /** The member's response, or the reason why there is none. */
 type Identity = quoratepeer.HelloAck | string
 
-/** Explains a call that `isUncarried`. */
+/** Returns the error text for a gRPC call that a proxy seems to have dropped (`DialedCall.isUncarried`). */
 export const noGrpc = (reason: string): string => `the URL accepts HTTP/2, but gRPC reaches no member (${reason})`
 
 /** Tries gRPC, and then the tunnel if a proxy may be in the way. Never rejects. */
@@ -23,7 +24,7 @@ export async function identify(context: PeerContext, url: string): Promise<Ident
   return (await identifyOn(context, { ...route, tunnelCause: noGrpc(identity) })).identity
 }
 
-/** Makes one attempt. Never rejects. */
+/** Asks once for the identity of the member on `route`. Never rejects. */
 export function identifyOn(context: PeerContext, route: Route): Promise<{ identity: Identity; isUncarried: boolean }> {
   const { clock, dialTimeoutMs } = context.options
   const { signal } = context.closed
@@ -44,7 +45,7 @@ export function identifyOn(context: PeerContext, route: Route): Promise<{ identi
     }
     const giveUp = (): void => settle(`dial ${route.url}: i/o timeout`)
     let timer = clock.after(dialTimeoutMs, () => {
-      // A member on a busy machine takes the connection at once, and responds late.
+      // Wait longer once connected: on a busy machine the connection is accepted at once, but the member responds late.
       if (channel.isConnected) timer = clock.after(context.readTimeoutMs, giveUp)
       else giveUp()
     })

@@ -1,7 +1,9 @@
-// Received batches of all lanes that wait to be decoded. Control messages come before appends, and forwarded proposals
-// last. Lanes have separate connections, so one callback need not contain everything that a member sent. Decoding
-// stops at the scheduler's deadline, but not before a few small messages: consensus pays for each delivery, so a member
-// that is short of time would fall further behind with single ones.
+// Queues the batches that arrive on all lanes, decodes them, and delivers their messages to Raft: control messages
+// first, then appends, then forwarded proposals. Lanes have separate connections, so messages that were sent together
+// may be delivered apart.
+//
+// Decoding stops at the scheduler's deadline, but not before `LEAST_ITEMS`. Each delivery has a fixed cost, so an
+// overloaded member would fall further behind if it got its messages one by one.
 
 import { type MemberId, RingQueue } from '../../base/index.js'
 import {
@@ -17,7 +19,7 @@ import type { ReceivedBatch } from './frames.js'
 import { PEER_LIMITS } from './limits.js'
 import { isForLanes, isForwarded } from './messages.js'
 
-/** The stream of a batch. */
+/** The stream on which a batch arrived. */
 export interface BatchSource {
   readonly from: MemberId
   readonly isOpen: boolean
@@ -29,7 +31,7 @@ export interface BatchSource {
   onOverflow(): void
 }
 
-/** Messages and entries that are decoded whatever the time. */
+/** Minimum number of messages and entries that one delivery decodes, even past the scheduler's deadline. */
 const LEAST_ITEMS = 256
 
 interface Item {
@@ -47,7 +49,7 @@ export class Inbox {
   readonly #proposals = new RingQueue<raftpb.Message>()
   #receiver: PeerReceiver<raftpb.Message> | undefined
   #isScheduled = false
-  /** Messages and entries of the current delivery. */
+  /** Number of messages and entries decoded for the current delivery. */
   #items = 0
   readonly #run = (): void => this.#decode()
 
@@ -70,19 +72,19 @@ export class Inbox {
     this.#proposals.clear()
   }
 
-  /** Adds a batch; the credit of the source limits their number. */
+  /** Queues a batch. The queues need no limit of their own, because each sender's credit bounds them. */
   push(source: BatchSource, batch: ReceivedBatch, isControl: boolean): void {
     const queue = isControl ? this.#control : this.#appends
     queue.push({ source, batch })
     this.#schedule()
   }
 
-  /** A probe measures its link, so it waits for nothing. */
+  /** Delivers a link probe at once. It measures the link, so time in a queue would distort the result. */
   onProbe(from: MemberId, probe: LinkProbe): void {
     this.#receiver?.onProbe?.(from, probe)
   }
 
-  /** Runs after the current callback: a turn later, responses would leave two turns later. */
+  /** Schedules decoding right after the current callback. Waiting one turn would delay the responses by two. */
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -111,7 +113,7 @@ export class Inbox {
     if (messages.length > 0) receiver.onMessages(messages)
   }
 
-  /** Returns true when the batch is done. */
+  /** Decodes messages of a batch until the deadline. Returns true if the batch is finished or discarded. */
   #take({ source, batch }: Item, messages: raftpb.Message[], deadlineMs: number): boolean {
     if (!source.isOpen) return true
     try {

@@ -12,7 +12,7 @@ export class LaneQueue {
   readonly #all: { bytes: number }
   #bytes = 0
 
-  /** `all` sums the bytes of several queues. */
+  /** `all` is a byte counter that several queues share and keep up to date. */
   constructor(bytesMax: number, all = { bytes: 0 }) {
     this.#all = all
     this.#bytesMax = bytesMax

@@ -1,4 +1,5 @@
-// One lane to one member: a separate connection with one stream, dialled again whenever it breaks.
+// The sending end of a lane: a gRPC stream of Raft messages to one member, on a connection of its own. It is dialled
+// again whenever it breaks.
 //
 //   stopped --start--> dialing --ack--> open
 //                         ^  \            |
@@ -41,7 +42,7 @@ export interface LaneOwner {
   /** Called when an open lane broke. */
   onBroken(lane: Lane, reason: string): void
   /**
-   * Queries the release of a member whose handshake does not include it.
+   * Asks the member which kinds of log entries its release understands, when its handshake does not say.
    * @throws PeerUnavailable
    */
   queryRelease(): Promise<KnownEntries>
@@ -54,7 +55,7 @@ export interface LaneKind {
   readonly name: string
   readonly path: string
   readonly queueBytesMax: number
-  /** Set for the lane whose heartbeats and votes do not wait for credit. */
+  /** Set for the control lane, which sends heartbeats and votes even when it has no flow-control credit. */
   readonly hasUrgent: boolean
 }
 
@@ -117,7 +118,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #wasSilent = false
   /** Kinds of entries known to the member at the other end, as far as it has reported them. */
   #known: KnownEntries = { hasAccounts: false, hasDowngrades: false }
-  /** The call whose other end is being asked for its release. */
+  /** The stream for which a `#queryRelease` is in progress; prevents a second query. */
   #queried: DialedCall<quoratepeer.LaneReply> | undefined
 
   constructor(context: PeerContext, hooks: NetworkHooks, owner: LaneOwner, kind: LaneKind) {
@@ -150,7 +151,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     return this.#failure
   }
 
-  /** `DialedCall.isUncarried` at the time of `failure`. */
+  /** Whether the last failure may be due to a proxy that does not forward gRPC (`DialedCall.isUncarried`). */
   get wasUncarried(): boolean {
     return this.#wasUncarried
   }
@@ -176,7 +177,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   /** Ends the lane for good; queued messages are dropped. Idempotent. */
   stop(): void {
-    // An open lane closes gracefully.
+    // Abort only an unfinished dial. `#hangUp` closes an open lane gracefully.
     if (this.#state !== 'open') this.#channel?.cut()
     this.#hangUp()
     this.#state = 'stopped'
@@ -185,7 +186,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   /** Dials again because the routes have changed, and keeps the queued messages. A waiting lane keeps waiting. */
   reroute(): void {
     if (this.#state !== 'open' && this.#state !== 'dialing') return
-    // Messages on their way may be lost.
+    // Report the member as unreachable, so that Raft resends what may be lost with the old connection.
     if (this.#state === 'open') this.#drop(0)
     else this.#channel?.cut()
     this.#disconnect()
@@ -203,12 +204,12 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#drop(1)
   }
 
-  /** Queues an announcement for the next `flush`, ahead of all messages; dropped when the lane is closed, or behind. */
+  /** Queues the announcement of a traced request, ahead of all messages. Dropped if the lane is closed or backed up. */
   tell(traced: quoratepeer.TracedRequest): void {
     if (this.#state === 'open' && this.#traced.length < PEER_LIMITS.traced) this.#traced.push(traced)
   }
 
-  /** Queues a probe for the next `flush`, in place of one that still waits. */
+  /** Queues a link probe for the next `flush`. It replaces an earlier probe that has not been sent. */
   sendProbe(probe: LinkProbe): void {
     if (this.#state === 'open') this.#probe = probe
   }
@@ -231,19 +232,22 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     return this.#urgent.length > 0 || (this.#queue.length > 0 && this.#creditBytes > 0)
   }
 
-  /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */
+  /**
+   * Enforces timeouts and sends pings; called periodically. `pausedMs`, a stall of this process, is not held against
+   * the other member.
+   */
   check(nowMs: number, pausedMs: number): void {
     this.#heardMs += pausedMs
     this.#writtenMs += pausedMs
     if (this.#state === 'dialing') {
-      // A member on a busy machine takes the connection at once, and responds late.
+      // Wait longer once connected: on a busy machine the connection is accepted at once, but the member responds late.
       const { options, readTimeoutMs } = this.#context
       const limitMs = this.#channel?.isConnected === true ? readTimeoutMs : options.dialTimeoutMs
       if (nowMs - this.#heardMs > limitMs) this.#fail(this.#silence(), PEER_LIMITS.redialMs, true)
     } else if (this.#state === 'open') {
       const { readTimeoutMs, writeTimeoutMs } = this.#context
       const isStuck = this.#call?.isWritable === false && nowMs - this.#writtenMs > writeTimeoutMs
-      // The lane was opened before this member had learned of the first user or role.
+      // The cluster may have begun to use authentication or downgrades since the lane opened. Check the member again.
       if (!this.#context.isEnough(this.#known)) void this.#queryRelease()
       if (nowMs - this.#heardMs > readTimeoutMs) this.#fail('no answer', PEER_LIMITS.redialMs)
       else if (isStuck) this.#fail('the connection takes nothing', PEER_LIMITS.redialMs)
@@ -254,7 +258,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     }
   }
 
-  // ---- calls of the stream
+  // ---- called by the stream
 
   onReply(reply: quoratepeer.LaneReply): void {
     this.#heardMs = this.#context.nowMs()
@@ -263,7 +267,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (ack !== undefined) {
       if (this.#state === 'dialing') this.#onAck(ack)
     } else if (goAway !== undefined) {
-      // Before the ack it is not certain that the other end belongs to our cluster.
+      // Trust a GoAway's code only after the handshake. Before it, the other end may belong to another cluster.
       if (this.#state === 'open') this.#onRefusal(goAway.code, goAway.message, 0)
       else this.#fail('bad response', PEER_LIMITS.redialMs)
     } else if (this.#state === 'open' && credit !== undefined) {
@@ -339,9 +343,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   }
 
   /**
-   * Asks for the member's release when the handshake did not show that it applies all kinds of entries that this
-   * cluster has. Releases that apply them may not report that in the handshake, so an open link stays open until the
-   * member has responded.
+   * Asks whether the member understands all kinds of log entries that this cluster uses, and refuses it if not. Some
+   * releases understand them without saying so in the handshake, so an open lane stays open until the answer arrives.
    */
   async #queryRelease(creditBytes = 0): Promise<void> {
     const call = this.#call
@@ -448,7 +451,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#owner.onBroken(this, reason)
   }
 
-  /** Closes the connection without a report, and returns the number of lost messages. */
+  /**
+   * Closes the connection and empties the queues, without telling the owner. Returns the number of dropped messages.
+   */
   #hangUp(): number {
     this.#disconnect()
     return this.#queue.clear() + this.#urgent.clear()
@@ -478,7 +483,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#batch.length = 0
     this.#creditBytes -= creditOf(frameBytes)
     this.#instruments.sentBytes.inc(frameBytes)
-    // The queue is empty again, so the next drop is reported anew.
+    // The backlog is gone, so report the member as unreachable again if another message is dropped.
     if (this.#isReported && queue.length === 0) this.#isReported = false
     this.#writtenMs = this.#context.nowMs()
     call.write(frame)
@@ -497,7 +502,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     call.write(frame)
   }
 
-  /** Counts dropped messages, and reports them once per break. */
+  /** Counts dropped messages, and reports the member as unreachable, once per outage. */
   #drop(count: number): void {
     if (count > 0) this.#instruments.sentFailures.inc(count)
     if (this.#isReported) return

@@ -1,11 +1,11 @@
-// Drives a network's links: what one callback queues leaves together, and all links are checked at an interval.
+// Schedules the work of the peer links: one flush for all messages that a callback has queued, and periodic checks.
 
 import type { MemberId } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import type { PeerContext } from './context.js'
 import { PEER_LIMITS } from './limits.js'
 
-/** If the loop itself was stalled for longer than this, apparent silence of other members does not count. */
+/** A longer gap between two checks means that this process was stalled. That time does not count towards timeouts. */
 const OWN_PAUSE_MS = 1000
 
 export interface LinkOwner {
@@ -13,7 +13,7 @@ export interface LinkOwner {
   flush(): void
   /** Checks all links. `pausedMs`: time for which this process was stalled, and neither read nor sent anything. */
   check(nowMs: number, pausedMs: number): void
-  /** Reports a member to consensus. */
+  /** Tells Raft that messages to the member may have been lost. */
   reportUnreachable(id: MemberId): void
 }
 
@@ -48,7 +48,7 @@ export class LinkDriver {
     this.#context.options.clock.afterCallback(this.#flush)
   }
 
-  /** Reports the member with the next flush, however often it is noted until then. */
+  /** Reports the member as unreachable with the next flush. Repeated calls until then make one report. */
   noteUnreachable(id: MemberId): void {
     this.#unreachable.add(id)
     this.schedule()

@@ -4,7 +4,7 @@
 import { type MemberId, formatMs, hexId } from '../../base/index.js'
 import type { PeerContext } from './context.js'
 
-/** Clock difference above which etcd warns, at most every ... */
+/** Clock difference to another member above which a warning is logged, as in etcd. */
 const DRIFT_MAX_MS = 1000
 const COMPLAIN_AGAIN_MS = 30_000
 /** Interval of warnings about a member that is not connected. */
@@ -35,7 +35,7 @@ export class LinkHealth {
     options.logger.info('peer became active', { 'peer-id': hexId(this.#id) })
   }
 
-  /** `failure` is logged; undefined for a link that was closed on purpose. */
+  /** Marks the link as down, and logs `failure`. Pass undefined if the link was closed on purpose. */
   deactivate(failure: string | undefined): void {
     if (this.#activeSinceMs === undefined) return
     this.#activeSinceMs = undefined
@@ -64,7 +64,7 @@ export class LinkHealth {
     })
   }
 
-  /** Logs why a member is unhealthy, once for each, so that operators find the cause of a missing quorum. */
+  /** Logs why the link to the member is unhealthy, so that operators can find the cause of a missing quorum. */
   reportUnhealthy(urls: readonly string[], error: string): void {
     this.#context.options.logger.warn('prober detected unhealthy status', {
       'round-tripper-name': 'ROUND_TRIPPER_RAFT_MESSAGE',

@@ -1,5 +1,5 @@
-// A link to the client port of one member: dials when asked, again after a failure or GOAWAY, and sends keepalive
-// pings.
+// The gRPC proxy's connection to the client port of one member. It dials on demand, also after a failure or GOAWAY, and
+// sends keepalive pings.
 
 import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
@@ -11,7 +11,7 @@ import { RelayedCall } from './relayed-call.js'
 export interface Keepalive {
   /** Silence after which a ping is sent. */
   readonly timeMs: number
-  /** Further silence after which the connection is closed. */
+  /** Time to wait for any response to a ping before the connection is closed. */
   readonly timeoutMs: number
   /** Sends pings also while no call is open. */
   readonly withoutCalls: boolean
@@ -25,12 +25,12 @@ export interface LinkTarget extends Pick<DialOptions, 'tls' | 'tunnel'> {
 
 const REDIAL_MS_MIN = 50
 const REDIAL_MS_MAX = 1000
-/** Time for a connection, as in grpc-go. */
+/** Timeout for establishing a connection, as in grpc-go. */
 const CONNECT_MS = 20_000
 /** Interval at which a channel is checked for its deadlines. */
 const CHECK_MS = 250
 
-/** Returns a maker of links that share their buffers. `windowBytes` is the initial window of each response. */
+/** Returns a factory for links that share their I/O buffers. `windowBytes` is the initial window of each response. */
 export function memberLinks(clock: Clock, windowBytes: number): (target: LinkTarget) => MemberLink {
   // Requests of all clients leave in one write at the end of the turn, instead of one write for each client.
   const batcher = new IoBatcher(clock, undefined, true)
@@ -74,7 +74,7 @@ class DialedLink implements MemberLink {
       this.#channel = new DialedChannel(this.#target.url, this.#options, Infinity).open()
       this.#supervise(this.#channel)
     } catch (error) {
-      // The member list may hold any text as a URL.
+      // The URL may be invalid: the member list can contain any text.
       this.#failure = (error as Error).message
     }
     return false
@@ -97,7 +97,7 @@ class DialedLink implements MemberLink {
     this.#channel?.onChanged()
   }
 
-  /** Enforces the deadlines of a channel until its connection is closed, which may be long after a GOAWAY. */
+  /** Enforces a channel's connect and keepalive timeouts until its last call has ended, even long after a GOAWAY. */
   #supervise(channel: DialedChannel): void {
     const { clock } = this.#options
     const { timeoutMs = Infinity, withoutCalls = false } = this.#target.keepalive ?? {}
@@ -112,7 +112,7 @@ class DialedLink implements MemberLink {
       const { connection } = channel
       const nowMs = clock.monotonicMs()
       if (channel.isSpent && connection?.isIdle !== false) {
-        // The member finds the pings too frequent. gRPC's clients halve their rate then.
+        // ENHANCE_YOUR_CALM means that we ping too often. Double the interval, as gRPC's clients do.
         if (connection?.goAwayCode === Http2Error.enhanceYourCalm) this.#pingMs *= 2
         timer.cancel()
       } else if (connection === undefined) {

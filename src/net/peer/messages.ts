@@ -30,12 +30,12 @@ const CONTROL = tableOf([
   MessageType.MsgPreVote,
   MessageType.MsgPreVoteResp,
 ])
-/** A follower forwards these to the leader with the original sender. */
+/** Message types that a follower forwards to the leader. Their `from` is the original sender, not the forwarder. */
 const FORWARDED = tableOf([MessageType.MsgProp, MessageType.MsgReadIndex, MessageType.MsgTransferLeader])
 
 export const isForAppendLane = (type: number): boolean => APPEND[type] === true
 const isForControlLane = (type: number): boolean => CONTROL[type] === true
-/** Urgent messages do not wait for credit. */
+/** Tells whether a message is a heartbeat or part of an election. Those are sent even without flow-control credit. */
 export const isUrgent = (type: number): boolean => URGENT[type] === true
 export const isProposal = (type: number): boolean => type === MessageType.MsgProp
 export const isForwarded = (type: number): boolean => FORWARDED[type] === true

@@ -171,7 +171,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     return peer.queries.query(QueryService.name, method, request, timeoutMs)
   }
 
-  // ---- survey
+  // ---- reports on the links
 
   links(): readonly LinkReport[] {
     return [...this.#peers.values()].filter(({ isStranger }) => !isStranger).map(({ report }) => report)
@@ -239,7 +239,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     if (this.#receiver !== undefined) peer.start()
   }
 
-  /** Closes the links to a member that speaks another protocol, or dials it again. */
+  /** Suspends our links to a member while it speaks etcd's protocol (`isResting`), or resumes them. */
   rest(id: MemberId, isResting: boolean): void {
     this.#peers.get(id)?.rest(isResting)
   }
@@ -282,7 +282,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     return this.#peers.get(id)?.listedIncarnation ?? 0n
   }
 
-  // ---- calls of the links
+  // ---- called by the links
 
   controlOf(id: MemberId): AcceptedControl | undefined {
     return this.#admitted.controlOf(id)
@@ -311,12 +311,12 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   }
 
   onGone(id: MemberId): void {
-    // Not within `send`, which may dial.
+    // Deferred, because `send` may dial and so get here. Raft must not be called back while it is sending.
     this.#context.options.clock.afterCallback(() => this.#receiver?.onGone?.(id))
   }
 
   onTooOld(id: MemberId): void {
-    // The member's own log says why it waits.
+    // Also end that member's streams to us with this code, so that its own log shows why it is refused.
     this.#admitted.goAway(id, PeerCode.INCOMPATIBLE_VERSION)
   }
 
@@ -331,7 +331,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
       error: `this member ${originText(options.origin)}, but that one ${originText(origin)}`,
       remedy: ORIGIN_REMEDY,
     })
-    // The owner may exit, so the refusal leaves first.
+    // Deferred so that our refusal is sent first: the callback may exit the process.
     options.clock.soon(() => options.onOtherOrigin?.(id, origin, history.toPast === Past.PAST_SERVED))
   }
 
@@ -341,7 +341,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     this.#receiver?.onRemoved()
   }
 
-  // ---- turns
+  // ---- called by the link driver
 
   flush(): void {
     for (const peer of this.#peers.values()) peer.flush()
@@ -419,7 +419,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   }
 }
 
-/** Ends a source whose chunks will not be sent. */
+/** Closes the data of a snapshot that will not be sent. Always resolves with false. */
 function refuseChunks(chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
   const end = chunks[Symbol.asyncIterator]().return?.() ?? Promise.resolve()
   const refused = (): boolean => false

@@ -18,7 +18,7 @@ import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { Sockets } from '../sockets.js'
 import type { PeerDialTls } from '../tls/peer-tls.js'
 
-/** Kinds of log entries that a member applies. Releases skip entries that they do not know. */
+/** The kinds of log entries that a member's release understands. It would silently skip the others. */
 export type KnownEntries = Pick<quoratepeer.HelloAck, 'hasAccounts' | 'hasDowngrades'>
 
 /** The gRPC server of the peer port. */
@@ -35,18 +35,18 @@ export interface LinkReport {
   readonly works: boolean
   /** Reason why this member cannot dial the listed URLs of the other one; empty when it can, or has not tried yet. */
   readonly dialError: string
-  /** For an etcd member: reason why the tunnel may not reach it once it runs quorate; empty when nothing shows one. */
+  /** For an etcd member: why our HTTP/1.1 tunnel might not reach it after its migration to quorate; otherwise empty. */
   readonly tunnelError?: string
   /** Route in use instead of the listed URLs: another URL, or `callback`. Empty without one. */
   readonly detour: string
   /**
-   * URL at which the other member has dialled this one; empty for a listed one that it does not name, undefined for
-   * none.
+   * URL at which the other member has dialled this one. Empty if it used a listed URL but did not say which; undefined
+   * if it has dialled none.
    */
   readonly dialedAt: string | undefined
-  /** Set when the other member refuses this one because another process has its ID, or one is known to have had it. */
+  /** Set if another process uses our member ID: the other member refuses us for that, or we have found one earlier. */
   readonly isDuplicate: boolean
-  /** Origin of the other member, if it differed from this one's at their last handshake. */
+  /** Origin of the other member's data (empty start or restore), if it differed from ours at the last handshake. */
   readonly otherOrigin?: Origin
 }
 
@@ -56,17 +56,19 @@ export interface LinkReport {
  */
 export type Occupant = 'self' | 'twin' | 'member' | 'etcd' | 'nobody'
 
-/** Facts about the links, for operators and for a member that has moved. */
+/** Inspects the peer links: for status reports, and for a member whose address has changed. */
 export interface LinkSurvey {
   links(): readonly LinkReport[]
-  /** Dials `url`. After finding a twin, this member is reached only at its listed URLs. Never rejects. */
+  /**
+   * Finds out who responds at `url`. If another process has our ID, this one stops accepting detours. Never rejects.
+   */
   occupantOf(url: string): Promise<Occupant>
 }
 
 export interface PeerNetworkOptions {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
-  /** `major.minor.patch`. */
+  /** The etcd version that this server reports, as `major.minor.patch`. */
   readonly serverVersion: string
   /** The oldest cluster version that this server can join. */
   readonly minClusterVersion: string
@@ -74,13 +76,18 @@ export interface PeerNetworkOptions {
   readonly peerUrls: readonly string[]
   /** Returns URLs to try for a member that does not respond at its listed ones. */
   readonly otherUrlsOf?: ((id: MemberId) => readonly string[]) | undefined
-  /** Tells whether a member must not return with a blank log. Without it, handshakes do not say. */
+  /**
+   * Tells whether a member has served before, and so must not return with an empty log. Sent in handshakes, if given.
+   */
   readonly hasServed?: (id: MemberId) => boolean
-  /** Members of different origins refuse each other. Default: unknown. */
+  /**
+   * State from which our data began: empty or restored. Members of different origins refuse each other. Default:
+   * unknown.
+   */
   readonly origin?: Origin
-  /** Called at each such refusal, on both sides. `hasServed` is the other member's word about this one. */
+  /** Called on both sides when a handshake fails for different origins. `hasServed` is what the other says about us. */
   readonly onOtherOrigin?: (id: MemberId, origin: Origin, hasServed: boolean) => void
-  /** Time in which a member has to take a connection; for its response it has `readTimeoutMs`. */
+  /** Timeout for connecting to a member. Once connected, `readTimeoutMs` applies to its response. */
   readonly dialTimeoutMs: number
   /** Time without a frame of the other member after which a link is broken; default `PEER_LIMITS.silenceMs`. */
   readonly readTimeoutMs?: number
@@ -103,19 +110,21 @@ export interface PeerNetworkOptions {
   /** Returns the TLS options for an HTTPS request to an etcd member. Called for every request. */
   readonly requestOptions?: (() => RequestOptions) | undefined
   /**
-   * Tells whether a member that applies only these kinds of entries may take part in the cluster now; default: always.
+   * Tells whether a member that understands the `known` kinds of log entries can apply this cluster's log. Default:
+   * true.
    */
   readonly isEnough?: (known: KnownEntries) => boolean
   /**
-   * Called when another member proposes a request of a traced call. Frozen; may share memory with other received data.
+   * Called when another member announces that it proposes a traced request. `request` is read-only, and may share
+   * memory with other received data.
    */
   readonly onTraced?: ((request: quoratepeer.TracedRequest) => void) | undefined
 }
 
 export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
   /**
-   * Announces a request of a traced call to all peers, ahead of messages that are sent later. May be lost; older
-   * releases ignore it. Frozen.
+   * Tells all peers that a request is traced, ahead of messages that are sent later. The announcement may be lost, and
+   * older releases ignore it. `request` must not change afterwards.
    */
   sendTraced(request: quoratepeer.TracedRequest): void
   /**
@@ -128,13 +137,13 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
    * without etcd members.
    */
   readonly respond?: (request: IncomingMessage, response: ServerResponse) => boolean
-  /** Bytes of messages that wait for their lanes. */
+  /** Bytes of Raft messages that are queued for sending, on all lanes. */
   readonly queuedBytes?: number
   /** State of the links; undefined in networks without peer ports. */
   readonly survey?: LinkSurvey
   /**
-   * Starts delivering messages to `receiver`, and dialling. Called once. With `server`, which has `services`, it calls
-   * back members that cannot dial this one.
+   * Starts dialling, and delivering messages to `receiver`. Called once. `server` is the gRPC server that serves
+   * `services`. If it is given, this member calls back members that cannot dial it (callback.ts).
    */
   open(receiver: PeerReceiver<raftpb.Message>, server?: TunnelServer): void
 }

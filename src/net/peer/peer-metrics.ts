@@ -16,8 +16,8 @@ export class PeerMetrics {
   }
 
   /**
-   * Returns the metrics of a listed member, or of one that passed the handshake. Beyond the limit new ones share those
-   * of member 0.
+   * Returns the metrics for one peer, which must be in the member list or have passed the handshake. Beyond
+   * `PEER_LIMITS.measuredMembers`, new peers share the metrics of ID 0.
    */
   of(id: MemberId): PeerInstruments {
     let known = this.#known.get(id)

@@ -1,4 +1,4 @@
-// One other member, with the lanes to it.
+// Our side of the link to one other quorate member: its two lanes for Raft messages, its queries, routes and health.
 
 import type { Socket } from 'node:net'
 import { type MemberId, type Origin, hexId } from '../../base/index.js'
@@ -17,18 +17,18 @@ import { Presence } from './presence.js'
 import { QueryLane } from './queries.js'
 import { Routes, type RoutesOwner } from './routes.js'
 
-/** Reason for a member that neither dials us nor asks for a callback, such as one of an older release. */
+/** Logged for a member that we reach, but that neither dials us nor asks for a callback, as older releases cannot. */
 const UNHEARD = 'the remote member does not reach this one: check --initial-advertise-peer-urls'
 
-/** Stands in the header fields of calls inside a callback; it is never dialled. */
+/** Placeholder URL for the `:authority` of calls that run through a callback. It is never dialled. */
 const CALLBACK_URL = 'http://callback:0'
 
 export class Peer implements LaneOwner, RoutesOwner {
   readonly id: MemberId
   #urls: readonly string[]
-  /** The member is in no list; it is known only from its own handshake. */
+  /** Set if the peer is not in our member list, and is known only from its handshake. */
   isStranger: boolean
-  /** See `LinkReport.otherOrigin`. */
+  /** Origin of the member's data, if it differed from ours at the last handshake. */
   otherOrigin: Origin | undefined
   /** Largest frame that the member accepts, from its last hello. It stays known while the member is down. */
   frameBytesMax: number = PEER_LIMITS.frameBytes
@@ -43,7 +43,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   readonly #fallback: Fallback
   /** Time since which the member has refused us because another process has our ID. */
   #duplicateSinceMs: number | undefined
-  /** The member speaks another protocol. */
+  /** Set while the member speaks etcd's protocol, so that our lanes to it are not dialled. */
   #isResting = false
   #probedMs: number
 
@@ -82,7 +82,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     return this.#routes.current
   }
 
-  /** See `MemberList.listedIncarnationOf`. */
+  /** Incarnation ID of the process that we are connected to at a listed URL; 0 if there is none. */
   get listedIncarnation(): bigint {
     return this.#control.isOpen && this.#control.route?.isDetour === false ? this.#control.incarnationId : 0n
   }
@@ -112,7 +112,9 @@ export class Peer implements LaneOwner, RoutesOwner {
     return this.#context.isEnough({ hasAccounts: false, hasDowngrades: false }) ? this.routes[0] : undefined
   }
 
-  /** Tells whether the lanes would have to bring the member a frame of this size, and it would refuse that. */
+  /**
+   * Tells whether a frame is too large for this member. False for etcd members and for peers outside the member list.
+   */
   refuses(frameBytes: number): boolean {
     return !this.isStranger && !this.#isResting && frameBytes > this.frameBytesMax
   }
@@ -128,7 +130,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#context.options.logger.info('stopped remote peer', { 'remote-peer-id': hexId(this.id) })
   }
 
-  /** Closes the lanes to a member that speaks another protocol, or dials them again. */
+  /** Suspends the lanes while the member speaks etcd's protocol (`isResting`), or dials them again. */
   rest(isResting: boolean): void {
     if (isResting === this.#isResting) return
     this.#isResting = isResting
@@ -145,7 +147,8 @@ export class Peer implements LaneOwner, RoutesOwner {
   }
 
   send(message: raftpb.Message): void {
-    // The leader may reach us before we reach it: a proposal does not wait for the control lane then.
+    // The append lane normally starts after the control lane. Start it now, or a proposal for a leader that has reached
+    // us first would be dropped.
     if (isProposal(message.type) && this.#append.isStopped) this.#append.start()
     ;(isForAppendLane(message.type) ? this.#append : this.#control).push(message)
   }
@@ -172,14 +175,14 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#probedMs = nowMs
     const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_AGAIN_MS
     const { failure } = this.#routes
-    // The failure of a tunnel includes that of the gRPC dial before it.
+    // Prefer the route's failure to that of a gRPC dial behind a proxy: it names both that and the tunnel's error.
     const last = (this.#control.wasUncarried && failure) || this.#control.failure
     if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, last)
     else if (failure !== '') this.#health.reportUnhealthy(this.urls, failure)
     else if (!this.#hooks.hears(this.id) && isOld) this.#health.reportUnhealthy(this.urls, UNHEARD)
   }
 
-  // ---- calls of the routes
+  // ---- called by the routes
 
   otherUrls(): readonly string[] {
     const advertised = this.#hooks.controlOf(this.id)?.hello.peerUrls ?? []
@@ -212,7 +215,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.queries.reroute()
   }
 
-  // ---- calls of the lanes
+  // ---- called by the lanes
 
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
@@ -236,7 +239,7 @@ export class Peer implements LaneOwner, RoutesOwner {
         error: this.#routes.failure,
       })
     } else if (lane.incarnationId !== 0n) this.#hooks.onListed(this.id, lane.incarnationId)
-    // Dial only once at a time to a member that may be down: the other lane follows the first.
+    // Dial the append lane only now, so that a member that is down costs one dial at a time instead of two.
     this.#append.start()
   }
 
@@ -246,14 +249,15 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#routes.onResponded(route)
     const nowMs = this.#context.nowMs()
     this.#duplicateSinceMs = ack.code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
-    // The streams of a process that has ended expire after one read timeout.
+    // After a restart we look like a duplicate until our old streams time out. If it lasts longer, a second process
+    // runs.
     if (nowMs - (this.#duplicateSinceMs ?? nowMs) > 2 * this.#context.readTimeoutMs) this.#hooks.onCopy()
   }
 
   onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void {
     if (lane !== this.#control) return
     if (!hasResponded) this.presence.onDialFailed(lane.wasSilent)
-    // The link stays active while its lanes change their route.
+    // The link may still count as active, because a change of route redials without deactivating it.
     this.#health.deactivate(reason)
     if (!hasResponded) {
       this.#duplicateSinceMs = undefined
@@ -267,11 +271,15 @@ export class Peer implements LaneOwner, RoutesOwner {
     const { options } = this.#context
     const openMs = this.#context.nowMs() - (this.activeSinceMs ?? Infinity)
     this.#health.deactivate(reason)
-    // The next dial tells whether the process has ended. A lane that keeps breaking keeps its pause.
+    // For fast failover, redial at once: a refused dial shows that the process has ended. A lane that broke right after
+    // opening waits as usual, to avoid a busy loop.
     if (options.failsOverFast === true && openMs >= PEER_LIMITS.redialMs) this.start()
   }
 
-  /** @throws PeerUnavailable */
+  /**
+   * Asks the member which kinds of log entries it understands.
+   * @throws PeerUnavailable
+   */
   queryRelease(): Promise<KnownEntries> {
     const { name, methods } = quoratepeer.QueryService
     const { dialTimeoutMs } = this.#context.options

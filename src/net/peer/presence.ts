@@ -9,7 +9,7 @@ import type { NetworkHooks } from './context.js'
 import type { Failover } from './handshake.js'
 
 export class Presence {
-  /** From the last handshake; undefined before the first. */
+  /** Whether the member takes part in fast failover, as of its last handshake; undefined before the first. */
   failsOverFast: boolean | undefined
   rank: Rank | undefined
   readonly #id: MemberId
@@ -22,7 +22,7 @@ export class Presence {
     this.#hooks = hooks
   }
 
-  /** The member has sent a handshake, or responded to one. */
+  /** Records a handshake with the member. A new incarnation ID means that its previous process has ended. */
   onMet({ incarnationId, failsOverFast, leaderPriority, electionMs }: Failover & { incarnationId: bigint }): void {
     if (this.#incarnationId !== 0n && this.#incarnationId !== incarnationId) this.#hooks.onGone(this.#id)
     this.#incarnationId = incarnationId
@@ -31,7 +31,7 @@ export class Presence {
     this.#isRefusing = false
   }
 
-  /** A dial has not led to the member. */
+  /** Records a failed dial. A timeout (`wasSilent`) is no evidence that the process has ended. */
   onDialFailed(wasSilent: boolean): void {
     this.#isRefusing = !wasSilent
     this.check()

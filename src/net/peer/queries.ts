@@ -28,7 +28,7 @@ const FROM = 'quorate-from-id'
 const TO = 'quorate-to-id'
 const ORIGIN = 'quorate-origin'
 
-/** The receiver's data for checking each query. */
+/** What the receiving member needs to check a query's cluster, sender and addressee. */
 export interface QueryGuard {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
@@ -41,11 +41,17 @@ const WRONG_ORIGIN: Status = { code: Code.failedPrecondition, message: codeText(
 const REMOVED: Status = { code: Code.permissionDenied, message: REMOVED_TEXT }
 const WRONG_MEMBER: Status = { code: Code.failedPrecondition, message: 'wrong to field' }
 
-/** Tells whether a query failed because its sender was removed. The code alone may come from a proxy's status 403. */
+/**
+ * Tells whether a query failed because its sender was removed. The text must match too: a proxy's 403 has the same
+ * code.
+ */
 export const isRemovalReport = (error: unknown): boolean =>
   error instanceof PeerUnavailable && error.code === REMOVED.code && error.message === REMOVED.message
 
-/** Restricts a service to members of the cluster that address this one. All its methods must be unary. */
+/**
+ * Wraps a service so that it refuses calls from other clusters, from removed members, or meant for another member. All
+ * its methods must be unary.
+ */
 export const guardedQueries = (service: Service, guard: QueryGuard): Service => ({
   name: service.name,
   methods: service.methods.map((method) => guarded(method, guard)),
@@ -76,7 +82,7 @@ const idOf = (text: string | undefined): bigint | undefined =>
 
 /** Queries to one member, on a connection of their own. */
 export class QueryLane {
-  /** `DialedCall.isUncarried` of the last query that the other side ended. */
+  /** Whether the last finished query may have been dropped by a proxy (`DialedCall.isUncarried`). */
   wasUncarried = false
   readonly #context: PeerContext
   readonly #routes: () => readonly Route[]
@@ -97,7 +103,10 @@ export class QueryLane {
     ]
   }
 
-  /** @throws PeerUnavailable */
+  /**
+   * Sends one query, and resolves with its response.
+   * @throws PeerUnavailable
+   */
   query<Req, Res>(service: string, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     return new Promise((resolve, reject) => {
       if (this.#isStopped || this.#waiting.size >= PEER_LIMITS.queries) {
@@ -123,7 +132,7 @@ export class QueryLane {
         reject(new PeerUnavailable(reason))
       }
       const abandon = (): void => giveUp('the link is closed')
-      // The connection may be dead without an error, and would stay so for minutes: the next query dials again.
+      // After a timeout, the next query dials again: a dead connection can go without an error for minutes.
       const timer = this.#context.options.clock.after(timeoutMs, () => {
         giveUp('no answer in time')
         this.#hangUp(connection)
@@ -183,7 +192,7 @@ export class QueryLane {
   }
 }
 
-/** A connection to one address; once retired, it closes with its last query. */
+/** A connection for queries to one address. After `retire`, it closes when its last query has ended. */
 class QueryConnection {
   readonly channel: DialedChannel
   #queries = 0
@@ -230,10 +239,11 @@ export async function queryPeer<Req, Res>(
   const query = () => lane.query(quoratepeer.QueryService.name, method, request, timeoutMs)
   try {
     return await query().catch(async (error: Error) => {
-      // etcd 3.7 serves no gRPC on its peer port, where earlier versions refuse the method.
+      // etcd 3.7 has neither gRPC nor our tunnel on its peer port. Report UNIMPLEMENTED, as earlier etcd versions do.
       if (lacksTunnel(error.message)) throw new PeerUnavailable(error.message, { cause: { code: Code.unimplemented } })
       if (!lane.wasUncarried) throw error
-      // Repeat the query only if the member responds through the tunnel, and not without it.
+      // Repeat the query only if the tunnel reaches the member and gRPC does not, so that the first one cannot have
+      // arrived.
       const isAt = async (route: Route) => typeof (await identifyOn(context, route)).identity !== 'string'
       const tunneled = { ...routes[0]!, tunnelCause: noGrpc(error.message) }
       if (!(await isAt(tunneled)) || (await isAt(routes[0]!))) throw error

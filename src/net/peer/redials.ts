@@ -1,7 +1,8 @@
-// Spreads repeated TLS dials over turns. One that fails after its handshake takes several milliseconds, outside the
-// scheduler's slices, so those to many members would leave consensus and applying few turns.
+// Allows one TLS redial per turn of the event loop. A dial that fails after its handshake takes several milliseconds
+// that the scheduler does not control, so redialling many members at once would starve Raft and applying.
 //
-// Rejected: a growing pause, which delays the link when its certificate is mended, and still grows with the members.
+// Rejected: exponential backoff. It delays the link after a certificate is fixed, and the load still grows with the
+// number of members.
 
 import type { Clock, Timer } from '../../env/index.js'
 
@@ -9,7 +10,7 @@ const SECURE = /^(https|unixs):/i
 
 export class Redials {
   readonly #clock: Pick<Clock, 'after' | 'soon'>
-  /** Oldest first; at most one for each lane or stream. */
+  /** Dials that wait for their turn, oldest first; at most one for each lane or stream. */
   readonly #due = new Set<() => void>()
   #hasDialed = false
 
@@ -17,7 +18,7 @@ export class Redials {
     this.#clock = clock
   }
 
-  /** Calls `dial` after `delayMs`; for a secure `url`, in the first turn from then on that has no other such dial. */
+  /** Calls `dial` after `delayMs`. If `url` uses TLS, it also waits for a turn without another TLS dial. */
   after(delayMs: number, url: string, dial: () => void): Timer {
     let turn: Timer | undefined
     const timer = this.#clock.after(delayMs, () => (turn = this.now(url, dial)))

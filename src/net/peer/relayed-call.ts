@@ -11,7 +11,7 @@ import { readUint32, writeUint32 } from '../http2/protocol.js'
 import type { QueuedCall, DialedChannel } from './dialed-channel.js'
 import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
 
-/** Reused, since streams copy it. */
+/** Scratch buffer for the 5-byte prefix of a message. All calls can share it, because streams copy it. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)
 
 export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
@@ -20,17 +20,17 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
   readonly #receiveBytesMax: number
   readonly #listener: ResponseListener
   #stream: Http2Stream | undefined = undefined
-  /** Messages that wait for the stream. */
+  /** Messages that were written before the HTTP/2 stream was opened. */
   #unsent: [bytes: Uint8Array, isLast: boolean][] | undefined = undefined
-  /** Beginning of a message head that is cut by the end of a frame. */
+  /** The bytes so far of a 5-byte message prefix that is split across frames. */
   #head: number[] | undefined = undefined
-  /** Missing bytes of the current message, and their receiver. */
+  /** Bytes of the current message that are still to arrive. They are passed to `#onPiece`. */
   #restBytes = 0
   #onPiece: ((piece: Uint8Array) => void) | undefined = undefined
   #status: Status | undefined = undefined
   #isOver = false
 
-  /** `channel` must not be spent. */
+  /** Starts a call on `channel`, which must still accept calls (`isSpent` is false). */
   constructor(
     channel: DialedChannel,
     fields: readonly PreparedField[],
@@ -71,7 +71,7 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
     this.#stream?.reset(Http2Error.cancel)
   }
 
-  // ---- calls of the channel
+  // ---- called by the channel
 
   begin(connection: DialedConnection): void {
     this.#stream = connection.request(this.#fields, this)
@@ -85,7 +85,7 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
     this.#listener.onEnd(status, isSent)
   }
 
-  // ---- calls of the connection
+  // ---- called by the connection
 
   onFields(fields: readonly HeaderField[]): void {
     this.#status = grpcStatusIn(fields)
@@ -145,5 +145,5 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
   }
 }
 
-/** A stream that ends without a status counts as a failed member, so that another one is tried. */
+/** Reports a stream that ended without a gRPC status as UNAVAILABLE, so that another member is tried. */
 const brokenOff = ({ message }: Status): Status => ({ code: Code.unavailable, message })

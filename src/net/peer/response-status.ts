@@ -32,7 +32,7 @@ export const NO_STATUS: Status = {
   message: 'Received RST_STREAM with code 0 (Call ended without gRPC status)',
 }
 
-/** Statuses for the error codes of HTTP/2, as grpc-js gives them to the other clients of this program. */
+/** gRPC status for each RST_STREAM code. They match those of grpc-js, which quorate's other clients use. */
 const RESETS: Readonly<Record<number, Status>> = {
   [Http2Error.noError]: NO_STATUS,
   [Http2Error.internalError]: {
@@ -48,7 +48,7 @@ const RESETS: Readonly<Record<number, Status>> = {
   [Http2Error.inadequateSecurity]: { code: Code.permissionDenied, message: 'Protocol not secure enough' },
 }
 
-/** Codes for responses without a gRPC status, such as those of a proxy. */
+/** gRPC code by HTTP status, for responses without a gRPC status, such as those of a proxy. */
 const HTTP_CODES: Readonly<Record<number, Code>> = {
   400: Code.internal,
   401: Code.unauthenticated,

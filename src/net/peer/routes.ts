@@ -15,7 +15,7 @@ import { PEER_LIMITS } from './limits.js'
 const DEFAULT_URL = 'http://localhost:2380'
 
 export interface RoutesOwner {
-  /** Returns the URLs of the second kind; they may include listed ones. */
+  /** Returns the URLs that the member advertises or has in --initial-cluster. They may include listed ones. */
   otherUrls(): readonly string[]
   /** Returns the route of a callback, if the member offers one now. */
   callback(): Route | undefined
@@ -29,7 +29,7 @@ export class Routes {
   readonly #owner: RoutesOwner
   #listed: readonly Route[] = []
   #detour: Route | undefined
-  /** Reasons by listed URL, since the member last responded at one. */
+  /** Why each listed URL has failed. Cleared when the member responds at one of them. */
   readonly #failures = new Map<string, string>()
   #probes = 0
   #isProbing = false
@@ -49,7 +49,7 @@ export class Routes {
     return this.#detour
   }
 
-  /** Reason why the listed URLs do not lead to the member; empty when one does, or may. */
+  /** Why the member cannot be reached at its listed URLs; empty until all of them have failed. */
   get failure(): string {
     return this.#isLost() ? [...this.#failures.values()].join('; ') : ''
   }
@@ -58,7 +58,7 @@ export class Routes {
     return this.#listed.every(({ url }) => this.#failures.has(url))
   }
 
-  /** A detour lasts until one of the new URLs responds. */
+  /** Replaces the listed URLs. A detour stays in use until the member responds at one of the new ones. */
   setUrls(urls: readonly string[]): void {
     this.#listed = urls.map((url) => ({ url, isDetour: false }))
     this.#failures.clear()
@@ -85,7 +85,7 @@ export class Routes {
     this.setUrls(this.#listed.map(({ url }) => url))
   }
 
-  /** Called periodically. */
+  /** Called periodically. While the listed URLs fail, probes one alternative route every `probeMs`. */
   check(nowMs: number): void {
     if (this.#detour === undefined && (this.#failures.size === 0 || !this.#isLost())) return
     if (this.#isProbing || nowMs - this.#probedMs < PEER_LIMITS.probeMs) return

@@ -1,5 +1,6 @@
 // Receives one snapshot from another member. Chunks wait in a short queue, limited by the sender's window, and are
-// written to the receipt one by one. It is valid only when each chunk has its offset and checksum, and the end has the size.
+// written to storage (a `SnapshotReceipt`) one by one. Each chunk's offset and checksum are verified, and the total
+// size.
 
 import { crc32c } from '@node-rs/crc32'
 import { type MemberId, NO_MEMBER, RingQueue, hexId, errorText, formatMs, humanBytes } from '../../base/index.js'
@@ -12,11 +13,11 @@ import { PEER_LIMITS } from './limits.js'
 
 const { SnapshotCode, SnapshotReply } = quoratepeer
 
-/** The part of a transfer that depends on the protocol. */
+/** The part of receiving a snapshot that differs between quorate's protocol and etcd's. */
 interface Transfer {
   /** The sender's estimate of the size. */
   readonly expectedBytes?: number
-  /** Writes all data to the receipt, and returns its size. */
+  /** Writes the snapshot's data to `receipt`, which stores it, and returns the number of bytes. */
   copy(receipt: SnapshotReceipt): Promise<number>
 }
 
@@ -77,13 +78,13 @@ export class IncomingSnapshots {
     }
   }
 
-  /** Makes `close` wait for `task`. */
+  /** Registers a running transfer, so that `idle` waits for it. */
   track(task: Promise<void>): void {
     this.#tasks.add(task)
     void task.finally(() => this.#tasks.delete(task))
   }
 
-  /** Resolves when no receipt is open. */
+  /** Resolves when all incoming transfers have ended. */
   async idle(): Promise<void> {
     await Promise.all(this.#tasks)
   }
@@ -144,7 +145,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     if (nowMs - this.#progressMs > limitMs) this.#stop(SnapshotCode.SNAPSHOT_CANCELLED, 'no progress')
   }
 
-  // ---- calls of the sender's stream
+  // ---- called by the gRPC stream
 
   onMessage({ hello, begin, chunk, end }: quoratepeer.SnapshotFrame): void {
     if (this.#isOver || this.#problem !== undefined) return
@@ -165,7 +166,9 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     else this.#refuse('an unexpected frame')
   }
 
-  /** On a slow link, one chunk can take longer than either side waits. */
+  /**
+   * Counts part of a chunk as progress, and tells the sender. On a slow link a whole chunk could outlast the timeouts.
+   */
   onArriving(): void {
     if (!this.#isAdmitted) return
     this.#progressMs = this.#context.nowMs()
@@ -182,10 +185,10 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   }
 
   onDrain(): void {
-    // Responses are few and small, so nothing waits for room.
+    // Nothing to resume: replies are few and small, so they never wait for the stream to drain.
   }
 
-  // ----
+  // ---- handling of frames
 
   #onHello(hello: quoratepeer.Hello): void {
     this.from = hello.fromId
@@ -319,7 +322,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   }
 }
 
-/** Cost of a waiting chunk, with an overhead that also limits the number of empty ones. */
+/** Bytes that a queued chunk counts against the window. The fixed overhead also limits the number of empty chunks. */
 const costOf = (chunk: quoratepeer.SnapshotChunk): number => chunk.data.length + 64
 
 const wrongHash = (): TransferFailed =>

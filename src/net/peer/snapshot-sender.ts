@@ -19,7 +19,7 @@ import { PEER_LIMITS } from './limits.js'
 const { RaftService, SnapshotCode } = quoratepeer
 const PATH = `/${RaftService.name}/${RaftService.methods.installSnapshot.name}`
 const CHECK_MS = 500
-/** More than the overhead of a frame besides the data of its chunk. */
+/** Upper bound of the bytes that a frame adds to its chunk's data. */
 const FRAME_HEAD_BYTES = 64
 
 const frameOf = (fields: Partial<quoratepeer.SnapshotFrame>): Uint8Array =>
@@ -38,7 +38,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
   #takenBytes = 0
   #sentBytes = 0
   #progressMs: number
-  /** Wakes the transfer after a change. */
+  /** Wakes `#until`, so that it checks its condition again. */
   #wake: (() => void) | undefined
 
   constructor(context: PeerContext, to: MemberId, route: Route) {
@@ -49,8 +49,8 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
   }
 
   /**
-   * Sends the snapshot; called once. Resolves with true when the receiver has everything durably and has stepped the
-   * message. Never rejects.
+   * Sends the snapshot; called once. Resolves with true when the receiver has stored it durably and passed the message
+   * to Raft. Never rejects.
    */
   async run(
     message: raftpb.Message,
@@ -119,12 +119,13 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     const windowBytes = Math.max(this.#accept?.windowBytes ?? 0, 1)
     const chunkBytes = Math.max(1, Math.min(this.#accept?.maxChunkBytes ?? 1, PEER_LIMITS.snapshotChunkBytes))
 
-    // Only releases up to 0.4.0 need it. It can cost more than all the rest of the transfer.
+    // Only receivers up to release 0.4.0 need a SHA-256. Skip it otherwise: it can cost more than the rest of the
+    // transfer.
     const hash = this.#accept?.needsNoSha256 === true ? undefined : createHash('sha256')
     const chunk = Buffer.allocUnsafeSlow(chunkBytes)
-    // Reuse one buffer for all frames: the call no longer needs it when it is writable again. New buffers would be
-    // another copy of all rows in V8's external memory, beside the store's, and every 64 MiB of it cause a
-    // full collection.
+    // Reuse one buffer for all frames, which is safe once the call is writable again. A new buffer for each would pass
+    // the whole snapshot through V8's external memory once more, and every 64 MiB of that cause a full garbage
+    // collection.
     const frames = new Writer(chunkBytes + FRAME_HEAD_BYTES)
     for (;;) {
       const sizeBytes = await this.#fill(source, chunk)
@@ -195,7 +196,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     else if (idleMs > PEER_LIMITS.snapshotStallMs) this.end('no progress')
   }
 
-  // ---- calls of the stream
+  // ---- called by the stream
 
   onReply({ ack, accept, progress, result }: quoratepeer.SnapshotReply): void {
     if (ack !== undefined) {
@@ -203,7 +204,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       else this.end(codeText(ack.code))
     } else if (accept !== undefined) this.#accept ??= accept
     else if (progress !== undefined) {
-      // Progress never exceeds the sent bytes, and never goes back.
+      // Ignore a report that does not advance, or that claims more than was sent.
       if (progress.offset <= this.#takenBytes || progress.offset > this.#sentBytes) return
       this.#takenBytes = progress.offset
     } else if (result !== undefined) {
@@ -266,7 +267,7 @@ class ChunkSource {
     return sizeBytes
   }
 
-  /** Closes the source without waiting for one that hangs. Returns an error text if closing failed. */
+  /** Closes the iterator, without waiting if a read is pending, as that may hang. Returns an error text on failure. */
   async close(): Promise<string | undefined> {
     if (this.#isEnded) return undefined
     const end = Promise.resolve(this.#iterator.return?.()).then(

@@ -10,7 +10,7 @@ import { PEER_LIMITS } from './limits.js'
 export interface Carrier {
   /** Most bytes in one `send`. Default: any number. */
   readonly sendBytesMax?: number
-  /** Sends `data`, borrowed. False: nothing more until `Tunnel.onWritable`. */
+  /** Sends `data`, which is valid only during the call. False pauses sending until `Tunnel.onWritable` is called. */
   send(data: Uint8Array): boolean
   /** Ends the stream. Idempotent. */
   close(): void
@@ -23,11 +23,11 @@ export class Tunnel extends Duplex {
 
   constructor() {
     super()
-    // The close event tells the end; a user that wants the error adds its own listener.
+    // An 'error' without a listener would throw. Users learn of the end from 'close', or add their own listener.
     this.on('error', () => undefined)
   }
 
-  /** The tunnel for HTTP/2, which uses only the stream methods of a socket, and `unref`. */
+  /** This tunnel typed as a `Socket`. That is safe for our HTTP/2 code, which uses only stream methods and `unref`. */
   get socket(): Socket {
     return this as Duplex as Socket
   }
@@ -47,7 +47,9 @@ export class Tunnel extends Duplex {
     this.#send()
   }
 
-  /** Takes received bytes, frozen. The carrier cannot be paused: the windows of the inner HTTP/2 are the limit. */
+  /**
+   * Passes on received bytes without a copy. There is no back-pressure: the inner HTTP/2's flow control limits them.
+   */
   onData(data: Uint8Array): void {
     if (data.length === 0 || this.destroyed) return
     this.push(Buffer.from(data.buffer, data.byteOffset, data.length))
@@ -55,7 +57,7 @@ export class Tunnel extends Duplex {
   }
 
   override _read(): void {
-    // `onData` pushes whatever arrives.
+    // Nothing to request: `onData` pushes all bytes as they arrive.
   }
 
   override _write(data: Buffer, _encoding: string, done: () => void): void {
@@ -86,12 +88,12 @@ export class Tunnel extends Duplex {
   }
 }
 
-/** Open tunnels of one control lane, on either of its ends. */
+/** The open callback tunnels that were requested on one control lane. Each end of the lane has such a set. */
 export class Tunnels {
   readonly #open = new Set<Tunnel>()
   readonly #unclaimed = new Set<Tunnel>()
 
-  /** Returns a tunnel without a carrier; undefined when there are too many. */
+  /** Creates a tunnel that is not attached to a stream yet; undefined when there are too many. */
   add(): Tunnel | undefined {
     if (this.#open.size >= PEER_LIMITS.tunnels) return undefined
     const tunnel = new Tunnel()

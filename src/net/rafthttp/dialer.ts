@@ -11,7 +11,7 @@ import { PEER_LIMITS } from '../peer/limits.js'
 import { OWN_PROTOCOL } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 
-/** etcd closes idle connections after 5 s. */
+/** Idle timeout of our keep-alive connections; below the 5 s after which etcd would close them. */
 const IDLE_MS = 4000
 
 export class Dialer {
@@ -23,7 +23,7 @@ export class Dialer {
     const settings = {
       keepAlive: true,
       timeout: IDLE_MS,
-      // etcd takes one lease call at a time on each connection.
+      // Allow a connection for each pending query, because etcd serves one lease request at a time on each.
       maxSockets: PEER_LIMITS.queries,
       maxFreeSockets: PEER_LIMITS.queries,
     }
@@ -34,7 +34,7 @@ export class Dialer {
   }
 
   /**
-   * Returns the options of a request to a member's URL, on a connection that is kept for later ones.
+   * Returns the options for a request to a member's URL, on a keep-alive connection.
    * @throws Error when the URL or the TLS files cannot be used
    */
   optionsFor(url: string): RequestOptions {
@@ -50,7 +50,7 @@ export class Dialer {
     }
   }
 
-  /** Gets a short response on a kept connection. */
+  /** Sends a GET on a keep-alive connection, and reads its whole response, which must be short. */
   async get(url: string, path: string, to: MemberId, timeoutMs: number): Promise<HttpResponse> {
     const bytesMax = ETCD_LINK_LIMITS.responseBytes
     const { clock } = this.#context.options

@@ -1,6 +1,6 @@
 // The HTTP endpoints for etcd members on the peer port, with etcd's codes and texts
-// (server/etcdserver/api/rafthttp/http.go). Two of them make the member that gets them exit: 403, which is never sent,
-// and 410, for members that were removed.
+// (server/etcdserver/api/rafthttp/http.go). An etcd member exits when it gets status 403 or 410. So 403 is never sent,
+// and 410 only to members that were removed.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, hexId, memberId } from '../../base/index.js'
@@ -17,10 +17,10 @@ import { RequestBody } from './request-body.js'
 import { receiveSnapshot } from './snapshot-receiver.js'
 import type { StreamKind } from './stream-codecs.js'
 
-/** The links, as these endpoints use them. */
+/** What the endpoints need from `EtcdLinks`. */
 export interface EndpointOwner {
   isRemoved(id: MemberId): boolean
-  /** Called for a member that names its URLs. */
+  /** Registers a sender's URLs, so that it gets responses even if it is not in the member list. */
   adopt(id: MemberId, urls: readonly string[]): void
   /** Called for each stream and post of an etcd member, before anything that it carries is delivered. */
   onRequest(id: MemberId): void
@@ -54,7 +54,8 @@ export function respond(
   if (path !== '/raft' && !path.startsWith('/raft/')) return false
   for (const [name, value] of Object.entries(OWN_PROTOCOL)) response.setHeader(name, value)
   const handler = new RaftRequest(parts, owner, request, response)
-  // Most failures are those of the connection. One of the member, which a posted message has reached, must stop it.
+  // Most errors are network failures, and only close the connection. A fatal one, thrown while the member handled a
+  // posted message, must stop the process.
   const fail = (error: unknown): void => {
     if (isFatal(error)) throw error
     response.destroy()
@@ -84,7 +85,7 @@ class RaftRequest {
   refuse(status: number, text: string): void {
     const response = this.#response
     if (response.headersSent || response.destroyed) return
-    // The rest of an upload is not read.
+    // Close the connection if the request is incomplete, because the rest of its body is not read.
     if (!this.#request.complete) response.setHeader('Connection', 'close')
     const type = { 'Content-Type': 'text/plain; charset=utf-8', 'X-Content-Type-Options': 'nosniff' }
     response.writeHead(status, type).end(`${text}\n`)
@@ -103,7 +104,7 @@ class RaftRequest {
     if (hello === undefined) return
     const [, kind, name = ''] = STREAM.exec(path) ?? []
     const from = idIn(name)
-    // quorate members use their own protocol among themselves, and learn it from this response.
+    // Refuse a quorate member too. The marker header of the response tells it to use quorate's protocol instead.
     if ((kind !== 'message' && kind !== 'msgapp') || isFromQuorate(this.#request.headers)) {
       this.refuse(404, 'invalid path')
       return
@@ -127,7 +128,7 @@ class RaftRequest {
     } else peer.attach(kind, this.#response)
   }
 
-  /** Returns the etcd member that posts something; undefined when the request was refused. */
+  /** Checks a POST, and returns its sender's identity; undefined if the request was refused. */
   #poster(): quoratepeer.Hello | undefined {
     if (!this.#isMethod('POST')) return undefined
     const hello = this.#identify()

@@ -1,4 +1,4 @@
-// One other member, when it speaks etcd's protocol: the streams in both directions, and posts while there are none.
+// The link to one member in etcd's protocol: streams in both directions, and single POSTs while no stream is open.
 
 import type { ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
@@ -29,7 +29,7 @@ export interface PeerEvents {
 export class EtcdPeer implements EtcdStreamOwner {
   readonly id: MemberId
   readonly urls: UrlPicker
-  /** The member is in no list; it is known only from its own requests, and gets posts alone. */
+  /** Set if the peer is not in our member list, and is known only from its requests. It gets POSTs, but no streams. */
   isStranger: boolean
   /** Time of the last request of an unlisted member. */
   heardMs: number
@@ -82,7 +82,9 @@ export class EtcdPeer implements EtcdStreamOwner {
     return this.#health.activeSinceMs
   }
 
-  /** A stream in either direction is enough: its reader posts its own messages. */
+  /**
+   * The link's state. One stream in either direction makes it work, because messages the other way are sent as POSTs.
+   */
   get report(): LinkReport {
     const [isDialed, isHeard] = [this.#readers.message.isOpen, this.#writers.message.isOpen]
     return {
@@ -97,7 +99,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     }
   }
 
-  /** The member is in the list from now on, with these URLs. */
+  /** Called when the member list contains this peer, with its listed URLs. */
   join(urls: readonly string[]): void {
     this.urls.set(urls)
     if (!this.isStranger) return
@@ -129,9 +131,9 @@ export class EtcdPeer implements EtcdStreamOwner {
   }
 
   /**
-   * Called periodically. Dials a member whose protocol is unknown, unless it is linked in ours (`isLinked`). `isHeard`
-   * tells whether it has dialled us in ours. For `pausedMs` of the time since the last call this process itself was
-   * stalled.
+   * Called periodically to enforce timeouts, probe the member, and detect which protocol it speaks. `isLinked`: we have
+   * reached it in quorate's protocol. `isHeard`: it has reached us in that protocol. `pausedMs`: time for which this
+   * process was stalled, which does not count towards timeouts.
    */
   check(nowMs: number, pausedMs: number, isLinked: boolean, isHeard: boolean): void {
     for (const kind of ['message', 'msgapp'] as const) {
@@ -139,7 +141,7 @@ export class EtcdPeer implements EtcdStreamOwner {
       this.#writers[kind].check(nowMs, pausedMs)
     }
     if (this.isStranger) return
-    // A member that cannot be dialled shows its protocol only by its own streams.
+    // We may be unable to dial the member, so also infer its protocol from the streams that it opens to us.
     if (this.#writers.message.isOpen) {
       if (!isLinked) this.onProtocol(true)
     } else if (isHeard && !this.#readers.message.isOpen) this.onProtocol(false)
@@ -167,7 +169,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     }
   }
 
-  /** Ends everything; messages that were sent before still leave. */
+  /** Closes the link. Messages already written to a stream are still sent; pending POSTs are dropped. */
   stop(): void {
     this.#posts.stop()
     this.#rest()
@@ -186,7 +188,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     this.#health.deactivate(undefined)
   }
 
-  // ---- calls of the streams and posts
+  // ---- called by the streams and POSTs
 
   onMessages(messages: readonly raftpb.Message[]): void {
     this.#events.onMessages(this.id, messages)
@@ -199,7 +201,7 @@ export class EtcdPeer implements EtcdStreamOwner {
   onBroken(kind: StreamKind, reason: string): void {
     this.#failure = reason
     if (kind === 'message') this.#health.deactivate(reason)
-    // One dial at a time is enough to find the protocol, and `trialMs` spaces the dials.
+    // This dial only tested whether the member runs etcd. Stop the reader's own retries; `#try` repeats the test.
     if (!this.#isEtcd) this.#readers[kind].stop()
   }
 

@@ -9,16 +9,16 @@ import { PROTOCOL_VERSION } from '../peer/handshake.js'
 const MARKER = 'X-Quorate-Peer-Protocol'
 
 /**
- * Header of all our requests and responses below `/raft`: this member has a protocol of its own, which other quorate
- * members use instead. etcd ignores it.
+ * Header that marks all our requests and responses under `/raft`. It tells another quorate member to use quorate's
+ * protocol instead of etcd's. etcd ignores it.
  */
 export const OWN_PROTOCOL: Readonly<Record<string, string>> = { [MARKER]: String(PROTOCOL_VERSION) }
 
 export const isFromQuorate = (headers: IncomingHttpHeaders): boolean => headers[MARKER.toLowerCase()] !== undefined
 
 /**
- * Tells from a response below `/raft` whether the sender is an etcd member. Returns undefined when something else has
- * responded, such as a proxy. Releases of quorate without the marker know no such paths.
+ * Tells from a response under `/raft` whether the sender is an etcd member. A plain 404 counts as an old quorate
+ * release, which lacks these paths. Returns undefined when something else has responded, such as a proxy.
  */
 export function speaksEtcd({ headers, statusCode }: IncomingMessage): boolean | undefined {
   if (isFromQuorate(headers)) return false
@@ -39,7 +39,7 @@ export function helloIn({ headers }: IncomingMessage): quoratepeer.Hello {
   hello.clusterId = clusterId(idIn(text('x-etcd-cluster-id')) ?? 0n)
   hello.fromId = memberId(idIn(text('x-server-from')) ?? 0n)
   hello.toId = memberId(idIn(text('x-raft-to')) ?? 0n)
-  // Servers before 2.1 sent no version.
+  // etcd before 2.1 sends no version, so a missing header counts as 2.0.0.
   hello.serverVersion = text('x-server-version') || '2.0.0'
   hello.minClusterVersion = text('x-min-cluster-version') || '2.0.0'
   hello.peerUrls = text('x-peerurls')
@@ -51,6 +51,6 @@ export function helloIn({ headers }: IncomingMessage): quoratepeer.Hello {
 /** Returns the server version in a request or response of etcd. */
 export const versionIn = ({ headers }: IncomingMessage): string | undefined => headers['x-server-version']?.toString()
 
-/** Parses an id as etcd does; undefined for other texts. */
+/** Parses a hexadecimal member or cluster ID; undefined if it is malformed. */
 export const idIn = (text: string): bigint | undefined =>
   /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined

@@ -72,22 +72,23 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     return this.#peers.get(id)?.report
   }
 
-  /** Never rejects. */
+  /** Tells whether an etcd member responds at `url`. Never rejects. */
   isEtcdAt(url: string): Promise<boolean> {
     return isEtcdAt(this.#parts, url)
   }
 
   /** Sends one message to an etcd member. */
   send(message: raftpb.Message): void {
-    // A proposal that is bound to a term (core/raft/dialect.ts) is for a quorate leader that etcd has replaced: etcd
-    // would pass it on to a leader of any term, and its owner makes it again.
+    // Drop a proposal that is valid in one term only (core/raft/dialect.ts). It was meant for a quorate leader that now
+    // runs etcd. etcd would forward it to a leader of any term, while its proposer also repeats it: it could apply
+    // twice.
     const isBound = isProposal(message.type) && message.logTerm !== NO_TERM
     if (isBound || !isForLanes(message.type)) return
     this.#peers.get(message.to)?.send(message)
     this.#driver.schedule()
   }
 
-  /** See `PeerNetwork.sendSnapshot`. */
+  /** Sends a snapshot to an etcd member, and resolves with true on success; see `PeerNetwork.sendSnapshot`. */
   async sendSnapshot(
     message: raftpb.Message,
     chunks: AsyncIterable<Uint8Array>,
@@ -102,7 +103,10 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     return isDone
   }
 
-  /** @throws PeerUnavailable */
+  /**
+   * Sends a query to an etcd member, as the matching HTTP request.
+   * @throws PeerUnavailable
+   */
   async query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     const peer = this.#peers.get(to)
     if (peer === undefined) throw new PeerUnavailable('no such peer')
@@ -149,7 +153,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     if (peer.isEtcd) this.#owner.onProtocol(peer.id, false)
   }
 
-  // ---- calls of the endpoints
+  // ---- called by the endpoints
 
   isRemoved(id: MemberId): boolean {
     return this.#removed.has(id)
@@ -170,8 +174,8 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
   }
 
   /**
-   * Notes a member that is in no list: its log, or ours, is behind. It gets raft's messages until the list names it. At
-   * the limit, the one that was silent for longest is dropped.
+   * Registers a sender that is not in our member list, because its log or ours is behind, so that Raft can respond to
+   * it. If there are too many such senders, the one that has been silent longest is dropped.
    */
   adopt(id: MemberId, urls: readonly string[]): void {
     if (this.#closed.signal.aborted || id === this.#context.options.memberId) return
@@ -194,7 +198,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     return true
   }
 
-  // ---- calls of the members
+  // ---- called by each `EtcdPeer`
 
   onMessages(from: MemberId, messages: readonly raftpb.Message[]): void {
     const taken = messages.filter(
@@ -212,7 +216,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
 
   onProtocol(id: MemberId, isEtcd: boolean): void {
     const peer = this.#peers.get(id)
-    // Our own links know unlisted members by themselves.
+    // Forget an unlisted peer that turns out to run quorate: `GrpcPeerNetwork` tracks those itself.
     if (peer?.isStranger === true && !isEtcd) this.#drop(peer)
     this.#owner.onProtocol(id, isEtcd)
   }
@@ -227,7 +231,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     return to === this.#context.options.memberId && isForLanes(type)
   }
 
-  // ---- turns
+  // ---- called by the link driver
 
   flush(): void {
     for (const peer of this.#peers.values()) peer.flush()

@@ -1,9 +1,10 @@
-// Single messages to a member that has no stream open: one request each, a few at once, so their order may change.
+// Sends Raft messages as single POSTs to an etcd member that has no stream open. A few run at once, so they may be
+// reordered.
 //
-// A kept connection may break before or after the member has read a post, and both look the same here. Raft ignores the
-// repeat of a message with a term, so such a post is sent again. Forwarded requests have no term: etcd would apply a
-// proposal twice, and could confirm a repeated read index with the heartbeats of the first. They are posted only once,
-// each on a new connection, so that a stale one loses none.
+// When a keep-alive connection breaks, we cannot tell whether the member has read the POST. A message with a term is
+// sent again, since Raft ignores duplicates. Forwarded requests have no term and are not safe to repeat: etcd would
+// apply a proposal twice, and could confirm a repeated read index with the heartbeats of the first. They are posted
+// only once, each on a new connection, so that none is lost on a stale one.
 
 import type { ClientRequest } from 'node:http'
 import { type MemberId, RingQueue, piecesOf } from '../../base/index.js'
@@ -61,7 +62,7 @@ export class Posts {
     }
   }
 
-  /** Only a post that may be repeated takes a kept connection. */
+  /** Posts one message. Only with `mayRepeat` does it use a keep-alive connection, which may turn out to be closed. */
   #post(bytes: Uint8Array, mayRepeat: boolean): void {
     const { id, urls } = this.#owner
     const url = urls.current
@@ -82,7 +83,7 @@ export class Posts {
     this.#inFlight.add(request)
     request.on('error', (error: NodeJS.ErrnoException) => {
       if (!settle()) return
-      // The member closed an idle connection just then.
+      // The member closed the idle connection just as we reused it. Retry once, on a new connection.
       if (request.reusedSocket && error.code === 'ECONNRESET') this.#post(bytes, false)
       else this.#lose(url, requestFailure(error))
       this.#next()
@@ -90,7 +91,7 @@ export class Posts {
     request.on('response', (response) => {
       void readText(response).then((text) => {
         if (!settle()) return
-        // A refusal can come before the end of the message.
+        // The member may refuse the message before we have sent all of it. Stop sending then.
         if (!request.writableEnded) request.destroy()
         const isEtcd = speaksEtcd(response)
         if (response.statusCode === 204) this.#context.metrics.of(id).sentBytes.inc(bytes.length)

@@ -10,7 +10,7 @@ import type { StreamReaderParts } from './stream-reader.js'
 const PATH = '/raft/probing'
 const NOW = /"Now":"([^"]+)"/
 
-/** Sends one probe. Never rejects: the streams report the same failures. */
+/** Measures round-trip time and clock drift once. It ignores failures, which the streams already report. */
 export async function probe(
   { context, dialer }: StreamReaderParts,
   id: MemberId,
@@ -27,8 +27,8 @@ export async function probe(
 }
 
 /**
- * Returns the reason why requests of the tunnel do not reach the etcd member; empty if they do. etcd does not know their
- * path, so any response but its own 404 comes from a proxy. Never rejects.
+ * Checks whether a proxy in front of an etcd member would forward our tunnel's requests. Returns the problem, or an
+ * empty text. etcd does not know the path, so any response but its own 404 comes from a proxy. Never rejects.
  */
 export async function probeTunnel({ context, dialer }: StreamReaderParts, id: MemberId, url: string): Promise<string> {
   try {

@@ -29,8 +29,8 @@ export interface EtcdQuerier {
 const RESPONSE_BYTES_MAX = 100 * 1024 * 1024
 
 /**
- * Queries the etcd member at `urls`, which are tried in order. Errors have the form that quorate members give them:
- * anything that another attempt may cure reads as `NOT_LEADER`.
+ * Queries the etcd member at `urls`, which are tried in order. etcd's errors are translated to the statuses that a
+ * quorate member would return; retryable ones become `NOT_LEADER`.
  * @throws PeerUnavailable when no URL responds in time, and for methods that etcd does not know.
  */
 export async function queryEtcd<Req, Res>(
@@ -49,7 +49,7 @@ export async function queryEtcd<Req, Res>(
   const deadlineMs = clock.monotonicMs() + timeoutMs
   let cause: unknown
   for (const [i, url] of urls.entries()) {
-    // An address that swallows packets leaves time for the others.
+    // Divide the remaining time among the URLs, so that one that never responds does not use all of it.
     const shareMs = Math.max(1, Math.ceil((deadlineMs - clock.monotonicMs()) / (urls.length - i)))
     try {
       const options = {
@@ -74,7 +74,10 @@ interface HttpQuery<Res> {
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: string | Uint8Array
-  /** @throws Error when the response is not one of etcd's: another address may give a better one. */
+  /**
+   * Converts etcd's response.
+   * @throws Error if the response is unexpected. The next URL is then tried.
+   */
   read(reply: HttpResponse): Res
 }
 
@@ -150,7 +153,7 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
       const response = new quoratepeer.VersionResponse()
       response.status = statusOf(QueryCode.OK)
       response.server = server
-      // `not_decided` at first.
+      // etcd reports `not_decided` until the cluster has a version.
       response.cluster = typeof cluster === 'string' && /^\d/.test(cluster) ? cluster : ''
       response.hasAccounts = response.hasDowngrades = true
       return response
@@ -175,7 +178,7 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     read: (reply) => {
       const response = messageOf(quoratepeer.HashKVResponse, { status: hashStatus(reply) })
       if (response.status?.code !== QueryCode.OK) return response
-      // Go leaves out zeros.
+      // etcd omits fields that are 0 from its JSON.
       const { header, hash = 0, compact_revision: compacted = 0, hash_revision: at = 0 } = jsonOf(reply)
       response.hash = numberOf(hash)
       response.compactRevision = numberOf(compacted)
@@ -190,8 +193,8 @@ const statusOf = (code: quoratepeer.QueryCode, refusal?: Status): quoratepeer.Qu
   messageOf(QueryStatus, refusal === undefined ? { code } : { code, grpcCode: refusal.code, error: refusal.message })
 
 /**
- * An unknown lease is no error, but has no time left. Only etcd's own words say so: any other 404 means
- * nothing, and clients give up the keys of a lost lease.
+ * Maps etcd's response for a lease to a status. An unknown lease is a success without remaining TTL. That needs etcd's
+ * exact text, because any other 404 must not make a client believe that its lease and keys are gone.
  */
 function leaseStatus({ status, body }: HttpResponse): quoratepeer.QueryStatus {
   if (status === 200 || (status === 404 && body.toString().trim() === 'lease not found')) return statusOf(QueryCode.OK)

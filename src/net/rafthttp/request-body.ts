@@ -1,4 +1,4 @@
-// The body of a request to this member, piece by piece.
+// Reads the body of an incoming request piece by piece, with a timeout.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { PeerContext } from '../peer/context.js'
@@ -10,20 +10,20 @@ export class RequestBody {
   readonly #chunks: AsyncIterator<Uint8Array, undefined>
   #isWaiting = false
 
-  /** `limitMs`: the longest time without any bytes. */
+  /** `next` fails if no bytes arrive for `limitMs`. */
   constructor(context: PeerContext, request: IncomingMessage, response: ServerResponse, limitMs: number) {
     this.#context = context
     this.#request = request
     this.#limitMs = limitMs
     this.#chunks = request[Symbol.asyncIterator]() as AsyncIterator<Uint8Array, undefined>
-    // Node.js does not tell a request whose connection ends in the middle of it, once there is a response.
+    // Once a response exists, Node.js does not notify the request of a disconnect, so `next` would keep waiting.
     response.once('close', () => {
       if (this.#isWaiting) request.destroy(new Error('unexpected EOF'))
     })
   }
 
   /**
-   * Returns undefined at the end. A request that is not read to its end still gets a response.
+   * Returns the next piece, or undefined at the end. The caller may stop reading early and still respond.
    * @throws Error when the connection breaks or stalls
    */
   async next(): Promise<Uint8Array | undefined> {

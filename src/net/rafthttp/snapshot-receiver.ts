@@ -19,7 +19,7 @@ interface UploadParts {
   readonly snapshots: IncomingSnapshots
 }
 
-/** Returns undefined once the snapshot is durable and consensus has its message. Never rejects. */
+/** Stores an uploaded snapshot durably, and passes its message to Raft. Returns a refusal on failure. Never rejects. */
 export async function receiveSnapshot(
   parts: UploadParts,
   isWelcome: (from: MemberId) => boolean,

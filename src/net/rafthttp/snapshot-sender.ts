@@ -17,8 +17,8 @@ const MAGIC_AT = 16
 const MAGIC = 0xed0cdaed
 
 /**
- * Resolves with true when the member has the file durably and has stepped the message. Never rejects, and always ends
- * `chunks`.
+ * Uploads a snapshot. Resolves with true when the member has stored it durably and passed the message to Raft. Never
+ * rejects, and always closes `chunks`.
  */
 export async function postSnapshot(
   context: PeerContext,
@@ -80,11 +80,11 @@ export async function postSnapshot(
 const isDatabase = (first: Uint8Array): boolean =>
   first.length >= MAGIC_AT + 4 && new DataView(first.buffer, first.byteOffset).getUint32(MAGIC_AT, true) === MAGIC
 
-/** The request, as promises. */
+/** Wraps the HTTP request of a snapshot upload in promises, with timeouts. */
 class Upload {
   readonly #context: PeerContext
   readonly #request: ClientRequest
-  /** Settles with the member's response, which before the end of the request is a refusal. */
+  /** Resolves when the member responds with success. Rejects if it refuses, which it may do before the upload ends. */
   readonly #accepted: Promise<void>
   /** Reason why the request ended early. */
   failure: string | undefined
@@ -111,7 +111,7 @@ class Upload {
   }
 
   /**
-   * Resolves when the connection takes more.
+   * Writes `bytes`, and resolves when the connection has taken them.
    * @throws Error when the request has ended
    */
   async write(bytes: Uint8Array): Promise<void> {

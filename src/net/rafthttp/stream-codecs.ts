@@ -30,7 +30,7 @@ export type StreamKind = 'message' | 'msgapp'
 export interface StreamEncoder {
   /** Appends the bytes of one message to `parts`. */
   encode(message: raftpb.Message, parts: Uint8Array[]): void
-  /** Keeps the stream open while there is nothing to send. */
+  /** Bytes of a link heartbeat, which keeps the stream open while there is nothing to send. */
   readonly heartbeat: Uint8Array
 }
 
@@ -45,7 +45,7 @@ export const parserOf = (
   onMessage: (message: raftpb.Message) => void,
 ): RecordParser => (kind === 'message' ? messages(onMessage) : appends(from, to, onMessage))
 
-/** Encodes a message with its length in front, as it also precedes a snapshot. */
+/** Appends a message, preceded by its 8-byte length. Streams and snapshot uploads both use this form. */
 export function writeLong(message: raftpb.Message, parts: Uint8Array[]): void {
   const bytes = raftpb.MessageCodec.encode(message)
   parts.push(numberBytes(bytes.length), bytes)
@@ -54,7 +54,7 @@ export function writeLong(message: raftpb.Message, parts: Uint8Array[]): void {
 // ---- message
 
 const MESSAGE_ENCODER: StreamEncoder = {
-  // A heartbeat without sender and receiver, which consensus never sends.
+  // A link heartbeat is a MsgHeartbeat without `from` and `to`, which Raft itself never sends.
   heartbeat: Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 2, 8, MessageType.MsgHeartbeat),
   encode: writeLong,
 }

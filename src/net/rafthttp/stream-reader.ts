@@ -28,12 +28,12 @@ export interface EtcdStreamOwner {
   readonly urls: UrlPicker
   /** Server version that the member gave when a stream last opened. */
   version: string | undefined
-  /** Called with the messages of one chunk, in order; owned. */
+  /** Called with the messages of one received chunk, in order. The callee may keep the array. */
   onMessages(messages: readonly raftpb.Message[]): void
   onOpen(kind: StreamKind): void
   /** Called when an open stream has ended, or a dial has failed. */
   onBroken(kind: StreamKind, reason: string): void
-  /** A member has responded that speaks etcd's protocol, or our own one. */
+  /** Called when a response shows whether the member speaks etcd's protocol or quorate's. */
   onProtocol(isEtcd: boolean): void
   /** A member of our cluster reports that this member was removed. */
   onRemoved(): void
@@ -67,23 +67,24 @@ export class EtcdStreamReader {
     return this.#isOpen
   }
 
-  /** Idempotent. */
+  /** Starts dialling. Idempotent. */
   start(): void {
     if (!this.#isStopped) return
     this.#isStopped = false
-    // A member whose protocol is not known is tried again by a new start. Before the first, the URL is empty.
+    // `start` is called repeatedly while the member's protocol is unknown, so it goes through the limit on TLS redials.
+    // The very first dial is not delayed, because `#url` is still empty.
     const waiting = this.#parts.context.redials.now(this.#url, () => this.#dial())
     if (waiting !== undefined) this.#redial = waiting
   }
 
-  /** Closes the stream without a report. Idempotent. */
+  /** Closes the stream without calling `onBroken`. Idempotent. */
   stop(): void {
     this.#isStopped = true
     this.#redial?.cancel()
     this.#hangUp()
   }
 
-  /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */
+  /** Enforces the timeouts; called periodically. `pausedMs`, a stall of this process, does not count towards them. */
   check(nowMs: number, pausedMs: number): void {
     if (this.#request === undefined) return
     this.#heardMs += pausedMs
@@ -110,7 +111,8 @@ export class EtcdStreamReader {
     let isSecured = false
     request.once('socket', (socket) => socket.once('secureConnect', () => (isSecured = true)))
     request.on('error', (error: NodeJS.ErrnoException) => {
-      // A quorate member that has replaced the etcd member refuses our certificate without an alert.
+      // A reset right after the TLS handshake counts as a refused certificate: if the member now runs quorate, it
+      // refuses without a TLS alert.
       const isRefused = isSecured && !this.#isOpen && error.code === 'ECONNRESET'
       if (isCurrent()) this.#fail(isRefused ? closedFailure(undefined) : requestFailure(error))
     })

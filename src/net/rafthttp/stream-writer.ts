@@ -8,7 +8,7 @@ import { messageBytes } from '../peer/frames.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import { type StreamEncoder, type StreamKind, encoderOf } from './stream-codecs.js'
 
-/** Names in etcd's log lines. */
+/** Names of the stream kinds in etcd's log lines. */
 export const STREAM_NAMES: Readonly<Record<StreamKind, string>> = {
   message: 'stream Message',
   msgapp: 'stream MsgApp v2',
@@ -25,13 +25,13 @@ export class EtcdStreamWriter {
   readonly #onLost: () => void
   #response: ServerResponse | undefined
   #encoder = NO_ENCODER
-  /** Encoded messages of this turn. */
+  /** Encoded messages that wait for the next `flush`. */
   #parts: Uint8Array[] = []
   #partBytes = 0
-  /** Pieces that wait until the connection has taken the one before. */
+  /** Flushed bytes that wait for the connection to drain. */
   readonly #unsent = new RingQueue<Uint8Array>()
   #unsentBytes = 0
-  /** Time of the last write, or at which the connection last took one. */
+  /** Time of the last write or drain. The write timeout and the link heartbeats count from it. */
   #movedMs = 0
 
   constructor(context: PeerContext, to: MemberId, kind: StreamKind, onLost: () => void) {
@@ -46,7 +46,7 @@ export class EtcdStreamWriter {
     return this.#response !== undefined
   }
 
-  /** Sends on `response` from now on, which replaces an earlier one: its reader has given that up. */
+  /** Sends on `response` from now on. An earlier stream is destroyed, since the member has stopped reading it. */
   attach(response: ServerResponse): void {
     this.#drop(this.#response)
     this.#response = response
@@ -77,7 +77,7 @@ export class EtcdStreamWriter {
     this.#write(bytes)
   }
 
-  /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */
+  /** Enforces the write timeout and sends link heartbeats. `pausedMs`, a stall of this process, does not count. */
   check(nowMs: number, pausedMs: number): void {
     const response = this.#response
     if (response === undefined) return

@@ -70,7 +70,7 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
   setPeers(peers: readonly PeerEndpoint[], removed: readonly MemberId[]): void {
     this.#own.setPeers(peers, removed)
     this.#etcd.setPeers(peers, removed)
-    // Some may be new to our own links.
+    // `#own` may just have added some of the etcd members. Keep it from dialling them in quorate's protocol.
     for (const id of this.#etcdMembers) this.#own.rest(id, true)
   }
 
@@ -128,7 +128,7 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     await Promise.all([this.#own.close(), this.#etcd.close()])
   }
 
-  // ---- calls of the links to etcd members
+  // ---- called by the links to etcd members
 
   isLinked(id: MemberId): boolean {
     return this.#own.activeSinceMs(id) !== undefined

@@ -1,4 +1,4 @@
-/** The peer URL of a member that is in use; all its connections go on to the next one when it fails. */
+/** Chooses which of a member's peer URLs to dial. After a failure, all new connections use the next one. */
 export class UrlPicker {
   #urls: readonly string[]
   #pos = 0

@@ -28,8 +28,8 @@ const DEFAULTS = [
 ].flatMap((suite) => [`TLS_ECDHE_ECDSA_WITH_${suite}`, `TLS_ECDHE_RSA_WITH_${suite}`])
 
 /**
- * Returns the list for `ciphers` of node:tls; without names Go's defaults. Suites that the runtime's OpenSSL no longer
- * has (RC4, 3DES) are left out.
+ * Converts Go's suite names to the option `ciphers` of node:tls. An empty list means Go's defaults. Suites that the
+ * runtime's OpenSSL no longer has (RC4, 3DES) are left out.
  */
 export const opensslCiphers = (names: readonly string[]): string => {
   const available = new Set(getCiphers().map((name) => name.toUpperCase()))
@@ -38,7 +38,7 @@ export const opensslCiphers = (names: readonly string[]): string => {
   return [...TLS13, ...new Set(suites)].join(':')
 }
 
-/** Tells whether TLS 1.2 has a suite among these (none: the default) for the kind of key in a certificate. */
+/** Tells whether one of these TLS 1.2 suites works with the certificate's key type. No names means the defaults. */
 export const suitesFit = (names: readonly string[], certificate: Uint8Array): boolean => {
   const isRsa = new X509Certificate(certificate).publicKey.asymmetricKeyType === 'rsa'
   return opensslCiphers(names)

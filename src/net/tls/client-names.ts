@@ -53,7 +53,10 @@ export async function addressRefusal(
   return `tls: ${JSON.stringify(address)} does not match any of DNSNames [${list}]${failure}`
 }
 
-/** Returns undefined when a name does; otherwise the last lookup error in brackets, or an empty text. */
+/**
+ * Returns undefined if one of the `dns` names belongs to `address`. Otherwise returns a suffix for the error message:
+ * the last lookup error in parentheses, or nothing.
+ */
 async function leadsTo(address: string, dns: readonly string[], names: NameLookup): Promise<string | undefined> {
   const suffixes = dns.filter((name) => name.startsWith('*.')).map((name) => name.slice(1))
   const plain = dns.filter((name) => !name.startsWith('*.'))
@@ -79,7 +82,7 @@ async function leadsTo(address: string, dns: readonly string[], names: NameLooku
 /** Looks names up with the machine's resolver. */
 export const systemNames: NameLookup = {
   reverse: async (address) => {
-    // `reverse` reads the hosts file too, but returns only the aliases of a line, without its first name.
+    // Read /etc/hosts ourselves: Node's `reverse` returns only the aliases of a line there, not its first name.
     const listed = systemResolver.listedNames(address)
     return listed.length > 0 ? listed : reverse(address).catch((error) => Promise.reject(lookupError(address, error)))
   },
@@ -96,7 +99,7 @@ const unquoted = (text: string): string => {
   return typeof name === 'string' ? name : ''
 }
 
-/** Node.js prints all eight groups; Go the short form. */
+/** Shortens an IPv6 address as Go prints it. Node.js gives all eight groups. */
 const shortIp = (ip: string): string => {
   if (ipBytes(ip)?.length !== 16) return ip
   return new URL(`http://[${ip}]/`).hostname.slice(1, -1)

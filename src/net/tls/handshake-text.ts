@@ -2,7 +2,7 @@
 
 import type { TLSSocket } from 'node:tls'
 
-/** Node.js adds fields to the errors of OpenSSL. */
+/** An OpenSSL error, with the fields that Node.js adds. */
 export interface TlsError extends Error {
   readonly code?: string
   /** OpenSSL's short text. */
@@ -44,7 +44,7 @@ const ALERTS: Readonly<Record<string, string>> = {
 const NO_SIGNATURE = "tls: peer doesn't support any of the certificate's signature algorithms"
 const NO_KEY_EXCHANGE = 'tls: no key exchanges supported by both client and server'
 
-/** Texts by error code. */
+/** Go's texts for failed handshakes, by Node's error code. */
 const FAILURES: Readonly<Record<string, string>> = {
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE: "tls: client didn't provide a certificate",
   ERR_SSL_UNSUPPORTED_PROTOCOL: 'tls: client offered only unsupported versions',
@@ -70,7 +70,7 @@ const unverifiedText = (code: string): string | undefined => {
 /** Returns the text for an alert sent by the other side; `name` is OpenSSL's. */
 export const alertText = (name: string): string => `remote error: tls: ${ALERTS[name] ?? name}`
 
-/** Returns the name of the alert in an error code; undefined for other codes. */
+/** Returns Go's text if the error code stands for an alert from the other side; otherwise undefined. */
 export const alertOf = (code: string): string | undefined => {
   const name = /^ERR_SSL_.*_ALERT_(\w+)$/.exec(code)?.[1]
   return name === undefined ? undefined : alertText(name.toLowerCase().replaceAll('_', ' '))

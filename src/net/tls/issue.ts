@@ -7,7 +7,7 @@ import type * as Pki from 'pkijs'
 import { ipBytes } from '../../base/index.js'
 import { Extension, Signature, Usage } from '../../trust/index.js'
 
-/** What a certificate says of its holder. */
+/** The subject, names and permitted uses of a certificate. */
 export interface Profile {
   readonly subject: { readonly commonName: string } | { readonly organization: string }
   /** DNS names and IP addresses; duplicates are kept. */
@@ -19,7 +19,7 @@ export interface Profile {
 }
 
 export interface CertificateRequest {
-  /** An earlier certificate passes on its subject and its extensions. */
+  /** What to certify: a profile, or an existing certificate whose subject and extensions are copied. */
   readonly holder: Profile | X509Certificate
   /** Replaces the holder's alternative names. */
   readonly hosts?: readonly string[] | undefined
@@ -29,9 +29,9 @@ export interface CertificateRequest {
 }
 
 export interface Issuer {
-  /** Private key, for which `canIssue` holds. */
+  /** Private key that signs. Its type must be supported; see `canIssue`. */
   readonly key: KeyObject
-  /** Undefined makes a self-signed certificate. */
+  /** The issuer's certificate. If omitted, the new certificate is self-signed. */
   readonly certificate?: X509Certificate
 }
 
@@ -111,11 +111,11 @@ function encode(profile: Profile, { asn1, pki }: Library): Pick<Pki.Certificate,
   return { subject: new pki.RelativeDistinguishedNames({ typesAndValues }), extensions }
 }
 
-/** Like Go, prefers a PrintableString. */
+/** Encodes `value` as a PrintableString if its characters allow that, otherwise as UTF-8, like Go. */
 const stringOf = (value: string, asn1: Library['asn1']): Asn1.PrintableString | Asn1.Utf8String =>
   /^[a-z\d '()+,./:=?-]*$/i.test(value) ? new asn1.PrintableString({ value }) : new asn1.Utf8String({ value })
 
-/** Returns nothing without hosts: the extension must not be empty. */
+/** Returns the subjectAltName extension, or none if there are no hosts: it must not be empty. */
 function hostsExtension(hosts: readonly string[], { asn1, pki }: Library): Pki.Extension[] {
   if (hosts.length === 0) return []
   const names = hosts.map((host) => {
@@ -128,8 +128,8 @@ function hostsExtension(hosts: readonly string[], { asn1, pki }: Library): Pki.E
 }
 
 /**
- * Gives a root the ID of its key, and other certificates that of their issuer's: strict verifiers, such as Python's,
- * demand both. A renewed root keeps its ID, which the certificates below it name.
+ * Adds a subject key ID to a root, and an authority key ID to other certificates. Strict verifiers, such as Python's,
+ * demand both. A renewed root keeps its ID, because the certificates that it has issued refer to it.
  */
 function withKeyIds(
   extensions: readonly Pki.Extension[],
@@ -142,7 +142,7 @@ function withKeyIds(
     ({ extnID }) => extnID !== Extension.subjectKeyId && extnID !== Extension.authorityKeyId,
   )
   if (parent === undefined) {
-    // RFC 7093, section 2, method 1.
+    // The key ID is the first 160 bits of the public key's SHA-256 (RFC 7093, section 2, method 1).
     const valueHex = createHash('sha256').update(subjectPublicKey.valueBlock.valueHexView).digest().subarray(0, 20)
     const extnValue = new asn1.OctetString({ valueHex }).toBER()
     return [...others, idIn(extensions) ?? new pki.Extension({ extnID: Extension.subjectKeyId, extnValue })]
@@ -153,7 +153,7 @@ function withKeyIds(
   return [...others, new pki.Extension({ extnID: Extension.authorityKeyId, extnValue })]
 }
 
-/** RFC 5280, 4.1.2.5: whole seconds, and two-digit years to 2049. */
+/** Encodes a validity date in whole seconds: as UTCTime up to 2049, then as GeneralizedTime (RFC 5280, 4.1.2.5). */
 function timeOf(date: Date, pki: Library['pki']): Pki.Time {
   const type = date.getUTCFullYear() < 2050 ? pki.TimeType.UTCTime : pki.TimeType.GeneralizedTime
   return new pki.Time({ type, value: new Date(date.getTime() - date.getUTCMilliseconds()) })

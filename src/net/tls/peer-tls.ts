@@ -16,7 +16,7 @@ export interface PeerDialTls extends AllowedNames {
   readonly verifyServer: boolean
   /** Name that the peer's certificate must contain. Default: the host of its URL. */
   readonly serverName: string | undefined
-  /** An alternative name that is accepted too. */
+  /** A second name that the peer's certificate may contain instead of `serverName`. */
   readonly otherName?: string | undefined
   readonly minVersion: SecureVersion
   readonly maxVersion: SecureVersion
@@ -24,7 +24,7 @@ export interface PeerDialTls extends AllowedNames {
   readonly ciphers: string
 }
 
-/** Makes the handshake for HTTP/2 on a connected socket, with the files as they are now. */
+/** Runs the client's TLS handshake for HTTP/2 on a connected socket, with the current certificate, key and CA files. */
 export const secured = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
   new Promise((resolve, reject) => {
     const name = settings.serverName ?? host
@@ -47,8 +47,8 @@ export const secured = (socket: Socket, settings: PeerDialTls, host: string): Pr
   })
 
 /**
- * Options of one request to `https://host...`, for `secureAgent`. They must lack `checkServerIdentity`: with it,
- * Node.js 24 opens a new connection for each request.
+ * Returns the TLS options for one HTTPS request through `secureAgent`. They must not include `checkServerIdentity`,
+ * with which Node.js 24 opens a new connection for each request.
  */
 export const peerRequestOptions = (tls: PeerDialTls): RequestOptions => ({
   ...contextOf(tls),
@@ -68,7 +68,7 @@ const contextOf = ({ material, cas, minVersion, maxVersion, ciphers }: PeerDialT
 }
 
 const checks = (settings: PeerDialTls) => ({
-  // Lists of allowed names need verified certificates: a member with an unsigned one is never admitted, as in etcd.
+  // As in etcd, a list of allowed names forces verification: an unverified certificate could claim any name.
   rejectUnauthorized: settings.verifyServer || hasNames(settings),
   otherName: settings.otherName,
   checkCertificate: (certificate: PeerCertificate): Error | undefined =>

@@ -1,11 +1,11 @@
-// A revocation list in a file (DER or PEM). It is decoded once after each change, a slice in each turn.
+// A certificate revocation list in a file (DER or PEM). It is decoded after each change, spread over several turns.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { COMMENTED_OUT, asError, pemCause, readPem } from '../../base/index.js'
 import { FILE_BYTES_MAX, fileStamp, readOperatorFileNow } from '../../files/index.js'
 import { MalformedDer, serialsIn } from '../../trust/index.js'
 
-/** About 900,000 entries with serial numbers of 16 bytes. A larger file counts as unreadable. */
+/** Largest file: about 900,000 entries with 16-byte serial numbers. A larger one counts as unreadable. */
 const BYTES_MAX = 32 * 1024 * 1024
 /** Entries decoded in one turn: a few milliseconds. */
 const SLICE_ENTRIES = 2000
@@ -21,12 +21,12 @@ interface Version {
 }
 
 /**
- * Differs: etcd 3.6 and later read only DER.
- * @throws MalformedDer; Error for a block that is skipped, since its certificates would be admitted
+ * Yields the revoked serial numbers of a DER or PEM file. Differs: etcd 3.6 and later read only DER.
+ * @throws MalformedDer; Error for a broken PEM block, since skipping it would admit revoked certificates
  */
 function* serialsOfFile(bytes: Buffer): Generator<string, void> {
   if (bytes[0] === DER_START) return yield* serialsIn(bytes)
-  // PEM is decoded in one turn.
+  // PEM has a lower size limit, because it is decoded in one go and blocks the event loop.
   if (bytes.length > FILE_BYTES_MAX) throw new Error(`${MALFORMED} (above ${FILE_BYTES_MAX} bytes it must be in DER)`)
   const pem = readPem(bytes)
   const broken = pem.skipped.find((cause) => !cause.endsWith(COMMENTED_OUT))
@@ -58,7 +58,9 @@ export class RevocationFile {
     }
   }
 
-  /** Returns why the file cannot be used. A fault after the first slice of entries shows once it has been reached. */
+  /**
+   * Returns why the file cannot be used, without waiting. An error deep in a large file shows once decoding reaches it.
+   */
   problem(): string | undefined {
     try {
       return this.#current().error?.message
@@ -67,7 +69,9 @@ export class RevocationFile {
     }
   }
 
-  /** A failure to read the file is not remembered, since it may pass without a change. */
+  /**
+   * Returns the file's current version, and reloads it after a change. Read errors may be transient, so none is cached.
+   */
   #current(): Version {
     const now = fileStamp(this.path)
     if (this.#version?.stamp === now) return this.#version
@@ -78,7 +82,7 @@ export class RevocationFile {
     return version
   }
 
-  /** Gives up when the file is replaced meanwhile. */
+  /** Fills `version.serials`, yielding between slices. Stops early if a newer version of the file has been loaded. */
   async #decode(bytes: Buffer, version: Version): Promise<void> {
     try {
       let count = 0

@@ -20,7 +20,7 @@ export interface PairFiles {
 }
 
 const DAY_MS = 24 * 60 * 60_000
-/** That of etcd's certificates, but for the hosts. */
+/** The same subject and uses as in etcd's self-signed certificates. The hosts are added for each server. */
 const PROFILE: Omit<Profile, 'hosts'> = {
   subject: { organization: 'etcd' },
   keyUsages: ['digitalSignature', 'keyEncipherment', 'cRLSign'],
@@ -29,7 +29,7 @@ const PROFILE: Omit<Profile, 'hosts'> = {
 }
 
 /**
- * Returns the existing pair of the directory, which is never renewed, or creates a new one.
+ * Returns the paths of the directory's certificate and key, and creates them if missing. They are never renewed.
  * @throws Error with etcd's text.
  */
 export async function selfSignedPair(

@@ -19,7 +19,7 @@ import { fileStamp, readOperatorFileNow } from '../../files/index.js'
 import { withGoKeySizes } from '../../trust/index.js'
 import { type TlsError, plainText } from './handshake-text.js'
 
-/** PEM texts; chains are allowed. */
+/** A certificate, or a chain, and its private key, both as PEM. */
 export interface TlsMaterial {
   readonly cert: Uint8Array
   readonly key: Uint8Array
@@ -27,7 +27,7 @@ export interface TlsMaterial {
 
 type TlsLogger = Pick<Logger, 'info' | 'warn'>
 
-/** Logs that files were replaced. With an error they are invalid, and the last valid ones stay in use. */
+/** Logs that TLS files were reloaded or, with `error`, that the new ones are invalid and the old ones stay in use. */
 export function logReplaced(logger: TlsLogger, files: readonly string[], error?: Error): void {
   if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files })
   else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files, error })
@@ -44,8 +44,8 @@ export const tlsFiles = (certFile: string, keyFile: string, logger: TlsLogger = 
   )
 
 /**
- * Returns a function for the certificates in a file, each as PEM, read again like `tlsFiles`. An empty list trusts no
- * client.
+ * Returns a function that gives the current CA certificates of a file, each as PEM. It reloads like `tlsFiles`. An
+ * empty list trusts no client.
  * @throws with Go's text
  */
 export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() => readonly string[]) =>
@@ -56,15 +56,16 @@ export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() 
     const cas = file.blocks.filter(isCertificate).map((block) => parseCertificate(block, path).certificate.toString())
     if (cas.length > 0) return cas
     const error = new Error(`the file holds no certificate${pemCause(file)}`)
-    // A file that is being written may be empty. One whose CAs are commented out is meant to be.
+    // On a reload, keep the old CAs if the file is empty, as it may be half written. Commented-out CAs show intent.
     if (isReload && !file.skipped.some((cause) => cause.endsWith(COMMENTED_OUT))) throw error
     logger.warn('the CA file trusts nobody', { file: path, error })
     return cas
   })
 
 /**
- * Invalid content is parsed once. Files that cannot be read are tried at each call, because the cause may pass without
- * a change of the file, as a lack of descriptors does. Each failure is logged once.
+ * Returns a getter for the parsed files, which reloads them after a change and keeps the last good value on failure.
+ * Invalid content is not parsed again until it changes. A failed read is retried at each call, since its cause, such as
+ * a lack of file descriptors, may pass. Each failure is logged once.
  */
 function lastGood<T>(
   paths: readonly string[],
@@ -104,7 +105,7 @@ function pemFileOf(path: string, bytes: Buffer, logger: TlsLogger, mustBeWhole =
   return { ...pem, path }
 }
 
-/** Recognises a file that is being written: its end is a proper prefix of a block. */
+/** Tells whether the text ends in the middle of a PEM block, as a file does while it is being written. */
 function endsWithinBlock(text: string): boolean {
   const lastLine = text.slice(text.lastIndexOf('\n') + 1)
   if (lastLine !== '' && '-----BEGIN '.startsWith(lastLine)) return true
@@ -152,7 +153,7 @@ const keyProblem = ({ asymmetricKeyType: type, asymmetricKeyDetails: details }: 
   return bits < RSA_BITS_MIN ? `crypto/rsa: ${bits}-bit keys are insecure` : undefined
 }
 
-/** Go's text, and a cause that it does not tell. */
+/** Creates an error with Go's `text`, followed by the likely cause in the PEM file, which Go does not report. */
 const lack = (text: string, file: PemFile): Error => new Error(`tls: ${text}${pemCause(file, file.path)}`)
 
 const leafBlock = (file: PemFile): PemBlock => {

@@ -26,13 +26,15 @@ export interface TlsSettings extends AllowedNames {
   readonly maxVersion: SecureVersion
   /** Cipher list of OpenSSL for TLS 1.2; undefined: the default. */
   readonly ciphers: string | undefined
-  /** Asked for every connection with a certificate. */
+  /** Revocation list against which every client certificate is checked. */
   readonly revoked: RevocationFile | undefined
-  /** If set, names in a client's certificate must belong to its address. */
+  /** If set, this resolver is used to check that a client's certificate names the address that it connects from. */
   readonly clientNames: NameLookup | undefined
 }
 
-/** Returns why a client is refused by its chain or its names; undefined admits it. These checks need no waiting. */
+/**
+ * Runs the synchronous checks of a client's certificate, chain and allowed names. Returns why it is refused, if it is.
+ */
 export const refusalOf = (
   socket: TLSSocket,
   cas: TrustedCas,
@@ -83,14 +85,14 @@ export const REJECTED = 'client certificate authentication failed'
  */
 export function verifiedCommonName(socket: Socket): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined
-  // Null once the socket is destroyed, while its requests may still be queued.
+  // The certificate is null once the socket is destroyed, which can happen while its requests are still queued.
   const certificate = socket.getPeerCertificate() as PeerCertificate | null
-  // Without a certificate it is an empty object. The last of several names is used, as in Go.
+  // Node.js returns an empty object if there is no certificate. Of several common names the last counts, as in Go.
   if (certificate === null || Object.keys(certificate).length === 0) return undefined
   return commonNames(certificate).at(-1) ?? ''
 }
 
-/** The same for an HTTP request, also over HTTP/2: its stream knows the name of its connection. */
+/** Like `verifiedCommonName`, but also for the stand-in socket of a bridged HTTP/2 request (grpc/http-bridge.ts). */
 export const commonNameOf = (socket: Socket): string | undefined =>
   'commonName' in socket ? (socket.commonName as string | undefined) : verifiedCommonName(socket)
 

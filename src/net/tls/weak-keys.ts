@@ -1,4 +1,4 @@
-// Warns of keys that etcd and quorate take, and that many other programs refuse.
+// Warns of short RSA keys, which etcd and quorate accept but many other programs refuse.
 
 import type { X509Certificate } from 'node:crypto'
 import type { Logger } from '../../env/index.js'
@@ -6,7 +6,7 @@ import { certificatesIn } from '../../trust/index.js'
 
 const RSA_BITS_STRONG = 2048
 
-/** `pem` is the content of `file`. */
+/** Logs a warning for each certificate with a weak RSA key in `pem`, the content of `file`. */
 export function warnOfWeakKeys(logger: Logger, file: string, pem: Uint8Array | readonly string[]): void {
   const text = pem instanceof Uint8Array ? Buffer.from(pem).toString('latin1') : pem.join('\n')
   for (const certificate of certificatesIn(text)) {
@@ -20,7 +20,10 @@ export function warnOfWeakKeys(logger: Logger, file: string, pem: Uint8Array | r
   }
 }
 
-/** Unlike `publicKey`, the legacy object does not throw for a key that OpenSSL cannot read. */
+/**
+ * Returns the size of an RSA key. Uses the legacy object, because `publicKey` throws for a key that OpenSSL cannot
+ * read.
+ */
 function rsaBitsOf(certificate: X509Certificate): number | undefined {
   const { modulus, bits } = certificate.toLegacyObject()
   return modulus === undefined ? undefined : bits
