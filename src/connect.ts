@@ -1,4 +1,4 @@
-// The package `quorate/client`: connects to any etcd, and needs none here.
+// Entry point of `quorate/client`: a client for any etcd, without the server.
 
 import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
 import { connectWith, tieTo } from './client/index.js'

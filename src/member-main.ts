@@ -1,4 +1,4 @@
-// The child process of `startMember`: the ordinary server, which its parent stops instead of a signal.
+// Entry point of the child process of `startMember`: the ordinary server, but stopped by its parent, not by a signal.
 import { serveParent } from './tools/cli/supervised.js'
 import { nameSources, platformProblem, useCompiledCode } from './tools/launch/index.js'
 
@@ -7,7 +7,7 @@ useCompiledCode()
 try {
   await serveParent()
 } catch (error) {
-  // The parent takes its reason from the log.
+  // The parent process reads the cause of the failure from this log line.
   const msg = platformProblem(error) ?? (error instanceof Error ? error.message : String(error))
   process.stderr.write(`${JSON.stringify({ level: 'fatal', msg })}\n`, () => process.exit(1))
 }

@@ -1,5 +1,5 @@
-// Makes each address behind a name an endpoint of its own. gRPC would stay with the first one that accepts connections,
-// also when its member hangs.
+// Turns each IP address of a host name into a separate endpoint. Otherwise gRPC would stay with the first address that
+// accepts connections, even when the member there hangs.
 //
 // A name with at most one address of each IP version counts as one server, and gRPC resolves it. So does a name behind
 // a proxy, which only the proxy may be able to resolve.
@@ -11,9 +11,9 @@ import type { ServerChannel } from './channel/channel.js'
 import { proxyOf } from './grpc/proxy.js'
 
 const INTERVAL_MS = 30_000
-/** Shortest time between two lookups: a lost server causes one too. */
+/** Shortest time between two DNS lookups. It is needed because every lost server triggers a lookup. */
 const PAUSE_MS = 1_000
-/** Time that a new client gives the first lookup. */
+/** Longest time that a new client waits for its first DNS lookup. */
 const FIRST_MS = 1_000
 /** Maximum number of addresses of one name; the others are ignored. */
 const ADDRESSES_MAX = 32
@@ -24,7 +24,7 @@ export interface AddressesOptions {
   readonly linkTo: (endpoint: string, address: string | undefined) => Link
 }
 
-/** One endpoint of the caller. */
+/** An endpoint that was passed to `connect`, and the links to its addresses. */
 interface NamedEndpoint {
   readonly endpoint: string
   /** Host name to look up; undefined if there is none. */
@@ -80,7 +80,7 @@ export class EndpointAddresses {
     const { channel, lookup, linkTo } = this.#options
     if (name.host === undefined || name.isLooking) return
     name.isLooking = true
-    // The known addresses stay while DNS fails. Without any, the calls report the failure.
+    // If the lookup fails, the known addresses stay in use. If none are known, calls will report the DNS failure.
     const found = await lookup(name.host).catch(() => [])
     name.isLooking = false
     if (found.length === 0 || channel.closed.aborted) return

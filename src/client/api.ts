@@ -69,11 +69,14 @@ export interface ScanOptions extends GetOptions {
   readonly pageSize?: number | undefined
 }
 
-/** A condition, or a lock or leadership, which holds while the server has its key. */
+/** Precondition of a write: a condition, or a lock or leadership, which is met while its key exists on the server. */
 export type Guard = Condition | Lock | Leadership
 
 export interface WriteOptions extends CallOptions {
-  /** Writes only if all of these hold on the server, or fails with FAILED_PRECONDITION. Undefined is refused. */
+  /**
+   * Writes only if all of these guards hold on the server; otherwise the call fails with FAILED_PRECONDITION. An
+   * explicit `if: undefined` is an error.
+   */
   readonly if?: Guard | readonly Guard[]
 }
 
@@ -84,7 +87,7 @@ export interface PutOptions extends WriteOptions {
   readonly lease?: Lease | bigint | undefined
   /** Keeps the lease that the key has. Fails with INVALID_ARGUMENT if there is no such key. */
   readonly keepLease?: boolean | undefined
-  /** Keeps the value that the key has, and changes only the lease. The value of the call is `''`. */
+  /** Keeps the key's current value, and changes only its lease. Pass `''` as the value. */
   readonly keepValue?: boolean | undefined
   /** Returns the previous pair. */
   readonly previous?: boolean | undefined
@@ -95,7 +98,7 @@ export interface DeleteOptions extends WriteOptions {
 }
 
 export interface DeletePrefixOptions extends DeleteOptions {
-  /** Confirms that an empty prefix, which all keys have, is meant. */
+  /** Must be true to delete with an empty prefix, which matches every key. */
   readonly everything?: boolean | undefined
 }
 
@@ -149,8 +152,9 @@ export type TxnResult<Then extends readonly Operation[], Else extends readonly O
   | { readonly ok: false; readonly revision: number; readonly results: ResultsOf<Else> }
 
 /**
- * Every `Txn` can be used as one, and none is a subtype, because of the optional property. That is how TypeScript
- * learns that `await` does not mean the `then` with operations.
+ * A typing trick for the two overloads of `Txn.then`: it makes TypeScript ignore the one with operations when it infers
+ * the result of `await txn`. Every `Txn` is assignable to this type, so that overload can be called. But the optional
+ * property keeps `Txn` from being a subtype, so `await` skips it.
  */
 interface Begun {
   readonly if: unknown
@@ -210,27 +214,27 @@ export interface Watch extends AsyncDisposable {
 
 export interface FollowOptions extends CallOptions {
   /**
-   * Called for each change after the first reading, when the map has all changes of its revision. A change that was
-   * compacted before it came is left out if a later one follows. An error that it throws becomes an unhandled
-   * rejection, and the map goes on.
+   * Called for each change after the initial read, once the map has all changes of that revision. If the history was
+   * compacted before a change arrived, the change is skipped when a later one follows it. An error that the callback
+   * throws becomes an unhandled rejection, and the map keeps updating.
    */
   readonly onChange?: ((change: WatchEvent) => void) | undefined
 }
 
 /**
- * The keys with a prefix, as they are now. A key that is not valid UTF-8 is found by its bytes; in its name, each byte
- * from 0x80 on is the character 0xDC00 + byte.
+ * A map of the keys with a prefix that keeps itself up to date. Look up a key that is not valid UTF-8 by its bytes. In
+ * the string form of such a key, each byte from 0x80 on appears as the character 0xDC00 + byte.
  */
 export interface LiveMap extends ReadonlyMap<string, KeyValue>, AsyncDisposable {
   get(key: Data): KeyValue | undefined
   has(key: Data): boolean
   /** Revision of the store that the map shows. It goes back after a restore. */
   readonly revision: number
-  /** True from a lost connection or a refusal until the map has caught up, and after its end. */
+  /** True while the map may be outdated: after a lost connection or an error until it catches up, and once closed. */
   readonly isStale: boolean
   /** Aborts with the reason when the map is closed, or can no longer be kept up to date. */
   readonly signal: AbortSignal
-  /** Ends the changes; the pairs stay. */
+  /** Stops updating the map. Its contents remain readable. */
   close(): void
 }
 
@@ -251,7 +255,7 @@ export interface Atomic {
 export interface CloseOptions {
   /** Revokes the client's leases first, which ends its locks and leaderships at once. Default: they expire. */
   readonly revokeLeases?: boolean | undefined
-  /** Time in milliseconds that the work of `lead` gets to end, before anything else closes. Default: 5,000. */
+  /** Time in milliseconds to wait for the `work` callbacks of `lead` to end, before closing. Default: 5,000. */
   readonly graceMs?: number | undefined
 }
 
@@ -277,9 +281,9 @@ export interface EtcdClient extends AsyncDisposable {
   /** An empty prefix needs `everything: true`. */
   deletePrefix(prefix: Data, options?: DeletePrefixOptions): Promise<DeleteResult>
   deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult>
-  /** Sent when it is awaited. */
+  /** Starts building a transaction, which is sent when it is awaited. */
   txn(options?: CallOptions): Txn
-  /** Sent at once. */
+  /** Sends a complete transaction at once. */
   txn<const Then extends readonly Operation[] = [], const Else extends readonly Operation[] = []>(
     parts: TxnParts<Then, Else>,
   ): Promise<TxnResult<Then, Else>>
@@ -327,8 +331,9 @@ export interface EtcdClient extends AsyncDisposable {
    */
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void>
   /**
-   * Client for the keys with the prefix, which do not show it: watches, locks and elections too. `auth` and `cluster`
-   * stay those of the whole store. It uses the connections of this client, and closes with it or before.
+   * Returns a client that adds `prefix` to every key in a request and strips it from results, also for watches, locks
+   * and elections. `auth` and `cluster` still apply to the whole store. The new client shares this client's
+   * connections, and is closed when this one is.
    */
   namespace(prefix: Data): EtcdClient
   /** Discards the history before `revision`. */
@@ -339,6 +344,6 @@ export interface EtcdClient extends AsyncDisposable {
   readonly cluster: ClusterApi
   /** Ends watches; calls in flight still get their responses. Leases are no longer renewed and expire. */
   close(options?: CloseOptions): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
-  /** Lets `close` be a listener of any event: an `Event` does not fit the optional parameter. */
+  /** This overload lets `close` be passed as an event listener; an `Event` would not type-check as `CloseOptions`. */
   close(): Promise<void>
 }

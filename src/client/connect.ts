@@ -23,7 +23,7 @@ export interface ClientEnvironment {
   readonly random: Random
   /** Returns all addresses of a host. */
   readonly lookup: (host: string) => Promise<readonly string[]>
-  /** Returns to the first endpoint, which must be an IP address, whenever that can serve again. */
+  /** Makes the client return to the first endpoint whenever it can serve again. It must be an IP address. */
   readonly prefersFirst?: boolean
   /** Ignores `HTTPS_PROXY`. */
   readonly isDirect?: boolean
@@ -38,7 +38,7 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   const { timeoutMs = TIMEOUT_MS, onEvent, onCall, discoverMembers = false } = options
   const user = options.user && userOf(options.user, env, timeoutMs)
   const given = typeof options.endpoints === 'string' ? options.endpoints.split(',') : options.endpoints
-  // Callers in JavaScript may omit it.
+  // The type requires `endpoints`, but JavaScript callers may omit it.
   const endpoints = (given as typeof given | undefined)?.map((endpoint) => endpoint.trim()) ?? []
   if (endpoints.length === 0 || endpoints.includes('')) {
     throw new TypeError('a client needs an endpoint, for example http://127.0.0.1:2379')
@@ -70,7 +70,7 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
 }
 
 /**
- * Ignores other fields of `given`, which may be a record of the program.
+ * Validates the option `user`. Extra fields are ignored, since a program may pass a user object of its own.
  * @throws TypeError
  */
 const userOf = (given: NonNullable<ConnectOptions['user']>, env: ClientEnvironment, timeoutMs: number): User => {
@@ -82,7 +82,10 @@ const userOf = (given: NonNullable<ConnectOptions['user']>, env: ClientEnvironme
   return { name, password: typeof password === 'string' ? password : () => passwordFrom(password, env, timeoutMs) }
 }
 
-/** A failure counts as a lost connection, so that watches and leases outlast an outage of the secret store. */
+/**
+ * Calls the user's password function. A failure is treated like a lost connection and retried, so that watches and
+ * leases survive an outage of the secret store.
+ */
 const passwordFrom = async (
   get: () => string | Promise<string>,
   { clock, stayAwake }: ClientEnvironment,

@@ -1,4 +1,4 @@
-// Implements `EtcdClient` over any kind of links.
+// Implements `EtcdClient` on a `Channel`, whether its servers are remote or in this process.
 
 import type { LeaseId } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
@@ -72,7 +72,7 @@ import { ClientWatch } from './operations/watch.js'
 const { KVService } = etcdserverpb
 const PAGE_SIZE = 1000
 
-/** The calls of `lead` on a client and its namespaces. */
+/** The running `lead` calls of a client and its namespaces. */
 interface Leads {
   readonly running: Set<Leading>
   isClosing: boolean
@@ -80,9 +80,12 @@ interface Leads {
 
 export class LinkedClient implements EtcdClient {
   readonly #channel: Channel
-  /** Kept leases of this client and its namespaces, and the same of those around it. */
+  /**
+   * Sets in which a kept-alive lease is registered: first this client's, then those of its parents if it is a
+   * namespace. So each set also has the leases of its client's namespaces.
+   */
   readonly #leases: readonly [Set<KeptLease>, ...Set<KeptLease>[]]
-  /** The same for the calls of `lead`. */
+  /** Running `lead` calls: first this client's, then those of its parents, as in `#leases`. */
   readonly #leads: readonly [Leads, ...Leads[]]
   readonly #transactions: Transactions
   readonly auth: AuthApi
@@ -229,8 +232,8 @@ export class LinkedClient implements EtcdClient {
     work: (leadership: Leadership) => Promise<T> | T,
     options?: LeadOptions,
   ): Promise<T | undefined> {
-    // The close would revoke this call's lease under its work. And a loop around a call that resolves at once starves
-    // the event loop, so that the close never ends.
+    // Throws if the client is closing, because `close` would revoke the lease while `work` runs. Resolving at once
+    // instead would let a loop around `lead` starve the event loop, so that `close` would never finish.
     this.#channel.closed.throwIfAborted()
     if (this.#leads.some(({ isClosing }) => isClosing)) throw clientClosing()
     const leading = new Leading(this, this.#channel)
@@ -272,7 +275,7 @@ export class LinkedClient implements EtcdClient {
     const { revokeLeases = false, graceMs = GRACE_MS } = checkedClose(options)
     const [leads] = this.#leads
     leads.isClosing = true
-    // Without any, the client must refuse calls from this turn on.
+    // Avoids the `await` if no `lead` is running: the client must then reject calls as soon as `close` is called.
     if (leads.running.size > 0) await Promise.all([...leads.running].map((leading) => leading.stop(graceMs)))
     // Leases that cannot be revoked expire.
     if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke({ timeoutMs })))
@@ -295,7 +298,7 @@ export class LinkedClient implements EtcdClient {
     }
   }
 
-  /** Calls any method. */
+  /** Calls any unary method of the gRPC API. */
   unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
@@ -305,7 +308,7 @@ export class LinkedClient implements EtcdClient {
     return this.#channel.unary(service, method, request, options)
   }
 
-  /** Detects lost leases at once. */
+  /** Renews all kept-alive leases now, so that lost ones are detected at once. */
   async renewLeases(): Promise<void> {
     await Promise.all([...this.#leases[0]].map((lease) => lease.check()))
   }

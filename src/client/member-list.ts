@@ -1,11 +1,11 @@
 // Endpoints from the cluster's member list, for `discoverMembers`.
 //
-// A member may advertise an address that leads elsewhere from here, such as `localhost`, and ids of clusters are not
-// unique. So an endpoint is used only once it has shown that it knows a lease granted a moment ago. The endpoints of
-// the caller need no proof, and stay in use beside those of the members.
+// A member may advertise an address, such as `localhost`, that leads this client to a different cluster, and cluster
+// IDs are not unique. So the client grants a short lease, and uses a discovered endpoint only if it knows that lease.
+// The caller's endpoints need no such proof, and stay in use beside the discovered ones.
 //
-// The search needs a quorum, a connection does not: without a response the client begins with the caller's endpoints,
-// and the search goes on beside its work.
+// Discovery needs a quorum, but connecting does not. So if the member list is late, the client starts with the caller's
+// endpoints, and discovery continues in the background.
 
 import { type LeaseId, parseEndpoint } from '../base/index.js'
 import type { Random, Timer } from '../env/index.js'
@@ -16,9 +16,9 @@ import { type Link, NotSent } from './link/link.js'
 import type { ServerChannel } from './channel/channel.js'
 
 const INTERVAL_MS = 60_000
-/** Shortest time between two refreshes: lost servers cause one too. */
+/** Shortest time between two refreshes. It is needed because every lost server triggers a refresh. */
 const PAUSE_MS = 5_000
-/** Time that a new client gives the first refresh. */
+/** Longest time that a new client waits for its first member list. */
 const FIRST_MS = 1_000
 const RESPONSE_MS = 2_000
 const PROOF_TTL_S = 5
@@ -45,7 +45,7 @@ export class MemberDiscovery {
   }
 
   /**
-   * Resolves when the members are in use, or without them after a second or `limitMs`. Goes on until the client closes.
+   * Resolves after the first refresh, at the latest after a second or `limitMs`. Refreshes until the client closes.
    * @throws EtcdError if the cluster refuses to list its members
    */
   async start(limitMs: number): Promise<void> {
@@ -68,7 +68,7 @@ export class MemberDiscovery {
     this.#timer = this.#parts.channel.clock.after(ms, () => void this.#refreshAgain())
   }
 
-  /** After a refusal the previous endpoints stay in use. */
+  /** Refreshes in the background. If the cluster returns an error, the previous endpoints stay in use. */
   async #refreshAgain(): Promise<void> {
     try {
       await this.#refresh()
@@ -110,7 +110,7 @@ export class MemberDiscovery {
         }
       }),
     )
-    // It expires anyway.
+    // A failure to revoke the lease is harmless, since it expires soon.
     if (proof !== undefined) await revokeLease(channel, proof).catch(() => undefined)
     if (channel.closed.aborted) {
       for (const link of found.values()) if (!channel.servers.links.includes(link)) link.close()

@@ -1,4 +1,4 @@
-// Ties a client or a server to the tests of one file.
+// Registers the cleanup of a client or server with a test runner's hooks.
 
 import type { TestHooks } from './api.js'
 

@@ -33,7 +33,7 @@ export interface AuthApi {
   allow(role: string, access: Access, key: Data, options?: CallOptions): Promise<void>
   allowPrefix(role: string, access: Access, prefix: Data, options?: CallOptions): Promise<void>
   allowAll(role: string, access: Access, keys: Keys, options?: CallOptions): Promise<void>
-  /** Revokes what `allow` granted for the same key; `forbidPrefix` and `forbidAll` do so for the others. */
+  /** Revokes what `allow` granted. `forbidPrefix` and `forbidAll` revoke `allowPrefix` and `allowAll`. */
   forbid(role: string, key: Data, options?: CallOptions): Promise<void>
   forbidPrefix(role: string, prefix: Data, options?: CallOptions): Promise<void>
   forbidAll(role: string, keys: Keys, options?: CallOptions): Promise<void>

@@ -12,7 +12,7 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** gRPC's names, as etcd uses them. */
+/** Names of the gRPC status codes. */
 export type ErrorCode =
   | 'CANCELLED'
   | 'UNKNOWN'
@@ -48,7 +48,7 @@ export class EtcdError extends Error {
   }
 }
 
-// Within the class, TypeScript 5 would declare it twice.
+// Defined outside the class, because TypeScript 5 would otherwise declare the member twice.
 Object.defineProperty(EtcdError, Symbol.hasInstance, {
   value: (value: unknown) =>
     typeof value === 'object' && value !== null && 'name' in value && value.name === 'EtcdError',

@@ -25,7 +25,7 @@ export type ClientEvent =
   /** `discoverMembers` has found other endpoints. */
   | { readonly type: 'members'; readonly endpoints: readonly string[] }
 
-/** One call with all its attempts. A watch is a call for each of its streams, and so are the renewals of all leases. */
+/** One call with all its attempts. Each stream that is opened for watches or lease renewals also counts as a call. */
 export interface Call {
   /** gRPC's names, for example `etcdserverpb.KV` and `Range`. */
   readonly service: string
@@ -34,7 +34,7 @@ export interface Call {
   readonly headers: Record<string, string>
 }
 
-/** Runs the call by `run`, and returns its promise. */
+/** Wraps a call. The hook must invoke `run`, which makes the call, and return its promise. */
 export type CallHook = <T>(call: Call, run: () => Promise<T>) => Promise<T>
 
 export interface ConnectOptions {
@@ -44,9 +44,9 @@ export interface ConnectOptions {
    */
   readonly endpoints: string | readonly string[]
   /**
-   * Takes further endpoints from the cluster's member list, now and whenever it changes, and begins with any of them,
-   * so that clients spread over the members. For members whose advertised URLs can be reached from here. Default:
-   * false.
+   * Adds the endpoints in the cluster's member list, now and whenever it changes. The client starts with a random one,
+   * so that clients spread over the members. Use this only if the members' advertised URLs are reachable from the
+   * client. Default: false.
    */
   readonly discoverMembers?: boolean | undefined
   /** A function as password runs before each login, so that the password can change while the client runs. */
@@ -54,7 +54,7 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | undefined
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined
-  /** Called for connections and for attempts that fail, for logs. */
+  /** Called on connects, disconnects and failed attempts. Meant for logging. */
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
   /** Runs around each call, for metrics and traces. */
   readonly onCall?: CallHook | undefined
@@ -63,7 +63,7 @@ export interface ConnectOptions {
 /** Hooks of a test runner. The modules `vitest`, `node:test` and `@jest/globals` have them. */
 export interface TestHooks {
   readonly beforeEach: (run: () => Promise<void>) => unknown
-  /** `node:test` calls it `after`. */
+  /** Registers a hook to run after the last test. In `node:test` it is named `after`. */
   readonly afterAll?: ((run: () => Promise<void>) => unknown) | undefined
   readonly after?: ((run: () => Promise<void>) => unknown) | undefined
 }

@@ -1,4 +1,4 @@
-// Types of leases, and of locks and elections, which last as long as theirs.
+// Types of leases, and of the locks and elections that are built on them.
 
 import type { CallOptions, Data } from './call-api.js'
 
@@ -37,7 +37,7 @@ export interface LeaseStatus {
 export interface TurnOptions extends CallOptions {
   /** TTL of the lease in seconds, after which a crashed holder loses the lock or leadership. Default: 10. */
   readonly ttl?: number | undefined
-  /** Uses this lease, which may serve many locks and elections, in place of a new one. All end with it. */
+  /** Uses this lease instead of a new one. Many locks and elections may share a lease, and all end when it does. */
   readonly lease?: Lease | undefined
 }
 
@@ -62,14 +62,14 @@ export interface Lock extends AsyncDisposable {
 
 export interface Leadership extends AsyncDisposable {
   readonly key: string
-  /** Like the revision of a lock. */
+  /** Fencing token, which increases from leader to leader. See `Lock.revision`. */
   readonly revision: number
   /** Aborts when another candidate may lead. */
   readonly signal: AbortSignal
-  /** Like `ended` of a lock. */
+  /** Resolves with the reason when `signal` aborts, and keeps the process alive until then. */
   ended(): Promise<unknown>
   /** Changes the value that `leader` returns. */
   proclaim(value: Data): Promise<void>
-  /** Like `release` of a lock. */
+  /** Gives up the leadership. Idempotent. If it fails, the client keeps trying in the background. */
   resign(): Promise<void>
 }

@@ -24,11 +24,11 @@ export interface Channel extends UnaryCalls {
   /** Keeps the process alive until the returned function is called. */
   readonly stayAwake: () => () => void
   readonly queueKeys: QueueKeys
-  /** Prefix of all keys, which callers do not see; empty for none. */
+  /** Namespace prefix, which is added to keys in requests and stripped from responses; empty without a namespace. */
   readonly prefix: Uint8Array
   /**
-   * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its
-   * first response is late, or when its server hangs.
+   * Opens a stream, without retries: only the caller knows how to resume it. A bidirectional stream fails with
+   * UNAVAILABLE when its first response is late, or when its server hangs.
    * @throws EtcdError, or the reason of the signal
    */
   stream<Req, Res>(
@@ -42,18 +42,18 @@ export interface Channel extends UnaryCalls {
    * @throws RangeError
    */
   within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T>
-  /** Resolves early when `signal` or `close` aborts. Keeps the process alive. */
+  /** Waits for `ms`, or until `signal` aborts or the client closes. Keeps the process alive meanwhile. */
   pause(ms: number, signal?: AbortSignal): Promise<void>
   /** Refuses new calls, ends watches and waits, and waits up to `timeoutMs` for the responses to calls in flight. */
   close(timeoutMs?: number): Promise<void>
 }
 
-/** Number of references to inner lifetimes above which the ended ones are removed. */
+/** Smallest length of `Lifetime.#inner` at which ended and garbage-collected lifetimes are removed from it. */
 const INNER_MIN = 64
 /** Deadlines and timers are rounded to milliseconds, so they may pass this much early. */
 const TIMER_SLACK_MS = 5
 
-/** Takes calls until it ends. */
+/** The lifetime of a client or namespace. Tracks the calls in flight, and rejects new ones after `end`. */
 export class Lifetime {
   readonly #over = new AbortController()
   /** Inner lifetimes, held weakly since programs make a namespace for each request and never close it. */
@@ -61,7 +61,7 @@ export class Lifetime {
   #innerMax = INNER_MIN
   #inFlight = 0
   #onIdle: (() => void) | undefined
-  /** Listeners that run just before the end, so that their first calls are still taken. `end` waits for them. */
+  /** Listeners that run just before the lifetime ends, while they can still start a call. `end` waits for them. */
   readonly onEnding = new Set<(reason: EtcdError) => Promise<void>>()
 
   get closed(): AbortSignal {
@@ -83,7 +83,7 @@ export class Lifetime {
     return life
   }
 
-  /** @throws EtcdError after the end */
+  /** Runs and tracks `call`. Rejects with an `EtcdError` if the lifetime has ended. */
   run<T>(call: () => Promise<T>): Promise<T> {
     return this.closed.aborted ? Promise.reject(this.closed.reason as Error) : this.track(call)
   }
@@ -137,7 +137,7 @@ export interface ChannelOptions extends ServersOptions {
 }
 
 const PLAIN: CallHook = (_, run) => run()
-/** Methods that cause events. */
+/** Methods that cause watch events. They wait for watches that are being opened, so that these miss no event. */
 const WRITES: ReadonlySet<string> = new Set(['Put', 'DeleteRange', 'Txn', 'LeaseRevoke'])
 
 /** Channel to the servers, shared by a client and its namespaces. */
@@ -163,7 +163,7 @@ export class ServerChannel implements Channel {
       clock: this.clock,
       closed: this.closed,
       pause: (ms, signal) => this.pause(ms, signal),
-      // Withdrawals are taken while the client closes.
+      // `track`, not `run`: lock keys must still be deleted while the client closes.
       unary: (...call) => this.life.track(() => this.#unary(...call)),
     })
     this.#onCall = options.onCall ?? PLAIN
@@ -247,7 +247,7 @@ export class ServerChannel implements Channel {
     )
   }
 
-  /** Runs a stream within the hook. */
+  /** Runs a stream inside the user's `onCall` hook. */
   async *#hooked<Res>(
     service: ServiceName,
     method: { readonly name: string },
@@ -269,14 +269,14 @@ export class ServerChannel implements Channel {
     }
   }
 
-  /** Starts the hook for a stream. The result ends it, once. */
+  /** Calls the `onCall` hook for a stream. Returns a function that tells the hook that the stream has ended. */
   async #began(call: Parameters<CallHook>[0]): Promise<(error?: Error) => void> {
     if (this.#onCall === PLAIN) return () => undefined
     let end: (error?: Error) => void = () => undefined
     const ended = new Promise<void>((resolve, reject) => {
       end = (error) => (error === undefined ? resolve() : reject(error))
     })
-    // The hook may ignore it.
+    // Avoids an unhandled rejection if the hook ignores this promise.
     ended.catch(() => undefined)
     await new Promise<void>((resolve, reject) => {
       const run = (): Promise<void> => {

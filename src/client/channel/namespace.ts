@@ -1,6 +1,6 @@
-// A part of the store as if it were the whole one: every key in a request gets a prefix, which every key in a response
-// loses. Locks and elections work on keys too. A watch shares its stream, so it applies `prefix` itself. The rules are
-// those of Go's `clientv3/namespace`.
+// A namespace confines a client to the keys with a prefix, by the rules of Go's `clientv3/namespace`. The prefix is
+// added to every key in a request, and stripped from every key in a response. That covers locks and elections, which
+// are built on keys. Watches of different namespaces share a stream, so each watch applies `prefix` itself.
 //
 // Requests of `Auth` and `Cluster` pass unchanged: they concern the whole cluster.
 
@@ -14,7 +14,7 @@ import type { StreamOptions } from '../failover/servers.js'
 
 const EMPTY_KEY = 'etcdserver: key is not provided'
 
-/** Shares the connections of `outer`, and closes with it or before. */
+/** The channel of a namespace. It shares the connections of `outer`, and closes at the latest when `outer` does. */
 export class NamespaceChannel implements Channel {
   readonly #outer: Channel
   readonly #own: Uint8Array
@@ -119,7 +119,7 @@ const {
   WatchResponse,
 } = etcdserverpb
 
-/** Returns the request for the whole store. The given one is not modified. */
+/** Returns `request` with `prefix` added to its keys. The original is not modified. */
 export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => prefixed(part, prefix)
   const change = (message: unknown): unknown => {
@@ -150,7 +150,7 @@ export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
   return change(request) as T
 }
 
-/** Returns the response as the namespace sees it. A server in this process may keep the given one. */
+/** Strips `prefix` from the keys in a copy of `response`. A server in this process may still use the original. */
 export const within = <T>(response: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => within(part, prefix)
   const pair = (encoded: Uint8Array): Uint8Array => {

@@ -1,7 +1,9 @@
-// Key of a claim in a lock queue (`contender.ts`), and its withdrawal.
+// Removes a client's key from the queue of a lock or election, in spite of lost and late requests. A *claim* is one
+// attempt to get the lock (`contender.ts`); *withdrawing* it removes its key.
 //
-// A key with a lease of its own is withdrawn by revoking the lease, which also refuses every request that is still on
-// its way. A key on a shared lease has to be deleted, and later claims of that lease have the same key:
+// If the lease was granted just for this key, it is revoked, which also makes the server reject any delayed request to
+// create the key. A key on a shared lease has to be deleted instead. Later claims on that lease use the same key, so it
+// has states:
 //
 //   in use -> withdrawing -> gone
 //     ^         |     ^
@@ -14,9 +16,10 @@
 // it got no response, and may still arrive. Nothing can refuse that request without leaving a key of its own, so the
 // client checks for the key again, at growing intervals.
 //
-// Invariant: a deletion names one revision of the key, and no claim starts before that revision is known to be gone. So
-// a deletion that arrives late never hits a later claim. After a restore the store reaches that revision again, so a claim
-// whose key gets it starts over (queue-key.test.ts, and the simulation of client.test.ts).
+// Invariant: each deletion is conditional on one create revision of the key, and no new claim starts until that
+// revision of the key is known to be gone. So a delayed deletion never removes the key of a later claim. After a
+// restore from a snapshot, the store can assign the same revision again; a claim whose key gets such a revision starts
+// over (queue-key.test.ts, and the simulation of client.test.ts).
 
 import { TextMap, untilAborted } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
@@ -29,22 +32,22 @@ import { type Pausing, backOffMs, persist } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 
 /**
- * Longest interval of the search for a key whose creation got no response. The search ends after `SUSPECT_MS`: a key
- * that appears later stays until its lease expires, or takes that lock again.
+ * Longest interval between checks for a key whose creation got no response. The checks end after `SUSPECT_MS`. A key
+ * that appears even later stays until its lease expires, or until that lease is used for the same lock again.
  */
 const CHECK_MS_MAX = 30_000
-/** Time for which a request without a response is expected to arrive. */
+/** Time for which an unanswered request is assumed to be still on its way to the server. */
 const SUSPECT_MS = 3_600_000
-/** Revisions that are remembered for late deletions; the oldest is forgotten first. */
+/** Maximum size of `QueueKeys.#ahead`. Beyond it, the oldest revision is forgotten. */
 const AHEAD_MAX = 100_000
 
 /** The part of `Channel` that withdrawals need. */
 type WithdrawalChannel = Pausing & UnaryCalls
 
 export interface QueueKey {
-  /** Notes that the key exists with this create revision. Returns false if a late deletion may name that revision. */
+  /** Records the key's create revision. Returns false if a delayed deletion could match it: the claim must restart. */
   created(revision: number): boolean
-  /** Notes that a request to create the key has failed. */
+  /** Records that a request to create the key has failed, so the server may or may not execute it. */
   mayBeCreated(): void
   /**
    * Resolves when the key is gone. After a failure the withdrawal goes on in the background. `isClosing`: the lease has
@@ -53,7 +56,7 @@ export interface QueueKey {
   withdraw(isClosing?: boolean): Promise<void>
 }
 
-/** Key that is the only purpose of its lease. */
+/** A queue key whose lease has no other use. It is withdrawn by revoking the lease. */
 export class OwnKey implements QueueKey {
   readonly #channel: WithdrawalChannel
   readonly #lease: Lease
@@ -77,7 +80,7 @@ export class OwnKey implements QueueKey {
       this.#revoked = undefined
       const retry = (): void => void this.withdraw().catch(() => undefined)
       const pauseMs = backOffMs(this.#failures++)
-      // Later than that, the lease has expired by itself.
+      // Retrying for longer than the TTL is pointless, since the lease then expires by itself.
       const isWorthIt = (this.#pausedMs += pauseMs) < this.#lease.ttl * 1000
       if (isWorthIt && !this.#channel.closed.aborted) this.#channel.clock.after(pauseMs, retry)
       throw error
@@ -100,7 +103,7 @@ class SharedKey {
   /** Create revision to delete; undefined if the key is not known to exist. */
   #revision: number | undefined
   #suspectUntilMs = -Infinity
-  /** Withdrawals since the last claim. */
+  /** Number of retries and checks that were scheduled since the last claim. It determines the backoff. */
   #rounds = 0
   /** Number of claims whose key is known to be gone. */
   #withdrawnKeys = 0
@@ -110,7 +113,7 @@ class SharedKey {
     this.#key = key
     this.#ahead = ahead
     this.#onGone = onGone
-    // The key ends with the lease.
+    // The server deletes the key when the lease ends, so there is nothing left to withdraw then.
     this.#unlisten = onAbort([lease.signal, channel.closed], this.#forget)
   }
 
@@ -189,7 +192,7 @@ class SharedKey {
         this.#ahead.add(this.#revision)
       }
       const found = response.responses[0]?.responseRange
-      // Another revision is this client's only if a request of its own may have created it.
+      // The key may exist with another create revision. Delete it only if a failed request of ours may have created it.
       this.#revision = isSuspect && found !== undefined ? keyValueIn(found)?.createRevision : undefined
     } while (this.#revision !== undefined)
   }
@@ -207,7 +210,10 @@ export class QueueKeys {
   readonly #channel: WithdrawalChannel
   /** Shared keys by name, with one character for each byte. */
   readonly #keys = new TextMap<string, SharedKey>()
-  /** Revisions that deletions have named and the store has not reached: one for each key that a restore has lost. */
+  /**
+   * Create revisions that were sent in deletions but are ahead of the store, because a restore has set it back. A new
+   * key could get such a revision, and a delayed deletion would then remove it.
+   */
   readonly #ahead = new Set<number>()
 
   constructor(channel: WithdrawalChannel) {
@@ -215,9 +221,8 @@ export class QueueKeys {
   }
 
   /**
-   * Reserves a key for one claim, as soon as the previous claim's is withdrawn. `signal` must abort with the lease.
-   * @throws EtcdError if the key is in use: a second claim of one lease would have the same key, and so be a second
-   * holder
+   * Reserves a key for one claim, once the previous claim on it is withdrawn. `signal` must abort with the lease.
+   * @throws EtcdError if the key is in use: two claims on one lease would share the key, and both would hold the lock
    */
   async reserve(prefix: Uint8Array, key: string, lease: Lease, signal: AbortSignal): Promise<QueueKey> {
     const whole = Buffer.concat([prefix, Buffer.from(key)])

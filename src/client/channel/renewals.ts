@@ -20,7 +20,7 @@ type Response = etcdserverpb.LeaseKeepAliveResponse
 
 const CHECK_MS = 100
 const WAIT_MS_MIN = 200
-/** Streams that are open at one time; the oldest is closed. */
+/** Maximum number of open streams. Opening another one closes the oldest. */
 const STREAMS_MAX = 3
 /** Error of a member that has just lost the leadership. Its code is UNKNOWN. */
 const DEPOSED = 'not a primary lessor'
@@ -39,7 +39,7 @@ export interface RenewalsOptions {
 }
 
 export interface Renewed {
-  /** Seconds from `sentMs` on; 0 if the lease has ended. */
+  /** Remaining TTL in seconds, counted from `sentMs`; 0 if the lease has expired or was revoked. */
   readonly ttl: number
   readonly sentMs: number
 }
@@ -65,7 +65,7 @@ class RenewalStream {
   readonly #byLease = new Map<LeaseId, Sent[]>()
   /** Sends another request; undefined until the stream is open. */
   send: ((request: Request) => void) | undefined
-  /** Time since which a response is owed. */
+  /** Start of the current wait for a response. */
   silentSinceMs = 0
   hasResponded = false
 
@@ -104,11 +104,11 @@ export class Renewals {
   readonly #patience = new AdaptiveTimeout()
   readonly #leases = new Set<object>()
   readonly #waiting = new Set<Renewal>()
-  /** Ordered oldest first. */
+  /** Open streams, oldest first. */
   #streams: RenewalStream[] = []
   /** Streams that have failed since the last response. */
   #failures = 0
-  /** Time of the next stream; set after a failure. */
+  /** Time at which to open the next stream; set during the backoff after a failure. */
   #reopenMs: number | undefined
   #timer: Timer | undefined
   #problem: EtcdError | undefined
@@ -170,7 +170,8 @@ export class Renewals {
 
   async #read(stream: RenewalStream, first: Renewal): Promise<void> {
     const { signal } = stream.over
-    // The link opens the stream again after a new login, with the first request only.
+    // This runs again if the link reopens the stream after a new login. The link resends only the first request, so the
+    // others are sent here.
     const onOpen = (send: (request: Request) => void): void => {
       stream.keepFirst()
       stream.send = send
@@ -214,7 +215,8 @@ export class Renewals {
     } else if (code === 'UNAVAILABLE') {
       this.#problem = error as EtcdError
     } else if (!stream.hasResponded) {
-      // A stream that has worked gets a second chance: its token may have expired, or a proxy may have ended it.
+      // Only a stream that never responded fails the renewals. One that has worked is reopened, since its token may
+      // have expired, or a proxy may have ended it.
       for (const renewal of this.#waiting) this.#refuse(renewal, error)
       this.#options.servers.leaveAlone(stream.link)
     }

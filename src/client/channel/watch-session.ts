@@ -2,18 +2,19 @@
 //
 //   queued -> creating -> confirmed      a lost stream puts all its watchers back into the queue
 //
-// Requests name the watcher's id, so that many can be unconfirmed at a time. etcd's proxy chooses its own ids and
-// confirms in any order, so it gets one request at a time once it has shown that.
+// The client chooses each watcher's id, so that many create requests can be in flight at a time. etcd's gRPC proxy
+// ignores these ids and confirms in any order. Once the session sees that, it sends one create request at a time.
 //
-// The session requests progress, so that quiet watchers survive a compaction. Servers report it for the whole stream,
-// and drop the request while any watcher is in one of two states:
+// The session requests progress notifications, so that a watcher without events does not have to resume from a
+// compacted revision. Servers report progress for the whole stream, and drop the request while any watcher is in one of
+// two states:
 //
 //   it starts at a revision that does not exist yet    it is replaced by one that starts "now", which blocks nothing
 //   it reads the history                               this passes, but new watchers may keep coming. So an overdue
 //                                                      request is repeated ahead of them
 //
-// etcd's proxy never reports progress, so a silent stream is tested with a watcher that is canceled at once. It is dead
-// only if no byte of it arrives.
+// etcd's proxy never reports progress, so a silent stream is tested by creating a watcher and canceling it at once. The
+// stream counts as dead only if no bytes at all arrive on it.
 
 import type { Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -28,18 +29,18 @@ type Response = etcdserverpb.WatchResponse
 const { WatchService, WatchRequest, WatchCancelRequest, WatchProgressRequest } = etcdserverpb
 const TICK_MS = 1_000
 const PROGRESS_TICKS = 5
-/** Silence after which the stream is tested, and after which it is replaced. */
+/** A stream that is silent for `QUIET_TICKS` is tested with a dummy watcher. After `SILENT_TICKS` it is replaced. */
 const QUIET_TICKS = 10
 const SILENT_TICKS = 20
-/** Unconfirmed requests above which watchers stay queued. */
+/** Maximum number of create requests in flight. Further watchers stay queued. */
 const CREATING_MAX = 4096
-/** Progress requests that may still get a response. etcd queues 128 responses for a stream, and sends one more. */
+/** Most progress responses that can be outstanding: etcd queues 128 responses per stream while it sends one more. */
 const UNANSWERED_MAX = 129
-/** Shortest interval of the progress requests that go ahead of new watchers. */
+/** An overdue progress request is repeated before a new watcher is created, but at most once in this time. */
 const AHEAD_MS = 5
 const CATCH_UP_MS = 50
 const CATCH_UP_ATTEMPTS = 6
-/** Above the ids that a server would choose. */
+/** First watch id that the client assigns. It is above the ids that a server would choose. */
 const FIRST_ID = 2n ** 32n
 const ALL_WATCHERS = -1n
 /** Reason with which the session cancels its calls. Only the hook `onCall` sees it. */
@@ -56,52 +57,55 @@ export interface SessionChannel extends Pausing {
 }
 
 export interface Watcher {
-  /** First revision that it has not received; 0 if not known yet. */
+  /** First revision that the watcher has not received; 0 if not known yet. */
   readonly from: number
-  /** Set from a failure until it has caught up. */
+  /** True from a failure until the watcher has caught up. */
   readonly isStale: boolean
-  /** Stops the reading of the stream after a response to this watcher, until `resume`. Only for a stream of its own. */
+  /**
+   * Back-pressure: if true after a response to this watcher, the stream is not read until `WatchSession.resume`. Only a
+   * watcher with a dedicated stream may pause.
+   */
   readonly isPaused: boolean
   request(): etcdserverpb.WatchCreateRequest
   /**
-   * After a response that cancels it, the watcher must leave. Events may repeat, or precede its start. `stream` is for
-   * `reopen`.
+   * Delivers a response. If it cancels the watcher, the watcher must remove itself from the session. Events may be
+   * repeated, or older than the watcher's start. `stream` is the handle to pass to `WatchSession.reopen`.
    */
   onResponse(response: Response, stream: object): void
-  /** The stream has failed. The watcher is created on the next one unless it leaves. */
+  /** Reports that the stream has failed. The watcher is created again on the next stream, unless it removes itself. */
   onLost(error: unknown): void
 }
 
-/** A watcher as one stream knows it. */
+/** The state of one server-side watcher on one stream. */
 interface Slot {
-  /** Undefined once it has left. */
+  /** Undefined if the watcher was removed, or if the slot is a replacement or a test that has no watcher. */
   watcher: Watcher | undefined
   id: bigint
   readonly request: Request
-  /** Slot whose watcher this one takes over when it is confirmed. */
+  /** The slot that this one replaces. Its watcher moves here once the server has confirmed this slot. */
   replaces: Slot | undefined
-  /** Revision of the confirmation. */
+  /** Store revision at which the server confirmed the creation. */
   createdAt: number
-  /** Responses that may still come to progress requests from before this watcher. */
+  /** Number of responses that may still arrive for progress requests that were sent before this watcher's creation. */
   earlier: number
 }
 
 class WatchStream {
   readonly over = new AbortController()
-  /** Slots by id, oldest first. */
+  /** Slots that await the server's confirmation, by id, oldest first. */
   readonly creating = new Map<bigint, Slot>()
   readonly confirmed = new Map<bigint, Slot>()
   readonly slots = new Map<Watcher, Slot>()
-  /** Confirmed slots whose first revision did not exist at the confirmation. */
+  /** Confirmed slots that start at a revision that was still in the future. They block progress notifications. */
   readonly early = new Set<Slot>()
   send: (request: Request) => void = () => undefined
-  /** Set while the stream is not read. */
+  /** Resumes reading the stream. Set only while reading is paused. */
   resume: (() => void) | undefined
   nextId = FIRST_ID
-  /** Newest revision that the server has named. */
+  /** Highest revision in the response headers so far. */
   revision = 0
   unanswered = 0
-  /** Set from a progress request until the next progress. */
+  /** True from a progress request until the next progress notification. */
   isOverdue = false
   /** Time at which a progress request was last sent ahead of new watchers. */
   aheadMs = -Infinity
@@ -113,13 +117,13 @@ export class WatchSession {
   readonly #channel: SessionChannel
   readonly #queued = new Set<Watcher>()
   #stream: WatchStream | undefined
-  /** Next tick of the stream, or the end of the pause before the next stream. */
+  /** Timer for the stream's next tick or, without a stream, for the end of the backoff. */
   #timer: Timer | undefined
   /** Streams that have failed since a watcher was confirmed. */
   #failures = 0
-  /** Whether the last confirmation had an id of the client. */
+  /** Whether the server's last confirmation used the id that the client chose. etcd's proxy chooses its own. */
   #keepsIds = true
-  /** Aborted by the next progress. */
+  /** Waits of `catchUp`, which the next progress notification ends. */
   readonly #onProgress = new Set<AbortController>()
 
   constructor(channel: SessionChannel) {
@@ -128,12 +132,12 @@ export class WatchSession {
 
   add(watcher: Watcher): void {
     this.#queued.add(watcher)
-    // The pause after a failure is for the watchers that had it.
+    // Cancels the backoff after a failure, so that a new watcher does not have to wait for it.
     if (this.#stream === undefined) this.#drop()
     this.#create()
   }
 
-  /** Gives the place of a confirmed watcher to another one, which gets the later responses. */
+  /** Hands the slot of the confirmed watcher `old` to `watcher`, which gets all later responses. */
   substitute(old: Watcher, watcher: Watcher): void {
     const { slots } = this.#stream!
     const slot = slots.get(old)!
@@ -158,8 +162,8 @@ export class WatchSession {
   }
 
   /**
-   * Replaces a stream whose token is no longer accepted, unless that has happened. Its other watchers first advance to
-   * `revision`, since their history may be compacted.
+   * Replaces `stream`, whose token is no longer accepted, unless it is already replaced. Its other watchers first
+   * advance to `revision`, so that they do not have to resume from a revision that may be compacted.
    */
   async reopen(stream: object, revision: number): Promise<void> {
     if (stream === this.#stream) await this.catchUp(revision)
@@ -178,7 +182,7 @@ export class WatchSession {
     }
   }
 
-  /** Sends the requests of queued watchers, as far as the stream takes them. */
+  /** Sends the create requests of queued watchers, up to the limit of requests in flight. */
   #create(): void {
     for (const watcher of this.#queued) {
       const open = this.#stream
@@ -197,7 +201,10 @@ export class WatchSession {
     }
   }
 
-  /** The link sends `first` itself. It opens the stream once more if the first response demands a new login. */
+  /**
+   * Opens the stream and reads it until it ends. The link sends `first` itself, and reopens the stream once if the
+   * first response demands a new login.
+   */
   async #read(stream: WatchStream, first: Request): Promise<void> {
     const { signal } = stream.over
     this.#tickLater(stream)
@@ -236,7 +243,8 @@ export class WatchSession {
     stream.isOverdue = false
     let isLeftOut = false
     for (const slot of stream.confirmed.values()) {
-      // etcd lets a confirmation overtake the progress from before it, which says nothing of the new watcher.
+      // etcd may deliver an earlier progress notification after a new watcher's confirmation. Such a notification does
+      // not cover the new watcher, which must not advance because of it.
       if (slot.earlier-- <= 0 || revision > slot.createdAt) slot.watcher?.onResponse(response, stream)
       else isLeftOut ||= slot.watcher!.from <= revision
     }
@@ -247,7 +255,7 @@ export class WatchSession {
   #onCreated(stream: WatchStream, response: Response, revision: number): void {
     const { watchId, canceled } = response
     const named = stream.creating.get(watchId)
-    // A refusal has no id, and belongs to the oldest request.
+    // A response that rejects a create request has no watch id. It belongs to the oldest request.
     const isOnly = !this.#keepsIds || stream.nextId === FIRST_ID + 1n
     const slot = named ?? (canceled || isOnly ? stream.creating.values().next().value : undefined)
     if (!canceled) this.#keepsIds = named !== undefined
@@ -265,7 +273,10 @@ export class WatchSession {
     this.#create()
   }
 
-  /** Handles a confirmed slot without a watcher. A replacement is too late if the store has moved on. */
+  /**
+   * Handles a confirmed slot without a watcher. A replacement takes over the old slot's watcher, unless the store has
+   * already reached that watcher's start, so that events would be missed. Any other such slot is canceled.
+   */
   #takeOver(stream: WatchStream, slot: Slot): void {
     const old = slot.replaces
     slot.replaces = undefined
@@ -277,7 +288,10 @@ export class WatchSession {
     this.#create()
   }
 
-  /** Requests progress, and starts to replace the watchers that block it. The old one stays until the new one exists. */
+  /**
+   * Requests progress. Watchers that start at a future revision block it, so they are recreated to start "now". Each
+   * old slot stays until its replacement is confirmed.
+   */
   #seekProgress(stream: WatchStream): void {
     requestProgress(stream)
     for (const slot of stream.early) {
@@ -294,7 +308,7 @@ export class WatchSession {
       if (++stream.silentTicks >= SILENT_TICKS)
         return this.#onLost(new EtcdError('UNAVAILABLE', 'the server is silent'))
       this.#tickLater(stream)
-      // A server that has responded and then sent nothing has dropped the other requests.
+      // The server has reported progress and has been silent since, so it has dropped the other progress requests.
       if (stream.silentTicks > 1 && !stream.isOverdue) stream.unanswered = 0
       if (stream.confirmed.size === 0) return
       const watchers = [...stream.slots.keys()]
@@ -331,14 +345,17 @@ const creation = (stream: WatchStream, createRequest: etcdserverpb.WatchCreateRe
   return slot
 }
 
-/** Requests the keys of `watcher` from the next revision on, for a slot without a watcher. */
+/** Creates a slot that watches the same keys as `watcher` from the next revision on. The slot has no watcher yet. */
 const copyFromNow = (stream: WatchStream, watcher: Watcher): Slot => {
   const slot = creation(stream, Object.assign(watcher.request(), { startRevision: 0 }))
   stream.send(slot.request)
   return slot
 }
 
-/** Also needed after a compaction: etcd keeps that watcher, and it would block all progress. */
+/**
+ * Cancels a watcher on the server. This is needed even after a "compacted" response: etcd keeps that watcher, and it
+ * would block all progress notifications on the stream.
+ */
 const cancel = (stream: WatchStream, slot: Slot): void => {
   stream.confirmed.delete(slot.id)
   stream.early.delete(slot)

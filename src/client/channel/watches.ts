@@ -10,14 +10,14 @@
 import { onAbort } from '../link/signals.js'
 import { type SessionChannel, WatchSession } from './watch-session.js'
 
-/** Longest time for which a new watch holds writes back. */
+/** Longest time for which writes wait for the server to confirm a new watch. */
 const HOLD_MS = 2_000
-/** Part of the streams of a connection that single watches may take. */
+/** Fraction of a connection's stream limit that may be used for streams dedicated to one watch. */
 const OWN_SHARE = 1 / 4
-/** Own streams above which only a slow reader gets one, and no longer a watch that is merely busy. */
+/** With this many dedicated streams, a merely busy watch gets no further one. A watch with a slow reader still does. */
 const BUSY_STREAMS_MAX = 16
 
-/** A watch that is not confirmed yet, or a write behind one. */
+/** A watch that the server has not confirmed yet, or a write that waits for such a watch. */
 interface Waiter {
   readonly isWrite: boolean
   /** Ends the wait. Idempotent. */
@@ -29,7 +29,7 @@ export class Watches {
   readonly #channel: SessionChannel
   readonly #streamsMax: () => number
   readonly #own = new Set<WatchSession>()
-  /** In the order of the calls. Invariant: the first one is a watch. */
+  /** Unconfirmed watches and waiting writes, in call order. Invariant: the first one is a watch. */
   readonly #waiters = new Set<Waiter>()
 
   constructor(channel: SessionChannel, streamsMax: () => number) {
@@ -63,12 +63,15 @@ export class Watches {
     this.#own.delete(session)
   }
 
-  /** See `WatchSession.catchUp`. */
+  /** Requests progress on all streams, so that a compaction up to `revision` ends no watch. */
   async catchUp(revision: number): Promise<void> {
     await Promise.all([this.shared, ...this.#own].map((session) => session.catchUp(revision)))
   }
 
-  /** Writes are sent synchronously, so that no later one overtakes them. */
+  /**
+   * Queues a watch or, with `send`, a write, and returns the function that ends its wait. A write is sent synchronously
+   * when its wait ends, so that no later write overtakes it.
+   */
   #wait(limitMs: number, send?: () => void, signal?: AbortSignal): () => void {
     const waiters = this.#waiters
     const end = (): void => {

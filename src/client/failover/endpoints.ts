@@ -20,7 +20,7 @@ const STEADY_MS = 10_000
 
 export interface EndpointsOptions extends Pick<ServersOptions, 'clock' | 'stayAwake'> {
   readonly linkTo: (url: string) => Link
-  /** Longest wait for a connection. It does not count against the timeout of a call. */
+  /** Longest wait for a connection. This wait does not count against the timeout of a call. */
   readonly dialTimeoutMs: number
   /** Whether an endpoint that refuses is dialed again until the timeout, since it may be starting. Default: true. */
   readonly redials?: boolean | undefined
@@ -56,7 +56,7 @@ interface EndpointStream<Req> extends EndpointCall {
 
 /** One member. Each call is a single attempt, and fails with `EtcdError` or the reason of its signal. */
 export interface Endpoint {
-  /** As the caller gave it. */
+  /** The endpoint's URL, as the caller spelled it. */
   readonly url: string
   /** False for a URL that only `learn` has supplied. */
   readonly isGiven: boolean
@@ -83,9 +83,9 @@ export type EndpointOutcome<T> =
 
 export interface Following {
   readonly signal?: AbortSignal | undefined
-  /** Decides whether the task runs again after `error`. Default: after an interruption, but not after a refusal. */
+  /** Decides whether the task runs again after `error`. Default: if the member was lost, not if it rejected a call. */
   readonly retries?: ((error: unknown) => boolean) | undefined
-  /** Also waits for the first connection without end. By default that failure is thrown, as it may be a mistake. */
+  /** Retries even if the very first connection fails. By default that throws, since the settings may be wrong. */
   readonly isPatient?: boolean | undefined
   /** Runs before each further attempt, and may throw to give up. `url` is undefined if no endpoint was reached. */
   readonly onLost?: ((error: unknown, url: string | undefined) => void | Promise<void>) | undefined
@@ -186,7 +186,7 @@ export class Endpoints {
     }
   }
 
-  /** Also uses the client URLs that the cluster reports, in place of those learned before. */
+  /** Adds the client URLs that the cluster reports to the endpoints. They replace the URLs of the previous call. */
   learn(urls: readonly string[]): void {
     const targetOf = (url: string): string => parseEndpoint(url).target
     const { links, given } = this.#servers
@@ -195,7 +195,7 @@ export class Endpoints {
       try {
         return [links.find(({ endpoint }) => endpoint === url) ?? this.#options.linkTo(url)]
       } catch {
-        // The TLS settings do not fit this URL, which must not cost the others.
+        // The TLS settings do not fit this URL. Skip it, so that the other URLs can still be used.
         return []
       }
     })
@@ -207,7 +207,10 @@ export class Endpoints {
     this.#servers.close()
   }
 
-  /** A member that may hang is also probed, which replaces a silent connection. */
+  /**
+   * Switches away from `link`. After a transient error the member may hang, so it is also probed; a probe without a
+   * response replaces the connection.
+   */
   #leave(link: Link, error: unknown): void {
     const { links } = this.#servers
     if (isTransient(error)) this.#servers.leaveAlone(link)
@@ -241,7 +244,8 @@ export class Endpoints {
     const link = await untilAborted(
       signal,
       Promise.any([first, ...others]).catch(({ errors }: { errors: NotSent[] }) => {
-        // A mistake in the settings is the same at all endpoints, and explains more than one that is down.
+        // Prefers a permanent error: wrong settings affect all endpoints, and explain more than one endpoint that is
+        // down.
         const lasting = errors.find(({ isLasting }) => isLasting)
         throw lasting?.reason ?? new EtcdError('UNAVAILABLE', errors.map(({ message }) => message).join('; '))
       }),
@@ -299,7 +303,7 @@ export class Endpoints {
   }
 }
 
-/** Gives every timeout the text of etcd's clients: gRPC's own lists its internals. */
+/** Returns the error for the caller. Timeouts get the message of etcd's clients, since grpc-js' lists internals. */
 function failureOf(error: unknown, signal: AbortSignal | undefined): unknown {
   if (signal?.aborted === true) return signal.reason
   if (error instanceof NotSent) return error.reason

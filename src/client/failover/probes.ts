@@ -6,7 +6,8 @@
 // acknowledges them. A member is probed when a call to it is late or fails, and while its streams are quiet. On a
 // slow link the response waits behind others, so a probe fails only when no bytes arrive either.
 //
-// The connection to a silent member is replaced. With a single endpoint that is the only way to another member.
+// The connection to a silent member is replaced. With a single endpoint, such as a load balancer, a new connection is
+// the only way to reach another member.
 
 import type { Clock, Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -19,16 +20,17 @@ export const ATTEMPT_MS = 400
 const PATIENCE_MS_MAX = 8_000
 /** A member with streams is probed after one whole interval without a response. */
 const QUIET_MS = 1_000
-/** Shortest wait for a probe of the only endpoint, where a needless move gains nothing. */
+/** Shortest probe timeout with a single endpoint. It is longer, since a needless reconnect gains nothing there. */
 const ALONE_MS = 1_500
-/** Longest wait for a probe that is queued behind stalls of this process. */
+/** Longest time for which a probe's timeout is extended because this process has stalled. */
 const QUEUED_MS = 5_000
-/** A timer that is later than this shows a stall of this process: the response may be unread. */
+/** A timer that fires later than this shows that this process stalled. The response may then be waiting unread. */
 const STALL_MS = 100
 const { ClusterService, MemberListRequest } = etcdserverpb
 
 /**
- * Wait for a response. It doubles with each miss, since the round trip may be long, and shrinks with quick responses.
+ * Timeout for a response. It doubles each time it expires, since the round trip may be long, and shrinks again when
+ * responses are quick.
  */
 export class AdaptiveTimeout {
   #ms = ATTEMPT_MS
@@ -37,7 +39,7 @@ export class AdaptiveTimeout {
     return this.#ms
   }
 
-  /** Misses of the same `limitMs` count once. */
+  /** Records that a wait of `limitMs` timed out. Several waits with the same limit double the timeout only once. */
   missed(limitMs: number): void {
     this.#ms = Math.min(PATIENCE_MS_MAX, Math.max(this.#ms, 2 * limitMs))
   }
@@ -50,12 +52,12 @@ export class AdaptiveTimeout {
 /** Ends a stream with the error, after which its owner opens another one. */
 export type Move = (error: EtcdError) => void
 
-/** Observations of one member. */
+/** The probing state of one member, with the streams and calls to move if it hangs. */
 export class Health {
   readonly streams = new Set<Move>()
   /** Set if a response has arrived since the last interval or probe began. */
   isHeard = false
-  /** Calls that wait at the only endpoint. Each is told when it has a new connection. */
+  /** With a single endpoint: a callback for each call in flight, which runs when the connection is replaced. */
   readonly calls = new Set<() => void>()
   probe: Promise<boolean> | undefined
   timer: Timer | undefined
@@ -107,7 +109,7 @@ export class Probes {
     health.timer = this.#options.clock.after(QUIET_MS, () => {
       health.timer = undefined
       if (health.streams.size + health.calls.size === 0) return
-      // Only a probe shrinks the wait again.
+      // Also probes a responsive member while the timeout is raised, since only a quick probe lowers it again.
       if (!health.isHeard || this.#patience.ms > ATTEMPT_MS) this.suspect(link)
       if (health.probe === undefined) health.isHeard = false
       this.schedule(link)
@@ -181,7 +183,7 @@ export class Probes {
           health.isHeard = true
           this.#patience.responded(clock.monotonicMs() - startMs)
         }
-        // The only endpoint has a connection that works, or gRPC is already dialing.
+        // With a single endpoint, an error is no reason to move: the connection works, or gRPC is already redialing.
         end(isAlive || isAlone)
       })
     })
@@ -197,7 +199,7 @@ const probe = (link: Link, options: LinkOptions): Promise<unknown> => {
   )
 }
 
-/** A refusal is a response too. */
+/** Tells whether a probe reached a working member. An error such as PERMISSION_DENIED proves that too. */
 const isResponse = (error: unknown): boolean =>
   !(error instanceof NotSent || hasCode(error, 'UNAVAILABLE') || hasCode(error, 'DEADLINE_EXCEEDED'))
 

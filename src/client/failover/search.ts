@@ -1,4 +1,4 @@
-// Finds a member that can serve, after the one in use was left.
+// Finds a member that can serve, after the client has given up on its current one.
 //
 // A late response says little about its member: during an election all healthy ones are late. And the next endpoint may
 // be cut off from its peers, where a write fails only after seconds and with an unknown outcome. So writes and streams
@@ -9,7 +9,7 @@ import { backOffMs } from '../link/retry.js'
 import { type Waiting, pause } from '../link/signals.js'
 import { canServe } from './probes.js'
 
-/** Lead of the first link, so that the order of the endpoints counts while all is well. */
+/** The first link is tried this long before the others, so that it is the one chosen when all are healthy. */
 export const HEAD_START_MS = 50
 const PAUSE_MS_MAX = 200
 
@@ -29,7 +29,7 @@ export class Search {
     return this.#over.signal.aborted
   }
 
-  /** `onFound` runs before the waiters continue. */
+  /** Starts probing `links`. `onFound` gets the first one that can serve, before any call of `wait` resolves. */
   start(links: readonly Link[], onFound: (link: Link) => void): this {
     const probe = async (link: Link): Promise<void> => {
       const { signal } = this.#over

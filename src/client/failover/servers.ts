@@ -3,9 +3,10 @@
 // Calls are repeated within their timeout if they change nothing, if repeating them has no further effect, or if the
 // server cannot have executed them. Every other call fails with UNAVAILABLE, and may have happened.
 //
-// A server that hangs refuses nothing. After `ATTEMPT_MS` without a response, later calls use the next server, and a
+// A server that hangs returns no error. After `ATTEMPT_MS` without a response, later calls use the next server, and a
 // repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
 // may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
+//
 // Streams leave a server that fails a probe. With a single endpoint, streams and repeatable calls move to a new
 // connection instead. After each move, writes and streams wait for a server that has shown that it can serve
 // (`search.ts`).
@@ -24,7 +25,7 @@ const REST_MS = 10_000
 /** A read of more keys than this may be large. */
 const FEW_KEYS = 10
 const PAUSE_MS_MAX = 500
-/** Interval at which a client that has left its preferred server asks whether that can serve again. */
+/** Interval at which a client that has left its preferred server checks whether it can go back. */
 const RETURN_MS = 1000
 const ANY_MEMBER = {}
 const NO_RESPONSE = 'no answer yet'
@@ -33,7 +34,7 @@ const ENDED = Symbol('ended')
 
 export interface ServersOptions extends Waiting {
   readonly links: readonly Link[]
-  /** Returns to the first link whenever that can serve again. Open streams stay where they are. */
+  /** Makes the client return to the first link whenever it can serve again. Open streams stay where they are. */
   readonly prefersFirst?: boolean | undefined
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
@@ -48,7 +49,7 @@ export interface Attempts {
   readonly timeoutMs: number
   /** Added to the metadata of the request. */
   readonly headers: Readonly<Record<string, string>>
-  /** Signal of the client. Once it has aborted, a call still waits for responses, but not for servers to return. */
+  /** Aborts when the client closes. A call then still awaits its response, but no longer backs off to retry. */
   readonly closed: AbortSignal
 }
 
@@ -64,7 +65,7 @@ export interface StreamOptions<Req> {
   readonly isBackground?: boolean
 }
 
-/** The end of one attempt. */
+/** The response or error of one attempt. */
 type AttemptOutcome<Res> = { readonly link: Link; readonly attempt: Promise<AttemptOutcome<Res>> } & (
   { readonly response: Res } | { readonly error: unknown }
 )
@@ -74,18 +75,18 @@ type Named = { readonly name: string }
 export class Servers {
   readonly #options: ServersOptions
   readonly #probes: Probes
-  /** Wait for the first response on a stream. */
+  /** Timeout for the first response on a stream. */
   readonly #patience = new AdaptiveTimeout()
   /** Links to the caller's endpoints, and to the members that were discovered. */
   #sources: { readonly given: readonly Link[]; readonly found: readonly Link[] }
   #links: readonly Link[]
   #inUse: Link
-  /** Set from a move until a server has responded to a probe. */
+  /** True from a failover until a server has answered a probe. Writes and streams wait meanwhile. */
   #isInDoubt = false
   #search: Search | undefined
   /** Time at which each link that did not respond may be used again. */
   readonly #restUntilMs = new WeakMap<Link, number>()
-  /** Set while the client is away from its preferred server. */
+  /** Cancels the loop of `#returnToFirst`. Set while the client is away from its preferred server. */
   #returning: AbortController | undefined
   #isClosed = false
   /** Called when the server in use is lost. */
@@ -119,7 +120,7 @@ export class Servers {
     return this.#links.length > 1 ? HAS_CHOICE : REQUIRE_LEADER
   }
 
-  /** Uses other links. Those that are left out are closed: their calls still end, and their streams move. */
+  /** Replaces the given or the discovered links. Dropped links are closed: their calls finish, their streams move. */
   replace(sources: { readonly given: readonly Link[] } | { readonly found: readonly Link[] }): void {
     const old = this.#links
     this.#sources = { ...this.#sources, ...sources }
@@ -140,7 +141,7 @@ export class Servers {
     void this.#returnToFirst()
   }
 
-  /** Never rejects. */
+  /** With `prefersFirst`, probes the first link until it can serve, and then switches back to it. Never rejects. */
   async #returnToFirst(): Promise<void> {
     const { clock, links, prefersFirst } = this.#options
     const first = links[0]!
@@ -148,7 +149,8 @@ export class Servers {
     const { signal } = (this.#returning = new AbortController())
     while (this.#inUse !== first && !signal.aborted) {
       await pauseUntil(clock, RETURN_MS, signal)
-      // A server that answers probes but is slow for calls would otherwise get them back every second.
+      // Waits out `REST_MS`. Otherwise a server that answers probes but is slow for calls would be chosen again every
+      // second.
       const isResting = clock.monotonicMs() < (this.#restUntilMs.get(first) ?? 0)
       if (signal.aborted || isResting || !(await canServe(first, signal))) continue
       this.#inUse = first
@@ -169,7 +171,7 @@ export class Servers {
     shared(signal)
     const headers = { ...given, ...(local ? ANY_MEMBER : this.#demands()) }
     const isLarge = repeatable && mayBeLarge(request)
-    /** Attempts without an outcome, with the means to cancel those that may get a rival. */
+    /** Attempts in flight. Those that may race with an attempt at another server have a controller to cancel them. */
     const open = new Map<Promise<AttemptOutcome<Res>>, AbortController | undefined>()
     const send = (link: Link): void => {
       const hasChoice = this.#links.length > 1
@@ -232,8 +234,8 @@ export class Servers {
   }
 
   /**
-   * Resolves with false if the search has not ended in time. When it finds no server, the call goes to the one in use,
-   * and gets its error.
+   * Waits for the search for a server that can serve; resolves with false on timeout. If the search finds none, the
+   * call is sent to the current server, and gets that server's error.
    * @throws the reason of the signal
    */
   async #awaitSearch(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
@@ -261,7 +263,8 @@ export class Servers {
     local: boolean,
     signal: AbortSignal | undefined,
   ): Promise<T | undefined> {
-    // A local call must work without a quorum, which a probe needs.
+    // Calls at a single endpoint are monitored by probes. Local calls are not: a probe needs a quorum, and they must
+    // work without one.
     const isGuarded = this.#links.length === 1 && link.redial !== undefined && !local
     if (this.#links.length === 1 && !isGuarded && open.length === 1 && signal === undefined) return await open[0]!
     const { calls } = this.#probes.of(link)
@@ -276,7 +279,7 @@ export class Servers {
         }
         onAbort = () => {
           reject(signal!.reason as Error)
-          // Another server may be quicker.
+          // If the signal aborted because of a timeout, later calls use another server, which may be quicker.
           this.#lost(link, signal!.reason)
         }
         const wait = (): void => {
@@ -289,7 +292,7 @@ export class Servers {
           this.leaveAlone(link)
           giveWay()
         }
-        // V8 follows `resolve` itself, but no wrapper of it, when it adds the callers to the stack of an error.
+        // Passes `resolve` unwrapped: only then does V8 include the callers in an error's async stack trace.
         for (const each of open) void each.then(resolve)
         if (signal?.aborted === true) return onAbort()
         signal?.addEventListener('abort', onAbort)
@@ -306,7 +309,7 @@ export class Servers {
     }
   }
 
-  /** See `Channel.stream`. */
+  /** Opens a stream at the server in use, without retries. `Channel.stream` has the contract. */
   async *stream<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
@@ -335,7 +338,7 @@ export class Servers {
       this.#retry(link, service, method, error)
     }
     signal.throwIfAborted()
-    // The owner of a bidirectional stream knows how to continue on another one.
+    // Only bidirectional streams are moved away from a hanging server, since their callers know how to resume.
     const unguard = method.kind === 'bidi_stream' ? this.#probes.guard(link, move) : undefined
     shared(signal).addEventListener('abort', onAbort)
     const [startMs, limitMs] = [clock.monotonicMs(), this.#patience.ms]
@@ -384,7 +387,7 @@ export class Servers {
     } catch (error) {
       signal.throwIfAborted()
       const reason = this.#lost(link, error)
-      // Watches and renewals of leases go on with another stream.
+      // Reports a retry, because watches and lease renewals continue on another stream.
       if (reason !== undefined && method.kind === 'bidi_stream') this.#retry(link, service, method, reason)
       throw reason ?? error
     }
@@ -427,7 +430,7 @@ export class Servers {
     return isLost ? reason : undefined
   }
 
-  /** Uses the other servers for a while. */
+  /** Avoids `link` for `REST_MS`, and probes it. */
   leaveAlone(link: Link): void {
     this.#rest(link)
     this.#probes.suspect(link)
@@ -438,7 +441,7 @@ export class Servers {
     this.#moveFrom(link)
   }
 
-  /** Switches to the next server that does not rest, or to the one that has rested longest. */
+  /** Switches to the next server that is not being avoided. If all are, takes the one whose `REST_MS` ends first. */
   #moveFrom(link: Link): void {
     if (this.#inUse !== link) return
     const links = this.#links
@@ -463,6 +466,6 @@ const mayBeLarge = (request: unknown): boolean => {
   )
 }
 
-/** There is no pause until every server was tried. */
+/** Returns the backoff after a failed attempt: 0 until every server has been tried once. */
 export const pauseAfter = (attempt: number, links: number, maxMs = PAUSE_MS_MAX): number =>
   attempt + 1 < links ? 0 : backOffMs(attempt - links, maxMs)

@@ -25,9 +25,9 @@ export interface ChannelOptions {
   readonly endpoint: ClientEndpoint
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
-  /** Finds the addresses of the host, or of its proxy. Default: the C library. */
+  /** Resolves the name of the host, or of its proxy. Default: the system's `getaddrinfo`. */
   readonly resolver?: TargetResolver | undefined
-  /** Ignores the proxy of the environment. */
+  /** Connects directly, even if `HTTPS_PROXY` is set. */
   readonly isDirect?: boolean | undefined
   readonly tls?: ClientTls | undefined
   /** Result of `handshakeCredentials` or `credentialsOf`, in place of `tls`. */
@@ -73,15 +73,20 @@ const DIAL_MS_MIN = 4_000
 const DIAL_MS_MAX = 20_000
 const NO_STREAM_ID = /^Received RST_STREAM with code 2 triggered by internal client error: No stream ID is available/
 
-/** Returns undefined for errors of another kind. */
+/** Returns `error` if it is a gRPC status error, otherwise undefined. */
 export const callFailure = (error: unknown): CallFailure | undefined =>
   error instanceof Error && 'code' in error && 'details' in error ? (error as CallFailure) : undefined
 
-/** Tells whether a call was not sent because its connection has carried 2^30 calls. grpc-js keeps such a connection. */
+/**
+ * Tells whether a call was not sent because its connection has used up HTTP/2's 2^30 stream IDs. grpc-js does not
+ * replace such a connection by itself.
+ */
 export const lacksStreamId = ({ code, details }: Pick<CallFailure, 'code' | 'details'>): boolean =>
   code === Code.internal && NO_STREAM_ID.test(details)
 
-/** Calls fail with `CallFailure`, or with the reason of a signal that aborted before they were sent. */
+/**
+ * A channel to one server. Calls fail with `CallFailure`, or with their signal's reason if it aborted before sending.
+ */
 export class GrpcChannel {
   readonly #newClient: () => Client
   #client: Client
@@ -91,15 +96,18 @@ export class GrpcChannel {
   readonly #dialed = new Set<Socket>()
   /** Socket that was opened last. */
   #socket: Socket | undefined
-  /** Sockets that `redial` has left. They are closed when no call waits. */
+  /** Sockets that `redial` has replaced. They are closed once no foreground call is open. */
   readonly #retired = new Set<Socket>()
-  /** Open calls of `#client` that could not continue on another connection, with the bytes of their requests. */
+  /**
+   * Open unary and server-streaming calls of `#client`, with their request sizes. They cannot resume on another
+   * connection, so `redial` keeps the old one open for them.
+   */
   #pinned = new Map<object, number>()
   #checkConnectivity: (() => void) | undefined
   readonly #clock: Pick<Clock, 'wallMs'>
   /** Number of open calls that keep the process alive. */
   #foreground = 0
-  /** Connections of the open background streams. grpc-js itself would hold the process for every open call. */
+  /** Connections of the open background streams, to `unref` them: grpc-js keeps the process alive for any open call. */
   readonly #background = new Map<object, Http2Session>()
 
   /** @throws Error for bad PEM */
@@ -140,7 +148,7 @@ export class GrpcChannel {
     return this.#state() === connectivityState.READY
   }
 
-  /** Like `connect`, but starts none. */
+  /** Tells whether there is a connection, without starting one. */
   get isConnected(): boolean {
     return stateOf(this.#client) === connectivityState.READY
   }
@@ -150,13 +158,13 @@ export class GrpcChannel {
     return this.#socket?.bytesRead ?? 0
   }
 
-  /** Limit of the server for the streams of a connection. It is known while a background stream is open. */
+  /** The server's limit on concurrent streams. Known only while a background stream is open; otherwise `Infinity`. */
   get streamsMax(): number {
     const [session] = this.#background.values()
     return session?.remoteSettings.maxConcurrentStreams ?? Infinity
   }
 
-  /** Replaces the connection; its calls may still get their responses. Returns undefined if there is none. */
+  /** Replaces the connection, and returns the old one, whose calls may still finish. Undefined if not connected. */
   redial(): ReplacedConnection | undefined {
     const [silent, socket, calls] = [this.#client, this.#socket, this.#pinned]
     if (socket === undefined || !this.connect()) return undefined
@@ -178,13 +186,16 @@ export class GrpcChannel {
     return [...this.#retired].concat(this.#socket ?? [])
   }
 
-  /** Closes a replaced client after its last call. A closed one cannot ping, and grpc-js then fails its calls. */
+  /**
+   * Forgets an ended call, and closes a replaced client after its last one. Closing it earlier would make its pings
+   * fail, and grpc-js would then fail its calls.
+   */
   #unpin(client: Client, calls: Map<object, number>, call: object): void {
     calls.delete(call)
     if (calls.size === 0 && client !== this.#client) client.close()
   }
 
-  /** Replaces a connection without stream IDs, once for all the calls that fail on it. */
+  /** Replaces a connection that has run out of stream IDs. Only the first call that fails on it does so. */
   #maybeRedial(client: Client, ended: Pick<CallFailure, 'code' | 'details'>): void {
     if (client === this.#client && lacksStreamId(ended)) this.redial()
   }
@@ -193,7 +204,7 @@ export class GrpcChannel {
     if (this.#foreground === 0) for (const socket of this.#retired) socket.destroy()
   }
 
-  /** Waits for a connection. Unless `redials`, a failed dial ends the wait too: a call then fails with its reason. */
+  /** Waits for a connection. Unless `redials`, a failed dial also gives 'done'; the next call reports its error. */
   async waitForDial(timeoutMs: number, redials = false): Promise<'done' | 'closed' | 'late'> {
     const deadline = this.#clock.wallMs() + timeoutMs
     this.#limitDial()
@@ -211,7 +222,7 @@ export class GrpcChannel {
   /** Returns the state, and starts a dial if there is no connection. */
   #state(): connectivityState {
     const state = stateOf(this.#client)
-    // grpc-js would also bring a closed channel back, with a connection that nobody closes.
+    // Never dials on a closed channel: grpc-js would revive it, and open a connection that nobody closes.
     if (state !== connectivityState.SHUTDOWN) this.#client.getChannel().getConnectivityState(true)
     if (state === connectivityState.READY && (this.#dial !== undefined || this.#dialed.size > 0)) {
       this.#dial = undefined
@@ -294,7 +305,9 @@ export class GrpcChannel {
     })
   }
 
-  /** Sends the first request. `onOpen` receives a function that sends further ones, and does nothing after the end. */
+  /**
+   * Opens a stream and sends `request`. `onOpen` gets a function that sends further requests while the stream lasts.
+   */
   open<Req, Res>(
     service: string,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
@@ -334,7 +347,7 @@ export class GrpcChannel {
     return { responses, close }
   }
 
-  /** Open calls may still get their responses. A handshake is broken off. */
+  /** Closes the channel. Open calls may still get their responses; a handshake in progress is aborted. */
   close(): void {
     if (stateOf(this.#client) !== connectivityState.READY) for (const socket of this.#dialed) socket.destroy()
     this.#client.close()
@@ -386,7 +399,7 @@ const keptOpen = <Req>(stream: ClientDuplexStream<Req, unknown>, codec: Codec<Re
     })
   })
   return (request) => {
-    // Requests keep their order: none overtakes those that grpc-js still holds.
+    // Writes directly to HTTP/2 only if grpc-js has no request buffered, so that requests stay in order.
     if (write !== undefined && stream.writableLength === 0) write(codec.encode(request))
     else if (stream.writable) stream.write(request)
   }
@@ -399,7 +412,7 @@ const metadataOf = ({ headers = {} }: ChannelCall, token: string): Metadata => {
   return metadata
 }
 
-/** Returns the same error as grpc-js makes of a status. */
+/** Builds the error that grpc-js would create for this status. */
 export const failureOf = (code: number, details: string, metadata = new Metadata()): CallFailure =>
   Object.assign(new Error(`${code} ${status[code]}: ${details}`), { code, details, metadata })
 
@@ -408,6 +421,6 @@ const encode = <T>(codec: Codec<T>, message: T): Buffer => {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** Decodes into a `Uint8Array`, not a `Buffer`, like a server in the same process. */
+/** Decodes with byte fields as plain `Uint8Array`s, not `Buffer`s, so that results equal an in-process server's. */
 const decode = <T>(codec: Codec<T>, bytes: Buffer): T =>
   codec.decode(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length)

@@ -1,6 +1,6 @@
-// Credentials of gRPC channels. grpc-js has no hook between a socket and its TLS, so this file overrides its internal
-// methods. With them certificate files are read again for each connection, since they are renewed, and an IP address is
-// not sent as server name, which TLS forbids.
+// Credentials of gRPC channels. grpc-js has no hook between connecting a socket and its TLS handshake, so this file
+// overrides internal methods. The overrides reread the certificate files for each connection, to pick up renewals. They
+// also avoid sending an IP address as the server name (SNI), which TLS forbids.
 
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -9,7 +9,7 @@ import { type ClientEndpoint, isIp } from '../../base/index.js'
 import { type ServerChecks, serverRefusal, trustingContext } from '../../trust/index.js'
 
 export interface ClientTls {
-  /** CA certificates in PEM; see `DefaultCas` for undefined. */
+  /** CA certificates in PEM. If undefined, `DefaultCas` decides which CAs are trusted. */
   readonly ca?: Buffer | undefined
   readonly cert?: Buffer | undefined
   readonly key?: Buffer | undefined
@@ -20,7 +20,9 @@ export interface ClientTls {
   readonly again?: (() => Promise<ClientTls>) | undefined
 }
 
-/** The CAs without `ca`: the system's, as in etcd's programs, or those that a Node.js program has set up for itself. */
+/**
+ * CAs to trust when `ca` is not set: the operating system's, as etcd's programs do, or those of the Node.js process.
+ */
 export type DefaultCas = 'system' | 'runtime'
 
 /** Makes the TLS handshake for HTTP/2 on a connected socket. */
@@ -30,7 +32,7 @@ type ConnectorParts = Parameters<ChannelCredentials['_createSecureConnector']>
 type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>
 
 /**
- * Uses TLS if the endpoint demands it, or leaves it open and `tls` is given.
+ * Uses TLS if the endpoint's scheme demands it, or if the scheme does not decide and `tls` is given.
  * @throws Error for bad PEM
  */
 export const credentialsOf = (
@@ -45,14 +47,14 @@ export const credentialsOf = (
     try {
       last = sslOf(await tls.again(), defaults)
     } catch {
-      // Files that are just being replaced may not fit together: the last good ones are used.
+      // During a renewal, certificate and key may briefly not match. The last valid files are used then.
     }
     if (socket.destroyed) throw socket.errored ?? new Error('the connection was closed before the TLS handshake')
     return connectTo(socket, withoutIpName(last.credentials._createSecureConnector(...parts)), last.checks)
   })
 }
 
-/** Returns credentials whose TLS is the caller's own. */
+/** Returns credentials that leave the TLS handshake to the given function. */
 export const handshakeCredentials = (handshake: TlsHandshake): ChannelCredentials => {
   const own = connectingBy(credentials.createInsecure(), async (socket) => ({
     socket: await handshake(socket),
@@ -62,7 +64,7 @@ export const handshakeCredentials = (handshake: TlsHandshake): ChannelCredential
   return own
 }
 
-/** Returns credentials like `inner` that connect by `connect`. `target` replaces the channel's as the name for TLS. */
+/** Wraps `inner` so that `connect` handles each new socket. `target` overrides the server name for TLS. */
 export const connectingBy = (
   inner: ChannelCredentials,
   connect: (socket: Socket, connector: Connector, parts: ConnectorParts) => ReturnType<Connector['connect']>,
@@ -75,7 +77,8 @@ export const connectingBy = (
     const connector = inner._createSecureConnector(...parts)
     return {
       connect: (socket) => {
-        // grpc-js has removed its listener, and `connect` may wait before TLS adds one. The handshake reports the loss.
+        // Avoids an unhandled 'error' event: grpc-js has removed its listener, and `connect` may wait before TLS adds
+        // one. The handshake reports the lost connection.
         socket.on('error', () => undefined)
         return connect(socket, connector, parts)
       },
@@ -87,14 +90,14 @@ export const connectingBy = (
   return outer
 }
 
-/** Without `checks`, Node.js decides about the server alone. */
+/** Creates TLS credentials. If the result has `checks`, `connectTo` must verify the server; otherwise Node.js does. */
 function sslOf(
   { ca, cert, key, problem, skipVerify }: ClientTls,
   defaults: DefaultCas,
 ): { readonly credentials: ChannelCredentials; readonly checks?: ServerChecks } {
   if (problem !== undefined) throw new Error(problem)
   const checks = { ca, rejectUnauthorized: skipVerify !== true }
-  // This also reports a key without its certificate, and the reverse.
+  // A key without a certificate, or the reverse, also goes to `createSsl`, which throws the error for it.
   if ((ca === undefined && defaults === 'runtime') || (cert === undefined) !== (key === undefined)) {
     return { credentials: credentials.createSsl(ca ?? null, key ?? null, cert ?? null, checks) }
   }
@@ -102,7 +105,7 @@ function sslOf(
   return { credentials: credentials.createFromSecureContext(context, { rejectUnauthorized: false }), checks }
 }
 
-/** Makes the handshake, and leaves the decision about the server to `serverRefusal`. */
+/** Performs the TLS handshake. With `checks`, `serverRefusal` then verifies the server's certificate. */
 async function connectTo(
   socket: Socket,
   connector: Connector,
@@ -120,10 +123,10 @@ async function connectTo(
   throw refusal
 }
 
-/** Without a server name the certificate is still compared with the host. */
+/** Removes the server name (SNI) if it is an IP address. The certificate is still checked against the host. */
 const withoutIpName = (connector: Connector): Connector => {
   const { connectionOptions } = connector as { connectionOptions?: { servername?: string } }
-  // Deno cannot take an empty name.
+  // Deletes the property, because Deno rejects an empty name.
   if (connectionOptions !== undefined && isIp(connectionOptions.servername ?? '')) delete connectionOptions.servername
   return connector
 }

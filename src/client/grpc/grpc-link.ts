@@ -20,28 +20,31 @@ import { type LoginClock, type User, UserChannel } from './user-channel.js'
 export interface GrpcLinkOptions {
   readonly clock: Pick<Clock, 'wallMs'> & LoginClock
   readonly endpoint: string
-  /** Endpoints that the user gave, if `endpoint` may be a learned one. If it `losesTls`, no secret is sent. */
+  /**
+   * The user's endpoints, if `endpoint` may come from the member list. When they use TLS and `endpoint` does not, it is
+   * sent no password or token (`losesTls`).
+   */
   readonly given?: readonly string[] | undefined
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
-  /** Finds the addresses of a host. Default: the C library. */
+  /** Resolves host names. Default: the system's `getaddrinfo`. */
   readonly resolver?: TargetResolver | undefined
-  /** Ignores the proxy of the environment. */
+  /** Connects directly, even if `HTTPS_PROXY` is set. */
   readonly isDirect?: boolean | undefined
   readonly tls?: ClientTls | undefined
-  /** Default: `runtime`. */
+  /** CAs to trust when `tls` names none. Default: `runtime`. */
   readonly defaultCas?: DefaultCas | undefined
-  /** TLS by the caller's own rules, in place of `tls`. */
+  /** Custom TLS handshake, used instead of `tls`. */
   readonly handshake?: TlsHandshake | undefined
   readonly user?: User | undefined
   /** Interval of pings; 0 sends none. */
   readonly keepaliveTimeMs?: number | undefined
-  /** Time after a ping within which any bytes must arrive. Default: the ping's own response within two minutes. */
+  /** Closes the connection if no bytes arrive this long after a ping. Default: waits two minutes for the ping's ack. */
   readonly keepaliveTimeoutMs?: number | undefined
   /** Largest request and response. Default: no limit. */
   readonly sendBytesMax?: number | undefined
   readonly receiveBytesMax?: number | undefined
-  /** Rewords the reason why there is no connection. */
+  /** Rewrites the cause of a connection failure for the error message. */
   readonly explain?: ((reason: string) => string) | undefined
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
@@ -53,16 +56,16 @@ const SETTINGS = {
   // Do not share channels to the same server, so that closing one ends its connections.
   'grpc.use_local_subchannel_pool': 1,
 }
-/** Servers close connections with more frequent pings. Go's clients raise shorter intervals in the same way. */
+/** Shortest ping interval, as in Go's clients: servers close connections that ping more often. */
 const KEEPALIVE_MS = 10_000
-/** Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes. */
+/** Long, because on a slow link a ping's ack waits behind megabytes of data. Probes detect a silent server sooner. */
 const KEEPALIVE_TIMEOUT_MS = 120_000
 const NEVER_MS = 2 ** 31 - 1
 /** Timeout of the call that finds out why there is no connection. */
 const REASON_MS = 500
-/** Reasons that another dial would give again. */
+/** Matches TLS errors, which dialing again would not fix. */
 const LASTING = /certificate|alert unknown ca|wrong version number|packet length too long/i
-/** Longest time to connect. Until then nothing was sent, so another server can be tried. */
+/** Default connect timeout. When it expires, nothing has been sent, so another server can safely be tried. */
 const CONNECT_MS = 2_000
 /** gRPC's message when it found no connection for a call. */
 const NOT_CONNECTED = /No connection established/
@@ -156,7 +159,8 @@ export class GrpcLink implements Link {
     const outcome = await this.#channel.waitForDial(timeoutMs, redials)
     if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
     if (this.#channel.connect()) return
-    // Only the error of a call has the reason why there is no connection. A stalled process also gets time to see one.
+    // grpc-js reveals why connecting failed only in the error of a call, so this makes one. If this process has
+    // stalled, the call also gives it time to notice a connection that has succeeded.
     const { name, methods } = etcdserverpb.MaintenanceService
     const failure = await this.#channel
       .unary(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
@@ -189,7 +193,7 @@ export class GrpcLink implements Link {
     this.#channel.close()
   }
 
-  /** @throws NotSent, so that the call goes to another endpoint if there is one */
+  /** Keeps passwords and tokens from a learned endpoint without TLS. Throws `NotSent`, so that another one is tried. */
   #withholdSecrets(request?: unknown, options?: LinkOptions): void {
     if (this.#losesTls && (this.#hasUser || options?.headers.token !== undefined || hasPassword(request)))
       throw new NotSent(`no connection to ${this.endpoint}: ${WITHHELD}`)

@@ -1,14 +1,14 @@
 // Reads private fields of grpc-js to reach the HTTP/2 stream of a call.
 //
-// The main use is to detect a stream that a server, or a proxy before it, ends without a status. grpc-js waits for the
-// status as long as the client's side is open, and that of a watch always is. It has no event for this.
+// The main use is to detect a stream that a server or proxy ends without a status. grpc-js has no event for this, and
+// waits for the status as long as the client's side is open, which for a watch is forever.
 //
 // Another version of grpc-js may have other fields. Then nothing is detected, and a watch resumes only after the server
 // was silent for too long. The test of this file fails in that case.
 
 import type { Writable } from 'node:stream'
 
-/** The part of Node's session that is used. */
+/** The members of Node's HTTP/2 session that the client uses. */
 export interface Http2Session {
   readonly remoteSettings: { readonly maxConcurrentStreams?: number | undefined }
   readonly destroyed: boolean
@@ -25,7 +25,7 @@ interface InnermostCall {
 }
 
 const INNER_CALLS = ['call', 'nextCall', 'child', 'underlyingCalls']
-/** Objects of another version may form cycles. */
+/** Bounds the search for the innermost call, since the objects of another grpc-js version may form cycles. */
 const DEPTH_MAX = 20
 
 /**

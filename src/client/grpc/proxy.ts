@@ -24,10 +24,10 @@ export const proxyOf = ({ target, fileName }: ClientEndpoint): URL | undefined =
 
 /** grpc-go's timeout of a connection. */
 const CONNECT_MS = 20_000
-/** Maximum of an HTTP proxy's response; beyond it the connection fails. */
+/** Maximum size of a proxy's response headers; beyond it the connection fails. */
 const HEAD_BYTES_MAX = 65_536
 
-/** Resolves when the socket leads to `target`. The caller closes it after a failure. */
+/** Asks the proxy on `socket` for a tunnel to `target` (HTTP CONNECT). After a failure the caller closes the socket. */
 export const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
   new Promise((resolve, reject) => {
     let head = Buffer.alloc(0)
@@ -43,7 +43,7 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
       const [line = ''] = head.toString('latin1', 0, length).split('\r\n')
       if (!/^HTTP\/1\.\d 200\b/.test(line)) return end(line)
       socket.pause()
-      // A server without TLS speaks first.
+      // Bytes after the headers are already the server's: without TLS, it may send before the client does.
       if (head.length > length) socket.unshift(head.subarray(length))
       end()
     }
@@ -62,7 +62,7 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
 
 interface ProxiedServer {
   readonly host: string
-  /** See `ipBits`. */
+  /** The host as a 128-bit IP address; undefined if it is a name. */
   readonly address: bigint | undefined
   readonly port: string
 }
@@ -75,8 +75,8 @@ const parseProxy = (text: string): URL | undefined => {
 }
 
 /**
- * Matches one entry of NO_PROXY: `*`, a range such as 10.0.0.0/8, an address, `example.com` with all below it, or
- * `.example.com` for these alone.
+ * Matches one entry of NO_PROXY: `*`, a range such as 10.0.0.0/8, an address, `example.com` (the domain and its
+ * subdomains), or `.example.com` (only the subdomains).
  */
 const excludes =
   ({ host, address, port }: ProxiedServer) =>

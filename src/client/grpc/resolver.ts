@@ -1,12 +1,12 @@
-// A resolver for grpc-js that asks the caller's function. Its own uses `getaddrinfo`, on two threads that a name without
-// a response holds for seconds.
+// A name resolver for grpc-js that uses the caller's lookup function. The built-in resolver runs `getaddrinfo` on only
+// two threads, and each unanswered lookup blocks one of them for seconds.
 
 import { type ChannelOptions, experimental, status } from '@grpc/grpc-js'
 import { type HostPort, errorText, splitHostPort } from '../../base/index.js'
 import type { Clock, Timer } from '../../env/index.js'
 
 interface NameLookup {
-  /** Returns at least one address, also for a host that is one. */
+  /** Returns at least one address. `host` may itself be an IP address. */
   readonly addresses: (host: string) => Promise<readonly string[]>
   readonly clock: Pick<Clock, 'after'>
 }
@@ -17,13 +17,16 @@ const OPTION = 'quorate.lookup'
 /** Targets in gRPC's own notation, which name their resolver. */
 const HAS_SCHEME = /^(?:unix:|(?:dns|ipv4|ipv6):(?!\d+$))/
 const DEFAULT_PORT = '443'
-/** Shortest time between two lookups. Each failed connection asks for one. */
+/** Shortest time between two lookups, since grpc-js requests a lookup after every failed connection. */
 const PAUSE_MS = 1000
 
-/** Returns the target and the further options of a channel to `target`. */
+/** Rewrites a gRPC target to use this resolver, and returns it with the channel options that the resolver needs. */
 export type TargetResolver = (target: string) => { target: string; options: object }
 
-/** Callers pass the result to their links, so that the client package does not contain this file. */
+/**
+ * Registers the resolver with grpc-js. Links take the result as an option instead of importing this file, which keeps
+ * it out of the client package.
+ */
 export function resolverOf(lookup: NameLookup): TargetResolver {
   experimental.registerResolver(SCHEME, LookupResolver)
   return (target) => {
@@ -56,7 +59,7 @@ class LookupResolver implements experimental.Resolver {
     if (!this.#isWanted) void this.#resolve()
   }
 
-  /** An idle channel calls it too, and uses the resolver again later. */
+  /** grpc-js also calls this when a channel goes idle, and uses the resolver again later. So it must stay usable. */
   destroy(): void {
     this.#busy?.cancel()
     this.#busy = undefined

@@ -17,7 +17,7 @@ export interface GuardedChannel {
 /** Connection that a new one has replaced, and that stays open for its calls. */
 export interface ReplacedConnection {
   readonly socket: GuardedSocket
-  /** Size of the requests of its calls. They may still be on their way, and a ping waits behind them. */
+  /** Total size of the open calls' requests. They may still be in transit, which delays a ping sent after them. */
   readonly requestBytes: number
   ping(): void
 }
@@ -25,14 +25,16 @@ export interface ReplacedConnection {
 type Silences = ReadonlyMap<GuardedSocket, readonly [bytesRead: number, silentMs: number]>
 
 const CHECK_MS = 500
-/** Time for the response to a ping on a replaced connection, besides the time for its requests on the slowest link. */
+/** Timeout of a ping on a replaced connection. The time to send its requests at `SLOWEST_BYTES_PER_MS` is added. */
 const REPLACED_PING_MS = 6_000
 const SLOWEST_BYTES_PER_MS = 4
 
 /**
- * Closes a replaced connection if the server answers on the new one, but sends no byte on the old one despite a ping.
- * After a pause of the server both answer. The next call or probe dials the new one: a dial to a host that has vanished
- * cannot be cancelled, and would keep the process alive for minutes.
+ * Closes a replaced connection if the server accepts a new one, but sends no byte on the old one despite a ping. A
+ * server that was merely paused answers on both, so its calls survive.
+ *
+ * This function does not dial; it waits for the next call or probe to do so. A dial to a host that has vanished cannot
+ * be canceled, and would keep the process alive for minutes.
  */
 export function closeIfDead(old: ReplacedConnection, isConnected: () => boolean, clock: Pick<Clock, 'after'>): void {
   const { socket, requestBytes } = old
@@ -64,7 +66,7 @@ export class SilenceGuard {
     this.#limitMs = limitMs
   }
 
-  /** Called when a call begins; pings are sent only while there are some. */
+  /** Called when a call begins. Silence is checked only while calls are open, since pings are sent only then. */
   enter(): void {
     if (this.#calls++ === 0) this.#check()
   }
@@ -73,12 +75,12 @@ export class SilenceGuard {
     if (--this.#calls === 0) this.close()
   }
 
-  /** Stops checking for the calls that are open. */
+  /** Stops the checks, even if calls are still open. */
   close(): void {
     this.#timer?.cancel()
   }
 
-  /** Counts checks instead of time, so that a stall of this process is no silence. */
+  /** Closes silent sockets. Counts checks instead of time, so that a stall of this process is not taken for silence. */
   #check(before?: Silences): void {
     const silences: Silences = new Map(
       this.#channel.sockets.map((socket) => {

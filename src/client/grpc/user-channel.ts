@@ -12,7 +12,7 @@ import type { MethodOf } from '../link/link.js'
 
 export interface User {
   readonly name: string
-  /** A function runs before each login. */
+  /** The password, or a function that is called for it before each login. */
   readonly password: string | (() => Promise<string>)
   /**
    * Gives up the token when a unary call times out. A restored etcd does not refuse an old token: it holds the call
@@ -24,7 +24,7 @@ export interface User {
 const LOGIN_MS = 10_000
 const INVALID_TOKEN = 'etcdserver: invalid auth token'
 const OLD_REVISION = 'etcdserver: revision of auth store is old'
-/** Attempts of a call whose user a certificate names, while users or roles keep changing before it is applied. */
+/** Maximum attempts without a login, as with a client certificate, while the call fails with `OLD_REVISION`. */
 const CERTIFICATE_ATTEMPTS = 10
 /** Errors that require a new login. The last one is for a client that connected while authentication was disabled. */
 const TOKEN_REFUSED = new Set([INVALID_TOKEN, OLD_REVISION, 'etcdserver: user name is empty'])
@@ -35,7 +35,7 @@ const AUTH_IS_OFF = 'authentication is not enabled'
 type Channel = Pick<GrpcChannel, 'unary' | 'open'>
 export type LoginClock = Pick<Clock, 'monotonicMs' | 'after'>
 
-/** Calls fail like those of `GrpcChannel`. */
+/** Adds the user's token to calls, and logs in when needed. Calls fail like those of `GrpcChannel`. */
 export class UserChannel {
   readonly #channel: Channel
   readonly #user: User | undefined
@@ -77,7 +77,7 @@ export class UserChannel {
     } catch (error) {
       const leftMs = untilMs - this.#clock.monotonicMs()
       if (callFailure(error)?.code !== Code.deadlineExceeded || leftMs <= 0) throw error
-      // The deadline was that of another call.
+      // The shared login hit the deadline of the call that started it. This call has time left, so it tries again.
       return await this.login({ timeoutMs: leftMs, signal })
     } finally {
       timer?.cancel()
@@ -105,7 +105,7 @@ export class UserChannel {
         return await this.#channel.unary(service, method, request, rest, token)
       } catch (error) {
         const isLate = callFailure(error)?.code === Code.deadlineExceeded
-        // A token that this call has waited for stays: the login took a part of its time.
+        // Keeps the token if this call had to wait for the login: the timeout may be due to that wait.
         if (isLate && this.#user?.logsInAfterTimeout === true && this.#token === earlier) this.#token = undefined
         const mayRepeat = isAnonymous
           ? callFailure(error)?.details === OLD_REVISION && attempt + 1 < CERTIFICATE_ATTEMPTS
@@ -140,7 +140,7 @@ export class UserChannel {
       } catch (error) {
         if (!this.#isRefused(error, token) || hasResponded) throw error
         if (attempt === 0) continue
-        // Users have changed again since the login. The owner of a long stream tries again later.
+        // Even the new token was rejected, because users changed again. UNAVAILABLE makes watches and renewals retry.
         throw method.kind === 'bidi_stream' ? failureOf(Code.unavailable, (error as CallFailure).details) : error
       } finally {
         stream.close()
@@ -156,7 +156,7 @@ export class UserChannel {
     return true
   }
 
-  /** Returns the call with the time that it has left. */
+  /** Returns the call's options with the timeout reduced by the time since `startMs`. */
   #rest(call: ChannelCall, startMs: number): ChannelCall {
     if (call.timeoutMs === undefined) return call
     return { ...call, timeoutMs: call.timeoutMs - (this.#clock.monotonicMs() - startMs) }

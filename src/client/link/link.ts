@@ -1,4 +1,4 @@
-// Interface to one server, independent of gRPC and processes.
+// Interface to one server, whether it is reached over gRPC or runs in this process.
 
 import { Code, type Codec, type Method, type Status } from '../../env/index.js'
 import { type CallOptions, EtcdError, type ErrorCode } from '../api.js'
@@ -29,7 +29,7 @@ export interface LinkOptions {
   readonly isBackground?: boolean | undefined
 }
 
-/** Calls fail with `EtcdError` or `NotSent`. They neither modify nor retain the requests. */
+/** A connection to one server. Calls fail with `EtcdError` or `NotSent`, and neither modify nor retain requests. */
 export interface Link {
   /** Endpoint as the caller gave it. */
   readonly endpoint: string
@@ -55,7 +55,7 @@ export interface Link {
    * @throws NotSent
    */
   dial?(timeoutMs: number, redials: boolean): Promise<void>
-  /** Returns an object that stands for the connection that was opened last. */
+  /** Returns an opaque identity of the newest connection, by which callers can detect a reconnect. */
   connection?(): object | undefined
   /** Returns a number that changes whenever bytes arrive. */
   received?(): number

@@ -6,10 +6,11 @@
 //   `REFUSALS`                                fails        fails        fails; see `isRecoverable`
 //   any other code                            fails        fails        continues
 //
-//   (1) It may have happened.
+//   (1) The write may have been executed.
 //
-// Work that has not started yet fails with any refusal, so that its caller learns of a mistake. Work that has started
-// also outlasts the refusals that an operator or time may lift. Its lease, its signal or the client's end stops it.
+// A watch, lock or task that has not started yet fails on any of `REFUSALS`, so that its caller learns of a mistake.
+// Once started, it also retries errors that may be lifted later, such as a changed password, until its lease ends, its
+// signal aborts or the client closes.
 
 import type { Clock } from '../../env/index.js'
 import { type ErrorCode, EtcdError } from '../api.js'
@@ -17,19 +18,19 @@ import { pause } from './signals.js'
 
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 2000
-/** Makes a member without a leader refuse the call, so that another one can be used. */
+/** Request header that makes a member without a leader reject the call, so that another member can be tried. */
 export const REQUIRE_LEADER = { hasleader: 'true' }
-/** Also makes a member refuse the call with `REDIRECT` while its disk keeps it behind the others. */
+/** Headers of a client with several endpoints. A member that lags because of its disk answers them with `REDIRECT`. */
 export const HAS_CHOICE = { ...REQUIRE_LEADER, 'quorate-has-choice': '1' }
 export const REDIRECT = 'there is no connection available'
 /** The server returns this error before it executes a request that demands a leader. */
 export const NO_LEADER = 'etcdserver: no leader'
 /**
- * A member without a vote returns it before it executes the request. Members that lost their data have none for a
+ * A learner returns this error before it executes the request. A member that has lost its data is a learner for a
  * while.
  */
 export const LEARNER = 'etcdserver: rpc not supported for learner'
-/** A link logs in again after these, but only once for each call. */
+/** Errors for an outdated token. A link then logs in again, but only once per call, so callers can still get them. */
 const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
 
 /** Tells whether the same call may succeed later without intervention. */
@@ -55,7 +56,7 @@ const LIFTABLE = /authentication failed|user name is empty|permission denied/
 export const isInterruption = (error: unknown): boolean =>
   isTransient(error) || (error instanceof EtcdError && !REFUSALS.has(error.code))
 
-/** Also holds for a changed password and a revoked role. */
+/** Like `isInterruption`, but also true for errors that an operator can fix: a changed password or a revoked role. */
 export const isRecoverable = (error: unknown): boolean =>
   isInterruption(error) || (error instanceof EtcdError && LIFTABLE.test(error.message))
 
@@ -76,7 +77,7 @@ export interface Persistence {
   readonly signal: AbortSignal | undefined
   /** Background work does not keep the process alive while it pauses. */
   readonly isBackground?: boolean | undefined
-  /** Outlasts every recoverable failure, not only the transient ones. */
+  /** Retries after every `isRecoverable` error, not only after transient ones. */
   readonly isPatient?: boolean | undefined
 }
 

@@ -10,7 +10,9 @@ export const shared = <T extends AbortSignal | undefined>(signal: T): T => {
   return signal
 }
 
-/** Callbacks of `onAbort`. A signal searches all its listeners for each one that comes or goes, so they share one. */
+/**
+ * Callbacks of `onAbort`, by signal. They share one listener, because adding or removing a listener scans all others.
+ */
 const callbacksOf = new WeakMap<AbortSignal, Callbacks>()
 
 class Callbacks extends Set<() => void> {
@@ -18,8 +20,8 @@ class Callbacks extends Set<() => void> {
 }
 
 /**
- * Calls `listener` once with the reason of the first of `given` that aborts, at once if one has. The result stops
- * listening, and leaves nothing at the signals.
+ * Calls `listener` once, with the reason of the first of the signals to abort; at once if one already has. Returns a
+ * function that removes the listener from all signals.
  */
 export const onAbort = (
   given: readonly (AbortSignal | undefined)[],
@@ -45,7 +47,7 @@ export const onAbort = (
   return stop
 }
 
-/** Runs `run` with a signal that aborts with the first of `signals`. `AbortSignal.any` would leak at lasting ones. */
+/** Runs `run` with a signal that aborts when any of `signals` does. `AbortSignal.any` leaks on long-lived signals. */
 export const untilFirstOf = async <T>(
   signals: readonly (AbortSignal | undefined)[],
   run: (signal: AbortSignal) => Promise<T>,

@@ -1,12 +1,12 @@
 // Software transaction: collects reads and writes of a function, and writes all in one transaction, under the condition
 // that nothing it has read has changed. After a conflict the function runs again.
 //
-// All reads are as of the revision of the first one. The condition for a list has two parts: no key of the range is
-// newer, and each key found is still there.
+// All reads use the revision of the first one. A prefix read is validated in two parts: no key in the range is newer
+// than that revision, and each key that was found still exists.
 //
-// A commit takes effect at most once. One of unknown outcome is sent again only if it writes a key that the run has
-// found: that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no
-// such guarantee, since another client may delete it again.
+// A commit takes effect at most once. If its outcome is unknown, it is resent only if it writes an existing key that
+// the function has read. That key never gets its old revision back, so only one of the two commits can succeed. A key
+// that was missing gives no such guarantee, since another client may delete it again.
 
 import { TextMap, untilAborted } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -50,7 +50,9 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 export class Transactions {
   readonly #client: EtcdClient
   readonly #channel: Channel
-  /** Tails of the queues of retries, by the first key that their runs write. */
+  /**
+   * For each queue of retrying transactions, the promise of its last one. Keyed by the smallest key that they write.
+   */
   readonly #queues = new TextMap<string, Promise<void>>()
 
   constructor(client: EtcdClient, channel: Channel) {
@@ -68,7 +70,7 @@ export class Transactions {
         for (let attempt = 0; ; attempt++) {
           const next = await this.#attempt(change, guards, over, timeoutMs, signal)
           if (next.isDone) return next.result
-          // Another client is quicker.
+          // Another conflict, so another client is competing for the keys. Back off.
           await this.#channel.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
         }
       })
@@ -98,7 +100,7 @@ export class Transactions {
     return (await run.commit(guards, given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
   }
 
-  /** After a conflict, runs of one client go one by one: together, each would disturb all others. */
+  /** Runs this client's retries on the same key one at a time. Run concurrently, they would keep conflicting. */
   async #inQueue<T>(queue: string, signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
     const before = this.#queues.get(queue)
     let leave = (): void => undefined
@@ -119,7 +121,7 @@ class AtomicRun implements Atomic {
   readonly #client: EtcdClient
   readonly #channel: Channel
   readonly #limits: CallOptions
-  /** Revision of all reads; the first one finds it. */
+  /** Revision at which all reads are made. The first read determines it. */
   #revision: Promise<number> | undefined
   readonly #pairs = new TextMap<string, KeyValue | undefined>()
   readonly #ranges: KeyRange[] = []
@@ -187,7 +189,7 @@ class AtomicRun implements Atomic {
   }
 
   /**
-   * Returns false after a conflict. Reads alone need no transaction: they are of one revision.
+   * Writes the changes; returns false after a conflict. A read-only run sends nothing, since it read one revision.
    * @throws EtcdError that tells whether the outcome is unknown, or the reason of the caller's signal `given`
    */
   async commit(guards: etcdserverpb.Compare[], given: AbortSignal | undefined): Promise<boolean> {
@@ -204,7 +206,7 @@ class AtomicRun implements Atomic {
     for (let failures = 0; ; failures++) {
       try {
         if (await this.#send(request)) return true
-        // After a lost commit, the conflict may be with that commit itself.
+        // A conflict. If an earlier attempt got no response, its own write may be the cause: the outcome is unknown.
         break
       } catch (error) {
         given?.throwIfAborted()
@@ -246,7 +248,7 @@ class AtomicRun implements Atomic {
     }
     const first = this.#client.getAll(keys, this.#limits)
     this.#revision = first.then(({ revision }) => revision)
-    // The reader gets the failure too.
+    // Avoids an unhandled rejection. The caller gets the same failure from `first`.
     this.#revision.catch(() => undefined)
     return first
   }
@@ -256,7 +258,7 @@ class AtomicRun implements Atomic {
   }
 }
 
-/** The pair as the run has written it. Revisions are those before. */
+/** Returns the pair that a read sees after the run's own uncommitted `write`. It keeps the revisions of `before`. */
 const pairAfter = (write: AtomicWrite, before: KeyValue | undefined): KeyValue | undefined => {
   if ('delete' in write) return undefined
   const { put, value, lease = 0n, keepLease = false } = write

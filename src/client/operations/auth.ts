@@ -19,8 +19,8 @@ const ACCESSES: Readonly<Record<Access, number>> = {
 }
 
 /**
- * Replaces lone surrogates in names, as every connection does. In the log they would become invalid UTF-8, which
- * crashes etcd 3.7 members.
+ * Replaces lone surrogates in a request's strings, as sending it over a network would. Passed unchanged to an
+ * in-process server, they would become invalid UTF-8 in the Raft log, which crashes etcd 3.7 members.
  */
 const sendable = <Req>(request: Req): Req => {
   const fields = request as Record<string, unknown>

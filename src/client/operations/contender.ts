@@ -35,12 +35,12 @@ import { ClientWatch } from './watch.js'
 const { KVService, TxnRequest } = etcdserverpb
 const TTL_S = 10
 export const NOT_LEADER = 'election: not leader'
-/** Time for the first request to join, after which the next member gets one. It doubles with each attempt. */
+/** Timeout of the first request to join the queue, after which the next member is tried. Doubles with each attempt. */
 const JOIN_MS = 1_000
-/** Time for which a call that fails waits for the withdrawal of its key. */
+/** Longest time for which a failing `lock` or `elect` waits for its key to be removed. */
 const LEAVE_MS = 1_000
 
-/** Claim to a lock or a leadership. One that does not wait joins only an empty queue. */
+/** A request for a lock or a leadership. Without `waits`, as in `tryLock`, it joins the queue only if that is empty. */
 interface Claim {
   readonly name: string
   readonly value: Data
@@ -71,14 +71,14 @@ export const tryLock = async (
   const options = checked(given, OPTIONS_OF.lock)
   const { timeoutMs = channel.timeoutMs, signal } = options
   return channel.within({ signal, timeoutMs }, async (over) => {
-    // Most attempts end here, and need no lease.
+    // Checks first whether the lock is taken. Most attempts end here, which saves granting a lease.
     if ((await leaderOf(channel, name, { signal: over, timeoutMs })).leader !== undefined) return undefined
     const contender = await contend(client, channel, { name, value: '', waits: false }, options, over)
     return contender && lockOf(contender)
   })
 }
 
-/** Members that locks and leaderships have in common. */
+/** Returns the properties that `Lock` and `Leadership` have in common. */
 const handleOf = (contender: Contender): Omit<Lock, 'release'> => ({
   key: contender.key,
   revision: contender.revision,
@@ -120,7 +120,10 @@ export const campaign = async (
   }
 }
 
-/** Returns undefined only for a claim that does not wait. `over` limits the wait, not the claim. */
+/**
+ * Joins the queue and waits to be first. Returns undefined only if the claim does not wait and the queue is taken.
+ * `over` cancels the wait, but does not release a lock that is already held.
+ */
 async function contend(
   client: EtcdClient,
   channel: Channel,
@@ -131,7 +134,7 @@ async function contend(
   if (session !== undefined && ttl !== undefined) throw new TypeError('ttl is that of the lease, if there is one')
   const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over, timeoutMs }))
   const contender = new Contender(channel, claim, lease, session === undefined)
-  // A waiter's key would block the queue until its lease expires.
+  // Removes the key if the client closes while waiting. Otherwise it would block the queue until its lease expires.
   const leave = (reason: EtcdError): Promise<void> => contender.leave(reason)
   channel.life.onEnding.add(leave)
   try {
@@ -173,13 +176,13 @@ class Contender {
 
   /** Aborts in the state `ended`. */
   get signal(): AbortSignal {
-    // Reading the lease's signal compares its time with the clock.
+    // The getter `lease.signal` checks the clock, so an expiry is noticed even when the lease's timer is late.
     const { signal } = this.lease
     if (signal.aborted) this.#lose(signal.reason)
     return this.#over.signal
   }
 
-  /** Resolves with true in the state `holding`, and with false if a claim that does not wait would have to. */
+  /** Resolves with true once the lock is held, or with false if the queue is taken and the claim does not wait. */
   take(over: AbortSignal | undefined): Promise<boolean> {
     return untilFirstOf([this.signal, over], async (signal) => {
       const joined = await (this.#joined = this.#join(signal, over))
@@ -197,7 +200,10 @@ class Contender {
     return new Promise((resolve) => onAbort([this.signal], resolve)).finally(this.#channel.stayAwake())
   }
 
-  /** Withdraws the key because the client closes. On a shared lease, a join in flight must first tell its revision. */
+  /**
+   * Withdraws the key because the client closes. On a shared lease it first awaits a join in flight, since the deletion
+   * needs the key's create revision.
+   */
   async leave(reason: EtcdError): Promise<void> {
     this.#end(reason)
     if (!(this.#queueKey instanceof OwnKey)) await this.#joined?.catch(() => undefined)
@@ -217,13 +223,13 @@ class Contender {
     if (this.lease instanceof KeptLease) this.lease.abandon(reason)
   }
 
-  /** Like `release`, but leaves a slow withdrawal to the background. */
+  /** Like `release`, but waits at most `LEAVE_MS` and never throws. The withdrawal continues in the background. */
   async giveUp(): Promise<void> {
     const released = this.release()
     await this.#channel.within({ timeoutMs: LEAVE_MS }, (late) => untilAborted(late, released)).catch(() => undefined)
   }
 
-  /** @throws the reason of the signal, which includes the end of the claim */
+  /** @throws the reason of `signal`, which also aborts when the claim has ended */
   #enter(state: 'waiting' | 'holding', signal: AbortSignal): void {
     signal.throwIfAborted()
     this.#state = state
@@ -236,11 +242,11 @@ class Contender {
     this.#over.abort(reason)
   }
 
-  /** Ends the claim without its caller. Before `holding`, the failure of `take` leads to the withdrawal. */
+  /** Ends a claim whose lease, key or client is gone. If it was still waiting, `contend` withdraws the key instead. */
   #lose(reason: unknown): void {
     const wasHolding = this.#state === 'holding'
     this.#end(reason)
-    // A lease that has ended takes the key with it.
+    // If the lease has ended, the server deletes the key, so it need not be withdrawn.
     if (wasHolding && !this.lease.signal.aborted) this.release().catch(() => undefined)
   }
 
@@ -250,8 +256,9 @@ class Contender {
     const request = this.#joinRequest()
     for (;;) {
       const queueKey = (this.#queueKey ??= await channel.queueKeys.reserve(channel.prefix, key, lease, signal))
-      // Each attempt is a call of its own, since the key must learn of every one that gets no response.
-      // Only the caller cancels it: a request that was canceled may still create the key.
+      // Retries here rather than in the channel, since `queueKey` must learn of every attempt that gets no response. On
+      // a shared lease only the caller's signal cancels an attempt, because a canceled request may still create the
+      // key.
       const response = await persist(channel, { signal }, (failures) =>
         channel
           .unary(KVService, KVService.methods.txn, request, {
@@ -271,7 +278,8 @@ class Contender {
       const isSafe = queueKey.created(this.revision)
       const isOwn = found === undefined || Buffer.compare(found.valueBytes, bytesOf(this.#claim.value)) === 0
       if ((isSafe && isOwn) || queueKey instanceof OwnKey) return position
-      // The key is from an earlier campaign of the lease and has its value, or a late deletion could hit it.
+      // Delete the key and start over. Either it is left from an earlier campaign on this lease and has the old value,
+      // or a delayed deletion could match its revision.
       await persist(channel, { signal }, () => untilAborted(signal, queueKey.withdraw()))
       this.#queueKey = undefined
     }
@@ -288,7 +296,7 @@ class Contender {
     return request
   }
 
-  /** Resolves with a read in which the key is the oldest, or with undefined if the claim does not wait for that. */
+  /** Waits until this key is the oldest, and returns that read's position. Undefined if the claim does not wait. */
   async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
     for (let isPatient = false; ; isPatient = true) {
       const { position, previous } = await this.#readQueue(joined, { signal, isPatient })
@@ -300,7 +308,7 @@ class Contender {
   }
 
   /**
-   * Watches the key.
+   * Watches the holder's own key, to notice when it is deleted.
    * @throws the reason why the claim is lost
    */
   async #hold(first: HistoryPosition): Promise<never> {
@@ -311,8 +319,8 @@ class Contender {
   }
 
   /**
-   * Reads the own key and the one before it, as of one revision.
-   * @throws EtcdError if the own key is gone
+   * Checks that this contender's key exists, and reads its predecessor in the queue, in one transaction.
+   * @throws EtcdError if this contender's key is gone
    */
   async #readQueue(
     known: HistoryPosition,
@@ -338,7 +346,7 @@ class Contender {
     return { position, previous: keyValueIn(response.responses[0]!.responseRange!) }
   }
 
-  /** Returns false if a compaction may have hidden the deletion. */
+  /** Waits until `key` is deleted. Returns false if a compaction may have hidden the deletion. */
   async #untilDeleted(key: Data, after: HistoryPosition, { signal, isBackground }: Persistence): Promise<boolean> {
     const internal = { after, isBackground, isPatient: true }
     try {

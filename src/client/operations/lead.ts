@@ -15,9 +15,11 @@ import { OPTIONS_OF, checked } from '../requests/options.js'
 import { notMet } from '../requests/requests.js'
 import { type Campaign, NOT_LEADER, campaign } from './contender.js'
 
-/** Time that a closing client gives the work of `lead`. Docker kills a container 10 s after its stop signal. */
+/**
+ * Time that a closing client waits for the work of `lead` to end. Docker kills a container 10 s after its stop signal.
+ */
 export const GRACE_MS = 5000
-/** Time that `lead` waits for a resignation. The client goes on with it in the background, and the lease expires. */
+/** Longest wait of `lead` for a resignation. The client then keeps trying in the background until the lease expires. */
 const RESIGN_MS = 2000
 
 type Work<T> = (leadership: Leadership) => Promise<T> | T
@@ -29,7 +31,7 @@ export class Leading {
   readonly #client: EtcdClient
   readonly #channel: Channel
   readonly #closing = new AbortController()
-  /** The campaign whose work runs now. */
+  /** The election that was won, while its work runs. */
   #won: Campaign | undefined
   #ended: Promise<unknown> = Promise.resolve()
 
@@ -84,11 +86,12 @@ export class Leading {
     const { leadership } = won
     const over = new AbortController()
     const unlisten = onAbort([leadership.signal, stop], (reason) => over.abort(reason))
-    // Reading the leadership's signal compares its lease with the clock, since timers are late after a blocked loop.
+    // Reading `leadership.signal` checks the lease's expiry against the clock: timers are late after a blocked loop.
     const signal = (): AbortSignal => (void leadership.signal, over.signal)
     const ended = (): Promise<unknown> =>
       new Promise((resolve) => onAbort([signal()], resolve)).finally(this.#channel.stayAwake())
-    // A resignation aborts the signal too. Taken for a loss, it would repeat finished work without end.
+    // If the work itself resigns, the signal aborts too. Mistaking that for a lost leadership would repeat finished
+    // work forever.
     let hasResigned = false
     const resign = (): Promise<void> => {
       hasResigned ||= !signal().aborted
@@ -113,7 +116,10 @@ export class Leading {
     }
   }
 
-  /** A write with `{ if: leadership }` may fail before the watch has reported the loss. Any other condition may too. */
+  /**
+   * Tells whether `error` is due to a lost leadership. A write with `{ if: leadership }` can fail before the watch
+   * reports the loss. Any other failed condition gives the same error, so this reads the leader's key to decide.
+   */
   async #isDeposed({ key, revision }: Leadership, error: unknown): Promise<boolean> {
     if (![notMet().message, NOT_LEADER].includes(messageIn(error))) return false
     return this.#client.get(key).then((found) => found?.createRevision !== revision, isTransient)

@@ -10,7 +10,7 @@ import { persist } from '../link/retry.js'
 import { ClientWatch } from './watch.js'
 
 /**
- * Every key of a queue has a lease. One without would block the queue for ever.
+ * Rejects a key without a lease in a lock's queue: it is no contender's, and would block the queue forever.
  * @throws EtcdError
  */
 export const checkQueued = ({ key, lease }: KeyValue, name: string): void => {
@@ -49,7 +49,8 @@ export async function* observe(
     const { leader, position } = await persist(channel, { signal, isPatient }, () =>
       leaderOf(channel, name, { signal }),
     )
-    // The next leader has often written its value before the last one's `proclaim`.
+    // Tests for a different revision, not a higher one: a new leader often wrote its key before the previous leader's
+    // last `proclaim`.
     const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
     if (leader !== undefined && isNew) yield (told = leader)
     // Other candidates do not change the leader, so watch only the leader's key.

@@ -26,15 +26,15 @@ export class KeptLease implements Lease {
   readonly id: bigint
   readonly ttl: number
   readonly #channel: Channel
-  /** Sets that hold the lease while it may exist. */
+  /** Lease sets of the client and its parents. The lease is in them while it may exist on the server. */
   readonly #holders: readonly Set<KeptLease>[]
   readonly #keepAlive: boolean
   readonly #over = new AbortController()
   /** Time at which the lease expires unless it is renewed. */
   #untilMs = 0
-  /** Timer of the next renewal or the expiry; undefined while nothing refers to the lease. */
+  /** Timer of the next renewal or the expiry; undefined while the client does not track the lease. */
   #timer: Timer | undefined
-  /** Refusal of the last renewal. */
+  /** Error of the last renewal, which is reported if the lease then expires. */
   #problem: unknown
   #unlisten: (() => void) | undefined
 
@@ -51,7 +51,7 @@ export class KeptLease implements Lease {
     this.#keepAlive = keepAlive
   }
 
-  /** `holders` have the lease while it may exist. */
+  /** Grants a lease, and keeps it in the sets `holders` while it may exist on the server. */
   static async grant(
     channel: Channel,
     ttl: number,
@@ -72,7 +72,8 @@ export class KeptLease implements Lease {
         repeatable: true,
       })
       const nowMs = clock.monotonicMs()
-      // The TTL counts from the first attempt. A lease with too little left for a renewal is granted anew.
+      // The TTL counts from the first attempt. If two thirds of it have already passed, too little is left for a
+      // renewal, so a new lease is granted.
       if (nowMs - sentMs < (granted.ttl * 2000) / 3) {
         const lease = new KeptLease(channel, granted, holders, keepAlive)
         lease.#renewed({ ttl: granted.ttl, sentMs })
@@ -83,7 +84,7 @@ export class KeptLease implements Lease {
     }
   }
 
-  /** Compares with the clock, since timers are late after a pause of the process. */
+  /** Aborts when the lease ends. Each read checks for expiry, since timers are late after a pause of the process. */
   get signal(): AbortSignal {
     if (this.#keepAlive && this.#timer !== undefined && this.#channel.clock.monotonicMs() >= this.#untilMs)
       this.#expire()
@@ -118,12 +119,12 @@ export class KeptLease implements Lease {
     return this.revoke()
   }
 
-  /** Stops the renewals. The lease then expires by itself: a client that revokes its leases leaves it out. */
+  /** Stops renewing the lease and lets it expire. `close({ revokeLeases: true })` no longer revokes it. */
   abandon(reason: EtcdError): void {
     this.#end(reason)
   }
 
-  /** Checks whether the lease still exists. Does nothing without keep-alive. */
+  /** Renews the lease, which also shows whether it still exists. Does nothing without keep-alive. */
   async check(): Promise<void> {
     if (!this.#keepAlive || this.signal.aborted) return
     const { clock, renewals } = this.#channel
@@ -171,12 +172,12 @@ export class KeptLease implements Lease {
 
   #end(reason: unknown): void {
     if (this.#over.signal.aborted) return
-    // The renewals drop those of aborted leases, and then close the stream if this was the last one.
+    // Aborts first, so that `Renewals` drops this lease's pending renewal, and can close the stream if it was the last.
     this.#over.abort(reason)
     this.#forget()
   }
 
-  /** Nothing refers to the lease any more, unless it is renewed. */
+  /** Drops the client's references to the lease. A later successful `renew` restores them. */
   readonly #forget = (): void => {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -186,7 +187,7 @@ export class KeptLease implements Lease {
   }
 }
 
-/** Succeeds if the lease has already ended. */
+/** Revokes a lease. Also succeeds if the lease has already ended. */
 export const revokeLease = async (channel: Channel, id: LeaseId, options?: CallOptions): Promise<void> => {
   const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
   try {

@@ -39,8 +39,8 @@ interface Listing {
 }
 
 /**
- * Name of a key in the map: its text. Decoding would give many binary keys the same text, so their bytes from 0x80 on
- * become lone surrogates, which no valid UTF-8 decodes to.
+ * Returns the string under which a key is stored in the map. UTF-8 decoding would give many binary keys the same
+ * string. So in such keys, bytes from 0x80 on become lone surrogates, which no valid UTF-8 decodes to.
  */
 const nameOf = (key: Data): string => {
   if (!(key instanceof Uint8Array)) return key
@@ -89,7 +89,7 @@ class WatchedMap implements LiveMap {
   readonly #over = new AbortController()
   #pairs: Map<string, KeyValue>
   #revision: number
-  /** Undefined while the keys are read again. */
+  /** The current watch; undefined while all keys are being read again. */
   #watching: ClientWatch | undefined
 
   constructor(
@@ -214,13 +214,13 @@ class WatchedMap implements LiveMap {
     for (const change of whole) if (!this.signal.aborted) void this.#report(change)
   }
 
-  /** An error of `onChange` is the program's: it becomes an unhandled rejection, and the map goes on. */
+  /** Calls `onChange`. This is async so that its errors become unhandled rejections, and do not stop the map. */
   async #report(change: WatchEvent): Promise<void> {
     this.#onChange?.(change)
   }
 }
 
-/** After a restore, the same revision may have written something else. */
+/** Compares more than the revision, because after a restore the same revision may stand for a different write. */
 const isSame = (a: KeyValue | undefined, b: KeyValue): boolean =>
   a?.modRevision === b.modRevision &&
   a.createRevision === b.createRevision &&

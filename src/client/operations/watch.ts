@@ -1,12 +1,13 @@
 // One watch of a client (`watches.ts`): its position, its unread events, and what ends it.
 //
 // The server sends all events of a revision in one response, so the watch resumes after the last revision it received.
-// Progress notifications without events advance it too. It leaves its session while it finds out why it was refused.
+// Progress notifications advance that revision too. If the server cancels the watch, it leaves its session while it
+// finds out why.
 //
-// The shared stream is always read. A watch that gets too much from it moves to a stream of its own, which is read only
-// as fast as the reader takes events, so that the server keeps the rest. A compaction may end a watcher that starts in
-// the past. So a scout starts at the present on the new stream, and the watch stays on the shared one until both have
-// delivered the same event.
+// The shared stream is never paused. A watch that gets too many events moves to a dedicated stream, which is read only
+// as fast as the program takes events, so that the backlog stays on the server. Simply resuming there at a past
+// revision could fail after a compaction. So a temporary watcher, the *scout*, starts at the present on the new stream,
+// and the watch stays on the shared one until both have delivered the same event.
 
 import { Code } from '../../env/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
@@ -22,29 +23,29 @@ import { onAbort } from '../link/signals.js'
 import type { WatchSession, Watcher } from '../channel/watch-session.js'
 
 /**
- * Unread events above which the watch stops reading its own stream. It leaves the shared one then, or when it has
- * received as much without a progress notification.
+ * Bytes of unread events above which a watch pauses its dedicated stream, or leaves the shared one. It also leaves the
+ * shared stream when it has received this much without a progress notification.
  */
 const UNREAD_BYTES_MAX = 4 * 1024 * 1024
-/** Unread events above which the watch no longer waits for its scout, and resumes from the history. */
+/** Bytes of unread events above which a moving watch gives up on its `Scout`, and resumes at its last revision. */
 const MOVING_BYTES_MAX = 64 * 1024 * 1024
-/** Longer keys get their own stream: a server ends the stream of a request that is too large. */
+/** A watch on longer keys gets a dedicated stream, since a request that is too large would end the shared one. */
 const SHARED_KEYS_BYTES_MAX = 64 * 1024
 /** Memory of a decoded event besides its key and value. */
 const EVENT_BYTES = 256
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
-/** Reasons that a new login may remove. etcd 3.4 reports every refused token as a denied permission. */
+/** Cancel reasons that a new login may fix. etcd 3.4 reports every rejected token as "permission denied". */
 const NEEDS_LOGIN =
   /invalid auth token|revision of auth store is old|user name is empty|permission denied|code = Unauth/
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
 
 /** Settings of the watches that the client makes for itself. */
 export interface InternalOptions {
-  /** Read after which the watch begins, in place of `from`. */
+  /** Position of an earlier read. The watch starts at the next revision, and ignores `from`. */
   readonly after?: HistoryPosition
   /** A background watch does not keep the process alive. */
   readonly isBackground?: boolean | undefined
-  /** Outlasts a lost permission too. */
+  /** Keeps retrying even after PERMISSION_DENIED. */
   readonly isPatient?: boolean | undefined
 }
 
@@ -54,26 +55,32 @@ export class ClientWatch implements Watch, Watcher {
   readonly #keys: KeyRange
   readonly #options: WatchOptions
   readonly #internal: InternalOptions
-  /** `away`: not in a session. `full`: the same, until the reader has taken all events, for lack of an own stream. */
+  /**
+   * `joined`: in a session. `away`: temporarily in none. `full`: in none until the reader has taken all events, because
+   * no dedicated stream was available.
+   */
   #state: 'away' | 'full' | 'joined' | 'ended' = 'away'
-  /** Session of this watch alone. The watch is still in the shared one while it has a scout. */
+  /** Session dedicated to this watch. While `#scout` is set, the watch still gets its events from the shared one. */
   #own: WatchSession | undefined
   #scout: Scout | undefined
   #from: number
-  /** Events below this revision are dropped. `#from` does not tell, since etcd 3.4 reports progress too early. */
+  /**
+   * Events below this revision are dropped. `#from` cannot serve for this: etcd 3.4 reports progress too early, so
+   * `#from` can be ahead of events that are still to come.
+   */
   #floor: number
-  /** Newest revision that the watch relies on. `#from` does not tell, since a caller may start in the future. */
+  /** Newest revision that the watch relies on, to detect a restore. Unlike `#from`, it is never in the future. */
   #known: HistoryPosition
-  /** Revision of the last confirmation. */
+  /** Store revision at which the server last confirmed the watch's creation. */
   #confirmedAt = 0
-  /** Stream whose member was found only to lag. */
+  /** Stream whose low revisions were checked already: its member lags, and the cluster was not restored. */
   #lagging: object | undefined
   /** Revision that the watch must receive to be current again. */
   #staleUntil = 0
   #isCreated = false
   /** First revision to report, once the watch is created. */
   #first = 0
-  /** Refusals since the last confirmation. */
+  /** Number of rejoins since the server last confirmed the watch. It determines the backoff. */
   #failures = 0
   /** Unread events: those of `#events` from `#at` on, and then `#later`. */
   #events: WatchEvent[] = []
@@ -84,10 +91,10 @@ export class ClientWatch implements Watch, Watcher {
   #recentBytes = 0
   /** Error for the reader, after the unread events. */
   #failure: { readonly error: unknown } | undefined
-  /** Resumes `ready` and the reads that wait, in the order of their calls. */
+  /** Callbacks that wake `ready` and the pending `next` calls, in call order. */
   #waiting: (() => void)[] = []
   #sleep: (() => void) | undefined
-  /** Cancels the check of a refusal. */
+  /** Cancels the read and the backoff of `#rejoinAfter`. */
   #checking: AbortController | undefined
   readonly #unlisten: (() => void) | undefined
 
@@ -101,7 +108,7 @@ export class ClientWatch implements Watch, Watcher {
     this.#known = after ?? NO_POSITION
     this.#unlisten = onAbort([channel.closed, options.signal], () => this.close())
     this.ready = this.#open()
-    // The loop reports the failure to callers that do not await `ready`.
+    // Avoids an unhandled rejection. Callers that do not await `ready` get the failure from `next`.
     this.ready.catch(() => undefined)
   }
 
@@ -210,7 +217,7 @@ export class ClientWatch implements Watch, Watcher {
     const { watches } = this.#channel
     const releaseWrites = this.#from === 0 ? watches.holdWrites() : undefined
     try {
-      // The session could not tell whose request is invalid.
+      // Builds the request here so that invalid options fail this watch. The session could not tell whose they are.
       const { key, rangeEnd } = this.request()
       const isLarge = key.length + rangeEnd.length > SHARED_KEYS_BYTES_MAX
       if (isLarge && this.#state !== 'ended') this.#own = watches.separate(true)
@@ -256,14 +263,14 @@ export class ClientWatch implements Watch, Watcher {
     return reached
   }
 
-  /** Takes the next step from the shared stream to an own one. */
+  /** Starts or completes the move from the shared stream to a dedicated one, if this watch gets too many events. */
   #moveIfDue(): void {
     const { watches } = this.#channel
     if (this.#own === undefined) {
       if (!this.#isFull() && this.#recentBytes <= UNREAD_BYTES_MAX) return
       const own = watches.separate(this.#isFull())
       if (own === undefined) return this.#isFull() ? this.#leave('full') : undefined
-      // A watch that reads the history gains nothing by a scout.
+      // A watch that is still catching up depends on past revisions anyway, so a scout would not help.
       if (this.#from <= this.#confirmedAt) return this.#resumeOn(own)
       this.#own = own
       return own.add((this.#scout = new Scout(this, own, () => this.#moveIfDue())))
@@ -279,7 +286,7 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   #onRefused({ compactRevision, cancelReason }: etcdserverpb.WatchResponse, stream: object): void {
-    // The compacted events precede the start of the watch, or came on the other stream.
+    // No event is lost: the compacted ones precede the watch's start, or already arrived on its previous stream.
     if (compactRevision > 0 && compactRevision <= this.#from) return void this.#rejoinAfter(() => undefined)
     if (compactRevision > 0 || cancelReason === COMPACTED) {
       return this.#end({ error: new EtcdError('OUT_OF_RANGE', COMPACTED, compactRevision) })
@@ -294,8 +301,8 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   /**
-   * Leaves the session to read the keys, and then runs `onRead`. The read detects a restore, logs in again if the token
-   * was refused, or fails with the usual form of a refusal.
+   * Leaves the session, reads one of the watched keys, runs `onRead`, and joins again. The read detects a restore, logs
+   * in again if the token was rejected, or fails with a proper error code, which a cancel reason lacks.
    */
   async #rejoinAfter(onRead: (revision: number) => Promise<void> | undefined): Promise<void> {
     const { signal } = (this.#checking = new AbortController())
@@ -316,12 +323,12 @@ export class ClientWatch implements Watch, Watcher {
     return (this.#scout === undefined ? this.#own : undefined) ?? this.#channel.watches.shared
   }
 
-  /** A reader that waits takes all events at once. */
+  /** Tells whether too many events are unread. Never true while a reader waits, since it is about to take them. */
   #isFull(): boolean {
     return this.#laterBytes > UNREAD_BYTES_MAX && this.#waiting.length === 0
   }
 
-  /** Set once the user was allowed to read the keys. */
+  /** True once the server has accepted this watch or the read before it, so the user was allowed to read the keys. */
   #isEstablished(): boolean {
     return this.#isCreated || this.#internal.after !== undefined
   }
@@ -344,7 +351,7 @@ export class ClientWatch implements Watch, Watcher {
     this.#scout = undefined
   }
 
-  /** Moves without a scout. */
+  /** Moves to the dedicated session at once, and resumes there after the last revision received. */
   #resumeOn(own: WatchSession): void {
     this.#leave('away')
     this.#own = own
@@ -379,9 +386,12 @@ export class ClientWatch implements Watch, Watcher {
   }
 }
 
-/** Watches the keys of a watch from the present on, and stops its stream at the first events. */
+/**
+ * A temporary watcher that prepares a watch's move to a dedicated stream. It watches the same keys from now on, and
+ * pauses the stream at its first events until the watch takes over.
+ */
 class Scout implements Watcher {
-  /** It has no position that progress could advance. */
+  /** A scout is never behind, so `WatchSession.catchUp` does not wait for it. */
   readonly from = Infinity
   readonly isStale = false
   /** First response with events, and the revision of its first event. */
@@ -418,7 +428,7 @@ class Scout implements Watcher {
   }
 }
 
-/** The filter names the events to leave out. */
+/** Converts the option `only` to etcd's filter, which names the opposite: the events to leave out. */
 const filterOf = (only: WatchEvent['type']): number => {
   const { FilterType } = etcdserverpb
   if (only === 'put') return FilterType.NODELETE

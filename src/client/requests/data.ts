@@ -8,7 +8,7 @@ import type { Data, KeyValue, KeyValues, Keys } from '../api.js'
 const utf8 = new TextEncoder()
 const ZERO = Uint8Array.of(0)
 
-/** The caller owns the result, since a server in this process may keep it. */
+/** Returns the data as new bytes. Always copies, since a server in this process may keep the result. */
 export const bytesOf = (data: Data): Uint8Array => {
   if (typeof data === 'string') return utf8.encode(data)
   if (data instanceof Uint8Array) return new Uint8Array(data)
@@ -49,7 +49,7 @@ export const rangeOf = (keys: Keys): KeyRange => {
   return { key: from.length === 0 ? ZERO : from, rangeEnd: to.length === 0 ? ZERO : to }
 }
 
-/** Next possible key. */
+/** Returns the smallest key that sorts after `key`. */
 export const keyAfter = (key: Uint8Array): Uint8Array => {
   const next = new Uint8Array(key.length + 1)
   next.set(key)

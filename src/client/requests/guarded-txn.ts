@@ -1,9 +1,11 @@
 // Builds a transaction with more comparisons than a server allows in one.
 //
-// No comparison detects that some key of a range was deleted, so a list needs one for each key. Servers allow 128, but
-// count nested transactions by their longest path only. The comparisons therefore go into a tree of them. A nested
-// transaction cannot choose its parent's branch, but it can fail the whole request: each leaf whose comparisons do not
-// hold reads a future revision, which the server refuses with OUT_OF_RANGE before it writes anything.
+// No single comparison detects that some key of a range was deleted, so validating a range takes one per key. Servers
+// allow 128, but count nested transactions by their longest path only. The comparisons therefore go into a tree of
+// nested transactions.
+//
+// A nested transaction cannot choose its parent's branch, but it can fail the whole request. So a leaf whose
+// comparisons fail reads a future revision, which the server rejects with OUT_OF_RANGE before it writes anything.
 
 import { etcdserverpb } from '../../proto/index.js'
 import { rangeRequest } from './requests.js'
@@ -38,7 +40,7 @@ const groupsOf = <T>(items: readonly T[], size: number): T[][] =>
   Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size))
 
 const leafOf = (compare: Compare[]): Op => {
-  // The user may read this key, since it is compared.
+  // Reads a key that is compared anyway, so that the user needs no further permission.
   const { key, rangeEnd } = compare[0]!
   const refused = new etcdserverpb.RequestOp()
   refused.requestRange = rangeRequest({ key, rangeEnd }, { revision: Number.MAX_SAFE_INTEGER })

@@ -23,7 +23,7 @@ export const NO_POSITION: HistoryPosition = { clusterId: 0n, revision: 0 }
 export const positionOf = ({ header }: Headed): HistoryPosition =>
   header === undefined ? NO_POSITION : { clusterId: header.clusterId, revision: header.revision }
 
-/** @throws EtcdError DATA_LOSS */
+/** @throws EtcdError DATA_LOSS if the cluster ID has changed */
 export const checkCluster = (known: HistoryPosition, { clusterId }: HistoryPosition): void => {
   if (known.clusterId === 0n || clusterId === 0n || clusterId === known.clusterId) return
   throw restored(`its id has changed from ${hexId(known.clusterId)} to ${hexId(clusterId)}`)

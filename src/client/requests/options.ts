@@ -1,8 +1,8 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
 //
 // A call ignores the options of other calls, since programs share one object between calls and TypeScript allows that.
-// It refuses those whose absence changes which data is read, written or deleted, also if they are misspelled or have
-// the name of another library. Any other option is ignored with one warning.
+// But it throws if ignoring an option would change which data is read, written or deleted, even if the option is
+// misspelled or named as in another library. Any other unknown option is ignored, with one warning.
 
 import { nearestName, unknownOption } from '../../base/index.js'
 import type {
@@ -32,7 +32,7 @@ interface ValueKind {
 
 const FLAG: ValueKind = { words: 'true or false', holds: (value) => typeof value === 'boolean' }
 const INTEGER: ValueKind = { words: 'a whole number', holds: Number.isSafeInteger }
-/** A fraction below 1 would become 0, which means no limit. */
+/** Rejects fractions below 1: they would be rounded to 0, which means no limit. */
 const LIMIT: ValueKind = {
   words: 'a number of keys',
   holds: (value) => Number.isInteger(value) || (typeof value === 'number' && value >= 1),
@@ -51,7 +51,7 @@ const LEASE: ValueKind = {
   holds: (value) =>
     typeof (typeof value === 'object' && value !== null && 'id' in value ? value.id : value) === 'bigint',
 }
-/** Lease for locks and elections, which watch its signal. */
+/** Locks and elections need a lease object, not just an id, because they listen to its signal. */
 const KEPT_LEASE: ValueKind = {
   words: 'a lease of a client',
   holds: (value) => typeof value === 'object' && value !== null && 'id' in value && 'signal' in value,
@@ -107,7 +107,7 @@ export const OPTIONS_OF = {
   delete: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   deletePrefix: { ...WRITE, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
   atomicPut: LEASE_PARTS,
-  // The loop of a watch reports what is wrong with `only`.
+  // An invalid `only` is not rejected here: iterating over the watch throws the error.
   watch: { signal: SIGNAL, from: REVISION, previous: FLAG, only: ANYTHING } satisfies Kinds<WatchOptions>,
   lease: { ...CALL, keepAlive: FLAG } satisfies Kinds<LeaseOptions>,
   leaseStatus: { ...CALL, keys: FLAG } satisfies Kinds<LeaseStatusOptions>,
@@ -120,7 +120,7 @@ export const OPTIONS_OF = {
 } as const
 
 const CONNECT_OPTIONS: Kinds<ConnectOptions> = {
-  // Their parts are checked by `connect`.
+  // `connect` itself validates these three.
   endpoints: ANYTHING,
   user: ANYTHING,
   tls: ANYTHING,
@@ -154,7 +154,7 @@ const COMPARED = { version: INTEGER, createRevision: INTEGER, modRevision: INTEG
 const NOT_FOR_WRITES = ['if', 'then', 'else', 'revision']
 const NOT_FOR_PUTS = [...NOT_FOR_WRITES, 'ttl']
 const NOT_FOR_RANGE_DELETES = [...NOT_FOR_WRITES, 'limit', 'from']
-/** Options of other calls that a call or an operation must not ignore, by its own options. */
+/** Options that a call or operation must reject rather than ignore. The key is its table of valid options. */
 const REFUSED = new Map<object | undefined, readonly string[]>([
   [OPTIONS_OF.call, ['if']],
   [OPTIONS_OF.addMember, ['if']],
@@ -171,7 +171,7 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   [OPTIONS_OF.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
   [OPTIONS_OF.atomically, [...NOT_FOR_PUTS, 'lease']],
   [OPTIONS_OF.txn, ['revision', 'lease', 'ttl']],
-  // Released programs give the builder the options of their locks.
+  // `ttl` is tolerated, because existing programs pass their lock options to `txn()`.
   [OPTIONS_OF.txnBuilder, ['revision', 'lease']],
   [OPTIONS_OF.lock, ['if']],
   [OPTIONS_OF.lead, ['if', 'lease']],
@@ -187,11 +187,14 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   [PARTS_OF['deleteAll'], NOT_FOR_RANGE_DELETES],
 ])
 
-/** Without `value`: in the options of any call but `lead` it is a mistake, and deserves its warning. */
+/**
+ * Options that some call accepts, which the others ignore silently. `value` is left out: outside `lead` it is a
+ * mistake, and deserves a warning.
+ */
 const OF_ANY_CALL: ReadonlySet<string> = new Set(
   Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds).filter((name) => name !== 'value')),
 )
-/** A pair that was read, or an event, may serve as a condition, or be spread into an operation. */
+/** Fields of pairs and events. They are ignored, so that a pair can be a condition, or be spread into an operation. */
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
 const NONE: ReadonlySet<string> = new Set()
@@ -201,7 +204,7 @@ const OF_OTHER_CLIENTS =
 /** Options that do not change which data is read, written or deleted. */
 const HARMLESS: ReadonlySet<string> = new Set(['signal', 'timeoutMs', 'pageSize', 'serializable', 'previous'])
 const WARNED_MAX = 100
-/** Names that were warned of. Like the warnings themselves, it belongs to the process. */
+/** Option names that have caused a warning. Shared by all clients, since warnings are emitted on the process. */
 const warned = new Set<string>()
 
 /**
@@ -211,7 +214,7 @@ const warned = new Set<string>()
 export const checked = <T extends object | undefined>(options: T, kinds: Readonly<Record<string, ValueKind>>): T => {
   const given: unknown = options
   if (given === undefined) return options
-  // A method that is the callback of `map` or `forEach` gets an index or a key here.
+  // With `keys.map(method)` or `forEach`, the second argument is an index or a key. It counts as no options.
   const isIndex = typeof given === 'number' || typeof given === 'string' || given instanceof Uint8Array
   const isId = typeof given === 'bigint' && !('lease' in kinds)
   if (given === null || isIndex || isId) return Object.create(null) as T
@@ -221,7 +224,7 @@ export const checked = <T extends object | undefined>(options: T, kinds: Readonl
   return Object.fromEntries(Object.keys(kinds).flatMap((name) => (name in given ? [[name, fields[name]]] : []))) as T
 }
 
-/** Like `checked`, for a call that takes a range. A key in place of its options was meant as the range's end. */
+/** Like `checked`, for a call that takes a range. Rejects `getAll(from, to)`, whose end would otherwise be ignored. */
 export const checkedForRange: typeof checked = (options, kinds) => {
   const given: unknown = options
   if (typeof given === 'string' || given instanceof Uint8Array) {
@@ -230,7 +233,7 @@ export const checkedForRange: typeof checked = (options, kinds) => {
   return checked(options, kinds)
 }
 
-/** `close` is often a listener, which gets the name of a signal, an event or an error. */
+/** Checks the options of `close`. As an event listener it gets a signal name, event or error, which are ignored. */
 export const checkedClose = (given: unknown): CloseOptions => {
   if (typeof given !== 'object' || given === null) return {}
   // Object literals of another realm, as under Jest, have another `Object.prototype`.
@@ -255,7 +258,7 @@ const DEFAULTS: Readonly<Record<string, unknown>> = { limit: Infinity, sortBy: '
 /** Tells whether a value means the same as no option. */
 const isNeutral = (name: string, value: unknown): boolean => [undefined, false, 0, DEFAULTS[name]].includes(value)
 
-/** Returns false if a field was ignored. */
+/** Validates the fields of `given` against `kinds`. Returns false if any field was ignored. */
 const checkFields = (
   given: object,
   kinds: Readonly<Record<string, ValueKind>>,
