@@ -9,8 +9,8 @@ export class InvariantViolation extends Error {
 type Told = string | number | bigint
 
 /**
- * Throws unless `condition` holds. Each `%` of the message stands for one of the values. A template would be built in
- * every call, which takes 20 ns and leaves garbage for each entry of the log.
+ * Throws unless `condition` holds. Each `%` in `message` is replaced by the next of `a`, `b` and `c`. A template string
+ * would be built even when the check passes, which takes 20 ns and leaves garbage for each log entry.
  */
 export function invariant(condition: boolean, message: string, a?: Told, b?: Told, c?: Told): asserts condition {
   if (condition) return

@@ -17,7 +17,7 @@ interface WritableFile {
 export class BatchedWriter {
   readonly #file: WritableFile
   #batch: Uint8Array | undefined
-  /** Batch of the last write. */
+  /** Buffer that the last write used. It is filled again once that write has ended. */
   #spare: Uint8Array | undefined
   #filled = 0
   #position = 0
@@ -60,7 +60,7 @@ export class BatchedWriter {
     await this.#writing
     const bytes = this.#batch!.subarray(0, this.#filled)
     this.#writing = this.#file.write(bytes, this.#position)
-    // The next call reports a failure.
+    // A failure is ignored here: `flush` or the next write awaits `#writing`, and throws it.
     void this.#writing.then(
       () => poison?.(bytes),
       () => undefined,

@@ -1,5 +1,6 @@
-// Reusable memory for long responses. V8 runs a full collection for each 64 MiB of buffers that live long enough to be
-// sent, and each one visits the whole key index: a third of the processor time of a list in a large store.
+// Reusable buffers for long responses. Without reuse, V8 runs a full garbage collection for each 64 MiB of buffers that
+// live long enough to be sent. Each collection visits the whole key index; in a large store that is a third of the
+// processor time of a large range request.
 
 import { poison } from './poison.js'
 
@@ -9,17 +10,20 @@ const SPARE_BLOCKS_MAX = 128
 
 /** Bytes whose memory may go back to a pool. */
 export interface LentBytes extends Uint8Array {
-  /** Gives the memory back. Only the last reader may call it, and none has to. Idempotent. */
+  /** Returns the memory to the pool. Only the last reader may call this, and calling it is optional. Idempotent. */
   release?: (() => void) | undefined
-  /** Set if the producer has reserved no memory for them: the transport counts all of them until the last is sent. */
+  /**
+   * Set if the producer has reserved no memory for these bytes. The transport then counts their whole length against
+   * its limit until the last byte is sent.
+   */
   countsWhole?: boolean
 }
 
 export class BlockPool {
-  /** Weak, so that the next full collection frees the spare blocks. */
+  /** Blocks that are ready for reuse. The reference is weak, so that the next full garbage collection frees them. */
   #spare: WeakRef<Uint8Array[]> | undefined
 
-  /** Returns up to `BLOCK_BYTES` with arbitrary content; owned. */
+  /** Returns an uninitialized buffer of `sizeBytes`, at most `BLOCK_BYTES`. The caller owns it. */
   lend(sizeBytes: number): LentBytes {
     const block = this.#spare?.deref()?.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES)
     const bytes: LentBytes = block.subarray(0, sizeBytes)

@@ -12,8 +12,8 @@ export const EMPTY_BYTES = new Uint8Array(0)
 export type Key = Brand<string, 'Key'>
 
 /**
- * Accepts any bytes: creating a Buffer for the call would cost as much as the call itself. Node.js' types lack this
- * method.
+ * Buffer's Latin-1 decoder, which Node.js' types lack. It can be called on any Uint8Array. That saves wrapping the
+ * bytes in a Buffer, which would cost as much as the decoding.
  */
 const { latin1Slice } = Buffer.prototype as unknown as {
   latin1Slice: (this: Uint8Array, start: number, end: number) => string

@@ -1,7 +1,8 @@
-// Files of the bundle when they are inside the executable, whose first script (scripts/executable/start.cjs) provides them.
+// Access to the bundle's files inside the single executable. Its start-up script (scripts/executable/start.cjs)
+// provides them.
 
 type Files = ReadonlyMap<string, Buffer>
 
-/** Returns the frozen bytes of each file by its path; undefined when the bundle is on the disk. */
+/** Returns each file's read-only bytes by its path; undefined when the bundle runs from the disk. */
 export const embeddedFiles = (): Files | undefined =>
   Reflect.get(globalThis, Symbol.for('quorate.embeddedFiles')) as Files | undefined

@@ -1,10 +1,11 @@
-// Prefixes of keys. A *level* of a key ends with a slash; a slash at its very start ends none.
+// Key prefixes. A *level* of a key is a prefix that ends with a slash, like a directory. A leading slash alone is not a
+// level.
 //
 //   /registry/pods/a    has the levels /registry/ and /registry/pods/
 
 import { type Key, bytesOfKey, keyOf } from './bytes.js'
 
-/** Sorts after every key: no byte has this code unit. */
+/** End of a range without an upper bound. It sorts after every key, since a key's characters are at most 0xff. */
 export const OPEN_END = '\u0100' as Key
 
 /** Length of the longest prefix that counts as a level. */

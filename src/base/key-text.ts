@@ -1,4 +1,4 @@
-// Keys of any bytes as printable ASCII that needs no escapes in JSON: other bytes, `"`, `\` and `%` become `%XX`.
+// Encodes any key as printable ASCII that needs no escapes in JSON. Unprintable bytes, `"`, `\` and `%` become `%XX`.
 
 import { type Key, keyOf } from './bytes.js'
 

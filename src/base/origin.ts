@@ -1,10 +1,13 @@
 // The origin of a member's data: the state from which its log began (docs/internals/membership.md#origins).
 //
-// The origin is a field of the log's metadata. etcd and earlier releases ignore that field, but repeat it in each
-// segment. A process never changes its origin, so an open link needs no second check. Queries for hashes check it too,
-// so a different origin never looks like corruption.
+// The origin is a field of the WAL's metadata. etcd and earlier releases ignore that field, but copy it into each new
+// segment. A process never changes its origin, so checking it once, when a peer link opens, is enough. Peer queries for
+// hashes check it too, so that a different origin is never mistaken for corruption.
 
-/** A restored state has its revision and a digest. etcd and releases before 0.8.0 record no origin. */
+/**
+ * The state from which a cluster began: empty, or a restored snapshot, named by its revision and digest. It is
+ * `unknown` for data of etcd and of releases before 0.8.0, which record no origin.
+ */
 export type Origin = 'unknown' | 'empty' | `revision-${number}-${string}`
 
 /** Reads an origin from a disk or a peer. Any other text is `unknown`. */
@@ -15,7 +18,7 @@ export const parseOrigin = (text: unknown): Origin =>
 export const originsDiffer = (a: Origin = 'unknown', b: Origin = 'unknown'): boolean =>
   a !== b && a !== 'unknown' && b !== 'unknown'
 
-/** Returns the predicate of a sentence about a member, a store or a log. */
+/** Describes an origin for a message, as in "the member *began empty*". */
 export function originText(origin: Origin = 'unknown'): string {
   if (origin === 'unknown') return 'has no recorded origin'
   if (origin === 'empty') return 'began empty'

@@ -6,7 +6,7 @@ interface Warner {
   warn(message: string, fields: Readonly<Record<string, unknown>>): void
 }
 
-/** `pem` is the result of `readPem(bytes)`. */
+/** Warns of skipped blocks, and of a block that etcd would not read. `pem` is the result of `readPem(bytes)`. */
 export function warnOfPem(logger: Warner, file: string, bytes: Uint8Array, pem: Pem): void {
   for (const cause of pem.skipped) logger.warn('skipped a PEM block', { file, cause })
   const byGo = new Set(decodePem(Buffer.from(bytes).toString('latin1')).blocks.map(({ der }) => der.toString('latin1')))

@@ -1,19 +1,19 @@
-// The reader of PEM (RFC 7468), with the verdicts of Go's encoding/pem. OpenSSL has other ones, so it gets only the
-// output of `pemText`.
+// Parses PEM (RFC 7468), accepting and skipping the same blocks as Go's encoding/pem. OpenSSL has different rules, so
+// it is never given the original file, only blocks that `pemText` has encoded again.
 
 import { fileText } from './file-text.js'
 
 export interface PemBlock {
   readonly type: string
   readonly der: Buffer
-  /** Line of its BEGIN, from 1. */
+  /** Number of the block's BEGIN line, counted from 1. */
   readonly line: number
   readonly isEncrypted: boolean
 }
 
 export interface Pem {
   readonly blocks: readonly PemBlock[]
-  /** The first blocks that do not count, each as `line 7: cause`. */
+  /** Reasons for the first `SKIPPED_MAX` skipped blocks, each as `line 7: cause`. */
   readonly skipped: readonly string[]
   /** Whether the file starts like DER or PKCS #12. */
   readonly isBinary: boolean
@@ -27,8 +27,9 @@ const MISPLACED = 'is damaged, indented or not alone on its line'
 export const COMMENTED_OUT = 'it is commented out'
 
 /**
- * Reads a file in any encoding of `fileText`, also one that `cat` has joined from files without a last line end.
- * Differs: Go skips the blocks that these affect.
+ * Parses a PEM file in any encoding that `fileText` accepts. An END and the next BEGIN may share a line, as they do
+ * after `cat` has joined files that lack a final newline.
+ * Differs: Go skips the affected blocks in both cases.
  */
 export const readPem = (bytes: Uint8Array): Pem => decodePem(fileText(bytes), true)
 
@@ -40,7 +41,7 @@ export const readPem = (bytes: Uint8Array): Pem => decodePem(fileText(bytes), tr
 export function decodePem(text: string, splitsJoined = false): Pem {
   const blocks: PemBlock[] = []
   const skipped: string[] = []
-  /** The block whose END is awaited: the line of its BEGIN, and its lines from that one on. */
+  /** The block being read: the number of its BEGIN line, and its lines so far. */
   let open: { readonly line: number; readonly rows: string[] } | undefined
   const skip = (line: number, why: string): void => {
     if (skipped.length < SKIPPED_MAX) skipped.push(`line ${line}: ${why}`)
@@ -57,7 +58,7 @@ export function decodePem(text: string, splitsJoined = false): Pem {
       if (open === undefined) skip(line, 'END has no BEGIN')
       close(row)
     } else if (row.includes(BEGIN) || (/[-\u2010-\u2015]BEGIN\s/.test(row) && !row.includes(':'))) {
-      // Also a damaged BEGIN opens a block, so that its line is reported.
+      // Even a damaged BEGIN line opens a block, so that the block is reported as skipped, with its line number.
       close()
       open = { line, rows: [row] }
     } else open?.rows.push(row)
@@ -68,7 +69,7 @@ export function decodePem(text: string, splitsJoined = false): Pem {
     take(joint > 0 ? row.slice(joint + 5) : row, i + 1)
   })
   close()
-  // A sequence, with a length or a tag that is no text.
+  // DER starts with the tag of a SEQUENCE (0x30, the character `0`), followed by an unprintable length or tag.
   return { blocks, skipped, isBinary: /^0.{0,3}[^\t\n -~]/s.test(text) }
 }
 
@@ -88,7 +89,7 @@ function blockOf(line: number, [begin = '', ...rows]: readonly string[], end: st
   return { type, der: Buffer.from(body, 'base64'), line, isEncrypted }
 }
 
-/** Encodes blocks in the strict form. */
+/** Encodes blocks as strict PEM: no headers, and lines of 64 characters. */
 export const pemText = (blocks: readonly Pick<PemBlock, 'type' | 'der'>[]): string =>
   blocks
     .map(
@@ -97,7 +98,7 @@ export const pemText = (blocks: readonly Pick<PemBlock, 'type' | 'der'>[]): stri
     )
     .join('')
 
-/** Returns what may explain that a file lacks a usable block, in brackets after a space; empty if nothing does. */
+/** Returns the likely reason why a file has no usable block, as ` (reason)` for an error message, or else ''. */
 export function pemCause({ blocks, skipped, isBinary }: Pem, path = ''): string {
   const cause = isBinary
     ? 'the file is binary, such as DER, not PEM'

@@ -1,11 +1,12 @@
-// Reveals references to reused memory that outlive their loan. Each lender calls `poison?.(bytes)` when a loan ends.
+// Helps tests find code that still reads a buffer after it was returned for reuse. The buffer's owner calls
+// `poison?.(bytes)` at that moment, so that such code reads garbage.
 
 const POISON = 0xdb
 
 /** Overwrites `bytes[start, end)`. Undefined outside tests, where a call does not even evaluate its arguments. */
 export let poison: ((bytes: Uint8Array, start?: number, end?: number) => void) | undefined
 
-/** For tests. No bundle contains it. */
+/** Turns `poison` on. Only tests call this, so no bundle contains it. */
 export function startPoisoning(): void {
   poison = (bytes, start, end) => void Uint8Array.prototype.fill.call(bytes, POISON, start, end)
 }

@@ -12,7 +12,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '"': '\\"',
 }
 
-/** Escapes unprintable characters. */
+/** Returns `text` in double quotes, with unprintable characters escaped. */
 export const quote = (text: string): string => {
   let out = '"'
   for (const character of text) out += quotedCharacter(character)

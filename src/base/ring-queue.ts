@@ -2,7 +2,7 @@
 export class RingQueue<T> {
   #slots: (T | undefined)[]
   #head = 0
-  /** Only the queue changes it. */
+  /** Number of items. Callers must not assign to it. */
   length = 0
 
   /** `capacity` is a power of two and only the initial size; callers limit the length themselves. */

@@ -6,7 +6,10 @@ import { keyOf } from './bytes.js'
 const KEY_UNSAFE = /[%\p{C}\p{Zl}\p{Zp}]/gu
 const VALUE_UNSAFE = /(?![\t\n])[\p{C}\p{Zl}\p{Zp}]/gu
 
-/** Replaces each byte of the `unsafe` characters, and in bytes that are not UTF-8 all beyond ASCII too. */
+/**
+ * Writes each byte of an `unsafe` character as `mark` and two hex digits. If `bytes` is not valid UTF-8, all non-ASCII
+ * bytes are escaped too.
+ */
 function escaped(bytes: Uint8Array, unsafe: RegExp, mark: string): string {
   const hex = (raw: Buffer): string => raw.toString('hex').toUpperCase().replace(/../g, `${mark}$&`)
   if (isUtf8(bytes)) return textOf(bytes).replace(unsafe, (character) => hex(Buffer.from(character)))

@@ -1,5 +1,6 @@
 // A Map for strings that clients choose. V8 hashes a string of more than 16,383 characters by its length alone, so such
-// keys collide, and a plain Map of them takes quadratic time. Here each is stored as an object, which its digest finds.
+// keys collide, and a plain Map of them takes quadratic time. This map wraps each long key in an object, and finds that
+// object by the key's SHA-256 digest.
 
 import { createHash } from 'node:crypto'
 
@@ -9,7 +10,7 @@ interface LongText<K> {
   readonly text: K
 }
 
-/** Iterates like a Map: in order of insertion, and following changes. */
+/** Iterates like a Map: in insertion order, and an iterator sees changes that are made while it runs. */
 export class TextMap<K extends string, V> implements Map<K, V> {
   readonly #map = new Map<K | LongText<K>, V>()
   /** The long keys by their digest; most maps never have one. */
@@ -71,7 +72,7 @@ export class TextMap<K extends string, V> implements Map<K, V> {
     return 'TextMap'
   }
 
-  /** An unknown long key stays a string, as which it is never stored. */
+  /** Returns the key to look up in `#map`. An unknown long key is returned unwrapped, so the lookup finds nothing. */
   #stored(key: K): K | LongText<K> {
     return key.length <= HASHED_CHARS_MAX ? key : (this.#long?.get(digestOf(key)) ?? key)
   }
@@ -86,5 +87,5 @@ export class TextMap<K extends string, V> implements Map<K, V> {
 
 const textOf = <K extends string>(key: K | LongText<K>): K => (typeof key === 'string' ? key : key.text)
 
-/** Unlike UTF-8, UTF-16 keeps all strings apart. */
+/** Hashes UTF-16, because UTF-8 would give the same bytes for strings that differ only in lone surrogates. */
 const digestOf = (text: string): string => createHash('sha256').update(text, 'utf16le').digest('base64')

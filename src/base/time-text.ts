@@ -1,5 +1,5 @@
-// Moments as operators have them at hand: from logs, `date`, mails and monitoring. Always with a zone, since that of
-// this machine is seldom that of the logs.
+// Parses a point in time in the formats that operators copy from logs, `date`, mails and monitoring. A time zone is
+// required, since this machine's zone is seldom the zone of the logs.
 //
 //   2026-01-31T18:00:00Z   2026-01-31 18:00:00.5 +0100   2026/01/31 18:00 UTC     RFC 3339, ISO 8601, Go, journalctl
 //   Sat, 31 Jan 2026 18:00:00 +0000 (UTC)                                         mails, HTTP, `date -R`
@@ -16,7 +16,7 @@ const TIME =
   '(?<hour>\\d\\d?):(?<minute>\\d\\d)(?::(?<second>\\d\\d)(?:[.,](?<fraction>\\d+))?)?(?: ?(?<half>AM|PM)\\b)?'
 const ZONE = '(?: ?(?<zone>(?:UTC|GMT)[+-]\\d\\d:?\\d\\d|[+-]\\d\\d(?::?\\d\\d)?|[a-z]{1,5}))?'
 const FORMS = [
-  // Go repeats the zone.
+  // Go prints the zone twice, as in `+0100 CET`. The last group skips the second one.
   `${YEAR}(?<mark>[-/])(?<month>\\d\\d)\\k<mark>(?<day>\\d\\d)[T ]${TIME}${ZONE}(?:(?<=\\d|Z|UTC|GMT) [a-z]{3,5}|(?<=\\d) [+-]\\d{2,4})?`,
   `(?<first>\\d\\d?)(?<mark>[-/.])(?<other>\\d\\d?)\\k<mark>${YEAR},? ${TIME}${ZONE}`,
   ...DAY_AND_MONTH.flatMap((date) => [
@@ -28,7 +28,7 @@ const FORMS = [
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
 const MINUTE_MS = 60_000
 
-/** Names that `date` prints, by their offset. Some names have several in the tz database. */
+/** Zone abbreviations that `date` prints, by UTC offset. Some, such as CST, have several offsets. */
 const ZONES: Readonly<Record<string, string>> = {
   '-11:00': 'SST',
   '-10:00': 'HST',
@@ -60,7 +60,7 @@ const ZONES: Readonly<Record<string, string>> = {
 
 const NO_TIME = failed('is not a time with a zone, such as 2026-01-31T18:00:00Z or the output of "date -R"')
 
-/** Returns milliseconds since 1970. An error continues a sentence that begins with the text. */
+/** Returns milliseconds since 1970. An error, such as "has no zone", is worded to follow the input in a message. */
 export const parsePointInTime = (text: string): Parsed<number> => {
   const trimmed = text.trim().replace(/\s+/g, ' ')
   const since = /^(@?)(\d+(?:\.\d+)?)$/.exec(trimmed)
@@ -72,7 +72,7 @@ export const parsePointInTime = (text: string): Parsed<number> => {
   return NO_TIME
 }
 
-/** The number of digits determines the unit, for all years from 2001 to 2286. */
+/** Converts a Unix time to ms. Its number of digits gives its unit (s, ms, us or ns) for the years 2001 to 2286. */
 const sinceEpochMs = (number: string, isSeconds: boolean): Parsed<number> => {
   const digits = number.split('.')[0]!.length
   const power = isSeconds ? 0 : { 10: 0, 13: 3, 16: 6, 19: 9 }[digits]
@@ -114,7 +114,7 @@ const datesOf = ({ name, month, day, first, other, mark }: Fields): (readonly [m
   if (name !== undefined) return [[MONTHS.findIndex((one) => one.startsWith(name.toLowerCase())) + 1, Number(day)]]
   if (first === undefined) return [[Number(month), Number(day)]]
   const [a, b] = [Number(first), Number(other)]
-  // With dots the day comes first everywhere.
+  // Dates with dots always have the day first. With other separators, both orders are in use.
   return mark === '.' || a === b ? [[b, a]] : [[b, a] as const, [a, b] as const]
 }
 

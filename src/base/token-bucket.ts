@@ -1,8 +1,8 @@
-/** A token bucket that holds one second's worth, unless `most` says otherwise. */
+/** A token bucket for rate limits. Its capacity is `most`, by default the tokens of one second. */
 export class TokenBucket {
-  /** Negative after a request that took more than was there. */
+  /** Tokens available. Negative after a request that took more than the bucket had. */
   tokens: number
-  /** Requests since the owner last measured, refused ones included. */
+  /** Counter with which the bucket's user measures the request rate. It includes refused requests. */
   requests = 0
   readonly #perSecond: number
   readonly #most: number

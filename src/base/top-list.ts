@@ -1,6 +1,6 @@
-/** The first `lengthMax` items in an order, out of any number. Of equal items the earlier ones stay. */
+/** Keeps the `lengthMax` items that sort first among all that are added. In a tie, the item added earlier wins. */
 export class TopList<T> {
-  /** Items in order. */
+  /** The retained items, sorted. */
   readonly items: T[] = []
   readonly #lengthMax: number
   readonly #compare: (a: T, b: T) => number
@@ -11,7 +11,7 @@ export class TopList<T> {
     this.#compare = compare
   }
 
-  /** The item that the next better one replaces; undefined while there is room. */
+  /** The item that is evicted when a better one is added; undefined until the list is full. */
   get last(): T | undefined {
     return this.items.length < this.#lengthMax ? undefined : this.items[this.#lengthMax - 1]
   }

@@ -1,11 +1,11 @@
-// URLs as Go's net/url reads them, and the addresses in them. WHATWG URLs would not do: their normalisation would show
-// in the member list and in ids that are hashed from the text.
+// Parses URLs as Go's net/url does. JavaScript's `URL` cannot be used, because it normalises the text. That would
+// change the URLs in the member list, and the IDs that are hashed from them.
 
 import { isIp, joinHostPort, splitHostPort } from './host-port.js'
 import { type Parsed, failed, parsed } from './parsed.js'
 import { quote } from './quote.js'
 
-/** Parts of a URL, with their escapes. */
+/** Parts of a URL. Percent escapes are not decoded. */
 export interface UrlParts {
   /** Scheme in lower case; empty if there is none. */
   readonly scheme: string
@@ -69,7 +69,7 @@ export function memberAddress(url: string): MemberAddress {
   const address = parseSocketUrl(url)
   if (!address.ok) throw new Error(`not a member's URL: ${url}`)
   const { secure, socket } = address.value
-  // Certificates contain no zones.
+  // Strips an IPv6 zone (`%eth0`), since addresses in certificates have none.
   const name = 'socketPath' in socket ? socketName(socket.socketPath) : socket.host.replace(/%.*$/, '')
   return { secure, name, socket }
 }
@@ -102,8 +102,9 @@ export const parseEndpoint = (text: string): ClientEndpoint => {
 }
 
 /**
- * Reports whether a learned URL must get no password or token: it lacks the TLS that a given endpoint has, and is not
- * given itself. `prefersTls` decides where the scheme does not. Differs: etcd's clients have no such rule.
+ * Reports whether sending a password or token to `url`, which was learned from the cluster, would be a downgrade: `url`
+ * has no TLS, one of the user's `given` endpoints has TLS, and `url` is not itself among them. `prefersTls` applies to
+ * endpoints whose scheme does not decide. Differs: etcd's clients have no such rule.
  */
 export function losesTls(url: string, given: readonly string[], prefersTls: boolean): boolean {
   const isPlain = ({ secure = prefersTls }: ClientEndpoint): boolean => !secure
@@ -119,7 +120,7 @@ function dialed(text: string): string {
   return joinHostPort(address.value.hostname || '127.0.0.1', address.value.port.replace('+', ''))
 }
 
-/** Returns host and port, by default gRPC's; undefined for a socket file and for a target in gRPC's own notation. */
+/** Returns host and port (default: gRPC's 443); undefined for a socket file and for a target in gRPC's notation. */
 export const endpointHost = ({ target, fileName }: ClientEndpoint): HostPort | undefined => {
   const [, host, port = '443'] = /^([\w.-]+)(?::(\d+))?$/.exec(target) ?? []
   return host === undefined || fileName !== undefined ? undefined : { host, port: Number(port) }
@@ -157,7 +158,7 @@ const nameProblem = (host: string): string | undefined => {
   // Only a percent sign and bytes beyond ASCII may be escaped.
   const escape = /%(?!25|[89a-fA-F][0-9a-fA-F]).{0,2}/s.exec(host)
   if (escape !== null) return `invalid URL escape ${quote(escape[0])}`
-  // Everything else below 0x80 that is neither a name character nor a sub-delimiter.
+  // ASCII characters that are invalid in a host: neither name characters nor sub-delimiters of RFC 3986.
   const bad = /[\s"\\^`{|}]/.exec(host)
   return bad === null ? undefined : `invalid character ${quote(bad[0])} in host name`
 }

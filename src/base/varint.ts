@@ -12,7 +12,7 @@ export const varintSize = (value: number): number => {
   return size
 }
 
-/** Returns the position behind it. */
+/** Writes `value` at `pos`, and returns the position after its last byte. */
 export const putVarint = (target: Uint8Array, pos: number, value: number): number => {
   while (value >= TWO_32) {
     target[pos++] = (value & 127) | 128
