@@ -27,13 +27,15 @@ export interface BackendRow {
   readonly value: Uint8Array | undefined
 }
 
-/** Collects the changes of one batch; a later change of a row replaces an earlier one. Arguments become frozen. */
+/**
+ * Collects the changes of one batch; the last change of a row wins. Keys and values must not be modified afterwards.
+ */
 export interface RowSink {
   put(bucket: Bucket, key: Uint8Array, value: Uint8Array): void
   delete(bucket: Bucket, key: Uint8Array): void
 }
 
-/** Rows to read in order: a backend as of each call, or a view of one. */
+/** Something that can be scanned: a backend, whose scans see the rows as of their call, or a fixed view of one. */
 export interface RowSource {
   /**
    * Yields the rows of `[lo, hi)` in key order (`hi` undefined: to the end of the bucket), in slices of about
@@ -41,8 +43,8 @@ export interface RowSource {
    */
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice>
   /**
-   * Yields the hint (core/mvcc/log/hint.ts) of each row of the bucket `key`, in key order, without reading the rows.
-   * Absent where none are stored.
+   * Yields the hint of each row of the bucket `key`, in key order, without reading the rows. A hint has a row's keys
+   * and revisions, but no values (core/mvcc/log/hint.ts). Absent if the backend stores no hints.
    */
   hints?(): AsyncIterable<readonly Uint8Array[]>
 }
@@ -53,11 +55,11 @@ export interface BackendView extends RowSource {
   close(): Promise<void>
 }
 
-/** Allocates memory with arbitrary content. */
+/** Allocates an uninitialized buffer. */
 export type TakeBytes = (sizeBytes: number) => Uint8Array
 
 export interface Backend extends RowSource, FileOwner {
-  /** Like that of `RowSource`. Rows may lie in memory from `take`, which is no longer written once the scan has ended. */
+  /** Like `RowSource.scan`. It may allocate rows with `take`, and does not write to them after the scan has ended. */
   scan(
     bucket: Bucket,
     lo: Uint8Array,
@@ -66,30 +68,30 @@ export interface Backend extends RowSource, FileOwner {
     take?: TakeBytes,
   ): AsyncIterable<BackendSlice>
   /**
-   * Reads one row as of the last completed write, and blocks meanwhile. The result is owned, unless `scratch` is given:
-   * then it may be a view of it.
+   * Reads one row synchronously, as of the last completed write. The caller owns the result, except that it may point
+   * into `scratch` if that is given.
    * @throws StoreFileCorrupt
    */
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined
   /**
-   * Reads one row of the bucket `key` as of the last write completed before the call, without blocking. The result is
-   * owned; with `mayShare` it may keep the memory of rows that were read with it. Absent where `get` never waits for a
-   * disk.
+   * Reads one row of the bucket `key` without blocking, as of the last write completed before the call. The caller owns
+   * the result; with `mayShare` it may be part of a larger buffer with other rows. Absent in backends whose `get` never
+   * waits for a disk.
    * @throws StoreFileCorrupt
    */
   fetch?(key: Uint8Array, mayShare?: boolean): Promise<Uint8Array | undefined>
   /**
-   * Returns the address of the value of a row of the bucket `key`, as of the last completed write: byte i of the value
-   * is at this number plus i. Undefined when it has none. Present together with `readAt`.
+   * Returns the address for `readAt` of a row's value in the bucket `key`, as of the last completed write: byte i of
+   * the value is at this number plus i. Undefined if the row has no address. Present together with `readAt`.
    */
   addressOf?(key: Uint8Array): number | undefined
   /**
-   * Fills `target` from an address on, and blocks meanwhile. Nothing is checked: the caller needs a checksum of its own.
-   * False when the bytes are no longer there, since rows move. Absent where a row can only be read whole.
+   * Fills `target` synchronously with the bytes at `address`. Nothing is verified, so the caller needs its own
+   * checksum. Returns false if the row has moved since `addressOf`. Absent where a row can only be read whole.
    * @throws StoreFileCorrupt
    */
   readAt?(address: number, target: Uint8Array): boolean
-  /** Opens a view of all rows, while no write is in flight. Created in this turn; the caller closes it. */
+  /** Opens a view of all rows as they are now. Call it only while no write is in flight. The caller closes the view. */
   view(): BackendView
   /**
    * Writes one atomic batch; calls may overlap and are written in call order, later rows win over earlier ones of the
@@ -97,7 +99,7 @@ export interface Backend extends RowSource, FileOwner {
    * their memory may be reused. After a failed write every later one fails.
    */
   write(rows: readonly BackendRow[]): Promise<void>
-  /** Makes all completed writes final: no repair of a corrupt or missing end returns to a state before them. */
+  /** Makes all completed writes final: even the repair of a corrupt or truncated file end will not roll them back. */
   sync(): Promise<void>
   /**
    * Returns the space of deleted rows to the file system without blocking reads or writes. Afterwards no file holds a
@@ -105,18 +107,20 @@ export interface Backend extends RowSource, FileOwner {
    * @throws Error when the disk has no room for the next step; the backend stays usable
    */
   reclaim(): Promise<void>
-  /** Returns the bytes that optional work may write before it asks again; 0 on a tight disk. Absent without a disk. */
+  /**
+   * Returns how many bytes optional work may write before it asks again; 0 if space is short. Absent without a disk.
+   */
   spareBytes?(): Promise<number>
   /**
-   * Returns the bytes that a defragmentation may write before it asks again. On a tight disk it first gives back the
-   * space of the rows that were replaced. Absent without a disk.
+   * Returns how many bytes a defragmentation may write before it asks again. If disk space is short, this first frees
+   * the space of replaced rows. Absent without a disk.
    * @throws like `reclaim`
    */
   makeRoom?(): Promise<number>
   close(): Promise<void>
 }
 
-/** Calls `fetch` where the backend has it. */
+/** Reads a row of the bucket `key`: with `fetch` if the backend has it, otherwise with `get`. */
 export const fetchRow = async (backend: Backend, key: Uint8Array, mayShare = false): Promise<Uint8Array | undefined> =>
   backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key, mayShare)
 
@@ -137,12 +141,12 @@ export interface BackendDirectories {
   /** Returns the directories that exist. */
   list(): Promise<readonly StoreDirectory[]>
   /**
-   * Opens a store, which is created if missing; durable when it resolves. The caller closes the backend. It has the
-   * state after one of its batches: the last one, unless the end was corrupt.
+   * Opens a store, or creates it durably if it is missing. The caller closes the backend. The store has the state after
+   * its last batch, or after an earlier one if the end of a file was corrupt.
    * @throws StoreFileCorrupt
    */
   open(directory: StoreDirectory): Promise<Backend>
-  /** Makes the names of the store's files durable, so that another store may be removed for it. */
+  /** Makes the directory entries of the store's files durable, so that the store that it replaces can be removed. */
   sync(directory: StoreDirectory): Promise<void>
   /** Keeps a corrupt store under another name, replacing one that was kept before. The store must be closed. */
   setAside(directory: StoreDirectory): Promise<void>

@@ -17,7 +17,7 @@ export interface GatedStream {
   abort(status: Status): void
 }
 
-/** Decides on every call before it reaches a service. Undefined admits, a status refuses. */
+/** Admits or rejects each call before it reaches a service. Methods return undefined to admit, a status to reject. */
 export interface CallGate {
   unary(method: MethodInfo, request: unknown, metadata: CallMetadata): Status | undefined
   /**
@@ -38,22 +38,22 @@ export interface CallObserver {
   handled(method: MethodInfo, code: Code, seconds: number): void
 }
 
-/** Decides on a call once its caller is known. `request` is undefined for a stream. */
+/** Applies limits once the caller is known, and returns a status to reject. `request` is undefined for a stream. */
 export type CallLimiter = (method: MethodInfo, request: unknown, call: ServerCall, caller: Caller) => Status | undefined
 
-/** A call with the facts that its invoker has gathered. */
+/** A call with its caller and request, as passed to a `LoadRecorder`. */
 export interface MeasuredCall extends ServerCall {
   /** The caller; anonymous until the call reaches its service. */
   readonly identity: Caller
-  /** Returns the request; undefined for an endless stream. */
+  /** Returns the request; undefined for a long-lived stream such as Watch. */
   decodeRequest(): unknown
 }
 
 /** Accounts for the load that each client causes. Runs for every call, so it must be cheap. */
 export interface LoadRecorder {
   /**
-   * `calls` is 1 for a call or a request on a stream, and 0 for a response on a stream without an end. `tookMs` leaves
-   * out waits for other clients.
+   * Records one call or stream message. `calls` is 1 for a call or a request on a stream, and 0 for a response on a
+   * long-lived stream. `tookMs` excludes time spent waiting for other clients.
    */
   record(method: MethodInfo, call: MeasuredCall, calls: number, bytes: number, tookMs: number, failed: boolean): void
 }
@@ -61,8 +61,8 @@ export interface LoadRecorder {
 /** Follows unary calls from the service's start to its response. */
 export interface RequestWatcher {
   /**
-   * Called once for each method. Returns a function that chooses the watcher for a request's response; calls may share
-   * one.
+   * Called once for each method. The returned function is called for each request, and returns the `AnswerWatcher` to
+   * notify of its response. It may return the same one for many requests.
    */
   watch(method: MethodInfo): (request: unknown) => AnswerWatcher
 }

@@ -7,7 +7,7 @@ export type Caller =
   | { readonly kind: 'unknown' }
   /** A client whose user was checked when the auth store was at `authRevision`. */
   | { readonly kind: 'user'; readonly name: string; readonly authRevision: number }
-  /** A member of the cluster, this one included. It has all permissions. */
+  /** A member of the cluster, possibly the local one. It has all permissions. */
   | { readonly kind: 'member' }
 
 export const ANONYMOUS: Caller = { kind: 'anonymous' }

@@ -1,13 +1,13 @@
-// Writes a store as an etcd database file, without knowledge of its page format.
+// Interface for writing a store as an etcd database (bbolt) file. It hides the page format from callers.
 
 import type { BackendSlice } from './backend.js'
 
-/** One bucket of such a file. */
+/** One bucket to write into the database file. */
 export interface DatabaseBucket {
   readonly name: string
-  /** Yields all rows in ascending order of their keys, the same ones each time; frozen. */
+  /** Yields all rows in ascending key order. Every call must yield the same rows, and nobody may modify them. */
   rows(): AsyncIterable<BackendSlice>
-  /** Reports the lengths of all rows in that order, for a bucket that knows them without creating the rows. */
+  /** Optional shortcut for planning: reports each row's lengths, in key order, without building the rows. */
   measure?(row: (keyBytes: number, valueBytes: number) => void): Promise<void>
 }
 

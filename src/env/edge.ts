@@ -1,12 +1,13 @@
-// Decides what an unexpected exception costs (docs/internals/runtime.md, "Exceptions").
+// Decides whether an unexpected exception ends one call or the process (docs/internals/runtime.md, "Exceptions").
 //
 //   socket --> parse --> route --> service --> | member, store, log
 //   socket <-- frame <-- encode <-- service <-- |
 //   \________________ the edge _______________/  \___ the state ___/
 //
-// The edge works on bytes that strangers choose, and what it changes belongs to one call or connection. An exception
-// there ends only that one; otherwise anybody who finds such a bug could stop every member. The state is shared, and an
-// exception can leave it half changed, so the process stops, and the next start recovers from the log.
+// The edge handles untrusted bytes, and changes only the data of one call or connection. An exception there is
+// *contained*: it ends only that call or connection. Otherwise anybody who finds such a bug could stop every member.
+// The state is shared, and an exception can leave it half changed, so the process stops, and the next start recovers
+// from the log.
 //
 // The edge calls the state synchronously, so one `catch` sees both kinds. Exceptions are therefore marked as they leave
 // the state.
@@ -26,22 +27,26 @@ export interface Edge {
   contain(error: unknown, peer: string): Status
 }
 
-/** Treats every exception as fatal. It is the default, so a unit test fails for a bug that a server would contain. */
+/**
+ * Treats every exception as fatal. This is the default, so that unit tests fail on bugs that a server would survive.
+ */
 export const NO_EDGE: Edge = {
   contain(error) {
     throw error
   },
 }
 
-/** The exception's text stays in the log, since it may quote another client's data. */
+/** Status for the client. The exception's text is only logged, since it may quote another client's data. */
 const CONTAINED: Status = { code: Code.internal, message: 'internal error; the log of the server has the cause' }
-/** A client that repeats its request must not fill the disk with stack traces. The metric counts all of them. */
+/**
+ * Rate limit of the log lines, so that a retrying client cannot fill the disk with stack traces. The metric has none.
+ */
 const LOGGED = { perSecond: 0.1, atOnce: 10 }
 
 /** Called for each contained exception. Undefined outside tests. */
 let onContained: ((error: unknown) => void) | undefined
 
-/** For tests, which must fail when a server in their process contains an exception. Returns the previous `report`. */
+/** Sets a callback for contained exceptions, so that tests can fail on them. Returns the previous callback. */
 export function reportContained(report: typeof onContained): typeof onContained {
   const previous = onContained
   onContained = report
@@ -66,10 +71,10 @@ export function createEdge({ clock, logger, metrics }: { clock: Clock; logger: L
   }
 }
 
-/** Exceptions that have left the state. */
+/** Exceptions that were thrown by code with shared state, and so must stop the process. */
 const fatal = new WeakSet<Error>()
 
-/** Marks an exception as coming from the state, so that no edge contains it. */
+/** Marks an exception as thrown by code with shared state, so that `Edge.contain` rethrows it. */
 export function asFatal(thrown: unknown): Error {
   const error = asError(thrown)
   fatal.add(error)

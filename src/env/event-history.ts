@@ -5,8 +5,8 @@ export interface EventHistory {
   /** Records a finished step. `step` is a constant text. */
   did(step: string, fields?: LogFields): void
   /**
-   * Tells why the member waits with `task`, a constant text such as `begin a cluster`; undefined when it no longer
-   * does. Call it as often as you like: only changes are recorded.
+   * Records why `task`, a constant text such as `begin a cluster`, is blocked; pass undefined once it no longer is.
+   * Repeated calls are harmless: only changes are recorded.
    */
   waits(task: string, why: string | undefined): void
 }

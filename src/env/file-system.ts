@@ -6,7 +6,7 @@ import { errorCode } from '../base/index.js'
 import type { Sealer } from './sealer.js'
 
 export interface FileSystem {
-  /** Set for an encrypted member: log, snapshot files and store seal their content with it. */
+  /** Set with encryption at rest. The log, the snapshot files and the store encrypt their content with it. */
   readonly sealer?: Sealer
   /** Creates a directory with missing parents; mode 0700. Durable when it resolves. */
   makeDirectory(path: string): Promise<void>
@@ -18,7 +18,7 @@ export interface FileSystem {
   readOperatorFile(path: string, bytesMax?: number): Promise<Uint8Array>
   /** `create` fails when the file exists, `edit` when it does not. Mode 0600. */
   open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle>
-  /** Creates an empty file unless it exists, and blocks meanwhile: for a process that is about to end. */
+  /** Creates an empty file unless it exists. Synchronous, for a process that is about to exit. */
   touchNow(path: string): void
   rename(from: string, to: string): Promise<void>
   /** Does nothing when the file does not exist. */
@@ -45,8 +45,8 @@ export interface FileHandle {
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>
   /**
-   * Reads up to `length` bytes; shorter only at the end of the file. The result may lie in `scratch`, which has that
-   * length.
+   * Reads `length` bytes, or fewer at the end of the file. The result may point into `scratch`, which must have
+   * `length` bytes.
    */
   read(position: number, length: number, scratch?: Uint8Array): Promise<Uint8Array>
   /** Fills `target` and blocks meanwhile. Returns the number of bytes, which is smaller only at the end of the file. */
@@ -63,25 +63,28 @@ export interface FileHandle {
   close(): Promise<void>
 }
 
-/** A file that the next start reads. Its first bytes are not all zero. */
+/** A file that the member needs in order to restart, and checks for loss. Its first bytes are never all zero. */
 export interface NeededFile {
   readonly path: string
-  /** Bytes that are written, and no longer change. Undefined: all that the file has ever had. */
+  /** Number of bytes that are written and final. Undefined means the largest size that the file has had. */
   readonly sizeBytes: number | undefined
-  /** The running member reads it too, through a descriptor that outlives its name. */
+  /** The running member also reads the file, through an open descriptor that keeps working if the file is deleted. */
   readonly isRead?: true
-  /** The member appends to it through a descriptor, so a copy under its name misses later writes. */
+  /** The member appends through an open descriptor. If a copy replaces the file, that copy misses later writes. */
   readonly isAppended?: boolean
-  /** Its owner knows that it was deleted during the appending. Unlike `isAppended`, this delays no release of space. */
+  /**
+   * The owner has noticed that the file was deleted while it appended. Unlike the check for `isAppended`, this holds no
+   * extra descriptor, which would delay freeing the file's space.
+   */
   readonly isUnlinked?: boolean
-  /** Path of a file that can stand in for it. */
+  /** Path of another file that a restart can use if this one is lost. */
   readonly copy?: string
-  /** Replaces the file from memory. */
+  /** Recreates the file from memory after it was lost. */
   readonly renew?: () => Promise<void>
 }
 
 export interface FileOwner {
-  /** Lists no file that the owner has begun to remove, and no bytes that it has begun to cut. Absent without a disk. */
+  /** Lists the files that a restart needs, except for what is being removed or truncated. Absent without a disk. */
   neededFiles?(): Promise<readonly NeededFile[]>
 }
 
@@ -108,7 +111,7 @@ export async function replaceFile(
   const file = await fs.open(temporary, 'create')
   try {
     try {
-      // On a full disk a durable write is repeated with space from the reserve. A failed sync is final.
+      // Prefers `writeDurably`: on a full disk it is retried with space from the reserve, while a failed sync is not.
       if (content instanceof Uint8Array) await file.writeDurably(content, 0)
       else await content(file).then(() => file.syncData())
     } finally {
@@ -116,7 +119,7 @@ export async function replaceFile(
     }
     await fs.rename(temporary, path)
   } catch (error) {
-    // The first error names the cause, and the next call removes what is left.
+    // Ignores a failed cleanup: the first error is the one to report, and the next call removes the leftover.
     await fs.remove(temporary).catch(() => undefined)
     throw error
   }
@@ -140,8 +143,8 @@ export async function moveFile(fs: FileSystem, from: string, to: string): Promis
 }
 
 /**
- * Returns the mode that closes a file or directory to other users; undefined if it is closed. The group keeps its
- * access only if it may write: then it shares the data on purpose, as with Kubernetes' `fsGroup`.
+ * Returns `mode` without access for other users; undefined if they have none already. The group keeps its access only
+ * if it may write: then the data is shared with it on purpose, as with Kubernetes' `fsGroup`.
  */
 export const closedMode = (mode: number): number | undefined =>
   (mode & 0o007) === 0 ? undefined : mode & ((mode & 0o020) === 0 ? 0o7700 : 0o7770)
@@ -155,7 +158,7 @@ export class FileLocked extends Error {
 
 /** Name of the reserve in `member/`, a file without data that holds disk space. */
 export const RESERVE_FILE = 'reserve'
-/** Name of the reserve beside a log on its own disk. etcd warns of names with other endings there. */
+/** Name of the reserve file for a WAL on a separate disk. It ends in `.tmp`, since etcd warns of other names there. */
 export const LOG_RESERVE_FILE = 'reserve.tmp'
 
 /** `errno` of an exceeded quota on Linux and on macOS. Node.js has no name for it. */

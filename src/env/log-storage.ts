@@ -40,12 +40,12 @@ export interface LogSnapshot extends SnapshotPoint {
 export interface RecoveredLog<E extends LogEntry = LogEntry> {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
-  /** Missing if the log records none. */
+  /** The state from which the cluster began; undefined if the log does not record it. */
   readonly origin?: Origin
   readonly hardState: LogHardState
   /** The newest usable snapshot, undefined when the log starts at its first entry. */
   readonly snapshot: LogSnapshot | undefined
-  /** Set when `snapshot` is a checkpoint. */
+  /** Set if `snapshot` was saved by `LogStorage.saveCheckpoint`, so that the log has no record of it. */
   readonly isCheckpoint?: true
   /** Entries after the snapshot, without gap. */
   readonly entries: readonly E[]
@@ -67,8 +67,8 @@ export interface LogStorage extends FileOwner {
    */
   saveSnapshot(snapshot: LogSnapshot): Promise<void>
   /**
-   * Like `saveSnapshot`, without a record: the next start begins there, but etcd does not. The older log must not be
-   * released. Absent where etcd cannot read the log.
+   * Like `saveSnapshot`, but writes no record to the log. quorate's next start begins at this checkpoint, while etcd
+   * would ignore it, so the older log must not be released. Absent where etcd cannot read the log.
    */
   saveCheckpoint?(snapshot: LogSnapshot): Promise<void>
   /** Makes the commit index durable, which `append` may leave for a later write. */
@@ -87,8 +87,8 @@ export interface LogStorage extends FileOwner {
   /** Returns the approximate size of the entries after `index`; undefined when they are gone. */
   bytesAfter(index: Index): number | undefined
   /**
-   * Reads about 1 MiB of consecutive entries from `from` on, which is durable; none when it is gone. Only committed
-   * entries after the last installed or recovered snapshot are final.
+   * Reads about 1 MiB of consecutive entries, starting at the durable index `from`; none if that entry is gone. Only
+   * committed entries after the last installed or recovered snapshot are final.
    * @throws WalCorrupt, or an error of the file system. The log stays usable.
    */
   read(from: Index): Promise<readonly LogEntry[]>

@@ -1,32 +1,32 @@
-// Calls to the client port of a member, with encoded messages: the contract between the proxy and its transport.
+// Interface through which the gRPC proxy calls a member's client port. Messages pass through it still encoded.
 
 import type { Status } from './status.js'
 
-/** Metadata of a request; frozen. Links encode each object once, so callers reuse it. */
+/** Request metadata; immutable. A link caches the encoding of each such object, so callers should reuse it. */
 export type CallHeaders = Readonly<Record<string, string>>
 
-/** Receives the responses of one call, never from within a method of the call or its link. */
+/** Receives the responses of one call. It is never called synchronously from a method of the call or its link. */
 export interface ResponseListener {
-  /** Receives a whole message; frozen, and it may share memory with others. */
+  /** Receives a complete message. The bytes must not be modified, and may share a buffer with other messages. */
   onMessage(bytes: Uint8Array): void
   /**
-   * Called when a message has begun that is still arriving. Returns the receiver of its frozen pieces, or undefined to
-   * get it from `onMessage`.
+   * Called when only the start of a message has arrived. To stream the message, return a function: it gets each piece
+   * on arrival, and must not modify it. Return undefined to get the complete message through `onMessage` instead.
    */
   onBegun?(sizeBytes: number): ((piece: Uint8Array) => void) | undefined
-  /** Called once, unless the call was canceled. Without `isSent` the member has not seen the call. */
+  /** Called once at the end, unless the call was canceled. If `isSent` is false, the member never saw the call. */
   onEnd(status: Status, isSent: boolean): void
 }
 
 export interface MemberCall {
-  /** Queues a message, which is frozen. `isLast` ends the request. */
+  /** Queues a message, which must not be modified afterwards. `isLast` closes the request side of the call. */
   write(bytes: Uint8Array, isLast: boolean): void
-  /** Stops the member after one more flow-control window, until `release`. */
+  /** Applies back-pressure until `release`: the member can send at most one more flow-control window. */
   hold(): void
   release(): void
-  /** Adds to the flow-control window. It has no effect while the call waits for a stream. */
+  /** Enlarges the call's flow-control window. Has no effect while the call still waits for an HTTP/2 stream. */
   widen(addedBytes: number): void
-  /** Idempotent. */
+  /** Cancels the call. Idempotent. */
   cancel(): void
 }
 
@@ -38,6 +38,6 @@ export interface MemberLink {
   connect(): boolean
   /** Allowed only after `connect` has returned true. A message above `receiveBytesMax` ends the call. */
   call(path: string, headers: CallHeaders, receiveBytesMax: number, listener: ResponseListener): MemberCall
-  /** Closes the connection after the open calls. */
+  /** Closes the connection once its open calls have ended. */
   close(): void
 }

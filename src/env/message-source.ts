@@ -1,5 +1,5 @@
-// The one form of a large response: its size, and a generator of its bytes. A transport sends the size first, and runs
-// the generator as fast as the client reads (api/invoker/source-reader.ts).
+// Every large response is represented by its size and a generator of its bytes. A transport sends the size first, and
+// runs the generator as fast as the client reads (api/invoker/source-reader.ts).
 //
 // `finally` does not run in a generator that never started, and a response may be dropped before its first byte. So
 // producers do not clean up in their own generators: they pass `release` to `sourceOf`.
@@ -9,17 +9,17 @@ import { asFatal } from './edge.js'
 import type { Status } from './status.js'
 
 /**
- * Yields items, none of which may take long or wait for the progress of another message:
+ * A generator of a response's parts. No step may take long, or wait for another message to make progress. It yields:
  *
- *   an item     the next part, frozen; it stays valid after `return`
+ *   an item     the next part; it is never modified, and stays valid after `return`
  *   a promise   nothing is ready until it resolves; it never rejects
- *   undefined   nothing more is ready in this turn: the client gets what there is
+ *   undefined   nothing more is ready in this turn, so the transport sends what it has
  *
- * Returns a status to abandon the message: the call fails, and no client takes the bytes so far for a response.
+ * It returns a status to abandon the message. The call then fails, so no client mistakes the bytes sent for a response.
  */
 export type Produced<Item> = Generator<Item | Promise<void> | undefined, Status | undefined, undefined>
 
-/** Bytes of a message, cut anywhere, `BLOCK_BYTES` at most unless they are in memory anyway. */
+/** A message's bytes, split at arbitrary points. A block has at most `BLOCK_BYTES`, unless it is in memory anyway. */
 export type Blocks = Produced<LentBytes>
 
 /** Encoded message whose size is known before its bytes. Its owner calls `closeSource`, also after the last byte. */
@@ -30,7 +30,7 @@ export interface MessageSource {
   readonly isInMemory: boolean
 }
 
-/** `release` is called exactly once: when `blocks` end, or when the source is closed, read or not. */
+/** Creates a source. `release` runs exactly once: when `blocks` ends or the source is closed, even if never read. */
 export function sourceOf(sizeBytes: number, blocks: Blocks, release?: () => void, isInMemory = false): MessageSource {
   const guarded = releasing(blocks, release)
   guarded.next()
@@ -42,7 +42,7 @@ function* releasing(blocks: Blocks, release: (() => void) | undefined): Blocks {
     yield
     return yield* blocks
   } catch (error) {
-    // A transport runs the generator, but it reads the store.
+    // The generator reads the store, so its exceptions must stop the process even though a transport runs it.
     throw asFatal(error)
   } finally {
     release?.()
@@ -60,7 +60,7 @@ export const sizeOfPart = (part: MessageParts[number]): number =>
 
 export const sizeOfParts = (parts: MessageParts): number => parts.reduce((size, part) => size + sizeOfPart(part), 0)
 
-/** Joins `parts` without a copy, and owns their sources. The list is borrowed, its bytes are frozen. */
+/** Joins `parts` without copying, and closes their sources in the end. The array may be reused, its bytes may not. */
 export function joinParts(parts: MessageParts, release?: () => void): MessageSource {
   const sources = parts.filter((part): part is MessageSource => !(part instanceof Uint8Array))
   const closeAll = (): void => {
@@ -71,7 +71,7 @@ export function joinParts(parts: MessageParts, release?: () => void): MessageSou
   return sourceOf(sizeOfParts(parts), partBlocks(parts.toReversed()), closeAll, isInMemory)
 }
 
-/** Empties `rest`, last part first, so that the bytes that are sent can be freed. */
+/** Yields the parts, which `rest` has in reverse order. Popping them lets the bytes already sent be freed. */
 function* partBlocks(rest: MessageParts[number][]): Blocks {
   for (let part = rest.pop(); part !== undefined; part = rest.pop()) {
     if (!(part instanceof Uint8Array)) {

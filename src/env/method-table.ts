@@ -12,9 +12,9 @@ export interface Codec<T> {
    * @throws MalformedMessage
    */
   decode(bytes: Uint8Array, start: number, end: number): T
-  /** Owned result. */
+  /** Encodes a message. The caller owns the result. */
   encode(message: T): Uint8Array
-  /** Returns the bytes of `encode` as frozen pieces, if that saves a copy. A transport need not call it. */
+  /** Returns the bytes of `encode` as read-only pieces, if that saves a copy. A transport need not call it. */
   pieces?(message: T): readonly Uint8Array[] | undefined
   /**
    * Returns the encoding of a large message as a source, which the caller owns; undefined when `encode` is to be used.
@@ -55,7 +55,7 @@ export interface Requester {
 export interface UnaryCall<Res> extends ServerCall {
   /** Whether the client is gone or its deadline has passed: a response would be lost. */
   readonly canceled: boolean
-  /** Requester of the call's write; undefined: the call itself. */
+  /** Decides whether the call's write still gets proposed. If undefined, the call's own `canceled` decides. */
   readonly requester?: Requester | undefined
   /** Sends the response; only the first call of `respond` or `fail` has an effect. `message` is frozen. */
   respond(message: Res): void
@@ -74,8 +74,8 @@ export interface StreamCall<Res> extends ServerCall {
   /** Bytes accepted by `send` that wait for the client's flow-control window. */
   readonly bufferedBytes: number
   /**
-   * Stops or resumes the delivery of requests; those that have waited may arrive within the call. Absent where the
-   * transport has no flow control.
+   * Pauses or resumes the delivery of requests. On resuming, queued requests may be delivered before this returns.
+   * Absent where the transport has no flow control.
    */
   holdRequests?(isHeld: boolean): void
   /**
@@ -121,7 +121,7 @@ export interface UnaryMethod<Req, Res> {
    * waiting for it.
    */
   readonly endless?: boolean
-  /** Its responses are rarely large, so a call starts even while its client is behind with reading others. */
+  /** Responses are rarely large, so a call may start even while its client has a backlog of unread responses. */
   readonly isMostlySmall?: boolean
   /** Serves everybody: tokens and certificates are not looked at. */
   readonly isPublic?: boolean

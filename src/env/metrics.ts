@@ -21,7 +21,7 @@ export interface Metrics {
   histogram(name: string, help: string, buckets: readonly number[]): Histogram
 }
 
-/** Returns `n` bounds start, start*factor, ..., under the name that Prometheus client libraries use. */
+/** Returns `n` histogram bounds: start, start*factor, and so on. Named as in Prometheus' client libraries. */
 export const exponentialBuckets = (start: number, factor: number, n: number): readonly number[] =>
   Array.from({ length: n }, (_, i) => start * factor ** i)
 

@@ -43,7 +43,7 @@ export interface LinkProbe {
   readonly sinceTransferMs: number
 }
 
-/** The settings of a voter that decide its place in the order of succession. */
+/** The settings of a voter that decide which member should become the next leader. */
 export interface Rank {
   readonly priority: number
   readonly electionMs: number
@@ -51,9 +51,9 @@ export interface Rank {
 
 export interface PeerNetwork<Message> {
   /**
-   * Sends messages without blocking. Any of them may be lost; they arrive in order per receiver within a lane (control,
-   * appends). Messages to other members than the peers are dropped. Snapshot messages go through `sendSnapshot`.
-   * Frozen.
+   * Sends messages without blocking; they must not be modified afterwards. Any of them may be lost. For each receiver,
+   * control messages stay in order, and so do appends. Messages to members that are not peers are dropped. Snapshot
+   * messages go through `sendSnapshot`.
    */
   send(messages: readonly Message[]): void
   /**
@@ -71,8 +71,8 @@ export interface PeerNetwork<Message> {
   /** True for a member whose peer port speaks etcd's protocol; false while nothing is known of it. */
   isEtcd(id: MemberId): boolean
   /**
-   * False for a member that is known not to take part in fast failover: etcd, an earlier release, or one that has it
-   * turned off. Missing, like `sendProbe`, in networks without it.
+   * False for a member that is known not to take part in fast failover: etcd, an earlier release, or a member that has
+   * it turned off. This method and `sendProbe` are missing in networks without fast failover.
    */
   failsOverFast?(id: MemberId): boolean
   /** Returns the rank from a member's last handshake, if any. Releases before 0.5.0 announce zeros. */
@@ -101,33 +101,34 @@ export interface PeerNetwork<Message> {
 
 /** Receives the messages of other members. */
 export interface PeerReceiver<Message> {
-  /** Called with a batch in order; owned. Never called from within `send`. */
+  /** Receives a batch of messages in order, and owns them afterwards. Never called from within `send`. */
   onMessages(messages: readonly Message[]): void
   /** Called when a message for `id` was dropped: its queue was full, or its link broke. Once per break. */
   onUnreachable(id: MemberId): void
   /**
-   * Called, maybe repeatedly, when the process of `id` seems to have ended: its streams have, and a dial is refused,
-   * closed before the handshake, or meets another process. Silence is never reported.
+   * Called, maybe repeatedly, when the process of `id` seems to have exited: its streams have closed, and a new
+   * connection is refused, closed before the handshake, or answered by another process. Mere silence is not reported.
    */
   onGone?(id: MemberId): void
   onProbe?(from: MemberId, probe: LinkProbe): void
   /**
-   * Called ahead of the messages of a stream: whether its sender knows this member as a voter that has served. etcd and
-   * releases before 0.6.0 do not say.
+   * Called before a stream's first message. `hasServed` says that the sender knows this member as a voter that has
+   * served before; if this member's log is empty, it has lost its disk. etcd and releases before 0.6.0 do not report
+   * it.
    */
   onHandshake?(from: MemberId, hasServed: boolean): void
   /** Called when another member of this cluster reports that this member was removed for good. */
   onRemoved(): void
   /**
-   * Opens a receipt for a snapshot that is about to arrive; undefined declines it, for now or for good. Its first bytes
-   * tell whether it comes as rows or as a bbolt file.
+   * Prepares to receive a snapshot; resolves with undefined to decline it, for now or for good. The snapshot's first
+   * bytes tell whether it comes as rows or as a bbolt file.
    */
   beginSnapshot(message: Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined>
 }
 
 /** One incoming snapshot. Calls do not overlap; exactly one of `finish` and `abort` ends it. */
 export interface SnapshotReceipt {
-  /** `chunk` is borrowed until the promise settles. */
+  /** Writes the next part of the snapshot. The caller may reuse `chunk` once the promise has settled. */
   write(chunk: Uint8Array): Promise<void>
   /** Called when the snapshot is complete and verified: makes it durable, and then passes the message to consensus. */
   finish(): Promise<void>

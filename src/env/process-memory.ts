@@ -11,32 +11,32 @@ export interface ProcessMemory {
   readonly source: 'cgroup' | 'machine'
   /** Bytes of long-lived objects beyond which V8 ends the process. Fixed when it starts. */
   readonly heapLimitBytes: number
-  /** Part of both that one server takes by default: less than 1 beside other servers or a host program. */
+  /** Fraction of both limits that one server uses by default: less than 1 beside other servers or a host program. */
   readonly share: number
   residentBytes(): number
   /** Reads `availableBytes` and `source` again: a cgroup's limit can change. */
   readonly refresh?: () => void
   /**
-   * Collects garbage if dead buffers may exceed `bytesMax`, or the process grows beyond `residentBytesMax`. Cheap enough
-   * to call often. Absent in a shared process.
+   * Collects garbage if unreachable buffers may exceed `bytesMax`, or the process grows beyond `residentBytesMax`.
+   * Cheap enough to call often. Absent if the server shares its process, as when it is embedded.
    */
   readonly boundDeadBuffers?: ((bytesMax: () => number, residentBytesMax: () => number) => void) | undefined
   /**
-   * Returns freed memory to the system. Called every `UNUSED_MS`, with the bytes that the server holds on purpose.
-   * Absent in a shared process.
+   * Returns freed memory to the system. Called every `UNUSED_MS`, with the bytes that the server is using. Absent if
+   * the server shares its process, as when it is embedded.
    */
   readonly giveBack?: ((heldBytes: number) => void) | undefined
 }
 
-/** Memory that a buffer may hold beside the other buffers of its server. It changes with what those hold. */
+/** The memory budget of one buffer or cache. It varies with how much the server's other buffers use. */
 export interface Allowance {
   /**
-   * Reports whether the buffer may add `addedBytes` to what it has counted; 0 asks whether it may keep that. It must
-   * count them in the same turn.
+   * Reports whether the buffer may grow by `addedBytes`; 0 asks whether it may keep its current size. The buffer must
+   * add the bytes to its own count in the same event-loop turn.
    */
   fits(addedBytes: number): boolean
-  /** Like `fits`, for bytes that only save time: no cache has to shrink for them, and nobody has claimed them. */
+  /** Stricter `fits` for optional bytes: true only if no cache has to shrink, and nobody has claimed the memory. */
   isFree?(addedBytes: number): boolean
-  /** Memory of the calls that wait for this buffer. */
+  /** Counts the memory of calls that wait for space in this buffer. */
   readonly waitingRoom?: WaitingRoom
 }

@@ -15,6 +15,6 @@ export interface Profiler {
 export interface Recording {
   /** Blocks until the samples are collected. Resolves with the profile in pprof's format, compressed. */
   stop(): Promise<Uint8Array>
-  /** Releases the profiler, with or without `stop`, and without its pause. */
+  /** Releases the profiler, whether or not `stop` was called. Unlike `stop`, it does not block the thread. */
   close(): void
 }

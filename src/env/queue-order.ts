@@ -1,10 +1,11 @@
 // Decides from which end a queue of waiting calls is served.
 //
-// The oldest call goes first. Under overload its caller is about to give up, so that all work would be wasted. Each call
-// whose work was wasted therefore lets some of the newest go first, until the queue is empty. Ordering by deadline
-// would not do: a deadline arrives late on a busy connection, and many clients send none.
+// Normally the oldest call goes first. But under overload the oldest call's client is about to time out, so all work
+// would be wasted. Each call whose client left during the work therefore lets some of the newest calls go first, until
+// the queue is empty. Ordering by deadline would not work: a deadline arrives late on a busy connection, and many
+// clients send none.
 
-/** Calls that go first for each one that was wasted. */
+/** Number of calls that are served newest first for each call whose work was wasted. */
 const NEWEST_FIRST = 16
 
 export class QueueOrder {

@@ -5,7 +5,7 @@
 //   | that bring them            | had to wait   | as the requests took     | of all before it    |
 //                                ^ the scheduler's own callback begins here
 //
-// A turn with little work has no such callback: its time is carried into the next turn.
+// A turn with little work skips the scheduler's callback. The time that it used counts towards the next turn.
 //
 // libuv accepts one connection each time it polls. While connections arrive, the callback therefore lets the loop poll
 // again first, for CONNECT_MS at most. These polls are short, because the time for requests is not renewed between them.
@@ -25,16 +25,19 @@ import type { Clock } from './clock.js'
  */
 export type Steps<T> = Generator<Promise<unknown> | undefined, T, undefined>
 
-/** Consensus and small requests; large responses and watchers that lag; work that no client waits for. */
+/**
+ * `request`: consensus and small requests. `large`: large responses and lagging watchers. `background`: work that no
+ * client waits for.
+ */
 export type Priority = 'request' | 'large' | 'background'
 
-/** Time for all steps of one turn. */
+/** Time budget for all scheduled work in one event-loop turn. */
 export const TURN_MS = 16
-/** Time for requests in the callbacks that bring them, and again for those that had to wait. */
+/** Budget per turn for requests that run at once in their I/O callbacks. Queued requests get as much again. */
 export const REQUEST_MS = TURN_MS / 4
-/** Time that a turn adds for accepting connections, and again for their handshakes. */
+/** Extra time per turn for accepting connections. Their handshakes get as much again. */
 export const CONNECT_MS = TURN_MS / 2
-/** Least time for large responses. More would delay a lone client, whose request takes several turns. */
+/** Minimum time per turn for large responses. More would delay a lone client, whose request takes several turns. */
 const LARGE_MS_MIN = 2
 /** Time for background work, relative to the rest of its turn. */
 const BACKGROUND_SHARE = 1 / 3
@@ -42,11 +45,11 @@ const BACKGROUND_SHARE = 1 / 3
 const URGENT_WEIGHT = 3
 /** A response counts as small until its steps have taken this long. */
 const SMALL_MS = 1
-/** Longest slice of a task while others of its queue wait. */
+/** Longest time for which a task runs without a pause while other tasks of its queue wait. */
 const CROWDED_MS = 1
 
 interface QueueOptions {
-  /** Receives the errors of later slices, which have no caller; the task is dropped. By default they are uncaught. */
+  /** Receives errors that a task throws after it was queued; the task is dropped. By default they are uncaught. */
   readonly onFailure?: (error: unknown) => void
   readonly isUrgent?: () => boolean
 }
@@ -55,11 +58,11 @@ interface Task<T = unknown> {
   readonly steps: Steps<T>
   done(result: T): void
   fail(error: unknown): void
-  /** Rejection of the promise that the steps waited for. */
+  /** Rejection of the promise that the task yielded. It is thrown into the generator when the task resumes. */
   failure: { readonly error: unknown } | undefined
-  /** Time for which it still counts as a request. */
+  /** Remaining time for which the task may run at the priority `request`. */
   requestMs: number
-  /** Whether its queue counts it. */
+  /** Whether the task is counted in `TaskQueue.size`. */
   isKept: boolean
 }
 
@@ -93,15 +96,15 @@ class Scheduler {
   #leftMs = REQUEST_MS
   #isDue = false
   #isRunning = false
-  /** Start of this turn, while the callback is due: the loop does not sleep then. */
+  /** Start of this turn. Valid while `#endTurn` is scheduled, since the event loop does not sleep then. */
   #startMs = 0
-  /** Time of this turn that is given to async code, which runs after the callback. */
+  /** Time of this turn that was granted to async callers of `pause`. They run after the scheduler's callback. */
   #lentMs = 0
-  /** Start and end of the part of that time that is not yet counted. */
+  /** Start and end of the time granted to callers of `pause` that is not yet counted in `spentMs`. */
   #lentFromMs = 0
   #lentUntilMs = -Infinity
   #hasAccepted = false
-  /** End of this turn's time for accepting, once that has begun. */
+  /** End of this turn's time for accepting connections; undefined until that time has begun. */
   #acceptUntilMs: number | undefined
 
   constructor(clock: Clock) {
@@ -128,11 +131,14 @@ class Scheduler {
     return (this.#nowMs = this.#clock.monotonicMs()) + this.#leftMs
   }
 
-  /** Counts a loop's time so far: call it after each piece of work, the last one too. Loops may be nested. */
+  /**
+   * Charges the time used so far, and tells whether the loop may continue. Call it after each piece of work, including
+   * the last. Loops may be nested.
+   */
   hasTime(deadlineMs: number): boolean {
     const leftMs = deadlineMs - (this.#nowMs = this.#clock.monotonicMs())
     if (leftMs < this.#leftMs) this.#leftMs = leftMs
-    // Asking early for the callback that renews the time leaves at least half of it to every turn.
+    // `#endTurn` renews the budget. Scheduling it once half is used leaves every turn at least the other half.
     if (!this.#isDue && leftMs < REQUEST_MS / 2) this.#schedule(this.#nowMs)
     return this.#leftMs > 0
   }
@@ -160,7 +166,7 @@ class Scheduler {
     this.#hasAccepted = true
   }
 
-  /** For `TaskQueue`. Without `mayRunInTurn`, a task that comes within the scheduler's callback waits for the next. */
+  /** Queues a task. If added during the scheduler's callback, it waits for the next turn unless `mayRunInTurn`. */
   enqueue(lane: Lane, task: Task, mayRunInTurn: boolean): void {
     if (this.#isRunning && !mayRunInTurn) return void this.#nextTurn.push([lane, task])
     lane.tasks.push(task)
@@ -205,14 +211,14 @@ class Scheduler {
   }
 
   /**
-   * The lower priorities get their time in proportion to the requests', so they keep their share of the thread when
-   * writers make the turns longer, and leave short turns short.
+   * Runs the queued work of this turn. The lower priorities get time in proportion to what the requests took. So they
+   * keep their fraction of the thread under heavy writes, and short turns stay short.
    */
   #divide(): void {
     const { large, background } = this.#lanes
     const requestMs = REQUEST_MS - this.#leftMs + this.#run('request', REQUEST_MS)
     if (large.length + background.length === 0) return
-    // Steps cannot be cut, so requests may have overrun their half. The other half stays.
+    // Steps cannot be interrupted, so requests may have overrun their half of the turn. The others still get half.
     const restMs = TURN_MS - Math.min(requestMs, TURN_MS / 2)
     const elapsedMs = Math.max(0, this.#clock.monotonicMs() - this.#startMs)
     const share = background.length === 0 ? 0 : BACKGROUND_SHARE * (hasUrgent(background) ? URGENT_WEIGHT : 1)
@@ -222,7 +228,7 @@ class Scheduler {
     this.#run('background', Math.min((elapsedMs + largeMs) * share, restMs - Math.min(largeMs, allowedMs)))
   }
 
-  /** Gives the lanes of a priority their slices, in rotation. Returns the time taken. */
+  /** Runs the ready tasks of one priority, round-robin among their queues. Returns the time taken. */
   #run(priority: Priority, allowedMs: number): number {
     const lanes = this.#lanes[priority]
     if (lanes.length === 0) return 0
@@ -232,8 +238,9 @@ class Scheduler {
     do {
       let weights = 0
       for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i))
-      // Each lane runs in each round, and later ones get what earlier ones leave. Requests pass through several lanes,
-      // so each keeps its part after an overrun: at one step a turn, it would set the pace of all.
+      // Each lane runs in each round, and later lanes get the time that earlier ones leave. Request lanes get their
+      // part even if an earlier lane overran: a request passes through several lanes, so a lane that is cut to one step
+      // per turn would slow down all requests.
       const leastMs = priority === 'request' ? (allowedMs - usedMs) / weights : 0
       for (let left = lanes.length; left > 0; left--) {
         const lane = lanes.shift()!
@@ -265,7 +272,7 @@ class TaskQueue {
   readonly #scheduler: Scheduler
   readonly #onFailure: (error: unknown) => void
   readonly #lane: Lane
-  /** Responses that still count as small, so that they never wait behind large ones. */
+  /** Separate lane for tasks that still count as small requests, so that they never wait behind large responses. */
   readonly #requests: Lane
   /** Time that a task of `run` may work with the priority of a request, before it drops to this queue's priority. */
   readonly #requestMs: number
@@ -287,7 +294,7 @@ class TaskQueue {
     this.#requestMs = { request: Infinity, large: SMALL_MS, background: 0 }[priority]
   }
 
-  /** Tasks that have not ended. */
+  /** Number of tasks that have not ended. */
   get size(): number {
     return this.#size
   }
@@ -312,12 +319,12 @@ class TaskQueue {
     else this.#enqueue(task, true)
   }
 
-  /** Begins in the scheduler's next callback, at the end of this turn or of the next. */
+  /** Queues a task. It starts in the scheduler's next callback, at the end of this turn or of the next. */
   add(steps: Steps<void>): void {
     this.#enqueue(taskOf(steps, ignore, this.#onFailure, 0), false)
   }
 
-  /** Like `add`, for a single step, or for the rest of a loop that asks for its deadline. */
+  /** Like `add`, for a plain function: a single step, or a loop that limits itself with `Scheduler.deadline`. */
   soon(step: () => void): void {
     this.add(single(step))
   }

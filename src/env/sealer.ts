@@ -10,9 +10,9 @@ export interface Sealer {
    * @throws KeyRefused with `path` when its key is unknown
    */
   open(sealed: Uint8Array, context: Uint8Array, path: string): Uint8Array | undefined
-  /** Reports whether a message has another key than the one that seals now. Absent where keys never change. */
+  /** Reports whether `sealed` was encrypted with a key other than the current one. Absent where keys never change. */
   isStale?(sealed: Uint8Array): boolean
-  /** Reports that no row of the store in `directory` needs an older key than that of the message `mark`. */
+  /** Records that no row of the store in `directory` needs a key older than the one that encrypted `mark`. */
   noteStore?(directory: string, mark: Uint8Array): void
 }
 

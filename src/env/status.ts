@@ -22,7 +22,7 @@ export const Code = {
 } as const
 export type Code = (typeof Code)[keyof typeof Code]
 
-/** Result of a failed call for the client. Instances of the catalogue are compared by identity. */
+/** The error that a client gets for a failed call. Those in proto/error-catalogue.ts are compared by identity. */
 export interface Status {
   readonly code: Code
   readonly message: string

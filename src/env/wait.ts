@@ -26,7 +26,7 @@ export interface RetryPolicy {
   readonly pauseMs: number
   /** The pause doubles after each failure up to this length. Without it, all pauses are equal. */
   readonly pauseMaxMs?: number
-  /** No attempt is repeated later than this after the first one began. Without it, there is no deadline. */
+  /** Time from the first attempt after which failures are no longer retried. Default: no limit. */
   readonly timeoutMs?: number
   /** Decides whether to repeat a failed attempt, and may log it. Without it, every failure is retried. */
   readonly shouldRetry?: (error: unknown, failures: number) => boolean

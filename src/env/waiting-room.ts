@@ -1,13 +1,13 @@
 // Counts the memory of calls that wait in a queue, so that the queue needs no maximum length.
 
-/** Granted without asking, so that a member full of watchers still lets a thousand calls wait. */
+/** Memory that waiting calls may always use. So a thousand can wait even if watchers have taken all other memory. */
 const FLOOR_BYTES = 8 * 1024 * 1024
 
 export class WaitingRoom {
   readonly #hasRoom: () => boolean
   #heldBytes = 0
 
-  /** `hasRoom` asks the ledger, which reads `heldBytes`. */
+  /** `hasRoom` checks the member's memory limit (server/memory/ledger.ts), which takes `heldBytes` into account. */
   constructor(hasRoom = (): boolean => true) {
     this.#hasRoom = hasRoom
   }
@@ -30,5 +30,5 @@ export class WaitingRoom {
   }
 }
 
-/** Estimated memory of a waiting call, from its stream to its place in the queue, without the request's own bytes. */
+/** Estimated memory of a waiting call, including its stream and queue entry, but not the request's bytes. */
 export const WAITING_CALL_BYTES = 6 * 1024
