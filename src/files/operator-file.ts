@@ -1,21 +1,21 @@
 // Reads the files that an operator supplies: configuration, certificates, keys, passwords and limits. `fileText` of
-// base/ decodes them. test/architecture/readers.test.ts keeps other readers out.
+// base/ decodes them. test/architecture/readers.test.ts ensures that no other code reads such files.
 
 import { type Stats, closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 
-/** Limit for files without one of their own. The bundle of all public CAs has a twentieth of it. */
+/** Default size limit of a file: twenty times the bundle of all public CAs. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * Content of pipes, such as `<(...)`, by path and inode. Most files are read again to notice changes, and a pipe would
- * then be empty, or block. One for the process, since it is the process that has drained the pipe.
+ * Cache of what was read from pipes, such as `<(...)`, by path and inode. Most files are read again to notice changes,
+ * but a pipe would then be empty, or block. The cache is global, since a pipe is drained for the whole process.
  */
 const drained = new Map<string, Buffer>()
 
 /**
- * Returns the bytes of a file or pipe; frozen.
- * @throws Error in Go's words with the path, and the system's `code`; EFBIG beyond `bytesMax`
+ * Returns the bytes of a file or pipe. The caller must not modify them.
+ * @throws Error worded as in Go, with the path and the system's `code`; EFBIG beyond `bytesMax`
  */
 export async function readOperatorFile(path: string, bytesMax = FILE_BYTES_MAX): Promise<Buffer> {
   try {
@@ -34,7 +34,7 @@ export async function readOperatorFile(path: string, bytesMax = FILE_BYTES_MAX):
   }
 }
 
-/** Like `readOperatorFile`, and blocks meanwhile. */
+/** Synchronous version of `readOperatorFile`. */
 export function readOperatorFileNow(path: string, bytesMax = FILE_BYTES_MAX): Buffer {
   try {
     const known = drained.get(pipeKey(path, statSync(path)))
@@ -53,8 +53,8 @@ export function readOperatorFileNow(path: string, bytesMax = FILE_BYTES_MAX): Bu
 }
 
 /**
- * Returns a text that differs after each change of the file, also of its owner or permissions, and after a copy that
- * keeps its size and time. A failure to read the file may pass without any change, so do not remember it by this text.
+ * Returns a stamp that changes with the file's content, owner or permissions, even after a copy that preserves size and
+ * modification time. Do not cache a read error under the stamp: the error can go away while the stamp stays.
  * @throws like `readOperatorFile`
  */
 export function fileStamp(path: string): string {
@@ -68,14 +68,14 @@ export function fileStamp(path: string): string {
 
 const pipeKey = (path: string, found: Stats): string => (found.isFile() ? '' : `${found.ino} ${path}`)
 
-/** Collects an open file up to its end. Its size is only a guess: pipes and devices have none, and a file may grow. */
+/** Buffer for reading a file to its end. The size from `stat` is only a hint: pipes have none, and a file may grow. */
 class Content {
   readonly #found: Stats
   readonly #bytesMax: number
   #buffer: Buffer
   #sizeBytes = 0
 
-  /** `found` must come from the descriptor, since a rename may give the path to another file. */
+  /** `found` must come from `fstat` on the open file, since a rename may give the path to another file. */
   constructor(found: Stats, bytesMax: number) {
     this.#found = found
     this.#bytesMax = bytesMax
@@ -104,7 +104,7 @@ function checked(sizeBytes: number, bytesMax: number): number {
   throw Object.assign(new Error(`the file is larger than ${bytesMax} bytes`), { code: 'EFBIG' })
 }
 
-/** Node.js writes `ENOENT: no such file or directory, stat '/a'`. */
+/** Rewords Node's `ENOENT: no such file or directory, stat '/a'` as Go's `open /a: no such file or directory`. */
 function inGoWords(cause: unknown, path: string): Error {
   const { code, syscall = 'read', message } = cause as NodeJS.ErrnoException
   const reason = code === 'EISDIR' ? 'is a directory' : (/^\w+: ([^,]+),/.exec(message)?.[1] ?? message)
