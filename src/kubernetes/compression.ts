@@ -12,7 +12,7 @@ import { startsWith } from './wire.js'
 
 export interface Frame {
   readonly isDeflated: boolean
-  /** The object, or its stream; borrowed. */
+  /** The object, or its DEFLATE stream; a view into the stored value. */
   readonly body: Uint8Array
   /** Length of the object, as the frame declares it. */
   readonly objectBytes: number
@@ -44,7 +44,7 @@ export function decompressed(value: Uint8Array): Uint8Array {
   const frame = frameOf(value)
   if (frame === undefined || !hasValidChecksum(value)) return value
   const content = frame.isDeflated ? inflated(frame) : frame.body
-  // The API server reads one level only.
+  // The API server unwraps only one frame, so a frame within a frame counts as unreadable.
   return content?.length === frame.objectBytes && !isCompressed(content) ? content : value
 }
 
@@ -57,7 +57,7 @@ function inflated({ body, objectBytes }: Frame): Uint8Array | undefined {
   }
 }
 
-/** The status page runs this too, so the native CRC of the log is out of reach. */
+/** Table for CRC-32C in plain JavaScript. The status page runs this code too, and cannot use the WAL's native CRC. */
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, crc) => {
   for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0)
   return crc

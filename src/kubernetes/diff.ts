@@ -3,7 +3,7 @@
 import { structuredPatch } from 'diff'
 
 const CONTEXT_LINES = 2
-/** The search for the shortest diff takes up to edits x lines steps, and edits squared. */
+/** Bounds on the search for the shortest diff, whose cost grows with edits x lines, and with edits squared. */
 const EDITS_MAX = 1000
 const STEPS_MAX = 10_000_000
 

@@ -1,4 +1,4 @@
-// Tells the values of Kubernetes from those of other programs, also where they cannot be read.
+// Recognises values that Kubernetes wrote, even if they cannot be decoded.
 
 import { keyOf } from '../base/index.js'
 import { decompressed, isCompressed } from './compression.js'
@@ -10,11 +10,11 @@ const CBOR_TAG = Uint8Array.of(0xd9, 0xd9, 0xf7)
 
 const isCbor = (value: Uint8Array): boolean => startsWith(value, CBOR_TAG) && keyOf(value).includes('apiVersion')
 
-/** Whether a value starts as only those of an API server do. JSON has no such mark. Nothing is decompressed. */
+/** Whether a value starts with one of the API server's magic prefixes. JSON objects have none. Does not decompress. */
 export const hasKubernetesMark = (value: Uint8Array): boolean =>
   isEncrypted(value) || isProtobuf(value) || isCompressed(value) || isCbor(value)
 
-/** Says why a value with the mark has no readable metadata, in words that follow "it is". */
+/** Says why a value that passes `hasKubernetesMark` cannot be decoded. The result is worded to follow "it is". */
 export function whyUnreadable(value: Uint8Array): string {
   if (isEncrypted(value)) return 'encrypted'
   const content = decompressed(value)
@@ -24,6 +24,6 @@ export function whyUnreadable(value: Uint8Array): string {
 
 export const isSecretKey = (key: Uint8Array): boolean => keyOf(key).includes('/registry/secrets/')
 
-/** Whether a value is an object or may be a Secret, so that people are not shown its bytes unasked. */
+/** Whether a value is a Kubernetes object or may be a Secret. Its raw bytes are then shown only on request. */
 export const isOfKubernetes = (key: Uint8Array, value: Uint8Array): boolean =>
   hasKubernetesMark(value) || isSecretKey(key) || readMetadata(value) !== undefined

@@ -1,4 +1,4 @@
-// Reads what Kubernetes stores, without I/O. Only the metadata is here at once; the rest loads on first use.
+// Decodes the objects that Kubernetes stores, without I/O. The code beyond reading metadata is loaded on first use.
 
 import type { DescribeOptions, Description } from './readable.js'
 
@@ -10,8 +10,8 @@ export { type Ties, readTies } from './ties.js'
 export { isEncrypted } from './wire.js'
 
 /**
- * Returns any value as text for people, free of control characters but line breaks and tabs: a Kubernetes object as
- * `kubectl get -o yaml` prints it. Bounded in depth and size. `key` and `value` are borrowed.
+ * Formats any value for display; a Kubernetes object as `kubectl get -o yaml` prints it. The text has no control
+ * characters except line breaks and tabs, and is bounded in depth and size. `key` and `value` are borrowed.
  */
 export const describeValue = async (
   key: Uint8Array,
@@ -20,8 +20,8 @@ export const describeValue = async (
 ): Promise<Description> => (await import('./readable.js')).describeValue(key, value, options)
 
 /**
- * Returns the content of a YAML document, from which a parser reads the object, the text or the bytes of a value. An
- * object that cannot be read becomes a comment. Safe for a terminal, like `describeValue`.
+ * Formats a value as a YAML document that parses back to the object, text or bytes. A Kubernetes object that cannot be
+ * decoded becomes a YAML comment. Safe for a terminal, like `describeValue`.
  */
 export const yamlOfValue = async (key: Uint8Array, value: Uint8Array, options: DescribeOptions): Promise<string> =>
   (await import('./readable.js')).yamlOfValue(key, value, options)

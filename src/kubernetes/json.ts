@@ -4,7 +4,7 @@ import type { Budget, Mapping, Tree } from './tree.js'
 
 /** @throws SyntaxError TooComplex */
 export function decodeJson(text: string, budget: Budget, startDepth = 0): Tree {
-  // From here on, the text is known to be valid.
+  // Validates the text, so that the tokenizer below need not handle errors.
   JSON.parse(text)
   const token = /[\s,:]*([[\]{}"]|[^\s,\]}]+)/y
   const stringEnd = /\\.|"/g

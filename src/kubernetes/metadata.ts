@@ -1,11 +1,12 @@
-// Reads the metadata of a stored object. Its field numbers are the same for every kind, so this needs no table.
+// Reads the metadata of a stored object. Its protobuf field numbers are the same for every kind, so no schema is
+// needed.
 
 import { keyOf } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
 import { WireMessage, bufferOf, readEnvelope } from './wire.js'
 
-/** Texts that an object lacks are empty. All of them are users' data. */
+/** Metadata of a Kubernetes object. Missing strings are empty. All strings come from users, and are untrusted. */
 export interface ObjectMetadata {
   readonly apiVersion: string
   readonly kind: string
@@ -16,7 +17,7 @@ export interface ObjectMetadata {
   readonly isDeleting: boolean
   readonly finalizers: readonly string[]
   readonly ownerReferences: readonly OwnerReference[]
-  /** Field manager with the latest time. Times count seconds, so `managerOfChange` is more exact. */
+  /** Field manager with the latest timestamp. Timestamps are whole seconds, so `managerOfChange` is more exact. */
   readonly manager: string | undefined
   readonly managedFields: readonly ManagedFields[]
 }
@@ -142,7 +143,7 @@ function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefine
   }
 }
 
-/** Counts the names at all depths, without recursion. */
+/** Counts the JSON nodes at all depths, without recursion. */
 function countNames(root: unknown): number {
   const found = [root]
   for (const value of found) for (const child of Object.values(objectOf(value))) found.push(child)

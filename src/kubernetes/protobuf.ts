@@ -10,7 +10,7 @@ import { type Envelope, WireMessage, type WireValue, bufferOf } from './wire.js'
 
 const VARINTS: ReadonlySet<string> = new Set(['bool', 'int32', 'int64'])
 const DOUBLE_BYTES = 8
-/** Each level of an unknown field is tested for being text, so its depth multiplies the work. */
+/** Nesting limit for fields without a schema. Each level tests its bytes for UTF-8, so depth multiplies the work. */
 const GUESSED_DEPTH_MAX = 12
 const NO_FIELDS: Schema = new Map()
 
@@ -34,12 +34,13 @@ class Decoder {
       }
       const tree = this.#field(field, values, depth + 1)
       if (field.name === '.' && tree instanceof Map) {
-        // The numbers of the parent's unknown fields are of another message.
+        // Inlines the child's fields. Unknown ones, named by number, get a prefix so as not to clash with the parent's.
         for (const [name, child] of tree) mapping.set(/^\d/.test(name) ? `${number}.${name}` : name, child)
       } else if (isShown(field, tree)) mapping.set(field.name, tree)
     }
     for (const [number, { name, shape, type, isPointer, showsEmpty }] of schema) {
-      // Go writes all other fields always: where one is missing, the writer did not know it.
+      // Only a field that can be nil in Go becomes null. Go always writes the others, so if one of those is missing,
+      // the writer's version did not have it.
       const mayBeNil = isPointer || shape !== 'one' || type === 'bytes'
       if (showsEmpty && mayBeNil && !message.fields.has(number)) mapping.set(name, null)
     }
@@ -95,7 +96,7 @@ class Decoder {
     }
   }
 
-  /** Shows a field without a schema as the first that it can be: a line of text, a message, any text, or base64. */
+  /** Decodes a field without a schema as the first of these that fits: one line of text, a message, text, base64. */
   #guess(value: WireValue, depth: number, guesses: number): Tree {
     this.#budget.spend(depth)
     if (typeof value === 'bigint') return value

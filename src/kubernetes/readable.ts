@@ -1,4 +1,4 @@
-// Turns stored values into text for people. The bundle keeps this file and its imports out of a plain start.
+// Formats stored values for display. This file and its imports are loaded on demand, not when a server starts.
 
 import { isUtf8 } from 'node:buffer'
 import { keyOf, valueText } from '../base/index.js'
@@ -28,7 +28,7 @@ export interface Description {
   readonly text: string
 }
 
-/** The API server's mark on a value that it encrypted: provider, version and the name of the key. */
+/** Prefix of a value that the API server has encrypted: provider, version and the name of the key. */
 const PROVIDER = /^k8s:enc:(\w+:v\d+:[ -9;-~]*):/
 const MARK_BYTES_MAX = 256
 
@@ -62,7 +62,7 @@ export function yamlOfValue(key: Uint8Array, value: Uint8Array, options: Describ
   return isOfKubernetes(key, value) ? `# ${text}\n` : `!!binary ${bufferOf(value).toString('base64')}\n`
 }
 
-/** A corrupt Secret is still a secret. */
+/** Whether to mask a text under a Secret's key: even a Secret that cannot be decoded may contain secret data. */
 const isSecretText = (key: Uint8Array, value: Uint8Array, { showSecrets }: DescribeOptions): boolean =>
   !showSecrets && isSecretKey(key) && value.length > 0
 

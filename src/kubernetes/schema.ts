@@ -28,7 +28,7 @@ const TEXTS: ReadonlyMap<string, string> = new Map(
     Object.entries(messages).map(([name, text]) => [`${home}.${name}`, text] as const),
   ),
 )
-/** Has at most one entry for each of `TEXTS`. */
+/** Cache of parsed schemas. It cannot grow without limit, since only names in `TEXTS` are added. */
 const parsed = new Map<string, Schema>()
 
 /** Returns the fields of the message `package.Message`, or undefined if the table lacks it. */
@@ -55,5 +55,5 @@ const parse = (text: string, home: string): Schema =>
     }),
   )
 
-/** The fields of a kind that the table lacks. */
+/** Fallback schema for a kind that is not in the generated table: only `metadata` is known. */
 export const UNKNOWN_KIND = parse('1 metadata meta.ObjectMeta', '')

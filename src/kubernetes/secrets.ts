@@ -4,7 +4,10 @@ import { createHmac, randomBytes } from 'node:crypto'
 import type { Mapping, Tree } from './tree.js'
 import { yamlOf } from './yaml.js'
 
-/** `true` shows a scalar. A map shows the names of a mapping, and has the rules of its entries. Lists pass a rule on. */
+/**
+ * What may be shown of a value. `true` shows a scalar. A map shows a mapping's keys, and gives the rules for its
+ * values; a value without a rule is masked. The rule of a list applies to each item.
+ */
 type Rule = true | ReadonlyMap<string, Rule>
 
 const open = (names: readonly string[], nested: Readonly<Record<string, Rule>> = {}): Rule =>
@@ -23,10 +26,10 @@ const HARMLESS = open(['apiVersion', 'kind', 'type', 'immutable'], {
   }),
 })
 
-/** A key of this process alone, so that nobody can test guesses of a secret against its mark. */
+/** Random HMAC key of this process. With a plain hash, anybody who sees a mask could test guesses of the secret. */
 const MARK_KEY = randomBytes(32)
 
-/** Returns a remark with a mark that changes when `secret` does. */
+/** Returns the placeholder for a secret. It contains a short keyed hash, which shows when the secret changes. */
 export const maskOf = (secret: string | Uint8Array): string =>
   `(masked ${createHmac('sha256', MARK_KEY).update(secret).digest('hex').slice(0, 8)})`
 
@@ -39,7 +42,7 @@ export const isSecret = (object: Mapping): boolean =>
  */
 export const maskedSecret = (object: Mapping): Mapping => masked(object, '', HARMLESS) as Mapping
 
-/** `name` goes into the mark, which therefore does not tell that two entries are equal. */
+/** Masks what `rule` does not allow. `name` is hashed too, so masks do not reveal that two entries are equal. */
 function masked(tree: Tree, name: string, rule: Rule | undefined): Tree {
   if (rule !== undefined && Array.isArray(tree)) return tree.map((item) => masked(item, name, rule))
   if (tree instanceof Map) {

@@ -2,7 +2,9 @@
 
 import type { Mapping, Tree } from './tree.js'
 
-/** Fields that v1beta1 has in `spec` if all versions share them -> their names in each version. */
+/**
+ * CRD fields that v1beta1 keeps in `spec` if all versions share them, with the names that v1 gives them per version.
+ */
 const SHARED = Object.entries({
   validation: 'schema',
   subresources: 'subresources',

@@ -1,4 +1,4 @@
-// Where the API server stores an object, and what else the object needs in order to stay.
+// The keys under which the API server stores an object, and those of the namespace and definition that it depends on.
 //
 //   root        directory                       namespace  name
 //   /registry/  pods/                           shop/      web-1
@@ -16,7 +16,7 @@ export interface StoredObject {
   readonly root: Key
   /** Prefix of the keys of this kind, without the root. */
   readonly directory: string
-  /** As in the key; empty for an object without one. */
+  /** The namespace in the key; empty for a cluster-scoped object. */
   readonly namespace: string
   /** Key of the CustomResourceDefinition of a custom resource. */
   readonly definition: Key | undefined
@@ -47,7 +47,9 @@ const OPEN_BRACE = 0x7b
 /** Built-in groups whose keys look like those of custom resources. */
 const BUILT_IN = /^api(?:extensions|registration)\.k8s\.io\//
 
-/** Returns undefined unless `value` is an object under the key that an API server gives it. Never throws. */
+/**
+ * Parses the key and metadata of a Kubernetes object. Undefined unless the key fits the stored object. Never throws.
+ */
 export function storedObjectOf(key: Key, stored: Uint8Array): StoredObject | undefined {
   const value = decompressed(stored)
   const metadata = readMetadata(value)
@@ -63,7 +65,7 @@ export function storedObjectOf(key: Key, stored: Uint8Array): StoredObject | und
   return { root: root as Key, directory, namespace: rest.length === 2 ? rest[0]! : '', definition, metadata }
 }
 
-/** Returns the directory of a key without its root. */
+/** Returns the directory, such as `pods/`, at the start of `path`, which is a key with its root removed. */
 export const directoryOf = (path: string): string | undefined =>
   /^(?:(?:services|[^/.]*\.[^/]*)\/[^/]+|[^/]+)\//.exec(path)?.[0]
 
@@ -81,7 +83,7 @@ export function directoriesOf(apiVersion: string, kind: string): string[] {
 export const objectKey = (root: Key, directory: string, namespace: string, name: string): Key =>
   `${root}${directory}${namespace === '' ? '' : `${namespace}/`}${keyOf(Buffer.from(name))}` as Key
 
-/** An unreadable value does not tell where the root ends. It has one level unless it ends with "/registry/". */
+/** Guesses the root if the value cannot be decoded: the key up to "/registry/", or else its first path segment. */
 const guessedRootOf = (key: Key, value: Uint8Array): string | undefined =>
   hasKubernetesMark(value) ? (/^.*?\/registry\//.exec(key) ?? /^\/[^/]+\//.exec(key))?.[0] : undefined
 

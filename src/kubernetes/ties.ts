@@ -8,20 +8,20 @@ import { Directory, objectKey } from './storage-keys.js'
 import { WireMessage, bufferOf, readEnvelope } from './wire.js'
 
 export interface Ties {
-  /** Of a claim: the key of its volume. */
+  /** Key of the volume to which a PersistentVolumeClaim is bound. */
   readonly volume?: Key
-  /** Of a volume: its claim. The uid is empty if the volume is only reserved for that name. */
+  /** The claim of a PersistentVolume. The uid is empty if the volume is only reserved for a claim of that name. */
   readonly claim?: { readonly key: Key; readonly namespace: string; readonly name: string; readonly uid: string }
-  /** Of a volume: whether it and its storage are deleted with the claim. */
+  /** Whether a PersistentVolume and its storage are deleted with its claim. */
   readonly isDeletedWithClaim?: boolean
-  /** Of a Service: its cluster IPs and its node ports, which no other Service may have. */
+  /** Cluster IPs and node ports of a Service, which no other Service may have. */
   readonly addresses?: readonly string[]
   readonly nodePorts?: readonly number[]
-  /** Of an IPAddress: the key of its parent, if that is a Service. */
+  /** Key of the Service to which an IPAddress belongs. */
   readonly service?: Key
 }
 
-/** A message in either format. A field has a number in protobuf and a name in JSON. Missing fields are empty. */
+/** Reads a message's fields from protobuf, by number, or from JSON, by name. Missing fields are empty. */
 interface Fields {
   text(number: number, name: string): string
   texts(number: number, name: string): string[]
@@ -39,7 +39,10 @@ const READERS: ReadonlyMap<string, (spec: Fields, root: Key) => Ties> = new Map(
   [Directory.volumes, tiesOfVolume],
 ])
 
-/** Returns undefined for an object of these four kinds that is unreadable. Never throws; `value` is borrowed. */
+/**
+ * Reads the ties of an object. Undefined if its kind is in `READERS` but it cannot be decoded. Never throws; `value` is
+ * borrowed.
+ */
 export function readTies(root: Key, directory: string, value: Uint8Array): Ties | undefined {
   const read = READERS.get(directory)
   if (read === undefined) return NO_TIES

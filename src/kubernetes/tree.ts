@@ -1,12 +1,12 @@
 // A decoded object, and the bounds on decoding one.
 
-/** Integers are `bigint` and other numbers `number`. Mappings are `Map`, so that no name of a user's is special. */
+/** A decoded value. Integers are `bigint`. Mappings are `Map`s, so that a key such as `__proto__` is not special. */
 export type Tree = null | boolean | bigint | number | string | Tree[] | Mapping
 export type Mapping = Map<string, Tree>
 
-/** The schemas of the largest custom resources are about 50 levels deep. */
+/** Maximum nesting of an object. The schemas of the largest custom resources are about 50 levels deep. */
 const DEPTH_MAX = 200
-/** Maximum of values in an object. A remark replaces a larger or deeper one. */
+/** Maximum number of values in an object. For a larger or deeper object, a short note is shown instead. */
 const NODES_MAX = 500_000
 
 /** An object exceeds a bound on its depth or its size. */

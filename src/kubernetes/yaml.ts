@@ -3,14 +3,14 @@
 
 import { type Mapping, TooComplex, type Tree } from './tree.js'
 
-/** Maximum of an object's YAML. A remark replaces a longer one. */
+/** Maximum length of an object's YAML. For a longer one, a short note is shown instead. */
 const CHARACTERS_MAX = 16 * 1024 * 1024
 /** A text is folded at its first space beyond this column. */
 const WIDTH = 80
 const KEY_BYTES_MAX = 128
 
 const UNSAFE = /(?!\n)[\p{C}\p{Zl}\p{Zp}\u{10000}-\u{10ffff}]/u
-/** Characters that only an escape keeps safely, and a last line of blanks, which some parsers drop. */
+/** Text unfit for a block scalar: characters that need an escape, or a blank last line, which some parsers drop. */
 const UNFIT_FOR_BLOCK = /(?![\t\n])[\p{C}\p{Zl}\p{Zp}]|\n[\t ]+\n*$/u
 const ESCAPED = /["\\\p{C}\p{Zl}\p{Zp}\u{10000}-\u{10ffff}\xa0]/gu
 const ESCAPES: Readonly<Record<string, string>> = Object.fromEntries(
@@ -23,7 +23,7 @@ const DATE = /^\d{4}-\d\d?-\d\d?([Tt]\d\d?:\d\d?:\d\d?(\.\d+)?(Z|[-+]\d\d:\d\d)|
 const SEXAGESIMAL = /^[-+]?\d[\d_]*(:[0-5]?\d){1,64}(\.[\d_]*)?$/
 const INTEGER = /^[-+]?0(x[\da-f]{1,16}|o[0-7]+|b[01]+)$/i
 const DECIMAL = /^[-+]?(\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?$/i
-/** Texts with characters that have a meaning without quotes. */
+/** Strings that need quotes, because they contain YAML syntax. */
 const SYNTAX = /^(---|\.\.\.|[ #,[\]{}&*!|>'"%@`]|[?-]( |$))|:( |$)| #| $/
 
 /**
@@ -37,8 +37,9 @@ export function yamlOf(root: Mapping): string {
 }
 
 /**
- * Returns a document of one text, with a final line break. It is a block, unless that would change or hide something.
- * Parsers disagree on the indentation indicator of a document's root, so a text that needs one is quoted.
+ * Returns a YAML document that holds one string, with a final line break. It uses a block scalar unless that would
+ * change or hide characters. Parsers disagree on indentation indicators at the root, so a text that needs one is
+ * quoted.
  */
 export function yamlOfText(text: string): string {
   if (!/^\S/.test(text) || UNFIT_FOR_BLOCK.test(text)) return `"${text.replace(ESCAPED, escape)}"\n`
@@ -82,7 +83,9 @@ class YamlWriter {
     for (const line of (ending === '-' ? text : text.slice(0, -1)).split('\n')) this.#line(line && margin + line)
   }
 
-  /** Folds at single spaces. Between double quotes, a backslash keeps a second space. */
+  /**
+   * Wraps a long scalar at single spaces. In double quotes it can also wrap at two: a backslash protects the second.
+   */
   #folded(scalar: string, head: string, margin: string): void {
     const quotes = /^["']/.test(scalar) ? 1 : 0
     let [line, column] = [head, head.length]
