@@ -1,8 +1,8 @@
-// Text of any bytes. Members of etcd 3.5 and 3.6 take names of users and roles that are not UTF-8, so their logs and
-// databases may hold some.
+// Converts arbitrary bytes to a string and back without loss. etcd 3.5 and 3.6 accept names of users and roles that are
+// not UTF-8, so their logs and databases may contain such names.
 //
-// A byte that belongs to no character becomes an unpaired surrogate, 0xdc00 more than the byte. Text from clients never
-// contains one, so each text stands for one sequence of bytes.
+// A byte that is not part of a valid character becomes the unpaired surrogate 0xdc00 + byte. Strings from clients never
+// contain unpaired surrogates, so the conversion is unambiguous.
 
 import { isUtf8 } from 'node:buffer'
 

@@ -55,7 +55,7 @@ export const errors = {
   memberNotLearner: clientError(9, 'etcdserver: can only promote a learner member'),
   learnerNotReady: clientError(9, 'etcdserver: can only promote a learner member which is in sync with leader'),
   memberBadUrls: clientError(3, 'etcdserver: given member URLs are invalid'),
-  /** The catalogue has FAILED_PRECONDITION, but etcd 3.7 sends UNKNOWN; clients go by the text. */
+  /** etcd's table of errors lists FAILED_PRECONDITION, but etcd 3.7 sends UNKNOWN; clients match on the text. */
   notEnoughStarted: clientError(2, 'etcdserver: re-configuration failed due to not enough started members'),
   unhealthy: clientError(14, 'etcdserver: unhealthy cluster'),
   notSupportedForLearner: clientError(9, 'etcdserver: rpc not supported for learner'),
@@ -65,7 +65,7 @@ export const errors = {
   downgradeFormat: clientError(3, 'etcdserver: wrong downgrade target version format'),
   downgradeTarget: clientError(3, 'etcdserver: invalid downgrade target version'),
   downgradeInProgress: clientError(9, 'etcdserver: cluster has a downgrade job in progress'),
-  /** Only logged: cancelling without a downgrade succeeds. */
+  /** This error is only logged. For the client, canceling succeeds even if no downgrade is in progress. */
   noDowngrade: clientError(9, 'etcdserver: no inflight downgrade job'),
   clusterVersionUnknown: clientError(9, 'etcdserver: cluster version not found during downgrade'),
   unknownMethod: clientError(2, 'etcdserver: unknown method'),
@@ -106,11 +106,12 @@ export const errors = {
     14,
     'etcdserver: request timed out, waiting for the applied index took too long',
   ),
-  /** The catalogue has RESOURCE_EXHAUSTED, but etcd 3.7 sends UNKNOWN; clients go by the text. */
+  /** etcd's table of errors lists RESOURCE_EXHAUSTED, but etcd 3.7 sends UNKNOWN; clients match on the text. */
   tooManyRequests: clientError(2, 'etcdserver: too many requests'),
   proposalDropped: clientError(2, 'raft proposal dropped'),
 
-  // Differs: etcd builds each response in memory, and never gives one up. A write has taken effect nevertheless.
+  // Responses that were aborted while being sent. A write in such a request has still taken effect.
+  // Differs: etcd builds each response in memory, and never aborts one.
   responseStalled: clientError(14, 'etcdserver: request timed out, the client stopped reading while others waited'),
   responseOutlivedCompaction: clientError(14, 'etcdserver: request timed out, its response held back a compaction'),
   responseOutlivedSnapshot: clientError(14, 'etcdserver: request timed out, its response held back a snapshot'),

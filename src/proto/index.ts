@@ -2,10 +2,12 @@
 // fixed order), `XCodec`, and `readX` and `writeX` for composed encoders; for each service `S` the descriptor
 // `SService`.
 //
-// Types of fields: 64-bit identifiers are bigint, 64-bit counters guarded numbers, enums numbers (unknown values
-// survive), nested messages `T | undefined`, oneofs one optional field per alternative, bytes views of the decoded
-// input. Nested KeyValues and Events in responses stay encoded (`Uint8Array`); KeyValueView and the functions beside it
-// read them in place.
+// Types of fields:
+// - 64-bit identifiers are bigints, and 64-bit counters are range-checked numbers.
+// - Enums are numbers; unknown values are preserved.
+// - Nested messages are `T | undefined`, and a oneof is one optional field per alternative.
+// - Bytes are views into the decoded input.
+// - KeyValues and Events in responses stay encoded (`Uint8Array`); key-value.ts reads KeyValues in place.
 
 export * as authpb from './generated/authpb.js'
 export * as etcdserverpb from './generated/etcdserverpb.js'

@@ -1,5 +1,5 @@
-// Reads encoded mvccpb.KeyValue messages in place. They are stored, cached and sent as bytes; most readers need only
-// one number or the key, and no record.
+// Reads encoded mvccpb.KeyValue messages in place. They are stored, cached and sent as bytes, and most readers need
+// only one number or the key, so decoding them into objects would be wasted.
 //
 //   field            tag   form
 //   key              0a    length, bytes
@@ -25,7 +25,7 @@ const VERSION = 0x20
 const VALUE = 0x2a
 const LEASE = 0x30
 
-/** No groups are expected inside a KeyValue; a few unknown ones are skipped. */
+/** Nesting limit for skipping unknown protobuf groups. A KeyValue normally has none. */
 const DEPTH = 16
 
 const anyMemory = (sizeBytes: number): Buffer => Buffer.allocUnsafe(sizeBytes)
@@ -104,7 +104,7 @@ export class KeyValueView {
   }
 }
 
-/** Returns the position of the last field with this tag, and its end; other fields are skipped unchecked. */
+/** Returns the position after the last occurrence of the tag `wanted`, or -1. Other fields are skipped unchecked. */
 const lastField = (wanted: number, r: Reader, end: number): number => {
   let found = -1
   while (r.pos < end) {
@@ -166,8 +166,8 @@ export const valueOf = (bytes: Uint8Array, start = 0, end = bytes.length): Uint8
 }
 
 /**
- * Encodes one pair; the counters are 0..2^53-1. Owned; small results share slabs of 8 KiB, so copy those that stay in a
- * cache for long.
+ * Encodes a KeyValue; the counters are 0..2^53-1. The caller owns the result. A small result keeps a shared 8 KiB slab
+ * alive, so copy it before caching it for long.
  */
 export const encodeKeyValue = (
   key: Key,

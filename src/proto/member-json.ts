@@ -6,7 +6,7 @@ import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../ba
 
 export interface MemberRecord {
   readonly id: MemberId
-  /** Sorted. */
+  /** Peer URLs in sorted order. */
   readonly peerUrls: readonly string[]
   readonly isLearner: boolean
   /** Name of the member; empty until it has published itself. */

@@ -17,7 +17,7 @@ export const DEPTH_MAX = 500
 /** Additional nesting for records that contain a client's message (log entries, messages between members). */
 export const DEPTH_MARGIN = 16
 
-/** Maximum of bytes copied per decoded message to merge encoded messages. */
+/** Limit, per decoded message, on the bytes that `merged` may copy. */
 const MERGE_BYTES = 256 * 1024 * 1024
 
 const TWO_32 = 2 ** 32
@@ -37,14 +37,14 @@ export class Reader {
   /** Halves of the varint read last by `#varint64`. */
   #low = 0
   #high = 0
-  /** Memory behind `bytes`, looked up for the first view, since that is costly for small arrays. */
+  /** Cache of `bytes.buffer`. It is read only when a view is needed, since that getter is slow for small arrays. */
   #memory: ArrayBufferLike | undefined = undefined
   #memoryStart = 0
   #mergeBytes = MERGE_BYTES
   readonly #takesAnyText: boolean
 
   /**
-   * `takesAnyText` is for records of members: strings that are not UTF-8 are read by `textOf` instead of refused.
+   * With `takesAnyText`, used for data that members wrote, invalid UTF-8 is decoded by `textOf` instead of rejected.
    * @throws RangeError when `[start, end)` is not within `bytes`: an error of the caller, not of the sender.
    */
   constructor(bytes: Uint8Array, start: number, end: number, depth: number, takesAnyText = false) {
@@ -261,8 +261,8 @@ export class Reader {
   }
 
   /**
-   * Returns the next view, appended to `first` when the field occurred before: that merges encoded messages. A message
-   * that needs more than MERGE_BYTES of copies is malformed: no writer creates one.
+   * Reads a nested message that stays encoded. If the field occurred before, the bytes are appended to `first`, which
+   * in protobuf merges the two. Copying more than `MERGE_BYTES` counts as malformed: no real encoder causes that.
    */
   merged(first: Uint8Array | undefined, end: number): Uint8Array {
     const second = this.view(end)
@@ -322,7 +322,7 @@ export class Reader {
     this.pos += count
   }
 
-  /** Groups are long out of use, but old writers may know fields that this reader does not. */
+  /** Skips a group. Groups are deprecated in protobuf, but an unknown field may still be one. */
   #skipGroup(number: number, end: number): void {
     if (this.depth-- <= 0) throw new MalformedMessage()
     while (this.pos < end) {

@@ -1,4 +1,4 @@
-// Encodes watch responses. One that several streams share is encoded once for all.
+// Encodes watch responses. A response that goes to several streams is encoded only once.
 
 import { EMPTY_BYTES, putVarint, varintSize } from '../base/index.js'
 import { WatchResponse, WatchResponseCodec } from './generated/etcdserverpb.js'
@@ -6,16 +6,18 @@ import type { WireCodec } from './wire.js'
 
 /** Tag of `events`, the last field of a response. */
 const EVENTS = 0x5a
-/** Events of this size in all are copied straight to their place. The generated codec copies them at least twice. */
+/**
+ * From this total size on, events are copied directly into the result. The generated codec copies them twice or more.
+ */
 const DIRECT_BYTES_MIN = 2048
 
-/** Frozen from its first encoding on. */
+/** A response for several streams. Its encoding is cached, so it must not be modified once it has been encoded. */
 export class SharedWatchResponse extends WatchResponse {
   encoded: Uint8Array | undefined = undefined
   wasSent = false
 }
 
-/** `encode` returns frozen bytes: those of a shared response go to many streams. */
+/** Codec of watch responses. Results of `encode` must not be modified, since many streams may share them. */
 export const DirectWatchCodec: WireCodec<WatchResponse> = {
   decode: (bytes, start, end) => WatchResponseCodec.decode(bytes, start, end),
   encode: (message) =>
@@ -29,9 +31,9 @@ export function eventFieldBytes(events: readonly Uint8Array[]): number {
   return sizeBytes
 }
 
-/** Returns the encoding of a response as pieces, among which the events are not copied. */
+/** Encodes a response as a list of buffers, which includes the events' own buffers instead of copies. */
 export function watchPieces(message: WatchResponse): Uint8Array[] {
-  // Heads have memory of their own: while they wait, each would keep a whole slab of `Buffer` alive.
+  // Copies the head out of Node's shared `Buffer` slab. Otherwise it would keep the whole slab alive while queued.
   return eventPieces(message.events, [new Uint8Array(encodeHead(message))])
 }
 
@@ -69,7 +71,7 @@ function encode(message: WatchResponse): Uint8Array {
   return isSmall ? WatchResponseCodec.encode(message) : frameEvents(message.events, encodeHead(message))
 }
 
-/** Encodes the field `events` behind `head`. */
+/** Returns `head` followed by the encoded field `events`. */
 export function frameEvents(events: readonly Uint8Array[], head: Uint8Array = EMPTY_BYTES): Uint8Array {
   const bytes = Buffer.allocUnsafe(head.length + eventFieldBytes(events))
   bytes.set(head)

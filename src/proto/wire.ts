@@ -7,7 +7,7 @@ export interface WireCodec<T> {
    * @throws MalformedMessage and nothing else, for any bytes.
    */
   decode(bytes: Uint8Array, start?: number, end?: number): T
-  /** Owned result; small ones share slabs of 8 KiB (see Writer.take). */
+  /** Encodes a message. The caller owns the result; small results share slabs of 8 KiB (see `Writer.take`). */
   encode(message: T): Uint8Array
 }
 

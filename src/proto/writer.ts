@@ -28,11 +28,11 @@ export class Writer {
     return this.#bytes.length - this.#pos
   }
 
-  /** Makes room for `count` more bytes, which the buffer lacks. */
+  /** Enlarges the buffer so that `count` more bytes fit. */
   #grow(count: number): void {
     const old = this.#bytes
     const size = this.size()
-    // The margin is for the fields in front of a large value.
+    // Adds 1/64, so that the fields in front of a large value fit without doubling the buffer.
     const capacity = Math.max(2 * old.length, size + count + (count >>> 6))
     this.#bytes = Buffer.allocUnsafeSlow(capacity)
     this.#bytes.set(old.subarray(this.#pos), capacity - size)
@@ -90,7 +90,7 @@ export class Writer {
     else this.#varint64(lowWord(), high)
   }
 
-  /** `high` is not 0. */
+  /** Writes a varint from its two 32-bit halves. `high` must not be 0. */
   #varint64(low: number, high: number): void {
     if (this.#pos < 10) this.#grow(10)
     const count = high < 8 ? 5 : Math.ceil((64 - Math.clz32(high)) / 7)
@@ -126,7 +126,7 @@ export class Writer {
     this.#bytes.set(value, this.#pos)
   }
 
-  /** Writes length and UTF-8, or the bytes that `textOf` has made text of. */
+  /** Writes a string's length and its UTF-8. Invalid bytes that `textOf` has escaped are restored. */
   string(value: string): void {
     const length = value.length
     if (this.#pos < length) this.#grow(length)
@@ -154,17 +154,17 @@ export class Writer {
   }
 
   /**
-   * Returns the content and empties the writer. Owned, but small results share slabs of 8 KiB: copy those that live
-   * much longer than their neighbours.
+   * Returns the content and empties the writer. The caller owns the result. A small result keeps a shared 8 KiB slab
+   * alive, so copy it if it will live long.
    */
   take(): Uint8Array {
     const size = this.size()
     if (size === 0) return EMPTY_BYTES
     const bytes = this.#bytes
-    // A buffer that is released anyway, and nearly full, becomes the result.
+    // An oversized buffer is dropped after use anyway. If it is nearly full, it is returned instead of a copy.
     const isGiven = bytes.length > KEEP_BYTES && this.#pos < size / 16
     const result = isGiven ? bytes.subarray(this.#pos) : Buffer.allocUnsafe(size)
-    // The buffer has memory of its own, so positions in both are the same; cheaper than `subarray` of a Buffer.
+    // `bytes` starts at offset 0 of its ArrayBuffer, so `#pos` is valid there. This is cheaper than `Buffer.subarray`.
     if (!isGiven) result.set(new Uint8Array(bytes.buffer, this.#pos, size))
     if (!isGiven) poison?.(bytes, this.#pos)
     if (bytes.length > KEEP_BYTES) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
@@ -184,5 +184,5 @@ export class Writer {
   }
 }
 
-/** Shared by encoders that run without interruption, as all codecs do: allocated once, used by one at a time. */
+/** The writer that all codecs share. That is safe because encoding is synchronous: one encoder uses it at a time. */
 export const scratch = new Writer()

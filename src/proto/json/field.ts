@@ -1,11 +1,11 @@
 // Field tables that describe the JSON form of messages.
 
-/** A record in code that does not know its type. */
+/** A decoded message of any type. */
 export type AnyRecord = Record<string, unknown>
 
 export type FieldKind =
   | 'message'
-  /** A message that stays encoded in the record. */
+  /** A nested message that is kept as encoded bytes. */
   | 'raw'
   | 'bytes'
   | 'string'
@@ -16,10 +16,10 @@ export type FieldKind =
   | 'int64'
   | 'uint64'
 
-/** A message type, as seen by its fields. */
+/** The part of a message's JSON codec that is needed to read and write it as a field. */
 export interface JsonMessageType {
   readonly fields: readonly JsonField[]
-  /** Fields by both spellings of their names. */
+  /** Fields by name, under both `protoName` and `jsonName`. */
   readonly fieldNamed: ReadonlyMap<string, JsonField>
   create(): AnyRecord
   /** Returns the JSON of an encoded message. */
@@ -29,15 +29,15 @@ export interface JsonMessageType {
 
 /** Description of a field, written by the generator. */
 export interface FieldSpec {
-  /** Property of the record. */
+  /** Name of the property in the decoded message. */
   readonly name: string
   /** Name in the .proto file, which is used for writing. */
   readonly protoName: string
-  /** The other spelling that is accepted, if there is one. */
+  /** The field's JSON (camelCase) name, which is also accepted on input; omitted if it equals `protoName`. */
   readonly jsonName?: string
   readonly kind: FieldKind
   readonly isList?: boolean
-  /** 64 bits held as bigint; other integers are numbers that saturate. */
+  /** Whether a 64-bit integer is a bigint. Otherwise it is a number, clamped to the safe range. */
   readonly isWide?: boolean
   /** Full name of the oneof. */
   readonly oneof?: string
@@ -52,10 +52,10 @@ export class JsonField {
   readonly kind: FieldKind
   readonly isList: boolean
   readonly isWide: boolean
-  /** Whether undefined in the record means absent. Any other value is then written, even an empty one. */
+  /** Whether the field is undefined when absent. Any other value is then written, even an empty one. */
   readonly hasPresence: boolean
   readonly oneof: string | undefined
-  /** Bit of the field in a set of fields. */
+  /** This field's bit in a bit mask of the message's fields. */
   readonly bit: number
   /** Bits of all fields in the same oneof, itself included. */
   readonly oneofBits: number
@@ -63,7 +63,7 @@ export class JsonField {
   readonly firstLabel: string
   readonly label: string
   readonly numbers: ReadonlyMap<string, number>
-  /** Names in quotes. */
+  /** Names of an enum's values by number, already in JSON quotes. */
   readonly valueNames: ReadonlyMap<number, string>
   readonly #message: (() => JsonMessageType) | undefined
 

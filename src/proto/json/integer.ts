@@ -50,7 +50,7 @@ function shifted(whole: string, fraction: string, exponent: number): string | un
   return fraction !== '' || kept < 0 || /[^0]/.test(whole.slice(kept)) ? undefined : whole.slice(0, kept)
 }
 
-/** A loop, because the regular expression for it takes quadratic time. */
+/** Uses a loop, because the regular expression `/0+$/` takes quadratic time. */
 function withoutEndingZeros(digits: string): string {
   let end = digits.length
   while (digits[end - 1] === '0') end--

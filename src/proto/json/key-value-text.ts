@@ -1,4 +1,4 @@
-// Converts encoded pairs to JSON text without a record in between: ranges and watches hold thousands of them.
+// Converts encoded KeyValues straight to JSON, without decoding each into an object: a response may hold thousands.
 
 import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
 import { KeyValueView } from '../key-value.js'

@@ -59,7 +59,7 @@ export class JsonMessage<T extends object> implements JsonCodec<T>, JsonMessageT
     return this.#codec.encode(this.#typed(message))
   }
 
-  /** Safe because the table has the properties of `T` with their types, and `create` made the record. */
+  /** The cast is safe: `create` made the object as a `T`, and the field table matches the properties of `T`. */
   #typed(message: AnyRecord): T {
     return message as T
   }

@@ -11,7 +11,7 @@ interface OpenObject {
   last: JsonField | undefined
 }
 
-/** Relies on parts in the order of the type's fields, in which responses are encoded. */
+/** Writes JSON incrementally. Parts must arrive in field order, which is the order in which responses are encoded. */
 export class JsonPartWriter {
   readonly #open: OpenObject[]
   #text = ''
@@ -20,7 +20,7 @@ export class JsonPartWriter {
     this.#open = [{ type, last: undefined }]
   }
 
-  /** Writes more fields of the current object; a list continues that of the part before. */
+  /** Writes more fields of the current object. If the previous part ended with the same list, the list is continued. */
   onFields(fields: AnyRecord): void {
     const object = this.#open.at(-1)!
     for (const field of object.type.fields) {

@@ -12,11 +12,11 @@ import { JsonRefused } from './types.js'
  * @throws JsonRefused
  */
 export function readMessage(cursor: JsonCursor, type: JsonMessageType, depth: number): AnyRecord {
-  // The limit of messages in the log.
+  // Same nesting limit as for protobuf, since the request must be decoded again from the Raft log.
   if (depth > DEPTH_MAX) throw new JsonRefused('proto: exceeded max recursion depth')
   if (cursor.read() !== Token.objectOpen) throw cursor.unexpected()
   const message = type.create()
-  /** Fields whose names appeared, and those that had a value. */
+  /** Bit masks: `seen` has the fields whose names appeared, `present` those whose value was not null. */
   let seen = 0
   let present = 0
   while (cursor.read() !== Token.objectClose) {
@@ -52,7 +52,7 @@ function readList(cursor: JsonCursor, field: JsonField, depth: number): unknown[
   return list
 }
 
-/** Returns undefined for a value to ignore. */
+/** Returns undefined for an unknown enum name, which is ignored. */
 function readValue(cursor: JsonCursor, field: JsonField, depth: number): unknown {
   if (field.kind === 'message') return readMessage(cursor, field.type, depth + 1)
   if (field.kind === 'raw') return field.type.encode(readMessage(cursor, field.type, depth + 1))

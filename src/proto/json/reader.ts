@@ -12,7 +12,7 @@ export interface JsonLimits {
 }
 
 const FIRST_BYTES = 1024
-/** A larger buffer is freed once it is read: a stream may stay idle for months. */
+/** A buffer above this size is freed once all its values are read, since a stream may then stay idle for months. */
 const KEPT_BYTES_MAX = 4096
 
 /** Holds received bytes until their values are read: callers must read all values before they push the next chunk. */

@@ -17,7 +17,7 @@ const State = {
   string: 5,
   escape: 6,
   hex: 7,
-  /** `true`, `false`, `null`. */
+  /** Within `true`, `false` or `null`. */
   word: 8,
   minus: 9,
   zero: 10,
@@ -41,14 +41,14 @@ export class JsonScanner {
   readonly #stack: Inside[] = []
   /** The expected word: `true`, `false` or `null`. */
   #word = ''
-  /** Characters seen of the word, or digits of an escape. */
+  /** Number of characters read so far of `#word`, or of the hex digits in a `\u` escape. */
   #seen = 0
 
   constructor(depthMax: number) {
     this.#depthMax = depthMax
   }
 
-  /** True for a value that the end of the input would complete: only a bare number. */
+  /** True within a top-level number that could end here. Only such a value is completed by the end of the input. */
   get isNumber(): boolean {
     const isWhole =
       this.#state === State.zero ||
@@ -230,7 +230,7 @@ const isPlain = (byte: number): boolean => byte >= 0x20 && byte !== 0x22 && byte
 const isBlank = (char: string): boolean => char === ' ' || char === '\t' || char === '\r' || char === '\n'
 const isDigit = (char: string): boolean => char >= '0' && char <= '9'
 
-/** `char` stands for one byte, as in Go's text. */
+/** Builds Go's "invalid character" error. As in Go, `char` is one byte, not a whole UTF-8 character. */
 function refused(char: string, context: string): JsonRefused {
   const shown = char === "'" ? "\\'" : char === '"' ? '"' : quotedCharacter(char)
   return new JsonRefused(`invalid character '${shown}' ${context}`)

@@ -1,4 +1,4 @@
-// Types for users of the JSON form.
+// Types that callers of the JSON codecs need.
 
 import type { JsonPartWriter } from './part-writer.js'
 
@@ -34,7 +34,7 @@ export const EMPTY_OBJECT = new JsonValue(Buffer.from('{}'))
 export interface JsonCodec<T> {
   /** Returns JSON without white space and line ends. Accepts messages in every form that services return. */
   toJson(message: T): string
-  /** Returns a writer of the same text for a message that is decoded in parts. */
+  /** Returns a writer that produces the same JSON as `toJson`, for a message that is decoded in parts. */
   partWriter(): JsonPartWriter
   /** @throws JsonRefused with the error text for the client. */
   fromJson(text: JsonValue): T

@@ -1,9 +1,9 @@
 // Reads requests of the log whose transactions nest deeper than a decoder's stack allows. quorate refuses them, but an
 // etcd member with a high `--max-txn-ops` accepts them.
 //
-// Nothing here recurses: a deep transaction becomes one of two levels that does the same. All compares of a transaction
-// are evaluated against the state before it, so the branches can be chosen while its bytes are read; compares come
-// first.
+// Nothing here recurses: a deep transaction is flattened into an equivalent one of two levels. All compares, even
+// nested ones, are evaluated against the state before the transaction, and they are encoded before their branches. So
+// the branches can be chosen in one pass over the bytes.
 
 import { MalformedMessage } from '../malformed.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
@@ -11,7 +11,7 @@ import { DEPTH_MAX, Reader } from '../reader.js'
 
 const { CompareCodec, InternalRaftRequestCodec, RequestOp, RequestOpCodec, TxnRequest } = etcdserverpb
 
-/** Fields as they begin in the bytes: number and type. */
+/** Protobuf tags: field number and wire type. */
 const REQUEST_TXN = (6 << 3) | 2
 const TXN_COMPARE = (1 << 3) | 2
 const TXN_SUCCESS = (2 << 3) | 2
@@ -26,7 +26,7 @@ export interface DeepRequest {
 }
 
 /**
- * Decodes a request of the log; a deep transaction as in `DeepRequest.request`.
+ * Decodes the request in a log entry. A transaction that is nested too deeply is flattened (`DeepRequest.request`).
  * @throws MalformedMessage
  */
 export function decodeLogged(data: Uint8Array): etcdserverpb.InternalRaftRequest {
@@ -64,7 +64,7 @@ export function readDeepRequest(data: Uint8Array, holds: (position: number) => b
 /** A transaction that is being read. */
 interface OpenTxn {
   readonly end: number
-  /** Whether all transactions around it have chosen the branch that it is in. */
+  /** Whether this transaction runs: every enclosing transaction has chosen the branch that contains it. */
   readonly isChosen: boolean
   /** Whether all compares so far hold. */
   holds: boolean
@@ -88,7 +88,7 @@ function readTxn(r: Reader, end: number, holds: (position: number) => boolean) {
       const isChosen = level.isChosen && level.holds === (tag === TXN_SUCCESS)
       if (r.pos < stop && r.bytes[r.pos] === OP_TXN) {
         r.tag(stop)
-        // Every writer ends the operation with its transaction.
+        // No encoder writes further fields of a RequestOp after its nested transaction.
         if (r.stop(stop) !== stop) throw new MalformedMessage()
         levels.push({ end: stop, isChosen, holds: true })
         continue
@@ -102,7 +102,7 @@ function readTxn(r: Reader, end: number, holds: (position: number) => boolean) {
   return { all: all.txn, chosen: chosen.txn }
 }
 
-/** Collects operations; nested ones stay nested, as releases differ in the two. */
+/** Collects operations in two levels. Nested ones stay nested, since etcd versions differ in how they treat those. */
 class TwoLevels {
   readonly txn = new TxnRequest()
   #nested: etcdserverpb.TxnRequest | undefined

@@ -2,7 +2,7 @@
 // span. A new write needs a row here, a call in api/grpc/ and its effect in core/apply/state-machine.ts. Tables in
 // telemetry/ are keyed by `ClientMethod` or `Operation`, so the type checker reports a missing entry.
 //
-// A request without a row needs root, so new ones are closed by default.
+// A request that is not in the table needs root, so a new kind of request is restricted by default.
 
 import { EMPTY_BYTES, type LeaseId, NO_LEASE } from '../../base/index.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
@@ -25,9 +25,9 @@ import {
   txnText,
 } from './text.js'
 
-/** Callers who may make a request, apart from its keys. */
+/** The identity that a request requires. Permissions for its keys are checked separately. */
 export type Need =
-  /** Everybody; its keys may need more. */
+  /** Anybody may make the request, given permission for its keys. */
   | 'nothing'
   /** Everybody with a token or a client certificate, even one without a name (etcd's `requireAuthInfo`). */
   | 'user'
@@ -36,13 +36,13 @@ export type Need =
   | 'root'
 
 /**
- * Members that authorize a logged request by the need of its kind. Permissions for keys are always checked when a write
- * is applied.
+ * The members that check the `Need` of a request that goes through Raft. Permissions for keys are always checked when a
+ * write is applied.
  */
 type Authorizer =
   /** The member that received the call. */
   | 'receiver'
-  /** All members that apply it. */
+  /** Every member, when it applies the entry. */
   | 'appliers'
 
 export type KeyAccess = 'read' | 'write'
@@ -84,13 +84,13 @@ export interface RequestKind<Req = object> {
    * whether all were visited.
    */
   readonly visitKeys?: (request: Req, visitor: AccessVisitor) => boolean
-  /** Whether it changes the store or leases, which a CORRUPT alarm forbids. */
+  /** Whether the request changes the store or leases, which a CORRUPT alarm forbids. */
   readonly isWrite?: boolean
-  /** Bytes that it may add to the store, in etcd's estimate; with any, it needs room and no NOSPACE alarm. */
+  /** etcd's estimate of the bytes that the request adds. If not 0, it must fit the quota, and NOSPACE rejects it. */
   readonly costBytes?: (request: Req) => number
   /** Keys and options for log lines, never values. */
   readonly text?: (request: Req) => string
-  /** Name of the trace span that etcd puts below that of the call. */
+  /** Name of the trace span that etcd creates as a child of the gRPC call's span. */
   readonly span?: TracedOperation
   readonly attributes?: (request: Req) => Attribute[]
   /** Codecs of the request and its response, if log lines state their sizes. */
@@ -98,8 +98,8 @@ export interface RequestKind<Req = object> {
 }
 
 /**
- * Fixed overheads stand for index and page costs (etcd server/storage/quota.go). Deletes cost nothing: they empty a
- * full store.
+ * Fixed overheads stand for index and page costs (etcd server/storage/quota.go). Deletes cost nothing, so that a full
+ * store can be emptied.
  */
 const PUT_OVERHEAD_BYTES = 256
 const LEASE_OVERHEAD_BYTES = 64
@@ -211,7 +211,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     visitKeys: ({ id, keys }, visitor) => !keys || visitor.lease('read', id),
   }),
   row(etcdserverpb.LeaseLeasesRequest, { need: 'user', visitKeys: (_request, visitor) => visitor.leases('read') }),
-  // These two leave out the keys that the user may not read.
+  // Usage and Keys need no check of keys here: their responses leave out what the user may not read.
   row(quoratepb.UsageRequest, { need: 'user' }),
   row(quoratepb.KeysRequest, { need: 'user' }),
   row(quoratepb.HistoryRequest, {
@@ -257,7 +257,7 @@ export function fieldOf(request: etcdserverpb.InternalRaftRequest): readonly [na
   return undefined
 }
 
-/** Returns the body like `fieldOf`, but cheaply for nearly all requests. */
+/** Returns the body like `fieldOf`, with a fast path for the common requests. */
 export const bodyOf = (request: etcdserverpb.InternalRaftRequest): object | undefined =>
   request.put ??
   request.txn ??
@@ -305,7 +305,7 @@ function visitPut({ key, lease, prevKv }: etcdserverpb.PutRequest, visitor: Acce
   return lease === NO_LEASE || visitor.lease('write', lease)
 }
 
-/** Compares reveal something about their keys, and both branches count, since the chosen one is not known before. */
+/** Compared keys count as read. Both branches are visited, since the choice is not known before applying. */
 function visitTxn(txn: etcdserverpb.TxnRequest, visitor: AccessVisitor): boolean {
   const visitOp = (op: etcdserverpb.RequestOp): boolean => {
     const request = op.requestRange ?? op.requestPut ?? op.requestDeleteRange ?? op.requestTxn
@@ -318,7 +318,7 @@ function visitTxn(txn: etcdserverpb.TxnRequest, visitor: AccessVisitor): boolean
   )
 }
 
-/** Returns a request's text for log lines; empty if they name no keys. */
+/** Returns a request's text for log lines; empty for kinds of request that have no `text`. */
 export function requestText(request: unknown): string {
   return cutText(uncutText(request))
 }

@@ -16,9 +16,9 @@ export interface MethodKind {
   readonly isLocal?: boolean
   /** The call counts against the request rate of its client. */
   readonly isLimited?: boolean
-  /** Every learner serves it. Differs: etcd's learner accepts no login, lists no members, and does not defragment. */
+  /** Learners serve the call. Differs: etcd's learner accepts no login, lists no members, and does not defragment. */
   readonly isForLearners?: boolean
-  /** A read replica serves it too: only while its lag is within the bound, or whatever its lag. */
+  /** Whether a read replica serves the call: only while its lag is within the limit, or always. */
   readonly atReplica?: 'within lag' | 'always'
 }
 
@@ -34,7 +34,7 @@ const AUTH: MethodKind = { audit: 'auth' }
 const AUTH_READ: MethodKind = { ...AUTH, isRead: true }
 const SERIALIZABLE: MethodKind = { ...LOCAL_READ, isForLearners: true }
 
-/** A function chooses by the request. Without one it returns what holds of all requests. */
+/** A method's properties, or a function of the request. Given no request, it returns what holds for all requests. */
 type Row = MethodKind | ((request: never) => MethodKind)
 
 const inspection = (request?: { serializable: boolean }): MethodKind =>

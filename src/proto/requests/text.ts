@@ -162,9 +162,8 @@ function quoted(bytes: Uint8Array): string {
   return `${text}"`
 }
 
-/** Returns an empty text for the default, whose field is then left out. */
+/** Returns the name of an enum value; '' for the default 0, so that `fields` leaves it out. */
 const enumName = (names: Readonly<Record<string, number>>, value: number): string =>
   value === 0 ? '' : (Object.keys(names).find((name) => names[name] === value) ?? String(value))
 
-/** Cuts a text at `TEXT_MAX`. */
 export const cutText = (text: string): string => (text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}...` : text)
