@@ -8,7 +8,7 @@ import { type ClientName, KEY_BYTES_MAX, clientNameOf } from './call-facts.js'
 import type { CallSamples, Sample } from './call-samples.js'
 
 const { ActivityOrder } = quoratepb
-/** A row of fewer samples is shown only if they are exact: a key that was sampled once is rarely hot. */
+/** An estimate from fewer samples is hidden, since a key sampled once is rarely hot. Exact counts are always shown. */
 const SAMPLES_MIN = 3
 
 export interface ActivityParts {

@@ -1,12 +1,12 @@
-// Names the client of a call and the key that it is about, in texts of bounded length.
+// Extracts the client's identity and the key from a call, cut to a bounded length.
 
 import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
 import type { Caller, ServerCall } from '../../env/index.js'
 import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
 
-/** Characters of a client's user, certificate or agent that `top` and rules see; the rest is cut. */
+/** Length to which a client's user, certificate name and agent are cut for `quorate top` and for limit rules. */
 export const CLIENT_TEXT_MAX = 128
-/** Bytes of a key that `top` sees; the rest is cut. */
+/** Length to which keys are cut for `quorate top`. */
 export const KEY_BYTES_MAX = 256
 
 /** The fields of `quoratepb.ClientIdentity`; each is empty if it is unknown. */
@@ -35,7 +35,7 @@ export interface CallKey {
 
 const NO_KEY: CallKey = { key: '' as Key, isSingle: false }
 
-/** A transaction counts for the key of its first operation, and without one for that of its first compare. */
+/** Returns the key to which a call is attributed. A transaction uses its first operation, or else its first compare. */
 export function callKeyOf(request: unknown): CallKey {
   while (request instanceof etcdserverpb.TxnRequest) {
     const op = request.success[0] ?? request.failure[0]

@@ -13,15 +13,15 @@ import { TopList } from '../../base/index.js'
 import type { Clock, LoadRecorder, MeasuredCall, MethodInfo, Random, Timer } from '../../env/index.js'
 import { type CallKey, type ClientName, callKeyOf, clientNameOf } from './call-facts.js'
 
-/** Calls that are kept of each second. Beyond it the figures are estimates. */
+/** Number of calls sampled per second. With more calls than this, the reported figures are estimates. */
 export const SAMPLES_MAX = 256
 const PERIOD_MS = 1000
 const PERIODS = 10
-/** Bytes that count as much as one call, or one millisecond. */
+/** In a sample's `size`, this many bytes weigh as much as one call, or as one millisecond. */
 const BYTES_PER_UNIT = 1024
-/** Slowest calls that are kept of each of the last two minutes. */
+/** Number of slowest calls that are remembered per minute, for the current and the previous minute. */
 const SLOWEST_MAX = 20
-/** The slowest calls are kept for one to two times this many periods. */
+/** Periods after which a new list of the slowest calls starts. The previous list is reported for as long again. */
 const SLOWEST_PERIODS = 60
 
 export interface Sample {
@@ -47,7 +47,7 @@ export type WeightedSample = readonly [sample: Sample, weight: number]
 class Period {
   readonly startedMs: number
   readonly kept = new TopList<Sample>(SAMPLES_MAX + 1, (a, b) => b.priority - a.priority)
-  /** Priority of the last sample in a full list, which only marks the threshold. */
+  /** Highest priority that did not make it into the sample. `kept` has one extra item just to determine it. */
   threshold = 0
 
   constructor(startedMs: number) {

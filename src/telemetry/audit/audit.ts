@@ -22,7 +22,7 @@ export interface AuditOptions extends Selection {
   readonly bufferBytes: number
 }
 
-/** The refusals that go to a socket are limited as with files of the default size. */
+/** The limit on lines for refused calls derives from the file size. A socket has none, so it uses the default size. */
 const SOCKET_FILE_BYTES = 100 * 1024 * 1024
 
 export class Audit {
@@ -37,7 +37,7 @@ export class Audit {
     this.#recorder = recorder
   }
 
-  /** @throws the error of opening the file. A socket needs no reader yet. */
+  /** @throws if the file cannot be opened. A socket is connected later, so its reader need not be running yet. */
   static async open(options: AuditOptions, member: string, env: QueueEnvironment & { random: Random }): Promise<Audit> {
     const lines = new LineQueue(await openSink(options, env.clock), member, options.bufferBytes, env)
     const { output } = options

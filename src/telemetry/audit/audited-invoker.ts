@@ -1,8 +1,8 @@
-// An invoker that gives each call exactly one line. It extends the plain one, so that a server without an audit log
-// runs none of this.
+// An `Invoker` that writes exactly one audit line for each call. It is a subclass, so that a server without an audit
+// log runs none of this code.
 //
-// A unary call gets its line when its service answers, even if the client has left: a write takes effect all the same.
-// It gets the line at its end instead if no answer may follow: it never reached the service, or it changes nothing.
+// A unary call is logged when its service responds, even if the client has left, because a write still takes effect. A
+// call that never reached its service, or that only reads, may get no response, so it is logged when it ends.
 
 import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
 import {
@@ -35,9 +35,9 @@ import { type AuditKind, kindOf } from './subject.js'
 /** Source of the calls. `services` are Lock and Election, whose inner calls get a line only if they change a key. */
 export type Callers = 'clients' | 'services'
 
-/** A unary call whose line is not written yet. */
+/** Audit state of a unary call, from its arrival until its line is written. */
 interface Trail extends AuditedRequest, Proposing {
-  /** Fields that name the call and its caller; empty until the service has the call. */
+  /** Encoded JSON fields for the method and the caller; empty until the call reaches its service. */
   head: Uint8Array
   isUnauthenticated: boolean
   caller: Caller | undefined
@@ -60,7 +60,8 @@ export class AuditedInvoker extends Invoker {
   override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
     const { info, watch } = endpoint
     if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
-      // Pending requests would make collections longer. A watched call can decode its request again if it fails.
+      // Does not retain a plain put, since pending requests lengthen garbage collections. If it fails, it is decoded
+      // again.
       call.trail = newTrail('write', undefined, true)
     } else if (info.service !== HEALTH) {
       call.trail = newTrail(kindOf(info, request), request, false)
@@ -117,7 +118,7 @@ const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Trail
 
 const trailOf = (call: InvokedUnary): Trail | undefined => call.trail as Trail | undefined
 
-/** Notes the callers that services get, and passes finished calls to the recorder. */
+/** Wraps the services to capture each call's caller, and passes finished calls to the recorder. */
 class CallLines {
   readonly #callers: Callers
   readonly #recorder: Recorder
@@ -158,7 +159,7 @@ class CallLines {
     this.#recorder.record(asked, outcome, response, responseRevision(response) || this.#effects.revision, changes)
   }
 
-  // The casts are safe because an invoker passes its adapter's objects to the services.
+  // The casts are safe because the invoker passes only `InvokedUnary` and `InvokedStream` calls to the services.
   #wrap(service: string, method: Method): Method {
     if (method.kind === 'unary') {
       return {

@@ -1,4 +1,4 @@
-// A stream as its service sees it. Each request gets its line with its first response, or with the end of the stream.
+// Wraps a stream to audit it. Each request is logged at its first response, or else when the stream ends.
 
 import { RingQueue } from '../../base/index.js'
 import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
@@ -47,7 +47,7 @@ export class AuditedStream implements StreamCall<unknown> {
     const handler = method.open(this, this.#opener)
     return {
       onMessage: (message, caller) => {
-        // Cancellations of watchers and requests for progress reach no key.
+        // On a watch stream only create requests are logged. Cancel and progress requests access no key.
         const request = message instanceof WatchRequest ? message.createRequest : message
         if (request !== undefined) this.#ask(request, caller)
         handler.onMessage(message, caller)
@@ -74,7 +74,7 @@ export class AuditedStream implements StreamCall<unknown> {
     this.#call.fail(status)
   }
 
-  /** A stream without any request gets one line. */
+  /** Logs the requests that got no response. A stream without any request still gets one line. */
   onClosed(status: Status): void {
     if (!this.#hasAsked) this.#ask(undefined)
     const outcome = outcomeOf(status)

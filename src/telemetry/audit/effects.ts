@@ -1,12 +1,16 @@
 // Connects the changes of the store with the calls that made them.
 //
-// An entry ends in one turn: the store reports its changes (`onTxn`), the state machine its response (`onResult`), and
-// a call that waits on this member is answered with that same response object, by which it claims the changes. A call
-// whose response is still being read is found by the id of its proposal, and keeps the changes until it is answered.
-// Deletions that no call claims get a line from their log entry: the lease expired, the call came through another
-// member or timed out, or the entry is replayed after a crash.
+// These things happen in one event-loop turn when an entry has been applied:
 //
-// Rejected: carrying address and user agent in the log entry. etcd members share that log.
+// 1. The store reports the entry's changes (`onTxn`).
+// 2. The state machine reports its response (`onResult`).
+// 3. A call that waits on this member gets that same response object, and uses it to `claim` the changes.
+//
+// A call whose response is still being read is answered later. It is found by its proposal's id, and keeps the changes
+// until then. Deletions that no call claims are logged from their Raft entry: the lease expired, the call came through
+// another member or timed out, or the entry is replayed after a crash.
+//
+// Rejected: carrying the client's address and user agent in the Raft entry, because etcd members share that log.
 
 import type { Index } from '../../base/index.js'
 import type { Caller } from '../../env/index.js'
@@ -20,26 +24,26 @@ import { OK } from './outcome.js'
 import { type Changes, type Recorder, isDeletion } from './recorder.js'
 
 const NO_CHANGES: readonly StoredChange[] = []
-/** Number of the member's own proposals that are remembered; far more than it has pending. */
+/** Number of ids remembered for proposals without a call, such as lease expiries; far more than can be pending. */
 const OWN_IDS_MAX = 4096
-/** Size of the keys of several changes from which they are listed in slices. */
+/** If a revision's keys total more than this, they are logged over several event-loop turns (`LargeChanges`). */
 const KEY_BYTES_MAX = 256 * 1024
 
 /** A call that may propose a request. */
 export interface Proposing {
   id: bigint | undefined
-  /** Changes of its entry, if that was applied before the call is answered. */
+  /** Changes that the call's entry made, if the entry was applied before the response was ready. */
   changes: Changes | undefined
 }
 
 export type EffectsParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'started' | 'clock'>
 
 export class Effects implements MemberObserver {
-  /** Call that a service is handling. A revocation that is proposed at another time is an expiry. */
+  /** The call whose handler is running now. A lease revocation that is proposed outside any call is an expiry. */
   call: Proposing | undefined
   readonly #parts: EffectsParts
   readonly #recorder: Recorder
-  /** Last index of the log at the start. */
+  /** Last index of the Raft log when the member started. Entries up to it are logged as replayed. */
   readonly #recoveredIndex: number
   readonly #ownIds = new Set<bigint>()
   /** Calls that are not answered yet, by the id of their proposal. */
@@ -67,7 +71,7 @@ export class Effects implements MemberObserver {
     return this.#parts.authStore.enabled && caller?.kind !== 'user' && caller?.kind !== 'member'
   }
 
-  /** Reports whether the caller has a name, as from a certificate, that no user has. */
+  /** Reports whether the caller's name, for example from a certificate, belongs to no existing user. */
   lacksAccount(caller: Caller | undefined): boolean {
     return caller?.kind === 'user' && this.#parts.authStore.user(caller.name) === undefined
   }
@@ -141,7 +145,7 @@ export class Effects implements MemberObserver {
     let user = username || undefined
     let call = request.leaseRevoke ? 'LeaseRevoke' : request.txn ? 'Txn' : 'DeleteRange'
     if (call === 'LeaseRevoke' && (user === undefined || user === 'root')) {
-      // A leader logs an expiry as a revocation by root, so only that leader can tell them apart.
+      // In the Raft log an expiry looks like a revocation by root. Only the leader that proposed it knows which it is.
       call = this.#ownIds.has(id) ? 'LeaseExpiry' : 'LeaseEnd'
       user = undefined
     }

@@ -15,7 +15,7 @@ export class FileSink implements Sink {
   #file: FileHandle | undefined
   #inode = 0
   #size = 0
-  /** End of the file: a whole line, one that the next write continues, or one that an earlier process left. */
+  /** How the file ends: with a `whole` line, a `partial` one that the next write continues, or a crash's `torn` one. */
   #end: 'whole' | 'partial' | 'torn' = 'whole'
   #isWriting = false
   #isClosed = false
@@ -31,9 +31,9 @@ export class FileSink implements Sink {
    * @throws the error of opening it
    */
   async open(): Promise<void> {
-    // `open` reports the cause if the file cannot be created either.
+    // Ignores the error: if the file cannot be created either, `#reopen` throws with the cause.
     const found = await lstat(this.#path).catch(() => undefined)
-    // Rotation would rename a device or a link, and opening a pipe waits for its reader.
+    // Allows only regular files: rotation would rename a device or a link, and opening a pipe blocks until it is read.
     if (found?.isFile() === false) throw new Error(`${this.#path} is not a regular file`)
     if (this.#file !== undefined && found?.ino === this.#inode) this.#size = found.size
     else await this.#reopen()

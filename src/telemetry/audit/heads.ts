@@ -1,4 +1,4 @@
-// Formats the fields that name a call and its caller, once for all similar calls of a connection.
+// Caches the *head* of an audit line, the JSON fields for the method and the caller, per connection and method.
 
 import type { ServerCall, CallMetadata, Caller } from '../../env/index.js'
 import { ascii } from './line-writer.js'
@@ -26,7 +26,7 @@ export class Heads {
   /** Clients by address. */
   readonly #clients = new Map<string, ClientFields>()
 
-  /** `via` replaces that of the calls. */
+  /** If `via` is given, it overrides the field `via` in the lines of all calls. */
   constructor(via: string | undefined) {
     this.#via = via
   }

@@ -11,7 +11,7 @@ import { type Key, escapeKey, keyOf, unescapeKey } from '../../base/index.js'
 export const KEY_BYTES_MAX = 1024
 const CUT = '%~'
 
-/** A key as far as a line has it. */
+/** A key parsed from an audit line. If `isCut`, `head` is only its beginning. */
 export interface LoggedKey {
   readonly head: Key
   readonly isCut: boolean
@@ -25,7 +25,7 @@ export function keyText(key: Key | Uint8Array): string {
   return `${head}${CUT}${key.length}:${hash.digest('hex')}`
 }
 
-/** Returns undefined for a text that no key has. */
+/** Reverses `keyText`; undefined if the text is not a valid encoding of a key. */
 export function parseKeyText(text: string): LoggedKey | undefined {
   const pos = text.indexOf(CUT)
   const head = unescapeKey(pos < 0 ? text : text.slice(0, pos))

@@ -1,16 +1,16 @@
-// The changes of a revision that are too many, or whose keys are too long, to be listed in one turn. They are read from
-// the store's history in slices, as fast as the output takes their lines.
+// Changes of one revision that are too many, or whose keys are too long, to log in one event-loop turn. They are read
+// back from the store's history in batches, as fast as the audit output accepts their lines.
 
 import type { StoredChange, Steps, Store } from '../../core/mvcc/index.js'
 
 const SLICE_CHANGES = 256
 
-/** Keeps the revision from being compacted until `run` or `release` is called, one of which must be. */
+/** Protects the revision from compaction. The owner must call either `run` or `release` to end that. */
 export class LargeChanges {
   readonly revision: number
   readonly release: () => void
   readonly #store: Store
-  /** Opened at once, so that they stay with this state when a snapshot replaces it. */
+  /** One reader for each pass. Both are opened now, so that they still work if a snapshot replaces the store. */
   readonly #readers: ReturnType<Store['history']>[]
 
   constructor(store: Store, revision: number) {

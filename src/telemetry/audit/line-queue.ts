@@ -1,8 +1,8 @@
-// Numbers the lines and holds them until their output takes them. `end` never waits: without room it drops the line,
-// and the loss is reported in a metric, in the server's log, and in a line at the position of the gap.
+// Numbers the audit lines, and buffers them until they are written. `end` never waits: if the buffer is full, it drops
+// the line. The loss is reported in a metric, in the server's log, and in an audit line at the position of the gap.
 //
-// Lines are gathered into blocks. One write at a time is under way, and is offered all of them: an idle output then
-// keeps up with any burst. A failed write is repeated, so an outage that fits into the buffer loses nothing.
+// Lines are collected into blocks. Only one write is in flight, but it is offered all blocks, so that a healthy output
+// keeps up with any burst. A failed write is retried, so an outage loses nothing while its lines fit into the buffer.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import type { Clock, Counter, Logger, Metrics, Timer } from '../../env/index.js'
@@ -12,8 +12,8 @@ import { GAP, field } from './line.js'
 
 export interface Sink {
   /**
-   * Resolves with the number of bytes taken, at least one. `blocks` end with lines, and are borrowed. One call at a
-   * time.
+   * Writes a prefix of `blocks`, and resolves with its size, at least one byte. Each block ends with a complete line,
+   * and is borrowed. Calls must not overlap.
    */
   write(blocks: readonly Uint8Array[]): Promise<number>
   /** May be called during a write, and does not wait for it. */
@@ -26,21 +26,21 @@ export interface QueueEnvironment {
   readonly metrics: Metrics
 }
 
-/** Longest wait of a line for others. A write for each turn would compete with the syncs of the raft log. */
+/** Time for which lines are batched. A write in every event-loop turn would compete with the syncs of the WAL. */
 const GATHER_MS = 100
 /** Pause after a failed write or dial. */
 const RETRY_MS = 250
 const WARN_MS = 10_000
-/** Time for the last lines at a stop; the rest is dropped and counted. */
+/** Time allowed at shutdown for writing the buffered lines; the rest is dropped and counted. */
 const CLOSE_MS = 2000
-/** Lines that can wait do so above this size of the buffer, while the output takes some within `STALL_MS`. */
+/** Backlog above which the logging of a large change pauses, unless the output has been stuck for `STALL_MS`. */
 const PACED_BYTES = 4 * 1024 * 1024
 const STALL_MS = 2000
 const MS_POS = '{"time":"2026-01-31T18:00:00.'.length
 const NEWLINE = 0x0a
 
 export class LineQueue {
-  /** Memory of the lines that are still being made; it keeps the metric above zero until the last one is written. */
+  /** Estimated size of lines that are still to be formatted. It keeps the backlog metric above zero until they are. */
   unformattedBytes = 0
   /** Size of all lines since the start. */
   totalBytes = 0
@@ -50,13 +50,13 @@ export class LineQueue {
   readonly #env: QueueEnvironment
   readonly #droppedTotal: Counter
   readonly #writer = new LineWriter()
-  /** Position in the writer of the line that has begun. */
+  /** Offset in `#writer` at which the current line starts. */
   #linePos = 0
   readonly #blocks: Uint8Array[] = []
   /** Size of all waiting lines. */
   #bytes = 0
   #seq = 0
-  /** Beginning of the lines of the millisecond `#startMs`. */
+  /** Cached start of a line, with its timestamp and member, valid for the millisecond `#startMs`. */
   #start: Uint8Array = EMPTY_BYTES
   #startMs = -1
   /** Dropped lines that the audit log has not reported yet, and the time of the first. */
@@ -70,7 +70,7 @@ export class LineQueue {
   #isFailing = false
   #writeTimer: Timer | undefined
   #writing: Promise<void> | undefined
-  /** Time of the last write, or of the first line after it. */
+  /** Start of the stall timeout: when a write last completed, or a line entered the empty buffer. */
   #movedMs = 0
   /** Wakes the callers of `roomSteps`. */
   #wakers: (() => void)[] = []
@@ -98,14 +98,14 @@ export class LineQueue {
   }
 
   end(): void {
-    // A gap lasts until the output has made room, so that one line reports it.
+    // After a drop, keeps dropping until the buffer is half empty, so that a single line can report the whole gap.
     if (this.#gap > 0 || this.#bytes + this.#writer.length - this.#linePos > this.#bytesMax) this.#drop()
     else this.#keep()
     if (this.#isBehind() && !this.#isFailing) this.#writeNow()
     else this.#schedule(GATHER_MS)
   }
 
-  /** Whether the rest of the buffer is reserved for lines other than refusals. */
+  /** Whether the buffer is over half full. Refused calls are then not logged, to leave space for other lines. */
   get isCrowded(): boolean {
     return this.#bytes > this.#bytesMax / 2
   }
@@ -131,7 +131,7 @@ export class LineQueue {
     }
   }
 
-  /** Reports that lines could not be made. */
+  /** Records a gap in the audit log because the changes of a revision could not be read. */
   lose(error: unknown): void {
     this.#env.logger.warn('failed to read changes for the audit log', { error })
     this.begin()
@@ -158,7 +158,7 @@ export class LineQueue {
     await this.#sink.close()
   }
 
-  /** Within a second only three digits change. */
+  /** Updates the cached timestamp. Within the same second, only the three digits of the milliseconds are rewritten. */
   #setTime(nowMs: number): void {
     if (Math.floor(nowMs / 1000) !== Math.floor(this.#startMs / 1000)) {
       this.#start = ascii(`{"time":"${new Date(nowMs).toISOString()}"${this.#member},"seq":`)
@@ -220,7 +220,7 @@ export class LineQueue {
     while (this.#state !== 'closed' && (this.#bytes > 0 || this.#gap > 0)) if (!(await this.#write())) return
   }
 
-  /** Writes until the lines that arrived meanwhile are few. Resolves with false after an error. */
+  /** Writes until less than one block is left. Resolves with false after an error. */
   async #write(): Promise<boolean> {
     try {
       do {
@@ -243,7 +243,7 @@ export class LineQueue {
     }
   }
 
-  /** Bytes stay in the queue until the output has them. */
+  /** Makes one write. Bytes leave the queue only after the sink has accepted them, so that a failure can be retried. */
   async #writeBlocks(): Promise<void> {
     const blocks = this.#blocks
     let taken = await this.#sink.write([...blocks])

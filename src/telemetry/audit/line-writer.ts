@@ -3,17 +3,17 @@
 import { type Key, escapeKey, poison } from '../../base/index.js'
 import { KEY_BYTES_MAX, keyText } from './key-text.js'
 
-/** Size from which the written bytes should be taken. */
+/** Size at which the caller should `take` the written bytes as a block. */
 export const BLOCK_BYTES = 256 * 1024
 const START_BYTES = BLOCK_BYTES + 8 * 1024
 const SPARE_MAX = 16
-/** Form of each byte in a key. */
+/** Escaped form of each byte value in a key. */
 const ESCAPED = Array.from({ length: 256 }, (_, byte) => escapeKey(String.fromCharCode(byte) as Key))
 
 export const ascii = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'))
 
 export class LineWriter {
-  /** Number of bytes written; lowering it takes them back. */
+  /** Number of bytes written. Setting it to a lower value discards the bytes after it. */
   length = 0
   #buffer: Uint8Array = new Uint8Array(START_BYTES)
   readonly #spare: Uint8Array[] = []
@@ -48,7 +48,7 @@ export class LineWriter {
     return this
   }
 
-  /** Writes the form of `keyText`. */
+  /** Writes a key, escaped and cut as by `keyText`. */
   key(key: Uint8Array): this {
     if (key.length > KEY_BYTES_MAX) return this.text(keyText(key))
     const buffer = this.#room(3 * key.length)
@@ -63,16 +63,16 @@ export class LineWriter {
     return this
   }
 
-  /** Returns the written bytes, owned, and begins anew. */
+  /** Hands the written bytes over to the caller, and starts a new buffer. */
   take(): Uint8Array {
     const bytes = this.#buffer.subarray(0, this.length)
     this.length = 0
     this.#buffer = this.#spare.pop() ?? new Uint8Array(START_BYTES)
-    // A grown buffer may be mostly empty.
+    // Copies out of a buffer that has grown, since it may be mostly empty and would waste memory.
     return bytes.buffer.byteLength === START_BYTES ? bytes : new Uint8Array(bytes)
   }
 
-  /** Reuses the memory of a result of `take`: new buffers would cause more full collections. */
+  /** Recycles a result of `take`. Always allocating new buffers would cause more full garbage collections. */
   giveBack({ buffer }: Uint8Array): void {
     poison?.(new Uint8Array(buffer))
     if (buffer.byteLength === START_BYTES && this.#spare.length < SPARE_MAX) this.#spare.push(new Uint8Array(buffer))

@@ -3,7 +3,7 @@
 
 import type { Key } from '../../base/index.js'
 
-/** The fields that a search uses. Keys are in the form of `keyText`. */
+/** A parsed audit line, with types for the fields that a search uses. Keys are escaped as by `keyText`. */
 export interface AuditLine {
   readonly time: string
   readonly member: string
@@ -14,9 +14,9 @@ export interface AuditLine {
   readonly [field: string]: unknown
 }
 
-/** `call` of the line that stands for dropped ones. */
+/** Value of the field `call` in the line that reports dropped lines. */
 export const GAP = 'AuditGap'
-/** `call` of the line that counts the refused calls without a line. */
+/** Value of the field `call` in the line that reports how many refused calls were not logged. */
 export const REFUSALS = 'AuditRefusals'
 
 /** Longest name or user agent in a line, in characters. */
@@ -32,11 +32,14 @@ export function field(name: string, value: string | number | boolean | undefined
   return `,"${name}":${asciiJson(isLong ? `${value.slice(0, TEXT_MAX)}...` : value)}`
 }
 
-/** Reports whether a range in etcd's form has `wanted`. An empty `end` means one key, `\0` all keys from `key` on. */
+/**
+ * Reports whether the range from `key` to `end` contains `wanted`. As in etcd, an empty `end` means one key, and `\0`
+ * all keys from `key` on.
+ */
 export const hasKey = (key: Key, end: Key, wanted: Key): boolean =>
   end === '' ? key === wanted : key <= wanted && (end === '\0' || wanted < end)
 
-/** Reports whether such a range begins within `prefix` or reaches into it. */
+/** Reports whether a range, given as for `hasKey`, overlaps the keys with `prefix`. */
 export const touchesPrefix = (key: Key, end: Key, prefix: Key): boolean =>
   key.startsWith(prefix) || hasKey(key, end, prefix)
 

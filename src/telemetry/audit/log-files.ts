@@ -15,7 +15,7 @@ export interface LogFile {
 const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|lzma|zip|Z)$/
 /** logrotate's suffix: a number, or with `dateext` a date. */
 const SUFFIX = /(\.\d+|[-_.]\d{4}-?\d\d-?\d\d[\dT_.-]*)$/
-/** Listings of a directory in which files keep being rotated. */
+/** Maximum number of times that `openLog` lists the directory while rotation keeps changing it. */
 const LISTINGS_MAX = 8
 
 /** Reports whether `path` is a rotated file of the log at `log`. */
@@ -24,14 +24,14 @@ export function isRotatedFrom(log: string, path: string): boolean {
   const plain = basename(path).replace(COMPRESSED, '')
   const names = [plain, plain.replace(SUFFIX, '')]
   const extension = extname(log)
-  // With `extension`, logrotate puts its suffix before that of the file.
+  // With its option `extension`, logrotate writes `audit.1.log` instead of `audit.log.1`.
   if (plain.endsWith(extension)) names.push(basename(plain, extension).replace(SUFFIX, '') + extension)
   return names.includes(basename(log)) || backupsOf(log, names).length > 0
 }
 
 /**
- * Adds the files of the log at `path` to `files`, by their inodes; the caller closes them. All are opened at once, and
- * until a listing brings no new one, because logrotate renames every file when it rotates.
+ * Opens the log at `path` and its rotated files, and adds them to `files` by inode; the caller closes them. logrotate
+ * may rename every file at any time, so all are opened up front, and the directory is listed until nothing new appears.
  * @throws if the log has no file
  */
 export async function openLog(
@@ -53,7 +53,7 @@ export async function openLog(
   let isFound = false
   for (let i = 0, count = -1; i < LISTINGS_MAX && count !== files.size; i++) {
     count = files.size
-    // A pipe is opened once: its writer may be gone.
+    // Opens `path` only once: it may be a pipe whose writer has gone by the second time.
     if (i === 0) isFound = await add(path)
     for (const entry of await readdir(dirname(path), { withFileTypes: true })) {
       const name = join(dirname(path), entry.name)

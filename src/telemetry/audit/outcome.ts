@@ -8,10 +8,10 @@ import { field } from './line.js'
 export interface AuditOutcome {
   /** Whether the caller was not identified or lacked a permission. */
   readonly isDenied: boolean
-  /** Whether the call failed, but its entry may be in the log. */
+  /** Whether the call failed, but its write may be in the Raft log and still be applied. */
   readonly mayTakeEffect: boolean
   readonly fields: Uint8Array
-  /** Replaces this outcome if the caller has no account: the user that was not found is then the caller. */
+  /** Outcome to use instead if the caller has no account. "User not found" then means the caller, and is a denial. */
   readonly withoutAccount?: AuditOutcome
 }
 
@@ -46,12 +46,12 @@ export function outcomeOf(status: Status | undefined): AuditOutcome {
     : outcome
 }
 
-/** Returns the outcome of a watcher that was canceled at its creation. All reasons are fixed texts. */
+/** Returns the outcome of a watch that was rejected. `reason` is always a fixed text, so it is safe to log. */
 export function refusedWatch(reason: string): AuditOutcome {
   return denialIn(reason) ?? failure(Code.canceled, reason)
 }
 
-/** Returns the outcome for the text of an error, if that ends with a denial. */
+/** Returns the outcome `denied` if an error's text ends with one of `DENIALS`; otherwise undefined. */
 export function denialIn(text: string): AuditOutcome | undefined {
   const denial = DENIALS.find(({ message }) => text.endsWith(message))
   return denial && outcomeOf(denial)

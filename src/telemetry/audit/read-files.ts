@@ -1,7 +1,7 @@
 // Reads audit logs with their rotated files, in constant memory, also while their members write.
 //
-// Names do not tell the order of the files when both the member and logrotate rotate. Their first lines do. Files with
-// the same first line are copies, as during a compression or `copytruncate`.
+// Files are ordered by their first lines, since names do not give the order when both the member and logrotate rotate.
+// Files with the same first line are copies of each other, as during a compression or `copytruncate`.
 
 import { resolve } from 'node:path'
 import { Readable, pipeline } from 'node:stream'
@@ -39,7 +39,7 @@ export async function* readLogs(paths: readonly string[], options: ReadOptions):
   const files = new Map<string, LogFile>()
   const heads: { line: AuditLine; readonly rest: Lines }[] = []
   try {
-    // A pattern of the shell names the rotated files too.
+    // Skips paths that are rotated files of another path, as a shell glob yields: `openLog` finds those itself.
     for (const path of all) if (!all.some((log) => isRotatedFrom(log, path))) await openLog(path, files, options.onLoss)
     const parts = await partsOf(files.values())
     while (heads.length > 0 || parts.length > 0) {
@@ -61,7 +61,7 @@ export async function* readLogs(paths: readonly string[], options: ReadOptions):
   }
 }
 
-/** Returns the parts, oldest first. */
+/** Groups each file with its copies, and returns the groups oldest first. */
 async function partsOf(files: Iterable<LogFile>): Promise<LogPart[]> {
   const parts = new Map<string, LogPart>()
   // A plain file comes before its compressed copy, which may be incomplete.
@@ -75,7 +75,7 @@ async function partsOf(files: Iterable<LogFile>): Promise<LogPart[]> {
 }
 
 async function firstLine(file: LogFile): Promise<AuditLine | undefined> {
-  // Corruption is reported when the file is read.
+  // Ignores corruption here; `readPart` reports it later.
   for await (const texts of readLines(file, () => undefined)) {
     for (const text of texts) {
       const line = parseLine(text)
@@ -125,7 +125,7 @@ const isCompressed = ({ path }: LogFile): boolean => path.endsWith('.gz')
 async function* readLines(file: LogFile, onCorruption: (cause: string) => void): AsyncGenerator<string[]> {
   const raw = chunksOf(file)
   try {
-    // Errors of a pipeline reach the reader of its last stream.
+    // The callback can ignore errors, since `pipeline` also passes them to the reader of its last stream.
     yield* splitLines(
       isCompressed(file) ? pipeline(Readable.from(raw, { objectMode: false }), createGunzip(), () => undefined) : raw,
     )

@@ -22,7 +22,7 @@ export interface Selection {
 /** A request and its caller. */
 export interface AuditedRequest {
   readonly kind: AuditKind
-  /** Fields from `call` to the caller. */
+  /** Encoded JSON fields for the method and the caller (heads.ts). */
   readonly head: Uint8Array
   /** The request; undefined if it could not be read. */
   readonly request: unknown
@@ -31,7 +31,7 @@ export interface AuditedRequest {
   readonly caller?: Caller | undefined
   /** Whether the request is a put without a lease. */
   readonly isPlainPut?: boolean
-  /** Whether it is a log entry without a call, which gets a line only for its deletions. */
+  /** Whether the request is a Raft entry without a call on this member. It is logged only if it deleted keys. */
   readonly isFromLog?: boolean
 }
 
@@ -47,11 +47,11 @@ interface AuditEvent {
   readonly isRefusal: boolean
 }
 
-/** Size of the deleted keys of one line; more continue in further lines. */
+/** Bytes of deleted keys that one line lists. A longer list continues in further lines. */
 const PART_BYTES = 64 * 1024
-/** Size from which the line of a refusal lists no further keys. */
+/** Bytes of keys that the line of a refused call lists. Further keys are only counted. */
 const REFUSED_KEYS_BYTES = 16 * 1024
-/** Longest time for which the lines of one revision wait for their output; compactions wait meanwhile. */
+/** Longest time that logging one large revision waits for a slow output. It is bounded because compactions wait too. */
 const WAIT_MS_MAX = 30_000
 const BEFORE = ascii(',"revisionBefore":')
 const REVISION = ascii(',"revision":')
@@ -80,7 +80,10 @@ export class Recorder {
     this.#refusals = refusals
   }
 
-  /** `changes` are those of the request; without any, the line has the revision `current`. All else is borrowed. */
+  /**
+   * Logs a request and the `changes` that it made, if the flags select it. Without changes, the line gets the revision
+   * `current`. The other arguments are not retained.
+   */
   record(asked: AuditedRequest, outcome: AuditOutcome, response: unknown, current: number, changes: Changes): void {
     const { kind, head, request } = asked
     const isLarge = changes instanceof LargeChanges
@@ -88,7 +91,8 @@ export class Recorder {
     const subject = subjectOf(request, response)
     const made = isLarge ? changes.revision : changes[0]?.main
     const isUnauthenticated = asked.isUnauthenticated === true
-    // A write that may take effect has no other line. An unauthenticated one cannot take effect.
+    // Lines of refusals are rate-limited. A failed write that may still take effect is exempt, since this may be its
+    // only line. An unauthenticated write cannot take effect.
     const isRefusal =
       outcome !== OK && made === undefined && (isUnauthenticated || !outcome.mayTakeEffect || kind === 'read')
     const before = made === undefined ? current : made - 1
@@ -115,7 +119,7 @@ export class Recorder {
     }
   }
 
-  /** Reads the changes twice, since every line has the number of all deletions. */
+  /** Logs a large revision. A first pass counts its deletions, because every line states their total. */
   *#largeSteps(event: AuditEvent, changes: LargeChanges, isFromLog: boolean): Steps<void> {
     const lines = this.#lines
     let count = 0
@@ -130,7 +134,7 @@ export class Recorder {
     const begin = (part: number): LineWriter => this.#begin(event, part)
     let part = 1
     let deleted: StoredChange[] = []
-    /** Writes lines until the keys that are left are smaller than `restBytes`. */
+    /** Writes lines until the keys left in `deleted` total at most `restBytes`. */
     function* writeSteps(restBytes: number): Steps<void> {
       while (
         deleted.reduce((sum, { key }) => sum + key.length, deleted.length) > restBytes ||
@@ -158,7 +162,7 @@ export class Recorder {
     return line
   }
 
-  /** Like `record` for a successful put without a lease, whose change tells all that its line needs. */
+  /** Fast path of `record` for a successful put without a lease. Its change has the key, so no request is needed. */
   recordPut(head: Uint8Array, { key, main }: StoredChange): void {
     const { prefixes } = this.#selection
     if (!this.#wantsWrites || (prefixes.length > 0 && !prefixes.some((prefix) => key.startsWith(prefix)))) return
@@ -198,7 +202,7 @@ function writeKeys(line: LineWriter, { keys }: Subject, bytesMax: number): void 
   if (i < keys.length) line.text(',"keyCount":').integer(keys.length)
 }
 
-/** Lists one part of the keys, and returns the position of the next. */
+/** Writes one line's worth of deleted keys, from `first` on. Returns the position of the first key not written. */
 function writeDeleted(line: LineWriter, count: number, deleted: readonly StoredChange[], first: number): number {
   const limit = line.text(',"deletedCount":').integer(count).length + PART_BYTES
   let i = first

@@ -1,14 +1,14 @@
-// Limits the lines of refused calls. Anybody can cause them, and rotation would delete the history to make room.
+// Limits the audit lines for refused calls. Anybody can cause them, and a flood would rotate the real history away.
 //
 // Refusals spend an allowance of bytes. It starts full, and grows with the other lines and slowly with time. So their
 // lines take at most
 //
 //   a quarter of a file  +  a quarter of the size of the other lines  +  one file in 30 days
 //
-// Callers without a login have a half of their own, so that they cannot hide the refusals of users. A refusal without
-// a line is counted in a metric, and once a minute in a line.
+// The allowance is split in halves for callers with and without a login, so that anonymous callers cannot crowd out the
+// refusals of users. A refusal that is not logged is counted in a metric, and in a summary line once a minute.
 //
-// Rejected: a number of lines per second. Ten of them rotate the default files away within a week.
+// Rejected: a limit on lines per second. Even ten a second rotate the default files away within a week.
 
 import type { Counter, Timer } from '../../env/index.js'
 import type { LineQueue, QueueEnvironment } from './line-queue.js'
@@ -17,7 +17,7 @@ import { REFUSALS, field } from './line.js'
 const REPORT_MS = 60_000
 const MONTH_MS = 30 * 24 * 3600_000
 
-/** One half of the allowance. */
+/** The byte budget of one group of callers: those with a login, or those without. */
 class Allowance {
   /** Remaining bytes; negative after a line that was larger than the rest. */
   leftBytes = 0
@@ -32,9 +32,9 @@ export class Refusals {
   readonly #omittedTotal: Counter
   readonly #ofUsers = new Allowance()
   readonly #ofUnauthenticated = new Allowance()
-  /** Size of all lines of refusals and of their counts. */
+  /** Total size of the lines for refusals, including the summary lines. */
   #spentBytes = 0
-  /** Refusals that no line has counted yet, and the time of the first. */
+  /** Number of unlogged refusals since the last summary line, and the time of the first. */
   #omitted = 0
   #since = ''
   #timer: Timer | undefined
@@ -50,7 +50,7 @@ export class Refusals {
     )
   }
 
-  /** Calls `write`, which makes the line of a refusal, or counts the refusal instead. */
+  /** Calls `write` to log a refusal if the budget allows it. Otherwise only counts the refusal. */
   admit(isUnauthenticated: boolean, write: () => void): void {
     const allowance = isUnauthenticated ? this.#ofUnauthenticated : this.#ofUsers
     const earnedBytes = this.#earnedBytes()
@@ -64,7 +64,7 @@ export class Refusals {
     this.#timer = clock.after(REPORT_MS, () => this.report())
   }
 
-  /** Writes the count of the refusals that have no line, if there are any. Leaves no timer. */
+  /** Writes the summary line with the number of unlogged refusals, if there are any, and cancels its timer. */
   report(): void {
     this.#timer?.cancel()
     if (this.#omitted === 0) return
@@ -75,7 +75,7 @@ export class Refusals {
     this.#omitted = 0
   }
 
-  /** Growth of each half since the start. */
+  /** Running total of the bytes credited to each `Allowance`, for other lines written and for elapsed time. */
   #earnedBytes(): number {
     return (this.#lines.totalBytes - this.#spentBytes) / 8 + (this.#lines.nowMs / MONTH_MS) * (this.#fileBytes / 2)
   }

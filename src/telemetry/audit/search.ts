@@ -8,7 +8,7 @@ import { type AuditLine, asciiJson, hasKey, touchesPrefix } from './line.js'
 export interface Query {
   readonly key?: Key | undefined
   readonly prefix?: Key | undefined
-  /** Only lines that deleted a key: the wanted one, if there is any. */
+  /** Matches only lines that deleted a key. With `key` or `prefix`, the deleted key must match those. */
   readonly deleted?: boolean
   /** A user, or the common name of a certificate. */
   readonly user?: string | undefined
@@ -16,7 +16,7 @@ export interface Query {
   readonly untilMs?: number | undefined
 }
 
-/** Number of keys that a line of text shows of each list. */
+/** Maximum number of keys that `lineText` shows from each list of a line. */
 const SHOWN_MAX = 8
 const HIDDEN = ['seq', 'kind', 'revisionBefore']
 
@@ -32,7 +32,10 @@ export function matches(line: AuditLine, query: Query): boolean {
   )
 }
 
-/** A cut key is found by its hash. Where the lost part would decide about a range or a prefix, the line matches. */
+/**
+ * Tells whether a logged key or range matches the query. A key that was cut is compared by its hash. If a match with a
+ * range or prefix depends on the part that was cut off, it counts as a match.
+ */
 function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''): boolean {
   const from = parseKeyText(fromText)
   const to = parseKeyText(endText)
@@ -45,7 +48,7 @@ function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''
   return prefix === undefined || touchesPrefix(from.head, end, prefix) || (from.isCut && prefix.startsWith(from.head))
 }
 
-/** Returns printable ASCII, with those keys that the query asks for. */
+/** Formats a line as printable ASCII, showing only the keys that match the query. */
 export function lineText({ time, member, call, keys = [], deleted = [], ...rest }: AuditLine, query: Query): string {
   const fields = Object.entries(rest).filter(([name]) => !HIDDEN.includes(name))
   const ranges = keys.filter(({ key, end }) => isWanted(query, key, end))

@@ -21,13 +21,16 @@ export class SocketSink implements Sink {
     this.#clock = clock
   }
 
-  /** Takes one block: a socket with room takes the next within the same turn, and a failure repeats few lines. */
+  /**
+   * Writes only the first block, so that few lines are repeated after a failure. That is not slower: a socket with
+   * buffer space accepts the next block in the same event-loop turn.
+   */
   write(blocks: readonly Uint8Array[]): Promise<number> {
     const bytes = blocks[0]!
     const socket = this.#socket?.writable === true ? this.#socket : this.#connect()
     return new Promise((resolve, reject) => {
       socket.write(bytes, (error) => {
-        // A write that the end of the connection cuts short may report no error.
+        // Also checks `destroyed`, since a write that is cut off by the connection's end may report no error.
         if (error || socket.destroyed) reject(socket.errored ?? error ?? new Error('the connection was closed'))
         else resolve(bytes.length)
       })
@@ -42,9 +45,9 @@ export class SocketSink implements Sink {
     this.#socket?.destroy()
     const socket = (this.#socket = connect(this.#address))
     const timer = this.#clock.after(CONNECT_MS, () => socket.destroy(new Error('connecting timed out')))
-    // Errors reach the callback of the write.
+    // Errors need no handling here: they also reach the callback in `write`.
     for (const event of ['connect', 'error', 'close']) socket.on(event, () => timer.cancel())
-    // Reading reveals a reader that has left.
+    // `resume` keeps reading the socket, so that a disconnect by the other side is noticed.
     return withTcpProbes(socket).resume().unref()
   }
 }

@@ -1,5 +1,5 @@
-// Describes a request for its line: kind, keys and other fields. Only the fields named here are ever read, so that no
-// value, password or token can reach the log, also from a request that is added later.
+// Extracts what an audit line says about a request: its kind, keys and arguments. Only the fields listed here are read,
+// so that no value, password or token can reach the log, even from a request type that is added later.
 
 import {
   EMPTY_BYTES,
@@ -43,7 +43,7 @@ export class Subject {
   fields = ''
 
   range(op: Op, key: Uint8Array, end: Uint8Array = EMPTY_BYTES): this {
-    // Most requests have one key, and `push` would reserve room for many.
+    // Most requests have one key, and `push` on an empty array would allocate space for many.
     if (this.keys.length === 0) this.keys = [{ op, key, end }]
     else this.keys.push({ op, key, end })
     return this
@@ -64,7 +64,7 @@ export class Subject {
   }
 }
 
-/** `request` is undefined if it could not be read, `response` if the call failed. */
+/** Returns the keys and arguments to log. `request` is undefined if it was unreadable, `response` after a failure. */
 export function subjectOf(request: unknown, response: unknown): Subject {
   const subject = new Subject()
   if (typeof request === 'object' && request !== null)
@@ -139,7 +139,7 @@ const ROWS = new Map([
   row(pb.AuthRoleRevokePermissionRequest, (s, r) => s.with('role', r.role).range('permission', r.key, r.rangeEnd)),
 ])
 
-/** Adds the compares and the branch that ran; both branches without a result. */
+/** Adds the keys of the compares and of the branch that ran. If the call failed, it adds both branches. */
 function addTxn(
   subject: Subject,
   { compare, success, failure }: pb.TxnRequest,

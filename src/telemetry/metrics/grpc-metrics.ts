@@ -28,14 +28,14 @@ const LABELS = ['grpc_type', 'grpc_service', 'grpc_method'] as const
 export class GrpcMetrics implements CallObserver {
   readonly #registry: MetricsRegistry
   readonly #extensive: boolean
-  /** Cells by `service/method`. */
+  /** Metrics of each method, by `service/method`. */
   readonly #byName = new Map<string, MethodCells>()
-  /** The same cells by method record, which the server creates once. */
+  /** Cache of `#byName` by `MethodInfo` object, of which the server creates one for each method. */
   readonly #known = new Map<MethodInfo, MethodCells>()
   readonly #receivedBytes: Counter
   readonly #sentBytes: Counter
 
-  /** `methods` exist from the start; others appear with their first call. */
+  /** The series of `methods` are created now, with the value 0. Those of other methods appear at their first call. */
   constructor(registry: MetricsRegistry, methods: readonly MethodInfo[], extensive: boolean) {
     this.#registry = registry
     this.#extensive = extensive
@@ -93,7 +93,7 @@ export class GrpcMetrics implements CallObserver {
   }
 }
 
-/** Methods that exist from the start in etcd. */
+/** Methods whose metrics etcd exports from its start, before any call. */
 export const STANDARD_METHODS: readonly MethodInfo[] = [...ETCD_SERVICES, healthpb.HealthService].flatMap(
   ({ name: service, methods }) =>
     Object.values<Pick<Method, 'name' | 'kind'>>(methods).map(({ name: method, kind }) => ({ service, method, kind })),

@@ -1,7 +1,7 @@
-// Metric values that are updated by a field access, and their rendering in the text format of Prometheus.
+// Metric values, and their rendering in Prometheus' text format. A *cell* holds the value of one set of labels.
 //
-// prom-client hashes the labels at every update (four in every call) and needs 12 ms without a pause to render a
-// member's metrics. With label texts created once, an update costs nanoseconds and rendering a millisecond.
+// prom-client is not used: it hashes the labels at every update (four per call), and blocks for 12 ms to render a
+// member's metrics. Here label texts are built once, so an update costs nanoseconds and rendering a millisecond.
 
 import type { Counter, Gauge, Histogram } from '../../env/index.js'
 
@@ -10,7 +10,7 @@ type LabelText = string
 
 export class ValueCell implements Counter, Gauge {
   value = 0
-  /** Reads the value when metrics are collected, instead of `value`; that of a counter must never decrease. */
+  /** If set, this is called at each scrape in place of reading `value`. For a counter it must never decrease. */
   read: (() => number) | undefined = undefined
 
   inc(by = 1): void {
@@ -81,7 +81,7 @@ export class SummaryCell {
   readonly #shares: readonly number[]
   source: SummarySource | undefined = undefined
 
-  /** `shares` are 0..1. */
+  /** `shares` are the quantiles to report, each in 0..1. */
   constructor(shares: readonly number[]) {
     this.#shares = shares
   }
@@ -109,7 +109,7 @@ export interface FamilyDescription {
   readonly labelNames: readonly string[]
 }
 
-/** A metric with its cells by label values. */
+/** A metric with all its time series: one cell for each combination of label values. */
 export class Family<C extends Cell> implements FamilyDescription {
   readonly name: string
   readonly help: string

@@ -71,7 +71,10 @@ export class MetricsRegistry implements LabelledMetrics {
     this.#family(name, help, 'counter', []).cell().read = read
   }
 
-  /** Adds series that come and go: `read` returns the label values and the value of each. A name may have several. */
+  /**
+   * Adds series that come and go: at each scrape, `read` returns their label values and values. It may be called
+   * several times with the same `name`.
+   */
   seriesFrom(
     name: string,
     help: string,
@@ -91,12 +94,12 @@ export class MetricsRegistry implements LabelledMetrics {
     this.#family(name, help, 'summary', [], shares).cell().source = source
   }
 
-  /** Runs `refresh` before each collection: for sets of labels that change. */
+  /** Runs `refresh` before each scrape, for metrics whose sets of labels change. */
   beforeRender(refresh: () => void): void {
     this.#refreshers.push(refresh)
   }
 
-  /** Runs `end` after each collection. */
+  /** Runs `end` after each scrape. */
   afterRender(end: () => void): void {
     this.#enders.push(end)
   }

@@ -7,7 +7,7 @@ import type { MetricsRegistry } from './metrics-registry.js'
 
 export interface ProcessFacts {
   readonly memoryUsage: () => Omit<NodeJS.MemoryUsage, 'arrayBuffers'>
-  /** Returns undefined where the system does not tell. */
+  /** Returns the number of open file descriptors; undefined if the operating system does not report it. */
   readonly openFileCount: () => number | undefined
   readonly openFileLimit: () => number | undefined
 }
@@ -19,7 +19,7 @@ const GC_KINDS: Readonly<Record<number, string>> = {
   [constants.NODE_PERFORMANCE_GC_WEAKCB]: 'weakcb',
 }
 
-/** Registers the metrics. Returns a function that stops sampling; takes ownership of `delay`. */
+/** Registers the metrics, and takes ownership of `delay`. The result's `close` stops the sampling. */
 export const addProcessMetrics = (
   registry: MetricsRegistry,
   facts: ProcessFacts,
@@ -57,19 +57,19 @@ export const addProcessMetrics = (
   }
 }
 
-/** Whatever keeps the thread busy outside the scheduler's lower priorities counts as work for requests. */
+/** Exports the main thread's busy time by priority. All time outside `large` and `background` counts as `request`. */
 export const addThreadMetrics = (registry: MetricsRegistry, { spentMs }: Pick<Scheduler, 'spentMs'>): void => {
   const help = 'Time for which the main thread was busy, by the priority of its work.'
   let requestMs = 0
   registry.seriesFrom('quorate_thread_busy_seconds_total', help, 'counter', ['priority'], () => {
     const { large, background } = spentMs
-    // The time of async work is an estimate, and a counter must not fall.
+    // The subtracted times are partly estimates, so the difference can shrink, but a counter must never decrease.
     requestMs = Math.max(requestMs, performance.eventLoopUtilization().active - large - background)
     return Object.entries({ request: requestMs, large, background }).map(([name, ms]) => [[name], ms / 1000] as const)
   })
 }
 
-/** Quantiles since the last collection, so that an old stall disappears. */
+/** Exports the event loop's delay. Quantiles cover only the time since the last scrape, so an old stall disappears. */
 const addDelayMetrics = (registry: MetricsRegistry, delay: LoopDelay): void => {
   const lag = 'nodejs_eventloop_lag'
   const gauge = (suffix: string, help: string, read: () => number): void =>
@@ -116,7 +116,7 @@ const cpuSeconds = (): number => {
   return (user + system) / 1e6
 }
 
-/** `statm` has the same number in pages, whose size differs between kernels for arm64. */
+/** Returns the virtual memory size. Avoids `/proc/self/statm`, which counts pages, whose size varies on arm64. */
 export const virtualBytes = (read = procFile): number =>
   Number(/^VmSize:\s+(\d+) kB/m.exec(read('status'))?.[1] ?? 0) * 1024
 
@@ -128,7 +128,7 @@ const virtualBytesMax = (): number => {
   return limit === undefined || limit === 'unlimited' ? UNLIMITED : Number(limit)
 }
 
-/** The first line that begins with `IpExt:` has the names, the second one the values. */
+/** Reads a counter from `net/netstat`, whose first `IpExt:` line has the names, and the second the values. */
 const networkBytes = (field: string): number => {
   const [names, values] = procFile('net/netstat')
     .split('\n')

@@ -6,7 +6,7 @@ import type { MetricsRegistry } from './metrics-registry.js'
 export const FIGURES_EVERY_MS = 10_000
 const KEPT = 360
 
-/** Names of the charts' data, with their histograms. */
+/** The histogram behind each chart. */
 const HISTOGRAMS = {
   requests: 'etcd_server_request_duration_seconds',
   logSync: 'etcd_disk_wal_fsync_duration_seconds',

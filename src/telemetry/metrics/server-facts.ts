@@ -1,4 +1,4 @@
-// Facts about the server that are labels of metrics with the value 1.
+// Info metrics: gauges with the value 1, whose labels carry the server's version, ID and similar constants.
 
 import { BUILD, hexId } from '../../base/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
@@ -12,7 +12,7 @@ export interface ServerFacts {
   readonly gates: readonly { readonly name: string; readonly stage: string; readonly enabled: boolean }[]
 }
 
-/** Sets the facts once; the cluster version follows when it is decided. */
+/** Sets the info metrics. The cluster version is not known at the start, and is set later through the result. */
 export const addServerFacts = (
   registry: MetricsRegistry,
   { version, serverId, runtimeVersion, quotaBytes, gates }: ServerFacts,

@@ -1,5 +1,5 @@
-// etcd's metrics that this server exposes, because tools expect them, but never changes; and those with labels that
-// never get a value. Each has its reason, for the documentation.
+// etcd metrics that quorate registers because tools expect them, but never updates. Those with labels never get a
+// series. The reasons given here go into the documentation.
 
 import { STANDARD_METRICS } from './standard-metrics.js'
 
@@ -22,7 +22,7 @@ export const unfedReason = (name: string): string | undefined => REASONS.find(([
 
 export const METRICS_MARKER = '<!-- metrics -->'
 
-/** Returns the Markdown between the two markers: one list item for each reason. */
+/** Returns the Markdown that the docs have between two `METRICS_MARKER`s: one list item for each reason. */
 export const metricsDocs = (): string =>
   REASONS.map(([names, reason]) => {
     const unfed = [...STANDARD_METRICS.keys()].filter((name) => names.test(name))

@@ -24,7 +24,7 @@ export interface ApplyWatchOptions {
   readonly onSlow: () => void
 }
 
-/** Within the server, etcd has other messages for these errors than for clients. */
+/** Texts that etcd logs for these errors, which differ from those that it sends to clients. */
 const INNER_TEXTS: ReadonlyMap<Status, string> = new Map<Status, string>([
   [errors.compacted, 'mvcc: required revision has been compacted'],
   [errors.futureRevision, 'mvcc: required revision is a future revision'],
@@ -37,7 +37,7 @@ const INNER_TEXTS: ReadonlyMap<Status, string> = new Map<Status, string>([
 export class ApplyWatch implements MemberObserver {
   readonly #options: ApplyWatchOptions
   readonly #histograms: (...labels: string[]) => Histogram
-  /** Histograms of successful requests by the class of their response, so that only the first one is decoded. */
+  /** Histograms of successful requests, by response class. This saves decoding each request to learn its kind. */
   readonly #bySuccess = new Map<unknown, Histogram>()
   #entries: readonly raftpb.Entry[] = []
   #lastMs = 0
@@ -55,8 +55,8 @@ export class ApplyWatch implements MemberObserver {
   }
 
   /**
-   * Returns the monotonic time at which applying the request that made `response` began; 0 when later ones were applied
-   * while it was being read.
+   * Returns the monotonic time at which the apply that produced `response` began. Only the latest apply is remembered,
+   * so this is 0 if further entries were applied while the response was being read.
    */
   beganMsOf(response: unknown): number {
     return response === this.#response ? this.#beganMs : 0
@@ -105,7 +105,7 @@ export class ApplyWatch implements MemberObserver {
       prefix: '',
       ...this.#textsOf(index, outcome),
     })
-    // Otherwise a slow line would make the next request look slow, and cause another line.
+    // Excludes the time spent logging. Otherwise the next request would look slow too, and cause another line.
     this.#lastMs = this.#options.clock.monotonicMs()
   }
 
@@ -126,5 +126,5 @@ export class ApplyWatch implements MemberObserver {
   }
 }
 
-/** Several members start compactions on their own, and all but the first come too late. That is not a failure. */
+/** "Already compacted" is no failure: several members may request the same compaction, and only the first succeeds. */
 const isFailure = (status: Status | undefined): boolean => status !== undefined && status !== errors.compacted

@@ -29,7 +29,7 @@ export interface RequestLogOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: LabelledMetrics
-  /** `--warning-unary-request-duration`. */
+  /** Duration above which a call is logged as slow (`--warning-unary-request-duration`). */
   readonly warningUnaryMs: number
   /** `--warning-apply-duration`, which also applies to reads. */
   readonly warningApplyMs: number
@@ -40,22 +40,25 @@ export interface RequestLogOptions {
 }
 
 /**
- * Lines per second with each message, for each method. In an overloaded member most calls are slow, and at etcd's 100 a
- * second their lines would take a tenth of the thread.
+ * Rate limit on log lines about slow calls, per message and method. In an overloaded member most calls are slow, and at
+ * etcd's limit of 100 a second, logging would take a tenth of the thread's time.
  */
 const SLOW_LINES_PER_SECOND = 10
-/** In a flood, a line counts once more for each such time that it takes: a member short of CPU would do little else. */
+/**
+ * In a flood, a log line costs one extra token for each `LINE_MS` that writing it took. Otherwise a member that is
+ * short of CPU would do little but log.
+ */
 const LINE_MS = 1
-/** So that one stall does not silence the log for long. */
+/** Cap on the time charged for one line, so that a single stall does not silence the log for long. */
 const LINE_MS_MAX = 100
 
-/** Names of the metric's label. */
+/** Values of the label `type` for reads in the histogram of request durations. */
 type ReadKind = 'Range' | 'ReadonlyTxn'
 
-/** Errors of requests that were refused before the read, which are not counted. */
+/** Errors that occur before the read itself. Such requests are left out of the duration histogram. */
 const UNREAD: Readonly<Record<ReadKind, (status: Status) => boolean>> = {
   Range: (status) => status === errors.emptyKey || status === errors.invalidSortOption,
-  // etcd starts to measure these after the read barrier.
+  // etcd starts timing a read-only transaction after its read index wait, so only the store's errors count.
   ReadonlyTxn: (status) => status !== errors.compacted && status !== errors.futureRevision,
 }
 
@@ -91,7 +94,7 @@ interface ReadMetrics {
 const RANGE = '/etcdserverpb.KV/Range'
 const TXN = '/etcdserverpb.KV/Txn'
 
-/** State for all requests of one kind. */
+/** Records durations and logs slow calls for one method, or for the read-only transactions. */
 class KindOfRequest implements AnswerWatcher {
   readonly #options: RequestLogOptions
   /** Path of the method, `/service/method`. */
@@ -118,7 +121,7 @@ class KindOfRequest implements AnswerWatcher {
       this.#report(call, response, status, tookMs)
   }
 
-  /** Apart from `answered`, so that a fast call allocates nothing for these closures. */
+  /** Logs a slow call. It is separate from `answered`, so that fast calls allocate nothing for its closures. */
   #report(call: WatchedCall, response: unknown, status: Status | undefined, tookMs: number): void {
     const { warningUnaryMs, warningApplyMs, logger, traces, onSlowRead } = this.#options
     const { stats, trace, read } = this.#lines

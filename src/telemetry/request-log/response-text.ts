@@ -6,8 +6,8 @@ const { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } = etcdser
 const KV_RESPONSES = [RangeResponse, PutResponse, DeleteRangeResponse, TxnResponse]
 
 /**
- * Returns the encoded size of a response; 0 unless it is about keys, or the kind of `request` has codecs. It encodes
- * everything but the lazy pairs, so use it only for slow requests.
+ * Returns the encoded size of a KV response, or of another one if the kind of `request` has `codecs`; otherwise 0. This
+ * encodes everything but lazily read pairs, so use it only for slow requests.
  */
 export function responseBytes(response: object, request: object = {}): number {
   if (KV_RESPONSES.some((type) => response instanceof type)) return encodedSize(response as KvResponse)

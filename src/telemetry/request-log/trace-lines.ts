@@ -15,9 +15,9 @@ export interface TraceLinesOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Time at which applying the request began that made `response`, on the monotonic scale; 0 if unknown. */
+  /** Returns the monotonic time at which the apply that produced `response` began; 0 if unknown. */
   readonly applyBeganMs: (response: unknown) => number
-  /** Time at which the range that is being answered began, after its barrier. */
+  /** Returns the time at which the range being answered began to read, after its wait for the read index. */
   readonly readBeganMs: () => number
 }
 
@@ -26,7 +26,7 @@ type Detail = [name: string, value: string | number | boolean][]
 interface Trace {
   readonly operation: string
   readonly detail: Detail
-  /** Names of the steps before and after the read or the apply began. */
+  /** Names of the trace's two steps: the wait before the read or apply, and the read or apply itself. */
   readonly steps: readonly [before: string, after: string] | undefined
 }
 
@@ -45,7 +45,7 @@ const TRACES: Readonly<Record<TracedOperation, ((request: never, response: never
   txn: (request: etcdserverpb.TxnRequest, response: etcdserverpb.TxnResponse) => {
     const count: Detail[number] = ['number_of_response', response.responses.length]
     const revision = revisionDetail(response)
-    // Transactions with a put list the revision first.
+    // Follows etcd's order of fields: a transaction with a put lists the revision first.
     const hasPut = response.responses.some(({ responsePut }) => responsePut !== undefined)
     const detail: Detail = [['read_only', isReadOnly(request)], ...(hasPut ? [revision, count] : [count, revision])]
     return { operation: 'transaction', detail, steps: isReadOnly(request) ? READ : WRITTEN }
@@ -53,7 +53,7 @@ const TRACES: Readonly<Record<TracedOperation, ((request: never, response: never
   compact: ({ revision, physical }: etcdserverpb.CompactionRequest, response: etcdserverpb.CompactionResponse) => ({
     operation: 'compact',
     detail: [['revision', revision], revisionDetail(response)],
-    // A physical compaction is answered long after it was applied.
+    // No steps for a physical compaction: its response comes long after it was applied.
     steps: physical ? undefined : WRITTEN,
   }),
   delete_range: undefined,
@@ -78,7 +78,7 @@ export class TraceLines {
     this.#options = options
   }
 
-  /** Call it while the response is sent. `response` is undefined if the call failed. */
+  /** Logs a slow call's trace. Call it while the response is being sent; `response` is undefined after a failure. */
   write(call: WatchedCall, response: unknown, tookMs: number): void {
     const request = call.decodeRequest() as object
     const { span } = requestKindOf(request)
@@ -89,7 +89,7 @@ export class TraceLines {
     this.#log(trace, tookMs, stepsOf(trace, beganMs, call.startedMs, tookMs))
   }
 
-  /** Logs a read barrier that took long. */
+  /** Logs the trace of a slow wait for the read index. */
   writeBarrier({ startedMs, confirmedMs, endedMs, index, appliedIndex }: LongBarrier): void {
     const detail: Detail = [
       ['readStateIndex', index],
@@ -115,7 +115,7 @@ export class TraceLines {
   }
 }
 
-/** As in etcd, leaves out short steps: each listed one took more than an even share of the limit. */
+/** Formats a trace's steps. As in etcd, short ones are omitted: those within `TRACE_MS` / (number of steps + 1). */
 function stepsOf({ steps }: Trace, beganMs: number, startedMs: number, tookMs: number): string[] {
   if (steps === undefined || beganMs < startedMs) return []
   const beforeMs = beganMs - startedMs

@@ -14,11 +14,11 @@ export const EXPORT_LIMITS = {
   queue: 8192,
   /** Largest number of spans in a request. */
   batch: 512,
-  /** Longest time that a span waits for others. */
+  /** Longest time that a span waits for its batch to fill. */
   delayMs: 1000,
   /** Pause after a failed request, unless the collector wants a longer one. */
   retryMs: 5000,
-  /** The longest pause. */
+  /** Upper limit on the pause that a collector can ask for. */
   retryMaxMs: 300_000,
   /** Timeout of a request. */
   timeoutMs: 10_000,
@@ -60,7 +60,7 @@ export class SpanExporter {
   /** The last request failed temporarily, and spans wait for the next one. */
   #isAway = false
   #retryMs: number = EXPORT_LIMITS.retryMs
-  /** Spans of one request: fewer once the collector found one too large. */
+  /** Maximum spans per request. It is halved whenever the collector rejects a request as too large. */
   #batchMax: number = EXPORT_LIMITS.batch
   /** The failure has been logged, and no request has succeeded since. */
   #isReported = false

@@ -19,7 +19,7 @@ const VARINT = 0
 const FIXED64 = 1
 const LENGTH = 2
 const NANOSECONDS = 1_000_000n
-/** Times are sums of two clocks and mean nothing below a microsecond. */
+/** Microseconds per millisecond. Span times combine two clocks, so finer digits would be noise. */
 const MICROSECONDS = 1000
 
 /** Used by one call of `encodeSpans` at a time. */
@@ -27,7 +27,7 @@ const writer = new Writer(4096)
 
 const tag = (field: number, type: number): void => writer.varint32((field << 3) | type)
 
-/** The caller owns the result. */
+/** Encodes spans as one export request. The caller owns the result. */
 export function encodeSpans(
   spans: readonly Span[],
   resource: readonly Attribute[],
@@ -47,7 +47,7 @@ export function encodeSpans(
   return writer.take()
 }
 
-/** The writer runs backwards: content, length, tag, and the last field first. */
+/** Writes a nested message. `Writer` works backwards, so the order is content (last field first), length, tag. */
 function nested(field: number, write: () => void): void {
   const size = writer.size()
   write()

@@ -4,7 +4,7 @@ import type { CallFailure } from '../../client/index.js'
 import { Code } from '../../env/index.js'
 import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.js'
 
-/** `afterMs` is the delay that the collector asks for, if any. */
+/** What to do with a rejected batch: retry it (`afterMs` is the collector's requested delay), split it, or drop it. */
 export type Refusal = { readonly kind: 'later'; readonly afterMs: number } | { readonly kind: 'too large' | 'final' }
 
 const PASSING: ReadonlySet<number> = new Set([

@@ -14,7 +14,7 @@ import { type Attribute, DEPTH_MAX, MalformedMessage, Reader, quoratepeer, type 
 import type { SpanContext } from './span.js'
 import type { Tracer } from './tracer.js'
 
-/** Largest number of expected requests. Beyond it the oldest are forgotten, most of which will never arrive. */
+/** Maximum of traced requests that await their log entry. Beyond it the oldest are dropped; most would never arrive. */
 const EXPECTED_MAX = 4096
 
 /** Sends a traced request to all other members, before anything that is sent to them later. */
@@ -108,7 +108,7 @@ export class RequestTraces implements MemberObserver {
   }
 }
 
-/** `InternalRaftRequest.header`, and `RequestHeader.ID` in it. */
+/** Protobuf tags of `InternalRaftRequest.header`, and of `RequestHeader.ID` within it. */
 const HEADER_TAG = (100 << 3) | 2
 const ID_TAG = 1 << 3
 

@@ -1,11 +1,13 @@
 import type { Clock } from '../../env/index.js'
 
-/** A larger difference means that the wall clock was set; it is then followed. */
+/**
+ * If the offset between the clocks drops by more than this, the wall clock was set back, and the new offset is used.
+ */
 const JUMP_MS = 2
 
 /**
- * Wall-clock time with fractions of a millisecond. The wall clock has whole milliseconds, so its largest observed
- * difference to the monotonic clock is the most accurate one. Members on one machine agree on it after a few spans.
+ * Wall-clock time with fractions of a millisecond: the monotonic clock plus an offset. The wall clock is rounded down
+ * to milliseconds, so the largest offset seen is the most accurate. Members on one machine agree after a few spans.
  */
 export class SpanClock {
   readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>

@@ -3,7 +3,7 @@
 import type { Status } from '../../env/index.js'
 import type { Attribute } from '../../proto/index.js'
 
-/** Identifies the trace and the parent span of further work. Frozen. */
+/** Identifies a trace and a span in it, to be the parent of further spans. Its bytes must not be modified. */
 export interface SpanContext {
   /** Id of the trace: 16 bytes, not all 0. */
   readonly traceId: Uint8Array

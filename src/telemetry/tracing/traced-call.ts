@@ -1,4 +1,4 @@
-// Traced calls as services see them. Each one ends its spans when it ends.
+// Wrappers that services get in place of sampled calls. Each ends its spans when its call ends.
 
 import {
   type ServerCall,
@@ -22,7 +22,7 @@ const TOO_LATE: Status = { code: Code.deadlineExceeded, message: 'context deadli
 abstract class TracedCall<C extends ServerCall> implements ServerCall, CallMetadata {
   protected readonly call: C
   readonly #tracer: Tracer
-  /** Span of the call, followed by those below it. */
+  /** The call's span, followed by its child spans. */
   readonly #spans: readonly Span[]
   #isEnded = false
 
@@ -36,7 +36,7 @@ abstract class TracedCall<C extends ServerCall> implements ServerCall, CallMetad
     return this
   }
 
-  /** Gives calls that the process makes for this one the same trace. */
+  /** Overrides `traceparent`, so that internal calls that are made on behalf of this call join its trace. */
   get(name: string): string | undefined {
     return name === TRACEPARENT ? traceparentOf(this.#spans.at(-1)!) : this.call.metadata.get(name)
   }
@@ -53,7 +53,7 @@ abstract class TracedCall<C extends ServerCall> implements ServerCall, CallMetad
     return this.call.deadlineMs
   }
 
-  /** `status` is undefined for a successful call. Only the first outcome counts. */
+  /** Ends the call's spans with `status`, which is undefined for success. Does nothing if they have already ended. */
   ended(status: Status | undefined): void {
     if (this.#isEnded) return
     this.#isEnded = true

@@ -21,7 +21,6 @@ export interface TracerOptions {
 export class Tracer {
   readonly #options: TracerOptions
   readonly #clock: SpanClock
-  /** Span for which the code currently runs. */
   #current: SpanContext | undefined
 
   constructor(options: TracerOptions) {
@@ -29,7 +28,7 @@ export class Tracer {
     this.#clock = new SpanClock(options.clock)
   }
 
-  /** Span for which the code runs; undefined outside of `during`. */
+  /** The active span, as set by `during`; undefined outside of it. */
   get current(): SpanContext | undefined {
     return this.#current
   }
