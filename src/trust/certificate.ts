@@ -4,7 +4,7 @@ import type { X509Certificate } from 'node:crypto'
 import { type DerItem, DerReader, Tag, demand, nestedField, plainField } from './der.js'
 import { Extension, KeyType, Pss } from './oids.js'
 
-/** Alternative names, or the subtrees of a name constraint. An address of a subtree is followed by its mask. */
+/** Subject alternative names, or the entries of a name constraint. In a constraint, each IP is followed by its mask. */
 export interface Names {
   readonly dns: readonly string[]
   readonly ips: readonly Buffer[]
@@ -21,7 +21,7 @@ interface Algorithm {
 }
 
 interface DistinguishedName {
-  /** The encoding, which Go compares. */
+  /** The name's DER encoding. Go compares names by these bytes. */
   readonly bytes: Buffer
   readonly values: readonly DerItem[]
 }
@@ -30,7 +30,9 @@ export interface Certificate {
   readonly x509: X509Certificate
   readonly version: number
   readonly serial: bigint
-  /** The signature algorithm as the signed part names it, and as the part around it does. */
+  /**
+   * The signature algorithm, which a certificate states twice: inside its signed part, and outside (`outerSignature`).
+   */
   readonly signature: Algorithm
   readonly outerSignature: Algorithm
   /** Parameters of an RSA-PSS signature, if they are all given. */
@@ -43,7 +45,7 @@ export interface Certificate {
   readonly key: Algorithm & { readonly curve: string | undefined; readonly value: Buffer }
   readonly extensions: readonly { readonly id: string; readonly isCritical: boolean }[]
   readonly basicConstraints: { readonly isCa: boolean; readonly pathLengthMax: number } | undefined
-  /** Undefined if the extension is missing or allows nothing, which Go does not tell apart. */
+  /** Undefined if the extension is missing or has no bit set; Go treats both cases alike. */
   readonly keyUsage: { readonly maySignCertificates: boolean } | undefined
   readonly extendedUsages: readonly string[]
   readonly names: Names
@@ -94,7 +96,7 @@ export function decodeCertificate(x509: X509Certificate): Certificate {
   }
 }
 
-/** Enough for a UUID as one number of an identifier. */
+/** Size limit of one component of a policy OID. It is large enough for a component that is a UUID. */
 const POLICY_BITS_MAX = 256n
 
 function algorithmOf(reader: DerReader): Algorithm {
@@ -103,7 +105,7 @@ function algorithmOf(reader: DerReader): Algorithm {
   return { bytes, id: fields.oid(), parameters: fields.isDone ? undefined : fields.item() }
 }
 
-/** RFC 4055, 3.1. A field that is left out means SHA-1. */
+/** Decodes RSA-PSS parameters (RFC 4055, 3.1). Undefined if a field is omitted, since the defaults mean SHA-1. */
 function pssOf({ id, parameters }: Algorithm): Certificate['pss'] {
   if (id !== Pss.signature || parameters === undefined) return undefined
   const fields = new DerReader(parameters.bytes).enter()
@@ -126,7 +128,7 @@ function distinguishedNameOf(reader: DerReader): DistinguishedName {
   return { bytes, values: new DerReader(content).all((sets) => sets.enter(Tag.set).all(valueOf)).flat() }
 }
 
-/** RFC 5280, 4.1.2.5. Like Go, it takes a UTCTime without seconds. */
+/** Decodes a validity time (RFC 5280, 4.1.2.5). Like Go, it accepts a UTCTime without seconds. */
 function timeOf({ tag, content }: DerItem): number {
   demand(tag === Tag.utcTime || tag === Tag.generalizedTime, 'unsupported time format')
   let text = content.toString('latin1')
@@ -177,7 +179,7 @@ function constraintsOf(value: DerReader): Certificate['constraints'] {
   return constraints
 }
 
-/** Sorts the choices of GeneralName (RFC 5280, 4.2.1.6). */
+/** Groups GeneralName items by their kind (RFC 5280, 4.2.1.6). */
 function namesOf(items: readonly DerItem[]): Names {
   const all = (n: number): Buffer[] => items.filter(({ tag }) => tag === plainField(n)).map(({ content }) => content)
   const texts = (n: number): string[] => all(n).map((bytes) => bytes.toString('latin1'))
@@ -185,7 +187,10 @@ function namesOf(items: readonly DerItem[]): Names {
   return { ...names, otherCount: items.length - Object.values(names).flat().length }
 }
 
-/** Extensions whose values no rule needs. They are read as far as Go's `processExtensions` does, which may fail. */
+/**
+ * Parsers of extensions that no rule uses. They read as much as Go's `processExtensions` does, so that a malformed
+ * extension rejects the certificate here too.
+ */
 const UNUSED_EXTENSIONS = new Map<string, (value: DerReader) => unknown>([
   [Extension.subjectKeyId, (value) => value.item(Tag.octets)],
   [Extension.authorityKeyId, (value) => value.enter().maybeEnter(plainField(0))],
@@ -202,7 +207,7 @@ const UNUSED_EXTENSIONS = new Map<string, (value: DerReader) => unknown>([
     Extension.crlDistributionPoints,
     (value) =>
       value.enter().all((list) => {
-        // The name of a point must be a full one.
+        // A distribution point's name must be the `fullName` alternative.
         const names = list.enter().maybeEnter(nestedField(0))?.enter(nestedField(0))
         while (names?.has(plainField(6)) === true) names.item()
       }),

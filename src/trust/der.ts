@@ -1,7 +1,7 @@
 // Reads DER, one item at a time, like Go's cryptobyte: bytes after the last item that is asked for are ignored.
 // Rejected: asn1js, which accepts all of BER, stops at 10,000 items, and would make the client a quarter larger.
 
-/** The only error that bad input causes here. Any other is a fault of ours. */
+/** Thrown for invalid DER. Bad input causes no other error here, so any other one is a bug. */
 export class MalformedDer extends Error {
   override readonly name = 'MalformedDer'
 }
@@ -19,7 +19,7 @@ export const Tag = {
   set: 0x31,
 } as const
 
-/** Tags of the context-specific field `[n]`: with a plain value, and with items inside. */
+/** Tags of the context-specific field `[n]`: primitive (`plainField`), and constructed (`nestedField`). */
 export const plainField = (n: number): number => 0x80 + n
 export const nestedField = (n: number): number => 0xa0 + n
 
@@ -47,7 +47,7 @@ export class DerReader {
     return this.#bytes[this.#at] === tag
   }
 
-  /** Reads an item with this tag, or with any. */
+  /** Reads the next item. If `wanted` is given, the item must have that tag. */
   item(wanted?: number): DerItem {
     const [bytes, at] = [this.#bytes, this.#at]
     const [tag, first] = [bytes[at], bytes[at + 1]]
@@ -93,7 +93,7 @@ export class DerReader {
   integer(tag: number = Tag.integer): bigint {
     const { content } = this.item(tag)
     demand(content.length > 0, 'empty integer')
-    // The first nine bits must not all be equal.
+    // DER demands the shortest form: if the first nine bits are equal, the first byte is redundant.
     demand(content.length === 1 || ![0, -1].includes(content.readInt16BE() >> 7), 'padded integer')
     return signedInteger(content)
   }

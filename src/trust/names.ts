@@ -26,7 +26,7 @@ export function hostRefusal({ dns, ips }: Pick<Names, 'dns' | 'ips'>, host: stri
   return `x509: certificate is valid for ${dns.join(', ')}, not ${host}`
 }
 
-/** A wildcard stands for the whole first label. */
+/** Tells whether a certificate's DNS name matches `host`. A wildcard matches exactly the first label. */
 function covers(pattern: string, host: string): boolean {
   const name = host.replace(/\.$/, '')
   if (!HOST.test(name) || !HOST.test(pattern.replace(/^\*\./, ''))) return name !== '' && pattern === host
@@ -50,7 +50,7 @@ export function constraintRefusal(
   }
   const judgeDomain = (label: string, name: string, allowed: readonly string[], denied: readonly string[]) => {
     if (name !== '' && !DOMAIN.test(name)) return `${label} cannot be matched against constraints`
-    // A wildcard could stand for an excluded name.
+    // A wildcard name also counts as excluded if it could match an excluded name.
     const touches = (tree: string): boolean =>
       isWithin(name, tree) || (name.startsWith('*') && parentOf(name) === parentOf(tree))
     return judge(label, allowed, denied, (tree) => isWithin(name, tree), touches)
@@ -75,7 +75,7 @@ export function constraintRefusal(
   ].find((refusal) => refusal !== undefined)
 }
 
-/** A tree with a leading dot holds only subdomains. */
+/** Tells whether `name` is in the domain `tree`. With a leading dot, `tree` matches only its subdomains. */
 function isWithin(name: string, tree: string): boolean {
   const [inner, outer] = [name.toLowerCase(), tree.toLowerCase()]
   return outer === '' || inner === outer || inner.endsWith(outer.startsWith('.') ? outer : `.${outer}`)
@@ -83,7 +83,7 @@ function isWithin(name: string, tree: string): boolean {
 
 const parentOf = (name: string): string => name.toLowerCase().replace(/^[^.]*/, '')
 
-/** An IPv4 address in the form of IPv6 lies only in ranges of that form. */
+/** Tells whether `ip` is in `range` (address, then mask). An IPv4-mapped IPv6 address matches only mapped ranges. */
 const isIn = (ip: Buffer, range: Buffer): boolean =>
   range.length === 2 * ip.length &&
   unmapped(ip).length === unmapped(range.subarray(0, ip.length)).length &&

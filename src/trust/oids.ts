@@ -28,7 +28,7 @@ export const Curve = {
   p521: '1.3.132.0.35',
 } as const
 
-/** Signature algorithms that name their hash, without those of MD5 and SHA-1. */
+/** Accepted signature algorithms, apart from RSA-PSS. Those with MD5 and SHA-1 are left out. */
 export const Signature = {
   rsaSha256: '1.2.840.113549.1.1.11',
   rsaSha384: '1.2.840.113549.1.1.12',

@@ -1,17 +1,17 @@
-// Keeps what was lately parsed from PEM texts. OpenSSL needs up to a millisecond for each certificate or key, and a
-// member that is down is dialled many times a second. Entries are found by content, so a replaced file takes effect at
-// the next connection.
+// An LRU cache of objects parsed from PEM. OpenSSL needs up to a millisecond for each certificate or key, and a member
+// that is down is dialed many times a second. Entries are keyed by content, so a replaced file takes effect at the next
+// connection.
 
 import { createHash } from 'node:crypto'
 
-/** Beyond: the least recently used one is dropped. A process has few sets of files: for peers, clients and backups. */
+/** Size of the cache. A process has only a few sets of TLS files: for peers, clients and backups. */
 const ENTRIES_MAX = 4
 
 export class ParsedLately<T> {
-  /** The most recently used last. */
+  /** Cached values by the hash of their inputs, least recently used first. */
   readonly #byDigest = new Map<string, T>()
 
-  /** `inputs` must be all that the result of `parse` depends on. */
+  /** Returns the cached result, or calls `parse`. `inputs` must include everything that the result depends on. */
   get(inputs: readonly (string | Uint8Array | undefined)[], parse: () => T): T {
     const hash = createHash('sha256')
     for (const input of inputs) hash.update(`${input && Buffer.byteLength(input)}:`).update(input ?? '')

@@ -20,7 +20,7 @@ export function* serialsIn(der: Buffer): Generator<string, void> {
   demand(skipTime(body), 'no time of issue')
   skipTime(body) // next update
   const entries = body.maybeEnter(Tag.sequence)
-  // Anything but extensions here could be entries with a damaged tag.
+  // Only extensions may follow. Anything else could be the entries with a corrupt tag, which must not be skipped.
   if (!body.isDone) body.item(EXTENSIONS)
   demand(body.isDone, 'data after the extensions')
   while (entries?.isDone === false) {

@@ -35,56 +35,56 @@ export const UNKNOWN_CA = 'x509: certificate signed by unknown authority'
 const RSA_BITS_MIN = 1024
 const RSA_BITS_MAX = 8192
 
-/** Rules for every certificate that is sent or on the path, whatever its place. */
+/** Rules that each certificate must pass by itself, whether it was sent or is a trusted CA on the path. */
 export const FORM_RULES: readonly Rule<undefined>[] = [
   {
     name: 'version',
-    // parseCertificate; RFC 5280, 4.1.2.1
+    // Corresponds to Go's `parseCertificate`; see RFC 5280, 4.1.2.1
     check: ({ version }) => (version < 1 || version > 3) && 'x509: invalid version',
   },
   {
     name: 'serial number',
-    // parseCertificate; RFC 5280, 4.1.2.2
+    // Corresponds to Go's `parseCertificate`; see RFC 5280, 4.1.2.2
     check: ({ serial }) => serial < 0n && 'x509: negative serial number',
   },
   {
     name: 'one signature algorithm',
-    // parseCertificate; RFC 5280, 4.1.1.2
+    // Corresponds to Go's `parseCertificate`; see RFC 5280, 4.1.1.2
     check: ({ signature, outerSignature }) =>
       !signature.bytes.equals(outerSignature.bytes) &&
       "x509: inner and outer signature algorithm identifiers don't match",
   },
   {
     name: 'strings of issuer and subject',
-    // parseASN1String; RFC 5280, 4.1.2.4
+    // Corresponds to Go's `parseASN1String`; see RFC 5280, 4.1.2.4
     check: ({ issuer, subject }) =>
       ![...issuer.values, ...subject.values].every(isString) && 'x509: invalid RDNSequence: invalid attribute value',
   },
   {
     // Differs: Go also takes a time with an offset from UTC.
     name: 'form of times',
-    // parseTime; RFC 5280, 4.1.2.5
+    // Corresponds to Go's `parseTime`; see RFC 5280, 4.1.2.5
     check: ({ notBeforeMs, notAfterMs }) => Number.isNaN(notBeforeMs + notAfterMs) && 'x509: malformed validity',
   },
   {
     name: 'RSA parameters',
-    // parsePublicKey; RFC 5280, 4.1.2.7
+    // Corresponds to Go's `parsePublicKey`; see RFC 5280, 4.1.2.7
     check: ({ key }) =>
       key.id === KeyType.rsa && key.parameters?.tag !== Tag.null && 'x509: RSA key missing NULL parameters',
   },
   {
     name: 'named curve',
-    // parsePublicKey; RFC 5280, 4.1.2.7
+    // Corresponds to Go's `parsePublicKey`; see RFC 5280, 4.1.2.7
     check: ({ key }) => key.id === KeyType.ec && !isAmong(Curve, key.curve) && 'x509: unsupported elliptic curve',
   },
   {
     name: 'uncompressed point',
-    // parsePublicKey; RFC 5280, 4.1.2.7
+    // Corresponds to Go's `parsePublicKey`; see RFC 5280, 4.1.2.7
     check: ({ key }) => key.id === KeyType.ec && key.value[0] !== 4 && 'x509: elliptic curve point is not uncompressed',
   },
   {
     name: 'largest RSA key',
-    // checkKeySize of crypto/tls; RFC 5280, 4.1.2.7
+    // Corresponds to Go's `checkKeySize` of crypto/tls; see RFC 5280, 4.1.2.7
     check: ({ key, x509 }) =>
       key.id === KeyType.rsa &&
       (x509.publicKey.asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX &&
@@ -92,42 +92,42 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
   },
   {
     name: 'unique extensions',
-    // parseCertificate; RFC 5280, 4.2
+    // Corresponds to Go's `parseCertificate`; see RFC 5280, 4.2
     check: ({ extensions }) =>
       repeats(extensions.map(({ id }) => id)) && 'x509: certificate contains duplicate extension',
   },
   {
     name: 'never critical',
-    // processExtensions; RFC 5280, 4.2.1.1, 4.2.1.2, 4.2.2.1
+    // Corresponds to Go's `processExtensions`; see RFC 5280, 4.2.1.1, 4.2.1.2, 4.2.2.1
     check: ({ extensions }) =>
       extensions.some(({ id, isCritical }) => isCritical && NEVER_CRITICAL.includes(id)) &&
       'x509: key identifier or authority info access incorrectly marked critical',
   },
   {
     name: 'sign of the path length',
-    // parseBasicConstraintsExtension; RFC 5280, 4.2.1.9
+    // Corresponds to Go's `parseBasicConstraintsExtension`; see RFC 5280, 4.2.1.9
     check: ({ basicConstraints }) => (basicConstraints?.pathLengthMax ?? 0) < 0 && 'x509: invalid basic constraints',
   },
   {
     name: 'ASCII names',
-    // parseSANExtension; RFC 5280, 4.2.1.6
+    // Corresponds to Go's `parseSANExtension`; see RFC 5280, 4.2.1.6
     check: ({ names }) => textsOf(names).some((text) => /[\x80-\xff]/.test(text)) && 'x509: SAN is malformed',
   },
   {
     name: 'length of addresses',
-    // parseSANExtension; RFC 5280, 4.2.1.6
+    // Corresponds to Go's `parseSANExtension`; see RFC 5280, 4.2.1.6
     check: ({ names }) =>
       names.ips.some(({ length }) => length !== 4 && length !== 16) && 'x509: cannot parse IP address',
   },
   {
     // Differs: Go's url.Parse allows more characters in a host.
     name: 'form of URIs',
-    // parseSANExtension; RFC 5280, 4.2.1.6
+    // Corresponds to Go's `parseSANExtension`; see RFC 5280, 4.2.1.6
     check: ({ names }) => !names.uris.every(isUri) && 'x509: cannot parse URI',
   },
   {
     name: 'some name constraint',
-    // parseNameConstraintsExtension; RFC 5280, 4.2.1.10
+    // Corresponds to Go's `parseNameConstraintsExtension`; see RFC 5280, 4.2.1.10
     check: (certificate) =>
       certificate.constraints !== undefined &&
       subtreesOf(certificate).every((names) => knownCount(names) + names.otherCount === 0) &&
@@ -135,19 +135,19 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
   },
   {
     name: 'form of address constraints',
-    // isValidIPMask; RFC 5280, 4.2.1.10
+    // Corresponds to Go's `isValidIPMask`; see RFC 5280, 4.2.1.10
     check: (certificate) =>
       !subtreesOf(certificate).every(({ ips }) => ips.every(isRange)) && 'x509: IP constraint contained invalid mask',
   },
   {
     // Differs: Go allows more characters in a mailbox.
     name: 'form of domain constraints',
-    // parseNameConstraintsExtension; RFC 5280, 4.2.1.10
+    // Corresponds to Go's `parseNameConstraintsExtension`; see RFC 5280, 4.2.1.10
     check: (certificate) => !subtreesOf(certificate).every(hasDomains) && 'x509: failed to parse name constraint',
   },
   {
     name: 'unique policies',
-    // parseCertificatePoliciesExtension; RFC 5280, 4.2.1.4
+    // Corresponds to Go's `parseCertificatePoliciesExtension`; see RFC 5280, 4.2.1.4
     check: ({ policies }) => repeats(policies) && 'x509: invalid certificate policies',
   },
 ]
@@ -156,15 +156,15 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
 export const PATH_RULES: readonly Rule<Place>[] = [
   {
     name: 'critical extensions',
-    // isValid; RFC 5280, 4.2, 6.1.4 (o)
+    // Corresponds to Go's `isValid`; see RFC 5280, 4.2, 6.1.4 (o)
     check: (certificate) =>
       certificate.extensions.some(({ id, isCritical }) => isCritical && !isUnderstood(id, certificate)) &&
       'x509: unhandled critical extension',
   },
   {
-    // Differs: Go's text goes on with the current time. This one stays the same, and tells a CA from a leaf.
+    // Differs: Go's message includes the current time. Ours is stable, and says whether the leaf or a CA is invalid.
     name: 'validity',
-    // isValid; RFC 5280, 6.1.3 (a)(2)
+    // Corresponds to Go's `isValid`; see RFC 5280, 6.1.3 (a)(2)
     check: ({ notBeforeMs, notAfterMs }, { purpose: { nowMs }, below }) => {
       const why = outsideText(notBeforeMs, notAfterMs, nowMs)
       return why && `x509: certificate has expired or is not yet valid: ${below.length > 0 ? 'its CA' : 'it'} ${why}`
@@ -172,14 +172,14 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'usable key',
-    // checkSignature, and signatureSchemesForPublicKey of crypto/tls; RFC 5280, 6.1.3 (a)(1)
+    // Corresponds to Go's `checkSignature` and `signatureSchemesForPublicKey` of crypto/tls; see RFC 5280, 6.1.3 (a)(1)
     check: (certificate, { below }) =>
       !isUsableKey(certificate, below.length === 0) && 'x509: unsupported or insecure public key',
   },
   {
-    // Differs: Go evaluates the policies of such a path. It ignores those of the anchor.
+    // Differs: Go evaluates these extensions, while this rule rejects them. Both ignore them in the trusted CA.
     name: 'no policy rules',
-    // policiesValid; RFC 5280, 4.2.1.5, 4.2.1.11
+    // Corresponds to Go's `policiesValid`; see RFC 5280, 4.2.1.5, 4.2.1.11
     check: ({ extensions }, { isAnchor }) =>
       !isAnchor &&
       extensions.some(({ id }) => id === Extension.policyConstraints || id === Extension.policyMappings) &&
@@ -187,7 +187,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'extended key usage',
-    // checkChainForKeyUsage; RFC 5280, 4.2.1.12
+    // Corresponds to Go's `checkChainForKeyUsage`; see RFC 5280, 4.2.1.12
     check: ({ extendedUsages: usages }, { purpose }) =>
       usages.length > 0 &&
       !usages.some((usage) => usage === Usage[purpose.usage] || usage === Usage.any) &&
@@ -195,7 +195,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'host name',
-    // VerifyHostname; RFC 5280, 4.2.1.6
+    // Corresponds to Go's `VerifyHostname`; see RFC 5280, 4.2.1.6
     check: ({ names }, { below, purpose }) => {
       const refusals = below.length === 0 ? purpose.hosts.map((host) => hostRefusal(names, host)) : []
       return !refusals.includes(undefined) && refusals[0]
@@ -203,37 +203,38 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'name of the issuer',
-    // isValid; RFC 5280, 6.1.3 (a)(4)
+    // Corresponds to Go's `isValid`; see RFC 5280, 6.1.3 (a)(4)
     check: ({ subject }, { below }) => below.at(-1)?.issuer.bytes.equals(subject.bytes) === false && UNKNOWN_CA,
   },
   {
     name: 'secure signature',
-    // checkSignature, getSignatureAlgorithmFromAI; RFC 5280, 6.1.3 (a)(1)
+    // Corresponds to Go's `checkSignature` and `getSignatureAlgorithmFromAI`; see RFC 5280, 6.1.3 (a)(1)
     check: (_, { below }) =>
       !below.slice(-1).every(isSecurelySigned) && 'x509: cannot verify signature: insecure algorithm',
   },
   {
     name: 'issuer is a CA',
-    // CheckSignatureFrom, isValid; RFC 5280, 6.1.4 (k)
-    // Only an anchor may be older than basic constraints.
+    // Corresponds to Go's `CheckSignatureFrom` and `isValid`; see RFC 5280, 6.1.4 (k)
+    // Certificates before version 3 have no basic constraints. Such a certificate may sign only if it is trusted
+    // itself.
     check: ({ basicConstraints, version }, { below, isAnchor }) =>
       below.length > 0 && !(basicConstraints?.isCa ?? (isAnchor && version < 3)) && CANNOT_SIGN,
   },
   {
     name: 'issuer may sign',
-    // CheckSignatureFrom; RFC 5280, 6.1.4 (n)
+    // Corresponds to Go's `CheckSignatureFrom`; see RFC 5280, 6.1.4 (n)
     check: ({ keyUsage }, { below }) => below.length > 0 && keyUsage?.maySignCertificates === false && CANNOT_SIGN,
   },
   {
     name: 'path length',
-    // isValid; RFC 5280, 6.1.4 (l), (m)
+    // Corresponds to Go's `isValid`; see RFC 5280, 6.1.4 (l), (m)
     check: ({ basicConstraints }, { below }) =>
       below.length - 1 > (basicConstraints?.pathLengthMax ?? Infinity) &&
       'x509: too many intermediates for path length constraint',
   },
   {
     name: 'name constraints',
-    // checkChainConstraints; RFC 5280, 6.1.3 (b), (c)
+    // Corresponds to Go's `checkChainConstraints`; see RFC 5280, 6.1.3 (b), (c)
     check: ({ constraints }, { below }) => {
       const refusal = constraints && below.map(({ names }) => constraintRefusal(constraints, names)).find(Boolean)
       return refusal && `x509: a root or intermediate certificate is not authorized to sign for this name: ${refusal}`
@@ -284,7 +285,7 @@ function isString({ tag, content }: DerItem): boolean {
   }
 }
 
-/** User, then a domain without empty labels or an IPv6 address, then a port. Each may be missing. */
+/** Matches a URI's `user@host:port`, where each part is optional. The host is a domain or an IPv6 address. */
 const AUTHORITY = /^([\w.~!$&'()*+,;=:%-]*@)?([\w*-]+(\.[\w*-]+)*|\[(?<address>[0-9a-f:]+)\])?(:\d*)?$/i
 
 function isUri(uri: string): boolean {
@@ -296,7 +297,7 @@ function isUri(uri: string): boolean {
   return match !== null && (address === undefined || ipBytes(address) !== undefined)
 }
 
-/** An address, and a mask of ones followed by zeros. */
+/** Checks an IP range of a name constraint: an address, and then a mask of ones followed by zeros. */
 function isRange(range: Buffer): boolean {
   const mask = [...range.subarray(range.length / 2)].map((byte) => byte.toString(2).padStart(8, '0')).join('')
   return (range.length === 8 || range.length === 32) && !mask.includes('01')

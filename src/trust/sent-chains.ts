@@ -5,12 +5,15 @@
 //   a cycle. It is called only here, and only if they form none.
 // - `getPeerX509Certificate` returns the whole chain. On Node.js 20 and 22 it never frees the certificates after the leaf.
 //
-// So the leaf and the linked chain settle what they can. The whole chain is read only after that, and where that
-// leaks, the loss is counted against a limit and the outcome is remembered: an admitted chain is judged again by each
-// connection, as a resumed session is in Go, and a refusal stands for a growing time. Past the limit the linked chain
-// decides alone.
+// So the decision is made from the leaf and the linked chain where possible, and the whole chain is read only if they
+// do not suffice. Where that read leaks, the leaked bytes count against a limit, and the outcome is cached:
 //
-// Invariant: no other client can cause the refusal of one whose linked chain is valid (trust.test.ts).
+// - An accepted chain is verified again for each connection, as Go does for a resumed session.
+// - A rejection is reused for a time that doubles with each failure.
+//
+// Once the limit is reached, an uncached decision is made from the linked chain alone.
+//
+// Invariant: a client whose linked chain is valid is never rejected because of what other clients sent (trust.test.ts).
 
 import { X509Certificate, createHash } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
@@ -23,11 +26,11 @@ export type Chain = readonly X509Certificate[]
 export interface Judge {
   readonly cas: TrustedCas
   readonly nowMs: number
-  /** Returns a refusal of the leaf that no chain can mend. */
+  /** Returns why the leaf is invalid whatever its chain; undefined if it may be valid. */
   leafRefusal(leaf: X509Certificate): string | undefined
-  /** Returns a verdict that the rest of the chain cannot change, if there is one. `sent` is a part of the chain. */
+  /** Decides from `sent`, a part of the chain. Returns undefined if the rest of the chain could change the result. */
   settle(sent: Chain): { readonly refusal: string | undefined } | undefined
-  /** `isExact` is false for a part of the chain, and for the chain of an earlier connection. */
+  /** Returns why `sent` is invalid, if it is. `isExact` is false for a partial chain, and for a cached one. */
   refusalOf(sent: Chain, isExact: boolean): string | undefined
 }
 
@@ -37,11 +40,11 @@ interface Refused {
   readonly waitMs: number
 }
 
-/** Entries of each of the two memories. */
+/** Maximum number of entries in each of the caches `#admitted` and `#refused`. */
 const KEPT_MAX = 1024
-/** Certificates in a chain that is verified. */
+/** Maximum number of certificates in a chain. A longer one is rejected. */
 const SENT_MAX = 32
-/** Memory of a decoded certificate, beside twice its encoding. */
+/** Estimated memory of a decoded certificate, in addition to twice its DER size. */
 const DECODED_BYTES = 4096
 const WAIT_MIN_MS = 1000
 const WAIT_MAX_MS = 3_600_000
@@ -49,7 +52,7 @@ const NO_ROOM =
   ' (this process reads no more alternative intermediates: restart it, add the issuing CA to the trusted file, or use the newest Node.js 24)'
 
 export class SentChains {
-  /** Both by the linked chain, the most recently used last. */
+  /** LRU caches of accepted chains and of rejections. Both are keyed by a hash of the linked chain. */
   readonly #admitted = new Map<string, Chain>()
   readonly #refused = new Map<string, Refused>()
   #roomBytes: number
@@ -64,7 +67,7 @@ export class SentChains {
     const leaf = new X509Certificate(socket.getPeerCertificate().raw)
     const ofLeaf = judge.leafRefusal(leaf)
     if (ofLeaf !== undefined) return ofLeaf
-    // A trusted one may have been linked without having been sent.
+    // Leaves out trusted CAs, which Node.js adds to the linked chain even if the other side did not send them.
     const linked = [leaf, ...linkedIssuers(socket, cas).filter((one) => !cas.has(one))]
     const settled = judge.settle(linked)
     if (settled !== undefined) return settled.refusal
@@ -79,7 +82,7 @@ export class SentChains {
     if (this.#roomBytes <= 0) return ofLinked && ofLinked + NO_ROOM
 
     const { sent, isLost } = this.#readWhole(socket)
-    // The handshake has proved the key of this leaf only.
+    // Uses the whole chain only if it starts with `leaf`: the handshake proved possession of that key and no other.
     if (sent[0]?.raw.equals(leaf.raw) !== true) return ofLinked
     const refusal =
       sent.length > SENT_MAX ? `x509: a chain of more than ${SENT_MAX} certificates` : judge.refusalOf(sent, true)
@@ -90,26 +93,32 @@ export class SentChains {
     return refusal
   }
 
-  /** OpenSSL limits a chain to 100 kB. */
+  /**
+   * Reads all certificates that were sent, and counts their memory if Node.js leaks it (`isLost`). The cost of one read
+   * is bounded, since OpenSSL accepts at most 100 kB for a chain.
+   */
   #readWhole(socket: Connection): { readonly sent: Chain; readonly isLost: boolean } {
     const found = new Set<X509Certificate>()
     for (let next = socket.getPeerX509Certificate(); next && !found.has(next); next = next.issuerCertificate) {
       found.add(next)
     }
     const sent = [...found]
-    // A runtime that leaks them also takes them out of the connection.
+    // Detects the leak: affected Node.js versions remove the issuers from the connection, so a second read has none.
     const isLost = sent.length > 1 && socket.getPeerX509Certificate()?.issuerCertificate === undefined
     if (isLost) for (const { raw } of sent.slice(1)) this.#roomBytes -= DECODED_BYTES + 2 * raw.length
     return { sent, isLost }
   }
 }
 
-/** `cas` must include every CA of the connection's context. */
+/**
+ * Returns the issuers that Node.js links to the leaf. `cas` must include every CA of the connection's TLS context;
+ * otherwise a cycle among them could go unnoticed, and hang the process.
+ */
 function linkedIssuers(socket: Connection, cas: TrustedCas): X509Certificate[] {
   if (cas.hasCycle) return []
   const issuers: X509Certificate[] = []
   let last = socket.getPeerCertificate(true)
-  // A root is its own issuer. A missing issuer is undefined, whatever its type says.
+  // Stops at a root, which is its own issuer, or at a missing issuer, which Node's types do not declare.
   while (issuers.length + 1 < SENT_MAX && last.issuerCertificate !== undefined && last.issuerCertificate !== last) {
     last = last.issuerCertificate
     issuers.push(new X509Certificate(last.raw))

@@ -1,6 +1,6 @@
 // Decides whether the other side of a TLS connection is trusted: for listeners, peer links, commands, the proxy and the
-// client. It is trusted if OpenSSL has verified it during the handshake, or else if Go's rules admit it. So what etcd
-// admits is admitted, and no certificate stops working with an upgrade. Without a list of CAs, the system's are used.
+// client. It is trusted if OpenSSL has verified it during the handshake, or else if Go's rules accept it. So every
+// certificate that etcd accepts works, and none stops working after an upgrade. The default CAs are the system's.
 
 import {
   type ConnectionOptions,
@@ -22,16 +22,18 @@ import { type Refusal, TrustedCas } from './verify.js'
 
 /** Options of `tls.connect`, with two of our own. */
 export interface ServerChecks extends ConnectionOptions {
-  /** A name that is accepted beside the server's own. */
+  /** A second host name that the certificate may have instead of the server's name. */
   readonly otherName?: string | undefined
-  /** A further demand on a verified certificate. */
+  /** An additional check, which runs after the certificate has been verified. */
   readonly checkCertificate?: (certificate: PeerCertificate) => Error | undefined
 }
 
 const UNVERIFIED = 'tls: failed to verify certificate: '
-/** One for the process, since the memory that it guards is lost to the process. */
+/** Shared by the whole process, because it limits a memory leak of Node.js (see sent-chains.ts). */
 const chains = new SentChains(32 * 1024 * 1024)
-/** Also one for the process: agents and libraries pass on nothing but the options of a connection. */
+/**
+ * Global caches, because HTTP agents and libraries pass on only a connection's options, and could not carry a cache.
+ */
 const parsedCas = new ParsedLately<TrustedCas>()
 const contexts = new ParsedLately<SecureContext>()
 
@@ -39,8 +41,8 @@ const casOf = (pems: readonly (string | Buffer)[]): TrustedCas =>
   parsedCas.get(pems, () => new TrustedCas(pems.map(String)))
 
 /**
- * Adds to a cipher list the security level at which OpenSSL takes the keys that Go takes: RSA from 1024 bits. That is
- * the default of Node.js 20, and Node.js 24 has a higher one. Bun and Deno have no levels.
+ * Appends to a cipher list the OpenSSL security level that accepts the same keys as Go: RSA from 1024 bits. Node.js 20
+ * has that level by default, but Node.js 24 a higher one. Bun and Deno have no levels.
  */
 export const withGoKeySizes = (ciphers = DEFAULT_CIPHERS): string =>
   'bun' in process.versions || 'deno' in process.versions || ciphers.includes('@SECLEVEL')
@@ -52,13 +54,14 @@ export const withGoKeySizes = (ciphers = DEFAULT_CIPHERS): string =>
 export function clientCasOf(pems: readonly string[] | undefined): { readonly ca: string[]; readonly cas: TrustedCas } {
   if (pems !== undefined) return { ca: [...pems], cas: new TrustedCas(pems) }
   const { all, extra } = systemCas()
-  // OpenSSL names its CAs to clients, and some then offer no certificate of another one. So it gets all, or none as in Go.
+  // OpenSSL advertises its CAs in the handshake, and some clients then withhold a certificate from any other CA. So
+  // OpenSSL gets either all CAs or, as in Go, none.
   return { ca: extra.length === 0 ? [] : all.anchors.map(String), cas: all }
 }
 
 /**
- * Judges a client after its handshake, and sets `socket.authorized`. Returns undefined if it is admitted. As in etcd's
- * `checkCRL`, `revoked` applies to the certificates that the client sent, whoever issued them. Never throws.
+ * Verifies a client after its handshake, and sets `socket.authorized`. Returns the reason if it is rejected. As in
+ * etcd's `checkCRL`, `revoked` applies to the certificates that the client sent, whoever issued them. Never throws.
  */
 export function clientRefusal(socket: TLSSocket, cas: TrustedCas, revoked?: ReadonlySet<string>): string | undefined {
   const isVerified = socket.authorized
@@ -81,7 +84,7 @@ export function clientRefusal(socket: TLSSocket, cas: TrustedCas, revoked?: Read
   }
 }
 
-/** Null for a closed socket, and an empty object without a certificate. */
+/** `getPeerCertificate` returns null for a closed socket, and an empty object if no certificate was sent. */
 const hasCertificate = (certificate: PeerCertificate | null): boolean => certificate?.raw !== undefined
 
 export const byGo = (cas: TrustedCas, purpose: Purpose, revoked?: ReadonlySet<string>): Judge => ({
@@ -96,8 +99,9 @@ export const byGo = (cas: TrustedCas, purpose: Purpose, revoked?: ReadonlySet<st
 })
 
 /**
- * Looks for revoked certificates in a chain that OpenSSL has verified. A linked certificate may be a decoy for a revoked
- * one, so a part of the chain counts only if it leads to a trusted CA.
+ * Looks for revoked certificates in a chain that OpenSSL has verified. A client could hide a revoked intermediate
+ * behind another certificate with the same name, so a partial chain suffices only if its signatures lead to a trusted
+ * CA.
  */
 const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<string> | undefined): Judge => ({
   cas,
@@ -106,7 +110,7 @@ const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<strin
   settle: (sent) => {
     const refusal = revocationIn(sent, revoked)
     if (refusal !== undefined) return { refusal }
-    // Only the whole chain tells whether a trusted certificate was sent.
+    // If a trusted CA is revoked, the whole chain must be read, since the revocation counts only if that CA was sent.
     return revocationIn(cas.anchors, revoked) === undefined && cas.hasSignedPath(sent, nowMs) ? { refusal } : undefined
   },
   refusalOf: (sent, isExact) =>
@@ -120,7 +124,9 @@ function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): s
   return serial && `transport: certificate serial ${serial} revoked`
 }
 
-/** Returns the options for the context and the handshake after which `serverRefusal` must be asked. */
+/**
+ * Returns TLS options with which Node.js accepts any server. The caller must call `serverRefusal` after the handshake.
+ */
 export const trustingOptions = <Options extends ServerChecks>(options: Options): Options => ({
   ...options,
   ca: forOpenssl([options.ca ?? (options.rejectUnauthorized === false ? [] : systemCas().extra)].flat()),
@@ -129,14 +135,14 @@ export const trustingOptions = <Options extends ServerChecks>(options: Options):
 })
 
 /**
- * Node.js itself walks the issuers of a server that OpenSSL has verified, and never returns from a cycle of trusted CAs.
- * So those CAs are left to Go's rules.
+ * Returns the CAs to give to OpenSSL, without those that sign each other in a cycle. Node.js walks the issuers of a
+ * server that OpenSSL has verified, and would loop forever. Such CAs are still trusted through Go's rules.
  */
 const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => casOf(pems).withoutCycles() ?? pems
 
 /**
- * Returns the context for a handshake with `rejectUnauthorized: false`. It has only the settings named here, and
- * connections with equal ones share it.
+ * Returns the TLS context for a handshake that `serverRefusal` will verify. It uses only the options that `contextOf`
+ * lists, and is shared by connections in which those are equal.
  */
 export const trustingContext = (options: ServerChecks): SecureContext => contextOf(trustingOptions(options))
 
@@ -146,7 +152,7 @@ function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerChe
   return contexts.get([cert, key, ciphers, minVersion, maxVersion, ...[ca].flat()], create)
 }
 
-/** Judges a server after a handshake with `trustingOptions(options)`, before anything is sent. Never throws. */
+/** Verifies a server after a handshake with `trustingOptions(options)`. Call it before sending data. Never throws. */
 export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error | undefined {
   const { ca, servername, host, otherName, rejectUnauthorized, checkCertificate } = options
   if (rejectUnauthorized === false) return undefined
@@ -166,12 +172,12 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
   }
 }
 
-/** Like `tls.connect`. The socket of a refused server is destroyed before what was written to it is sent. */
+/** Like `tls.connect`, verified by `serverRefusal`. A rejected socket is destroyed before any queued data is sent. */
 export function connectTrusted(options: ServerChecks): TLSSocket {
   const trusting = trustingOptions(options)
-  // `serverRefusal` checks the names, so `authorized` need only tell of the chain.
+  // Turns off Node's host name check, since `serverRefusal` does it. `authorized` then reflects only the chain.
   const socket = connect({ ...trusting, secureContext: contextOf(trusting), checkServerIdentity: () => undefined })
-  // Listeners of 'secureConnect' must not take a refused socket for a trusted one.
+  // Intercepts 'secureConnect', so that no listener gets that event for a server that is rejected.
   const emit = socket.emit.bind(socket) as (event: string | symbol, ...args: unknown[]) => boolean
   socket.emit = (event: string | symbol, ...args: unknown[]): boolean => {
     const refusal = event === 'secureConnect' ? serverRefusal(socket, options) : undefined

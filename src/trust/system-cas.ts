@@ -15,7 +15,7 @@ export interface SystemCas {
   readonly extra: readonly string[]
 }
 
-/** The first of the files that can be read counts, and every file in all of the directories. */
+/** Locations of the system's CAs. The first readable one of `files` is used, and every file in `directories`. */
 const LINUX = {
   files: [
     '/etc/ssl/certs/ca-certificates.crt',
@@ -30,7 +30,7 @@ const LINUX = {
 
 let loaded: SystemCas | undefined
 
-/** Reads them once for the process, as Go does. */
+/** Returns the system's CAs. They are read once per process, as in Go. */
 export const systemCas = (): SystemCas =>
   (loaded ??= readSystemCas(process.env, process.platform === 'linux' ? LINUX : { files: [], directories: [] }))
 

@@ -4,11 +4,11 @@ import { keyBlockOf, pemCause, pemText, readPem } from '../base/index.js'
 import { isCertificateBlock, parsedBlock } from './verify.js'
 
 export interface TlsInput {
-  /** The blocks that count. Without any it is empty, which as a list of CAs trusts nobody. */
+  /** The relevant blocks, encoded again. It is empty if there are none; as a list of CAs, that trusts nobody. */
   readonly pem: Buffer
-  /** See `Pem`. */
+  /** Line and reason for each PEM block that was skipped. */
   readonly skipped: readonly string[]
-  /** Why no handshake can succeed with it. */
+  /** Why the input is unusable for TLS; undefined if it is usable. */
   readonly problem: string | undefined
 }
 

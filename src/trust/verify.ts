@@ -18,7 +18,7 @@ export interface Refusal {
   readonly text: string
 }
 
-/** Signatures checked for one chain, as in Go's `buildChains`. Each path costs one, so this bounds the search. */
+/** Maximum signature checks per chain, as in Go's `buildChains`. Each path needs one, so this bounds the search. */
 const STEPS_MAX = 100
 const NO_PATH: Refusal = { rule: 'signed path', text: UNKNOWN_CA }
 const TOO_MANY_STEPS: Refusal = {
@@ -30,7 +30,7 @@ const TOO_MANY_STEPS: Refusal = {
 export const certificatesIn = (pem: string): X509Certificate[] =>
   blocksIn(pem).flatMap((block) => (block.type === 'CERTIFICATE' ? parsedBlock(block) : []))
 
-/** OpenSSL also reads two other kinds of blocks, which are no anchors here. */
+/** Matches the block types that OpenSSL reads as certificates. `TrustedCas` uses only `CERTIFICATE` as anchors. */
 export const isCertificateBlock = ({ type }: PemBlock): boolean => /^(TRUSTED |X509 )?CERTIFICATE$/.test(type)
 
 /** Returns each certificate block once. */
@@ -39,7 +39,7 @@ const blocksIn = (pem: string): PemBlock[] => {
   return [...new Map(blocks.map((block) => [block.type + block.der.toString('latin1'), block])).values()]
 }
 
-/** Returns nothing for a block that is no certificate. */
+/** Returns the block's certificate in an array, or an empty array if it cannot be parsed. */
 export function parsedBlock(block: PemBlock): X509Certificate[] {
   try {
     return [new X509Certificate(pemText([block]))]
@@ -59,7 +59,7 @@ export function forbiddenHost(ca: X509Certificate, host: string, kind: 'dns' | '
 
 export class TrustedCas {
   readonly #pems: readonly (string | Buffer)[]
-  /** Read on first use: most connections never need them. */
+  /** The trusted certificates. They are parsed on first use, since most connections never need them. */
   #anchors: readonly X509Certificate[] | undefined
   #acyclic: { readonly pems: string[] | undefined } | undefined
   #digest: string | undefined
@@ -72,7 +72,7 @@ export class TrustedCas {
     return (this.#anchors ??= certificatesIn(this.#pems.join('\n')))
   }
 
-  /** Equal for equal CAs. */
+  /** Hash of the CAs' PEM text, for use in cache keys. */
   get digest(): string {
     return (this.#digest ??= createHash('sha256').update(this.#pems.join('\n')).digest('base64'))
   }
@@ -81,19 +81,22 @@ export class TrustedCas {
     return this.anchors.some((anchor) => anchor.raw.equals(raw))
   }
 
-  /** Tells whether a walk from issuer to issuer among the CAs may never end. */
+  /** Tells whether CAs may have signed each other in a cycle, so that following their issuers would never end. */
   get hasCycle(): boolean {
     return this.withoutCycles() !== undefined
   }
 
-  /** Returns the PEM blocks from which every walk to the issuers ends; undefined if that holds for all. */
+  /**
+   * Returns the PEM blocks of the CAs that neither are in an issuer cycle nor lead into one; undefined without cycles.
+   */
   withoutCycles(): string[] | undefined {
     return (this.#acyclic ??= { pems: this.#removeCycles() }).pems
   }
 
   #removeCycles(): string[] | undefined {
     const blocks = blocksIn(this.#pems.join('\n'))
-    // A walk ends at a root. Remove those whose walks all end, until only cycles and the ways into them are left.
+    // Drops the roots, and then repeatedly each CA whose issuer is not left. What remains is in a cycle or leads into
+    // one.
     let open = blocks.flatMap((block) =>
       parsedBlock(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
     )
@@ -112,7 +115,7 @@ export class TrustedCas {
     for (const path of this.#paths(sent)) {
       if ('rule' in path) return path
       const refusal = pathRefusal(path, purpose, true)
-      // Go parses every certificate that was sent, also one beside the path.
+      // Go parses every certificate that was sent, so a malformed one is rejected even if it is not on the path.
       if (refusal === undefined)
         return sent.map((one) => (path.includes(one) ? undefined : wellFormed(one))).find(isRefusal)
       first ??= refusal
@@ -120,7 +123,7 @@ export class TrustedCas {
     return first ?? NO_PATH
   }
 
-  /** Returns a refusal of a leaf that no chain can mend. */
+  /** Checks the leaf by itself. If it is rejected, no chain can make it valid. */
   leafRefusal(leaf: X509Certificate, purpose: Purpose): Refusal | undefined {
     return pathRefusal([leaf], purpose, this.has(leaf))
   }
@@ -133,14 +136,16 @@ export class TrustedCas {
     return false
   }
 
-  /** Yields the paths whose signatures are valid, each from the leaf to an anchor; last a refusal if it gives up. */
+  /**
+   * Yields each path with valid signatures from the leaf to an anchor. Ends with a refusal after `STEPS_MAX` checks.
+   */
   *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[] | Refusal, void, void> {
     if (leaf === undefined) return
     if (this.has(leaf)) return yield [leaf]
     const children: readonly X509Certificate[] = [leaf, ...others]
     let steps = 0
     const paths: X509Certificate[][] = this.anchors.map((anchor) => [anchor])
-    // Shorter paths first; the loop sees what it appends.
+    // Breadth-first search: the loop also visits the paths that it appends.
     for (const path of paths) {
       for (const child of children) {
         if (!mayIssue(path[0]!, child)) continue
@@ -158,7 +163,10 @@ export class TrustedCas {
 const mayIssue = (parent: X509Certificate, child: X509Certificate): boolean =>
   child.issuer === parent.subject || child.checkIssued(parent)
 
-/** Equal for all names that OpenSSL takes for equal. An empty name is undefined, whatever its type says. */
+/**
+ * Normalises a name so that names which OpenSSL treats as equal give the same result. Node.js reports an empty name as
+ * undefined, in spite of its types.
+ */
 const wordsOf = (name = ''): string =>
   String(
     name
@@ -168,7 +176,7 @@ const wordsOf = (name = ''): string =>
       ?.sort(),
   )
 
-/** Go's `alreadyInChain`. */
+/** Tells whether two certificates have the same subject, alternative names and key, like Go's `alreadyInChain`. */
 const isSameCa = (a: X509Certificate, b: X509Certificate): boolean =>
   a.subject === b.subject &&
   a.subjectAltName === b.subjectAltName &&
@@ -176,7 +184,7 @@ const isSameCa = (a: X509Certificate, b: X509Certificate): boolean =>
   hasKey(b) &&
   a.publicKey.equals(b.publicKey)
 
-/** OpenSSL parses a certificate without its key, which may be of an unknown kind or no point of its curve. */
+/** Tells whether the public key is readable. OpenSSL parses a certificate even if its key is unknown or invalid. */
 function hasKey(x509: X509Certificate): boolean {
   try {
     return x509.publicKey.type === 'public'
@@ -185,7 +193,7 @@ function hasKey(x509: X509Certificate): boolean {
   }
 }
 
-/** `isAnchored` tells whether the last certificate is an anchor. */
+/** Returns the first rule that a path, leaf first, breaks. `isAnchored` says that its last certificate is trusted. */
 function pathRefusal(signed: readonly X509Certificate[], purpose: Purpose, isAnchored: boolean): Refusal | undefined {
   const below: Certificate[] = []
   for (const [i, x509] of signed.entries()) {
