@@ -8,7 +8,10 @@ const { AlarmMember, AlarmMemberCodec, AlarmType } = etcdserverpb
 
 export class AlarmSet {
   readonly #sink: RowSink
-  /** Active alarms by type, then member: every write checks a type, and clients may raise alarms for any member id. */
+  /**
+   * Active alarms by type, then by member. Every write checks for a type, and that must not cost a scan: clients can
+   * raise alarms for any number of member IDs.
+   */
   #active = new Map<number, Map<MemberId, etcdserverpb.AlarmMember>>()
 
   constructor(sink: RowSink) {

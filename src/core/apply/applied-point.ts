@@ -1,4 +1,5 @@
-// The applied position of the state in the backend, and the batches that write both.
+// Stores the applied index and term in the backend, in the same batch as the changes that they cover, and reads them
+// back.
 
 import { type Index, NO_INDEX, type Term } from '../../base/index.js'
 import type { BackendRow, RowSink } from '../../env/index.js'
@@ -10,7 +11,7 @@ export interface AppliedPoint {
   readonly term: Term
 }
 
-/** Rows changed by the parts around the store between two commits of the backend. */
+/** Buffers the changed rows (leases, alarms, members, users) until the next commit of the backend. */
 export class RowBuffer implements RowSink {
   #rows: BackendRow[] = []
   #bytes = 0
@@ -45,9 +46,9 @@ export class RowBuffer implements RowSink {
 /** Overhead per row: three small objects and two byte arrays. */
 const ROW_OVERHEAD_BYTES = 200
 
-/** Key in the bucket `meta` of the configuration as of the last applied change. */
+/** Key in the bucket `meta`. Its value is Raft's configuration after the last applied configuration change. */
 export const CONF_STATE = Buffer.from('confState')
-/** Key in the bucket `meta` of the applied index: a store without it holds no state. */
+/** Key in the bucket `meta`. Its value is the applied index. A store that lacks this key holds no state. */
 export const CONSISTENT_INDEX = Buffer.from('consistent_index')
 const TERM = Buffer.from('term')
 

@@ -6,8 +6,8 @@ import { authpb, errors, type etcdserverpb } from '../../proto/index.js'
 import type { ApplyOutcome } from './outcome.js'
 
 /**
- * Runs `apply` for `request` and logs the resulting changes. Reads are not logged, and refusals only where they protect
- * root.
+ * Runs `apply` for `request` and logs the resulting changes. Reads are not logged. A refused request is logged only if
+ * it tried to delete the root user or role, or to revoke that role from root.
  */
 export function applyLogged(
   request: etcdserverpb.InternalRaftRequest,
@@ -76,7 +76,7 @@ function logRoleChange(request: etcdserverpb.InternalRaftRequest, logger: Logger
   else if (authRoleDelete !== undefined) logger.info('deleted a role', { 'role-name': authRoleDelete.role })
   else if (authRoleGrantPermission?.perm !== undefined) {
     const { name, perm } = authRoleGrantPermission
-    // etcd uses this message and field for a role.
+    // The permission goes to a role, but etcd's message and field say "user", and ours must match them.
     logger.info('granted/updated a permission to a user', {
       'user-name': name,
       'permission-name': PERMISSION_NAMES.get(perm.permType) ?? '',

@@ -26,7 +26,7 @@ import { applyLogged } from './auth-log.js'
 import { type ApplyOutcome, type AppliedResponse, refused, succeeded } from './outcome.js'
 import { headerAt } from './txn.js'
 
-/** Receives logins and changes of users and roles. It has no effect on the replicated state. */
+/** Is told of logins and of changed users, to create and invalidate tokens. It never changes replicated state. */
 export type TokenListener = Pick<TokenKeeper, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>
 
 export const NO_TOKENS: TokenListener = noTokens
@@ -36,7 +36,7 @@ export interface AuthRequestsParts {
   readonly tokens: TokenListener
   readonly hashNow: HashNow
   readonly logger: Logger
-  /** Revision of the store, which responses contain. */
+  /** Returns the store's current revision, for response headers. */
   readonly revision: () => number
 }
 
@@ -138,7 +138,10 @@ export class AuthRequests {
     return this.#done(role === undefined ? errors.roleNotFound : undefined, response)
   }
 
-  /** The member that got the call has compared the password, and also checks for changes since then. */
+  /**
+   * Applies a login. The entry holds no password: the member that received the call verified it before proposing, and
+   * that member also checks that nothing has changed in between.
+   */
   #authenticate({ name, simpleToken }: etcdserverpb.InternalAuthenticateRequest, index: Index): ApplyOutcome {
     const { authStore, tokens, revision } = this.#parts
     if (!authStore.enabled) return refused(errors.authNotEnabled)

@@ -14,8 +14,8 @@ export interface TxnPath {
 }
 
 /**
- * Chooses the branches at the revision of `view`. Compares of one key's revisions or version, the usual ones, never
- * pause.
+ * Evaluates the compares at the revision of `view`, and returns the chosen branches. The usual compares, on the
+ * revisions or the version of a single key, need only the key index and never yield.
  */
 export function* choosePathSteps(view: RevisionView, txn: etcdserverpb.TxnRequest): Steps<TxnPath> {
   let succeeded = true
@@ -32,7 +32,7 @@ export function* choosePathSteps(view: RevisionView, txn: etcdserverpb.TxnReques
   return { succeeded, nested }
 }
 
-/** Evaluates one compare. A range must satisfy it for every key; without any key it counts as one missing key. */
+/** Evaluates one compare. With a range, every key must satisfy it; an empty range counts as one missing key. */
 export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): Steps<boolean> {
   const { key, end = nextKey(key) } = requestRange(compare.key, compare.rangeEnd)
   const verdict = needsValue(compare)
@@ -41,7 +41,7 @@ export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): 
   return verdict ?? holdsWithoutKey(compare)
 }
 
-/** Returns undefined for a compare that needs `holdsSteps`. */
+/** Evaluates a compare from the key index alone. Returns undefined if it needs a range or a stored value. */
 function holdsNow(view: RevisionView, compare: etcdserverpb.Compare): boolean | undefined {
   return isOfOneState(compare) ? holdsForKey(compare, view.lookup(keyOf(compare.key))) : undefined
 }
@@ -54,7 +54,7 @@ export const isOfOneState = (compare: etcdserverpb.Compare): boolean =>
 export const holdsForKey = (compare: etcdserverpb.Compare, state: KeyState | undefined): boolean =>
   state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
 
-/** Reports whether a compare needs the stored pair: the index has everything but values and leases. */
+/** Reports whether a compare needs the stored key-value pair, because the key index has no values or leases. */
 const needsValue = ({ target }: etcdserverpb.Compare): boolean => target === Target.VALUE || target === Target.LEASE
 
 function holdsForState(compare: etcdserverpb.Compare, state: KeyState): boolean {
@@ -85,7 +85,7 @@ const numberIn = (state: KeyState, target: number): number | undefined => {
   }
 }
 
-/** Returns the given number; 0 when the union is empty or has another type than the target. */
+/** Returns the number that the request compares with; 0 if the field that belongs to its target is not set. */
 function numberOf(compare: etcdserverpb.Compare): number | bigint {
   switch (compare.target) {
     case Target.VERSION:
@@ -101,7 +101,7 @@ function numberOf(compare: etcdserverpb.Compare): number | bigint {
   }
 }
 
-/** An unknown operator is satisfied. */
+/** Applies the compare's operator to `difference`, the sign of stored minus given. An unknown operator gives true. */
 function judge(compare: etcdserverpb.Compare, difference: number): boolean {
   switch (compare.result) {
     case Result.EQUAL:

@@ -15,7 +15,7 @@ export function confStateOf(membership: Pick<Membership, 'members'>): LogConfSta
   }
 }
 
-/** Encodes it like etcd under `meta/confState`. */
+/** Encodes the configuration as the JSON that etcd stores under `meta/confState`. */
 export function confStateJson({ voters, learners }: LogConfState): string {
   const parts = [`"voters":[${voters.join(',')}]`]
   if (learners.length > 0) parts.push(`"learners":[${learners.join(',')}]`)

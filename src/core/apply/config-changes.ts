@@ -1,5 +1,5 @@
-// Decides on committed configuration changes: valid or not by the membership at that position of the log, the same on
-// every member.
+// Accepts or rejects committed configuration changes. The decision depends only on the membership at that position of
+// the log, so every member decides alike.
 
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'

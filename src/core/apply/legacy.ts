@@ -1,5 +1,5 @@
-// Applies v2 requests in logs written by etcd 3.4 and 3.5, which published members and the cluster version that way
-// (etcd 3.5's server/etcdserver/apply_v2.go). All others are v2 data, which never was part of the v3 state.
+// Applies the v2 requests in logs written by etcd 3.4 and 3.5, which set member attributes and the cluster version that
+// way (etcd 3.5's server/etcdserver/apply_v2.go). Other v2 requests are ignored: v2 data is no part of the v3 state.
 
 import { memberId } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -8,7 +8,7 @@ import type { Membership } from './membership.js'
 const ATTRIBUTES = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/i
 const CLUSTER_VERSION = '/0/version'
 
-/** @throws Error for member attributes that are not a JSON object of texts: etcd never logs such. */
+/** @throws Error if a member's name or client URLs are not strings. etcd never logs such attributes. */
 export function applyLegacyRequest(data: Uint8Array, membership: Membership): void {
   const { method, path, val } = etcdserverpb.RequestCodec.decode(data, 0, data.length)
   if (method !== 'PUT') return

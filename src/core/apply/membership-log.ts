@@ -1,4 +1,4 @@
-// Replays only the changes of the membership in log entries, starting from the membership of an earlier entry.
+// Brings a membership up to date from log entries, without applying anything else in them.
 
 import type { LogEntry, Logger } from '../../env/index.js'
 import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.js'

@@ -17,7 +17,7 @@ const REMOVED = Buffer.from('removed')
 const CLUSTER_VERSION = Buffer.from('clusterVersion')
 const DOWNGRADE = Buffer.from('downgrade')
 
-/** Minor version of the etcd 3 that this server stands for. */
+/** Minor version of the newest etcd that this server is compatible with: 7 means etcd 3.7. */
 export const NEWEST_RELEASE = 7
 
 export class Membership {
@@ -60,9 +60,11 @@ export class Membership {
   }
 
   /**
-   * Minor version of the etcd 3 whose members apply entries like this cluster does: releases differ in some
-   * transactions (state-machine.ts). `NEWEST_RELEASE` until the version is decided. A downgrade begins with members of
-   * the newer release.
+   * Minor version of etcd 3 whose rules this cluster follows when it applies entries. The versions differ for some
+   * transactions (state-machine.ts), and all members must get the same result.
+   *
+   * It is `NEWEST_RELEASE` until the cluster version is decided. During a downgrade it stays one above the target,
+   * because the members still run the newer version when the downgrade begins.
    */
   get release(): number {
     return this.#release
@@ -90,7 +92,7 @@ export class Membership {
     return this.#removed.has(id)
   }
 
-  /** Returns undefined when the member may be added, after removing `without`. */
+  /** Returns the error that forbids adding `member`, if any. The member `without` counts as already removed. */
   checkAdd(member: MemberRecord, without?: MemberId): Status | undefined {
     if (this.#removed.has(member.id)) return errors.memberNotFound
     if (this.#members.has(member.id)) return errors.memberExists

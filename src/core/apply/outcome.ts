@@ -3,10 +3,7 @@ import type { Status } from '../../env/index.js'
 import type { RangeQuery } from '../mvcc/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 
-/**
- * Any answer that an applied request can have. The header holds the revision that it has to name; the service completes
- * the rest.
- */
+/** The response to an applied request. Applying sets the header's revision; the gRPC service fills in the rest. */
 export interface AppliedResponse {
   header: etcdserverpb.ResponseHeader | undefined
 }
@@ -29,7 +26,10 @@ export interface ApplyOutcome {
   readonly swept: Promise<void> | undefined
   /** Data for the token of an Authenticate request, whose response does not have the token yet. */
   readonly grant?: Grant
-  /** Parts of `response` that are still missing. Their reads must begin in this turn, which pins their revisions. */
+  /**
+   * Parts of `response` that must still be read from the store. Start these reads in the same turn: starting a read
+   * pins its revision, so that a later compaction cannot remove it first.
+   */
   readonly reads?: readonly ResponseRead[]
 }
 

@@ -1,11 +1,31 @@
-// The replicated state machine: applies committed entries in order and exactly once, and produces responses and backend
-// rows. Deterministic: the same entries give the same state on every member, whatever its clock, load or size.
+// The replicated state machine. The member hands it Raft's committed entries, and it applies them in order and exactly
+// once to the store, the leases, the alarms, the membership and the users. It is deterministic: the same entries give
+// the same state on every member, whatever its clock, load or size.
 //
-// An entry whose work grows with the data, or needs a value from the disk, is applied in steps. Between its steps:
+// A client's write passes these stages:
 //
-// - `applied` and the store's revision are those before the entry, so reads and watches see nothing of it;
-// - no other entry is applied, so its checks and compares stay true;
-// - `isMidEntry` is true, and the backend must commit nothing: after a crash the whole entry is replayed.
+//   decode -> check alarms -> check permissions -> change the state -> advance `applied` -> `onResult`
+//
+// A refused request skips the change, but still advances `applied`. The checks run here, and not only when the request
+// arrives, because an entry before it in the log may have raised an alarm or revoked a permission.
+//
+// Nothing here writes to the disk. Changes collect in memory, and the member later commits them in one atomic batch
+// with the applied index (applied-point.ts). After a crash it replays the log from that index.
+//
+// An entry whose work grows with the data, or needs a value from the disk, is applied in steps, so that it does not
+// delay heartbeats and reads. Suppose that entry 81 deletes 100,000 keys:
+//
+//                      applied   revision   isMidEntry   a read finds
+//   before             80        500        false        all keys
+//   between steps      80        500        true         all keys
+//   after last step    81        501        false        none of them
+//
+// Three rules make such an entry atomic. Between its steps:
+//
+// - `applied` and the store's revision are those before the entry, so reads and watches see nothing of it.
+// - No other entry is applied, so the results of its checks and compares stay true.
+// - `isMidEntry` is true, and the backend must commit nothing. A commit would store half of the deletions under index
+//   80, and a restart would replay entry 81 on a state that no other member had.
 
 import { type AuthStore, type HashNow, type KeyVerdict, Permissions, callerOf, isPending } from '../auth/index.js'
 import { type Index, type Term, invariant } from '../../base/index.js'
@@ -93,7 +113,7 @@ export class StateMachine {
     return { index: this.#appliedIndex, term: this.#appliedTerm }
   }
 
-  /** Same as `applied.index`, without creating an object: needed for each request. */
+  /** Same as `applied.index`, but allocates no object, since it is read for every request. */
   get appliedIndex(): Index {
     return this.#appliedIndex
   }
@@ -107,7 +127,7 @@ export class StateMachine {
     return this.#isMidEntry
   }
 
-  /** Continues after `point`, when the parts have taken over the state of a snapshot. */
+  /** Moves the applied position to that of a snapshot, after the store, lessor and other parts adopted its state. */
   adopt(point: AppliedPoint): void {
     invariant(!this.#isMidEntry, 'no snapshot is installed within an entry')
     invariant(point.index >= this.#appliedIndex, 'a snapshot never goes back')
@@ -117,8 +137,8 @@ export class StateMachine {
   }
 
   /**
-   * Applies an entry, or begins to and returns the remaining steps, which must end before the next call. An entry at or
-   * below the applied index changes nothing; a gap is a broken invariant.
+   * Applies an entry. If the entry needs several steps, runs the first and returns the rest, which the caller must
+   * finish before the next call. An entry at or below the applied index is ignored; a gap is a broken invariant.
    */
   apply(entry: raftpb.Entry): Steps<void> | undefined {
     invariant(!this.#isMidEntry, 'one entry at a time')
@@ -140,7 +160,7 @@ export class StateMachine {
     }
   }
 
-  /** Called in the turn of the entry's last change, before any listener hears of its result. */
+  /** Marks the entry as applied. Must run in the turn of its last change, before any listener gets its result. */
   #enter({ index, term }: raftpb.Entry): void {
     this.#isMidEntry = false
     this.#appliedIndex = index
@@ -184,7 +204,7 @@ export class StateMachine {
       if (!(error instanceof MalformedMessage)) throw error
       return this.#deepSteps(entry)
     }
-    // The most frequent requests go without the cost of steps.
+    // Fast paths: the most frequent requests, a compare-and-swap and a plain put, avoid the cost of generators.
     const { put, txn } = request
     if (txn !== undefined && this.#trySwap(entry, request, txn)) return undefined
     if (put === undefined || put.prevKv || put.ignoreValue) return this.#requestSteps(entry, request, txn)
@@ -214,7 +234,7 @@ export class StateMachine {
   /**
    * Checks alarms, the caller's permission and the quota, in this order, then runs the operation (etcd's
    * server/etcdserver/apply/uber_applier.go). A request that does not write to the store only needs the permission.
-   * `txn` is what runs of `request.txn`.
+   * `txn` is the part of `request.txn` to execute.
    */
   *#requestSteps(
     entry: raftpb.Entry,
@@ -235,8 +255,9 @@ export class StateMachine {
   }
 
   /**
-   * Sizes differ between members, so a write without room is kept. Only the response reports the error, and the alarm
-   * stops the next write.
+   * Marks the entry as applied, and reports its outcome. A write that exceeded the quota (`hasRoom` is false) has still
+   * taken effect: store sizes differ between members, so refusing it would make their data diverge. Only the response
+   * says "no space", and the NOSPACE alarm then stops later writes.
    */
   #report(
     entry: raftpb.Entry,
@@ -269,9 +290,10 @@ export class StateMachine {
   }
 
   /**
-   * Before 3.7 the ranges in a transaction's own lists, not those in nested ones, never stop its writes: etcd leaves
-   * them out on every member but the one whose client waits (server/etcdserver/server.go, `removeNeedlessRangeReqs`).
-   * Here that member looks at them before it proposes (member/inflight/txn-ranges.ts).
+   * Applies a transaction. Before etcd 3.7, a failing top-level range does not prevent the transaction's writes: etcd
+   * removes these ranges on every member but the one whose client waits (server/etcdserver/server.go,
+   * `removeNeedlessRangeReqs`). To reach the same state in such a cluster, a failed transaction runs again without
+   * them. The client's member checks the ranges before it proposes (member/inflight/txn-ranges.ts).
    */
   *#txnSteps(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
     const all = request.txn!
@@ -279,11 +301,11 @@ export class StateMachine {
     if (outcome.status === undefined || this.#parts.membership.release >= 7) return outcome
     const { revision } = this.#parts.store
     yield* this.#tryTxnSteps(request.header, withoutRanges(all), withoutRanges(txn))
-    // A client must not take this for a refusal when something was written.
+    // If the second run wrote something, report a timeout: the first error would say that nothing was written.
     return this.#parts.store.revision === revision ? outcome : refused(errors.timeout)
   }
 
-  /** `all` has every branch, for permissions; `txn` runs. */
+  /** Checks the caller's permissions for `all`, which contains every branch, and then executes `txn`. */
   *#tryTxnSteps(
     header: etcdserverpb.RequestHeader | undefined,
     all: etcdserverpb.TxnRequest,
@@ -294,14 +316,17 @@ export class StateMachine {
     return refusal === undefined ? yield* this.#executor.txnSteps(txn) : refused(refusal)
   }
 
-  /** Before 3.6 etcd overlooks the puts of nested transactions (server/etcdserver/quota.go, `costTxn`). */
+  /**
+   * Reports whether a transaction may run in spite of a NOSPACE alarm. Before 3.6, etcd overlooks the puts of nested
+   * transactions (server/etcdserver/quota.go, `costTxn`), and all members of a cluster must decide alike.
+   */
   #fitsFullStore(txn: etcdserverpb.TxnRequest | undefined): boolean {
     if (txn === undefined || this.#parts.membership.release >= 6) return false
     const isPut = (op: etcdserverpb.RequestOp): boolean => op.requestPut !== undefined
     return !txn.success.some(isPut) && !txn.failure.some(isPut)
   }
 
-  /** Costs only a branch while authentication is off. */
+  /** Checks the permissions of the user named in `header`. Returns at once while authentication is off. */
   #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyVerdict {
     if (!this.#parts.authStore.enabled) return undefined
     const caller = callerOf(header)
@@ -318,7 +343,7 @@ export class StateMachine {
     if (request.leaseCheckpoint !== undefined) return this.#checkpoint(request.leaseCheckpoint)
     if (request.alarm !== undefined) return this.#alarm(request.alarm)
     if (applyClusterRequest(request, this.#parts.membership)) return succeeded(undefined)
-    // The rest are reads, which old versions of etcd logged.
+    // A request that is no auth request either is a read, which old versions of etcd logged. It changes nothing.
     return this.#authStore.apply(request, index) ?? succeeded(undefined)
   }
 
@@ -357,7 +382,9 @@ export class StateMachine {
     }
   }
 
-  /** The lease exists, and can be renewed, until its keys are gone for everybody. */
+  /**
+   * Deletes the lease's keys, and then the lease. Until the deletion is visible, the lease exists and can be renewed.
+   */
   *#revokeSteps({ id }: etcdserverpb.LeaseRevokeRequest): Steps<ApplyOutcome> {
     const { lessor, rows, store } = this.#parts
     if (!lessor.has(id)) return refused(errors.leaseNotFound)

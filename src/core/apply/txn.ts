@@ -1,8 +1,8 @@
 // Puts, deletes and transactions on the store. All checks run first, against the state before; if one fails nothing is
 // written (etcd's server/etcdserver/txn/txn.go).
 //
-// Nothing here reads a range or a previous value for a response. The response gets a `ResponseRead` in its place, which
-// only the member where a client waits carries out.
+// Nothing here reads a range or a previous value for a response. The outcome lists such reads as `ResponseRead`s
+// instead, so that only the member where the client waits has to perform them.
 
 import { type Key, type LeaseId, NO_LEASE, invariant, keyOf } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
@@ -18,21 +18,24 @@ const { DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, Respons
 /** Operations of a transaction per step. */
 const OPS_STEP = 32
 const POSITIONS_STEP = 65_536
-/** A step ends after a key of this size. */
+/** A key longer than this ends the current step early, to keep steps short. */
 const LONG_KEY_BYTES = 4096
 
 /** A write transaction with the reads that its response needs. */
 class Write {
   readonly txn: WriteTxn
   readonly #reads: ResponseRead[] = []
-  /** Number of the transaction's changes before each read of its current state; Infinity for reads of history. */
+  /**
+   * For each of `#reads`, the number of changes that the transaction had made before it: the read must not see later
+   * ones. Infinity for a read of an earlier revision, which needs no such limit.
+   */
   readonly #changesBefore: number[] = []
 
   constructor(txn: WriteTxn) {
     this.txn = txn
   }
 
-  /** Notes a read of the state as it is now, unless `query` names a revision. */
+  /** Records a read to perform later. It will see the state at this point, unless `query` names a revision. */
   read(query: RangeQuery, into: ResponseRead['into']): void {
     const { txn } = this
     txn.reads++
@@ -72,8 +75,8 @@ export class TxnExecutor {
   }
 
   /**
-   * Applies a compare-and-swap that succeeds, with which Kubernetes creates and updates objects. Any other transaction
-   * gives undefined, has no effect, and needs `txnSteps`.
+   * Fast path for a successful compare-and-swap (one compare, one put), by which Kubernetes creates and updates
+   * objects. For any other transaction it changes nothing and returns undefined; the caller then uses `txnSteps`.
    */
   trySwap({ compare, success }: etcdserverpb.TxnRequest): ApplyOutcome | undefined {
     if (compare.length !== 1 || success.length !== 1) return undefined
@@ -192,7 +195,7 @@ export class TxnExecutor {
     if (request.prevKv) write.read(new RangeQuery(key, undefined), response)
     const previous = request.ignoreValue ? yield* txn.kvSteps(key) : undefined
     this.#put(txn, key, previous === undefined ? request.value : valueOf(previous), request)
-    // The size of the request does not bound the size of kept values.
+    // With `ignoreValue`, a small request can copy many large values, so end the step after each one.
     if (previous !== undefined) yield
     response.header = headerAt(txn.revision)
     return response
@@ -241,7 +244,7 @@ function existsStill(store: Store, key: Key, before: readonly EarlierWrite[]): b
 const branchOf = (request: etcdserverpb.TxnRequest, path: TxnPath): readonly etcdserverpb.RequestOp[] =>
   path.succeeded ? request.success : request.failure
 
-/** Returns the transaction without the ranges of its own lists; nested transactions stay whole. */
+/** Returns the transaction without its top-level ranges. Nested transactions keep theirs. */
 export function withoutRanges({ compare, success, failure }: etcdserverpb.TxnRequest): etcdserverpb.TxnRequest {
   const rest = new etcdserverpb.TxnRequest()
   rest.compare = compare
@@ -252,7 +255,10 @@ export function withoutRanges({ compare, success, failure }: etcdserverpb.TxnReq
 
 const isNoRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange === undefined
 
-/** In a transaction a negative revision does not mean the newest: it is below any compaction. */
+/**
+ * Checks the revision of a range inside a transaction. Only 0 means "newest" there: a negative revision is compared
+ * with the compact revision like any other.
+ */
 export function checkRevision(view: Pick<Store, 'revision' | 'compactRevision'>, revision: number): Status | undefined {
   if (revision === 0) return undefined
   if (revision > view.revision) return errors.futureRevision

@@ -1,7 +1,7 @@
 // Applies the requests of etcdserverpb.Auth to users and roles, with etcd's checks in etcd's order
 // (server/auth/store.go). The caller has checked the permission.
 //
-// Every change raises the auth revision, except enabling authentication, so that earlier tokens stay valid.
+// Every change raises the auth revision. The exception is enabling authentication, which leaves earlier tokens valid.
 
 import { copyBytes, equalBytes } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
@@ -58,7 +58,7 @@ export function changePassword(
   return user === undefined ? errors.userNotFound : storePassword(authStore, copyOf(user), request, hashNow)
 }
 
-/** Stores a password; `user` is owned. A user without password gets none. */
+/** Sets the password hash in `user`, which is owned, and stores the user. A `noPassword` user gets no hash. */
 function storePassword(
   authStore: AuthStore,
   user: authpb.User,
@@ -77,7 +77,7 @@ function storePassword(
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 
-/** The role root needs no role object: its permissions are not stored. */
+/** Grants a role to a user. The role root can be granted without being created: its permissions are implicit. */
 export function grantRole(authStore: AuthStore, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Refusal {
   const user = authStore.user(name)
   if (user === undefined) return errors.userNotFound
@@ -133,8 +133,9 @@ export function deleteRole(authStore: AuthStore, role: string): Refusal {
 }
 
 /**
- * Grants a permission. If the first permission with the same key has the same range, its type is replaced. Otherwise a
- * new one is added. Of several with the same key, Go's sort decides which is the first, and later grants replace it.
+ * Grants a permission. As in etcd, only the role's first permission with the same key is examined: if its range end
+ * matches too, its type is replaced, and otherwise a new permission is added. Which of several comes first is decided
+ * by Go's unstable sort (go-sort.ts).
  */
 export function grantPermission(
   authStore: AuthStore,
@@ -161,7 +162,7 @@ function withPermission(permissions: readonly authpb.Permission[], granted: auth
     : goSorted([...permissions, granted], (a, b) => Buffer.compare(a.key, b.key) < 0)
 }
 
-/** Reports whether the role has a permission for exactly the range of a grant that allows more than the grant. */
+/** Reports whether the role already has a permission on exactly this range that allows something the grant does not. */
 export function hasWiderPermission(
   authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
@@ -169,7 +170,7 @@ export function hasWiderPermission(
   return perm !== undefined && isAnyWider(authStore.role(name)?.keyPermission ?? [], perm)
 }
 
-/** Reports whether the role would still have such a permission after the grant, which is valid. */
+/** Like `hasWiderPermission`, for the permissions that the role would have after the grant. False if it is invalid. */
 export function keepsWiderPermission(
   authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
@@ -188,8 +189,9 @@ const isAnyWider = (permissions: readonly authpb.Permission[], granted: authpb.P
 const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isInverted(rangeOf(key, rangeEnd))
 
 /**
- * Reports whether a grant leaves permissions with the same key in another order than that of their grants. Members of
- * earlier releases keep that order. `isRevokedFirst`: the range is revoked before the grant.
+ * Reports whether Go's sort would reorder permissions with the same key during this grant. Earlier releases keep them
+ * in the order of their grants, so their members would end with another order. `isRevokedFirst` says that the range is
+ * revoked before the grant.
  */
 export function reordersPermissions(
   authStore: AuthStore,

@@ -62,12 +62,12 @@ export class AuthStore {
     return this.#changes
   }
 
-  /** Returns a user, frozen. */
+  /** Returns a user, which the caller must not modify. */
   user(name: string): authpb.User | undefined {
     return this.#users.get(name)
   }
 
-  /** Returns a role, frozen. */
+  /** Returns a role, which the caller must not modify. */
   role(name: string): authpb.Role | undefined {
     return this.#roles.get(name)
   }
@@ -85,7 +85,7 @@ export class AuthStore {
     return this.#users.get(name)?.roles.includes(ROOT) === true
   }
 
-  /** Stores a user, which becomes frozen and must have memory of its own. */
+  /** Stores a user. The object is retained, so it must not be modified later, nor point into a shared buffer. */
   putUser(user: authpb.User): void {
     this.#changes++
     this.#users.set(textOf(user.name), user)
@@ -98,7 +98,7 @@ export class AuthStore {
     this.#sink.delete('authUsers', bytesOfText(name))
   }
 
-  /** Stores a role, which becomes frozen and must have memory of its own. */
+  /** Stores a role. The object is retained, so it must not be modified later, nor point into a shared buffer. */
   putRole(role: authpb.Role): void {
     this.#changes++
     this.#roles.set(textOf(role.name), role)
@@ -124,7 +124,10 @@ export class AuthStore {
     this.#sink.put('auth', REVISION, value)
   }
 
-  /** Yields the users whose logins have ended in `next`: it lacks them, has another password, or no authentication. */
+  /**
+   * Yields the users whose tokens must be invalidated when `next` replaces this state: those that are deleted or have
+   * another password there, or all of them if authentication is off there.
+   */
   *loggedOutIn(next: AuthStore): Generator<string, void> {
     for (const [name, { password }] of this.#users) {
       const user = next.user(name)

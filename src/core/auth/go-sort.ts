@@ -1,9 +1,10 @@
-// Sorts as Go's `sort.Sort` does (src/sort/zsortinterface.go, since Go 1.19), elements that compare as equal included.
-// etcd stores the permissions of a role in the order that it leaves, which decides about later grants.
+// Sorts exactly as Go's `sort.Sort` does (src/sort/zsortinterface.go, since Go 1.19), including the order in which it
+// leaves equal elements. etcd sorts a role's permissions with it, and that order decides which permission a later grant
+// replaces. With another sort, members could end with different permissions.
 //
-// It is a pattern-defeating quicksort: short parts by insertion, others around a pivot that is a median; what looks
-// sorted is tried by insertion first; after a lopsided partition some elements are scattered, and after too many of
-// them heapsort takes over. The scattering is random only in name: its seed is the length.
+// The algorithm is pattern-defeating quicksort. Short parts are sorted by insertion, and others are partitioned around
+// a median. A part that looks sorted is tried by insertion first. After an unbalanced partition some elements are
+// shuffled, and after too many of them heapsort takes over. The shuffle is deterministic: its seed is the length.
 
 /** Reports whether `a` must come before `b`. */
 type Less<T> = (a: T, b: T) => boolean
@@ -15,10 +16,10 @@ export function goSorted<T>(items: T[], less: Less<T>): T[] {
 }
 
 const INSERTION_MAX = 12
-/** Length from which pivots are medians of medians, and unsorted pairs are mended before partitioning. */
+/** Minimum length of a part for choosing a median of medians as pivot, and for moving elements in `#mend`. */
 const LONG = 50
 const MENDED_PAIRS_MAX = 5
-/** Most swaps that `#choosePivot` can count: three for each of four medians. So many suggest a descending order. */
+/** Maximum of swaps in `#choosePivot`: three for each of four medians. Reaching it suggests a descending order. */
 const ALL_EXCHANGED = 12
 
 /** Number of bits without leading zeros. */
@@ -33,7 +34,7 @@ class Sorter<T> {
     this.#less = less
   }
 
-  /** Sorts `[from, to)`. `lopsidedLeft` is the number of lopsided partitions before heapsort. */
+  /** Sorts `[from, to)`. After `lopsidedLeft` more unbalanced partitions, it switches to heapsort. */
   sort(from: number, to: number, lopsidedLeft: number): void {
     let wasBalanced = true
     let wasPartitioned = true
@@ -52,7 +53,7 @@ class Sorter<T> {
       }
       if (wasBalanced && wasPartitioned && exchanges === 0 && this.#mend(from, to)) return
       if (from > 0 && !this.#isLess(from - 1, pivot)) {
-        // Nothing here is less than the element before, so the pivot is the least one and its equals are in place.
+        // The pivot equals the element before this part, so it is the part's minimum. Its equals need no sorting.
         from = this.#partitionEqual(from, to, pivot)
         continue
       }
@@ -97,7 +98,7 @@ class Sorter<T> {
       if (i === to) return true
       if (to - from < LONG) return false
       this.#swap(i, i - 1)
-      // Go goes on to the start of everything here, not of the part.
+      // Like Go, move the element down as far as index 0, and not only to `from`.
       if (i - from >= 2) this.#moveDown(i - 1, 0)
       if (to - i >= 2) for (let j = i + 1; j < to && this.#isLess(j, j - 1); j++) this.#swap(j, j - 1)
     }
@@ -136,7 +137,7 @@ class Sorter<T> {
     return { pivot, exchanges }
   }
 
-  /** Puts what is less than the pivot before it, and the rest behind it. `isUnchanged`: nothing else had to move. */
+  /** Moves smaller elements before the pivot and the others after it. `isUnchanged`: only the pivot had to move. */
   #partition(from: number, to: number, pivot: number): { middle: number; isUnchanged: boolean } {
     this.#swap(from, pivot)
     let [i, j] = [from + 1, to - 1]
@@ -151,7 +152,7 @@ class Sorter<T> {
     }
   }
 
-  /** Puts what equals the pivot, the least element, before the rest. Returns the start of the rest. */
+  /** Moves the elements that equal the pivot, which is the minimum, to the front. Returns where the others start. */
   #partitionEqual(from: number, to: number, pivot: number): number {
     this.#swap(from, pivot)
     let [i, j] = [from + 1, to - 1]

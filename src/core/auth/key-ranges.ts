@@ -4,8 +4,8 @@ import { type Key, OPEN_END, keyOf } from '../../base/index.js'
 import { type PermissionRange, RangeTree } from './range-tree.js'
 
 /**
- * Returns the range of a request or permission: an empty end for a single key, one zero byte for the open end. An empty
- * key, which old versions of etcd stored, is behind all others there.
+ * Converts the key and range end of a request or permission to a half-open range. An empty end means a single key, and
+ * one zero byte means no upper bound. An empty key, which old versions of etcd stored, sorts after all others.
  */
 export function rangeOf(keyBytes: Uint8Array, end: Uint8Array): PermissionRange {
   const key = keyOf(keyBytes)
@@ -24,19 +24,19 @@ export const isInverted = ({ lo, hi }: PermissionRange): boolean => hi <= lo
 export class KeyRangeUnion {
   readonly #granted: readonly PermissionRange[]
   readonly #ordersEnds: boolean
-  /** Ascending; undefined when a granted range is turned around. Invariant: they neither overlap nor touch. */
+  /** The merged ranges, ascending; undefined if any is inverted. Invariant: they neither overlap nor touch. */
   readonly #merged: readonly PermissionRange[] | undefined
   /** Tree of the ranges, built for the first query that `#merged` cannot answer. */
   #tree: RangeTree | undefined
 
-  /** `granted` is frozen. Its order, and `ordersEnds` of `RangeTree`, matter for inverted ranges. */
+  /** `granted` must not change later. Its order and `ordersEnds` matter only for inverted ranges: see `RangeTree`. */
   constructor(granted: readonly PermissionRange[], ordersEnds = true) {
     this.#granted = granted
     this.#ordersEnds = ordersEnds
     this.#merged = granted.some(isInverted) ? undefined : merged(granted)
   }
 
-  /** Reports whether the union contains every possible key of `range`; for an inverted one, whether etcd says so. */
+  /** Reports whether the union contains all of `range`. For an inverted range, gives the same answer as etcd. */
   covers(range: PermissionRange): boolean {
     const ranges = this.#merged
     if (ranges === undefined || isInverted(range))

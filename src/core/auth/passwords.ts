@@ -5,30 +5,31 @@ import { QueueOrder, WAITING_CALL_BYTES, WaitingRoom } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { type PasswordHasher, PasswordRefused } from './tokens/api.js'
 
-/** bcrypt ignores further bytes. A longer password gets no hash, but matches by its first 72 bytes, as in etcd. */
+/** bcrypt ignores further bytes. As in etcd, a longer password cannot be set, and a login compares only 72 bytes. */
 export const PASSWORD_BYTES_MAX = 72
 
-/** Arbitrary salt and hash, to follow version and cost. */
+/** Salt and digest of a dummy hash. Logins of unknown users are checked against it, to take as long as others. */
 const NOBODY = '.'.repeat(53)
 
 export interface Bcrypt {
   readonly hash: (password: string, cost: number) => Promise<string>
   readonly verify: (password: string, hash: string | Uint8Array) => Promise<boolean>
-  /** Returns how many of these hashes may run now; one by default. The number may rise when more are wanted. */
+  /** Returns how many hashes may run in parallel when `hashes` are running or waiting. Default: one. */
   threadsFor?(hashes: number): number
 }
 
 export class BcryptHasher implements PasswordHasher {
   readonly #cost: number
   /**
-   * Cost of the last real hash: a check for an unknown user must take as long, also after `--bcrypt-cost` has changed.
+   * bcrypt cost of the last real hash that was verified. Logins of unknown users use it, so that their timing does not
+   * reveal which users exist, even after `--bcrypt-cost` has changed.
    */
   #usualCost: number
   readonly #load: () => Promise<Bcrypt>
   #bcrypt: Promise<Bcrypt> | undefined
   #running = 0
   readonly #room: WaitingRoom
-  /** Starts of the waiting hashes, oldest first. */
+  /** Callbacks that start the queued hashes, oldest first. */
   readonly #waiting: (() => void)[] = []
   readonly #order = new QueueOrder()
 
@@ -83,7 +84,8 @@ export class BcryptHasher implements PasswordHasher {
   #turn(bcrypt: Bcrypt, gaveUp: AbortSignal | undefined): Promise<boolean> {
     return new Promise((resolve) => {
       const start = (): void => resolve(true)
-      // The listener outlives the hash: that is wasted too if the caller leaves while its login is proposed.
+      // The listener stays after the hash is done. If the caller gives up later, while its login is being proposed, the
+      // hash counts as wasted work too.
       gaveUp?.addEventListener('abort', () => {
         const pos = this.#waiting.indexOf(start)
         if (pos >= 0) this.#waiting.splice(pos, 1)
@@ -108,7 +110,7 @@ export class BcryptHasher implements PasswordHasher {
 
 const nobodys = (cost: number): string => `$2a$${String(cost).padStart(2, '0')}$${NOBODY}`
 
-/** Go's library writes the prefix 2a where this one writes 2y, with the same meaning. */
+/** Converts a hash to the form that etcd stores: Go's bcrypt writes the prefix 2a, and ours the equivalent 2y. */
 export const storedHash = (text: string): Uint8Array => Buffer.from(text.replace(/^\$2y\$/, '$2a$'), 'latin1')
 
 const HASH = /^\$2[abxy]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}$/

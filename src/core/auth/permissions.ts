@@ -34,7 +34,10 @@ export interface LeaseKeys {
 
 type PendingVerdict = Generator<undefined, Status | undefined, undefined>
 
-/** A refusal, undefined for none, or steps that return one of the two after they have gone through large leases. */
+/**
+ * Result of a permission check: an error, or undefined if access is allowed. If the check must visit many keys of
+ * leases, it is instead a generator that does so in steps and then returns that result.
+ */
 export type KeyVerdict = Status | undefined | PendingVerdict
 
 export const isPending = (verdict: KeyVerdict): verdict is PendingVerdict => verdict !== undefined && 'next' in verdict
@@ -43,7 +46,7 @@ export class Permissions {
   readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
   readonly #release: () => number
-  /** Cached permissions by user, valid for `#changes` changes of the auth store and for `#ordersEnds`. */
+  /** Cache of each user's permitted ranges. It is cleared when the auth store or `#ordersEnds` changes. */
   readonly #permitted = new TextMap<string, PermittedRanges>()
   #changes = -1
   #ordersEnds = true
@@ -64,12 +67,12 @@ export class Permissions {
     return this.checkNeed(caller, request) ?? this.checkKeys(caller, request)
   }
 
-  /** Like `check`, in steps where leases have many keys. */
+  /** Like `check`, but may return a generator that checks the keys of large leases in steps. */
   beginCheck(caller: Caller, request: object): KeyVerdict {
     return this.checkNeed(caller, request) ?? this.beginKeyCheck(caller, request)
   }
 
-  /** Like `check`, without the keys. */
+  /** Checks whether the caller may make this kind of request at all, without looking at its keys. */
   checkNeed(caller: Caller, request: object): Status | undefined {
     if (!this.#authStore.enabled || caller.kind === 'member') return undefined
     if (caller.kind === 'unknown') return errors.invalidAuthToken
@@ -80,7 +83,7 @@ export class Permissions {
     return refusal !== undefined && need === 'own' && this.#isOwn(nameOf(caller), request) ? undefined : refusal
   }
 
-  /** Like `check`, only for the keys. */
+  /** Checks whether the caller may access the keys of the request. Never pauses. */
   checkKeys(caller: Caller, request: object): Status | undefined {
     const verdict = this.beginKeyCheck(caller, request)
     if (!isPending(verdict)) return verdict
@@ -90,7 +93,7 @@ export class Permissions {
     }
   }
 
-  /** Like `beginCheck`, only for the keys. `leases` are the applied ones by default. */
+  /** Like `checkKeys`, but may return a generator for large leases. `leases` defaults to the applied leases. */
   beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyVerdict {
     if (!this.#authStore.enabled || caller.kind === 'member') return undefined
     const check = new KeyCheck(this.#authStore, leases, caller, (name) => this.#permittedTo(name))
@@ -99,9 +102,9 @@ export class Permissions {
   }
 
   /**
-   * As `check`, for reads that do not go through the log: their caller must have been checked against the current auth
-   * store. A newer revision is that of another history, or of a leader that this member lags behind (etcd's
-   * `doSerialize`).
+   * Like `check`, for reads that do not go through the log. The caller's auth revision must also equal the current one
+   * (etcd's `doSerialize`). Even a newer one is refused: it comes from another history of the cluster, or from a leader
+   * that this member lags behind.
    */
   checkRead(caller: Caller, request: object): Status | undefined {
     if (!this.#authStore.enabled) return undefined
@@ -109,7 +112,7 @@ export class Permissions {
     return this.check(caller, request) ?? (isOther ? errors.authRevisionOld : undefined)
   }
 
-  /** Checks a user who was identified earlier against the users and roles of now. */
+  /** Checks that a user who was authenticated earlier may still read `range`, under the current users and roles. */
   checkReader(name: string, range: PermissionRange): Status | undefined {
     const authStore = this.#authStore
     if (!authStore.enabled || authStore.isRoot(name)) return undefined
@@ -126,8 +129,8 @@ export class Permissions {
   }
 
   /**
-   * The caller's auth revision does not matter here, as in etcd: root can repair users and roles while others change
-   * them.
+   * Checks that the user has the role root. As in etcd, an outdated auth revision is accepted, so that root can repair
+   * users and roles while others keep changing them.
    */
   #checkRoot(name: string): Status | undefined {
     if (name === '') return errors.userNameEmpty
@@ -189,7 +192,10 @@ class KeyCheck implements AccessVisitor {
   readonly #permittedTo: (name: string) => PermittedRanges
   /** Rights of the caller, looked up for the first key. */
   #permitted: PermittedRanges | 'all' | undefined
-  /** Leases that are left to `restSteps`. The order does not matter: all failures of one check have the same status. */
+  /**
+   * Leases whose keys `restSteps` still has to check. Checking them out of order is harmless, because every failure of
+   * one request gives the same error.
+   */
   #rest: { readonly right: KeyAccess; readonly ids: Iterable<LeaseId> }[] | undefined
   #visited = 0
   refusal: Status | undefined
@@ -248,7 +254,7 @@ class KeyCheck implements AccessVisitor {
     return false
   }
 
-  /** Root may use every lease, whatever auth revision it was checked at. */
+  /** Reports whether the keys of leases need a check. Root may use every lease, even with an outdated auth revision. */
   #looksAtLeases(): boolean {
     return this.#caller.kind !== 'user' || !this.#authStore.isRoot(this.#caller.name)
   }

@@ -1,11 +1,11 @@
-// Decides as etcd does whether permissions cover a range, also where one of them is turned around, with its end before
-// its key. Such ranges make the answer depend on the shape of etcd's tree, hence on the order of the permissions, so
-// this is the same tree: red-black, ordered by key and, since 3.7, by end (server/auth/range_perm_cache.go,
-// pkg/adt/interval_tree.go).
+// Decides exactly as etcd does whether permissions cover a range, even if a range is inverted (its end is before its
+// key). With such ranges the answer depends on the shape of etcd's interval tree, and so on the order of the
+// permissions. This file therefore builds the same tree: red-black, ordered by key and, since 3.7, by end
+// (server/auth/range_perm_cache.go, pkg/adt/interval_tree.go).
 
 import type { Key } from '../../base/index.js'
 
-/** Half-open: `[lo, hi)`. Turned around when `hi` is not behind `lo`: it then contains no key. */
+/** The half-open range `[lo, hi)`. If `hi <= lo`, it is called inverted and contains no key. */
 export interface PermissionRange {
   readonly lo: Key
   readonly hi: Key
@@ -68,7 +68,7 @@ export class RangeTree {
     this.#balance(node)
   }
 
-  /** Restores that no red node has a red parent, and that the root is black. */
+  /** Restores the red-black rules after an insertion: no red node has a red parent, and the root is black. */
   #balance(added: Node): void {
     let node = added
     for (let parent = node.parent; parent?.isRed === true; parent = node.parent) {
@@ -118,7 +118,7 @@ function noteHighest(node: Node | undefined): void {
   }
 }
 
-/** Returns ranges in the order of the tree. Where one is turned around, some are missed, as in etcd. */
+/** Returns the ranges that overlap `asked`, in tree order. As in etcd, an inverted range makes it miss some. */
 function overlapping(node: Node | undefined, asked: PermissionRange): PermissionRange[] {
   if (node === undefined) return []
   const [left, right] = node.children

@@ -1,6 +1,6 @@
 // A binary heap of alarms by time. Each alarm stores its slot, so moving or removing it needs no search.
 
-/** One entry. Alarms of equal time are sorted by `order`. */
+/** A deadline in the heap, unrelated to etcd's alarms. Those with equal times are sorted by `order`. */
 export class Alarm<T> {
   readonly owner: T
   readonly order: number

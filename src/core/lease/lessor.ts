@@ -7,8 +7,9 @@
 //   primary --demote--> secondary     deadlines are dropped
 //   deadline passed                   `expired` reports the lease; it cannot be renewed any more, and the log revokes it
 //
-// Neither change touches every lease at once. A deadline counts only under the promotion that set it, and a promotion
-// sets the others in steps (`continuePromotion`); a lease cannot expire before it has one.
+// Neither transition visits every lease at once, which would block the event loop. A deadline is tagged with the number
+// of the promotion that set it, so raising that number drops all deadlines. A promotion then sets the new ones in steps
+// (`continuePromotion`). A lease cannot expire before it has a deadline.
 //
 // Invariant: the expiry heap holds exactly the leases with a deadline (lessor-property.test.ts).
 
@@ -36,10 +37,10 @@ export const EXPIRED_SCAN_MS = 500
 export const CHECKPOINTS_PER_ENTRY = 1000
 export const CHECKPOINT_INTERVAL_MS = 5 * 60_000
 
-/** Longest delay of an expiry: the time after which a stalled leader transfers its leadership. */
+/** Limit for `delayExpiry`. It equals the time after which a stalled leader transfers its leadership. */
 const EXPIRY_DELAY_MS_MAX = 5000
 
-/** Leases per step of a promotion or a list. */
+/** Number of leases that a promotion or a listing handles in one step. */
 const LEASES_STEP = 1024
 
 export interface LessorOptions {
@@ -64,9 +65,9 @@ class Lease {
   deadlineMs = Infinity
   /** Whether `expired` has reported the lease. */
   reported = false
-  /** Whether a checkpoint was handed out and may still be applied. */
+  /** Whether `dueCheckpoints` has returned a checkpoint for this lease that may still be applied. */
   isCheckpointing = false
-  /** Keys with the number of their attachment. */
+  /** The attached keys. Each has a sequence number from the time of its attachment, which `Listings` needs. */
   readonly keys = new TextMap<Key, number>()
   readonly expiry: Alarm<Lease>
   readonly checkpoint: Alarm<Lease>
@@ -80,7 +81,7 @@ class Lease {
     this.checkpoint = new Alarm<Lease>(this, order)
   }
 
-  /** TTL of the next full turn: the remaining TTL of a checkpoint, else the granted TTL. */
+  /** Lifetime that the lease gets when it is started: the remaining TTL of its checkpoint, else the granted TTL. */
   get periodSeconds(): number {
     return this.remainingSeconds > 0 ? this.remainingSeconds : this.ttlSeconds
   }
@@ -102,7 +103,7 @@ export class Lessor {
   #primary = false
   /** Counts promotions and demotions. */
   #promotion = 1
-  /** Start of the TTL of leases that the promotion has not reached. */
+  /** Time from which the TTL runs for leases that the current promotion has not given a deadline yet. */
   #restartMs = 0
   #promoting: Generator<undefined, void, undefined> | undefined
   #nextOrder = 0
@@ -224,22 +225,25 @@ export class Lessor {
     return this.#holders.get(key)?.id ?? NO_LEASE
   }
 
-  /** Iterates over the keys of a lease in order of attachment, and follows changes; none when it is unknown. */
+  /** Returns a live iterator over the keys of a lease, in order of attachment. An unknown lease has none. */
   keysOf(id: LeaseId): Iterable<Key> {
     return (this.#leases.get(id)?.keys ?? NO_KEYS).keys()
   }
 
-  /** Returns the keys that a lease has at the first step, in no particular order. Owned. */
+  /**
+   * Copies the keys of a lease in steps, in no particular order. The copy holds the keys as of the first step, even if
+   * some are attached or detached meanwhile. The caller owns the array.
+   */
   keySteps(id: LeaseId): Generator<undefined, Key[], undefined> {
     return this.#listings.copySteps(this.#leases.get(id)?.keys ?? NO_KEYS, (order) => order, this.#nextOrder)
   }
 
-  /** Iterates over all leases, and follows changes. */
+  /** Returns a live iterator over the IDs of all leases: it sees later grants and revocations. */
   ids(): Iterable<LeaseId> {
     return this.#leases.keys()
   }
 
-  /** Returns the leases that exist at the first step, on the primary by deadline, elsewhere in no particular order. */
+  /** Lists in steps the leases that exist when the listing starts. Only the primary sorts them, by deadline. */
   *listSteps(): Generator<undefined, LeaseId[], undefined> {
     const ids = yield* this.#listings.copySteps(this.#leases, ({ expiry }) => expiry.order, this.#nextOrder)
     if (!this.#primary) return ids
@@ -279,7 +283,8 @@ export class Lessor {
     if (lease === undefined) return { kind: 'not-found' }
     if (!this.#hasDeadline(lease)) this.#start(lease, Math.max(this.#deadlineOf(lease), nowMs + 1), nowMs)
     if (this.#passedMs(nowMs) >= lease.deadlineMs) return { kind: 'expired-pending' }
-    // The next leader would restart the lease with the checkpoint's TTL. No new one may be due while it is reset.
+    // A checkpoint must be reset before the renewal, or the next leader would restart the lease with the checkpoint's
+    // shorter TTL. Postpone the next checkpoint, so that none is logged during the reset.
     if (lease.remainingSeconds > 0 || lease.isCheckpointing) {
       this.#scheduleCheckpoint(lease, nowMs)
       return { kind: 'checkpoint-first' }
@@ -310,7 +315,7 @@ export class Lessor {
     const lease = this.#leases.get(id)
     if (lease === undefined) return { kind: 'not-found' }
     const deadlineMs = this.#deadlineOf(lease)
-    // Clients take a negative TTL for the end of the lease.
+    // While its expiry is delayed, the lease reports a TTL of 0: clients take a negative TTL to mean that it is gone.
     const isDelayed = deadlineMs < nowMs && deadlineMs > this.#passedMs(nowMs)
     // Adding 0 turns -0 into 0.
     const ttlSeconds = isDelayed ? 0 : Math.trunc((deadlineMs - nowMs) / 1000) + 0
@@ -372,8 +377,9 @@ export class Lessor {
   }
 
   /**
-   * Starts deadlines. Call it when this member is leader and has applied all entries of older terms. `extendMs` is the
-   * election timeout, during which clients could not reach a leader. Many leases need `continuePromotion`.
+   * Makes this lessor the primary, and starts the deadlines. Call it when this member is leader and has applied all
+   * entries of older terms. `extendMs` is the election timeout, during which clients could not reach a leader. With
+   * many leases, call `continuePromotion` until it returns false.
    */
   promote(nowMs: number, extendMs: number): void {
     this.#dropDeadlines()
@@ -472,7 +478,9 @@ export class Lessor {
     return lease.promotion === this.#promotion
   }
 
-  /** Returns the deadline on a primary; the earliest possible one for a lease that the promotion has not reached. */
+  /**
+   * Returns the lease's deadline on the primary. If the promotion has not set it yet, returns the earliest it can get.
+   */
   #deadlineOf(lease: Lease): number {
     return this.#hasDeadline(lease) ? lease.deadlineMs : this.#restartMs + lease.periodSeconds * 1000
   }
@@ -490,7 +498,7 @@ export class Lessor {
     this.#expiries.set(lease.expiry, deadlineMs)
   }
 
-  /** A lease that ends within an interval needs no checkpoint. */
+  /** Schedules the lease's next checkpoint, unless the lease ends within one checkpoint interval anyway. */
   #scheduleCheckpoint(lease: Lease, nowMs: number): void {
     const { checkpointIntervalMs } = this.#options
     if (checkpointIntervalMs === undefined) return

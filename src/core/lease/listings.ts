@@ -1,20 +1,22 @@
-// Copies the keys of a map in steps, as of the moment of the call, while the map changes. A map iterates in order of
-// insertion, and each entry has a number that rises in that order. So a copy stops at the first entry that is newer
-// than itself, and takes an entry at once that is deleted before the copy has reached it.
+// Copies the keys of a map in steps while the map changes. The copy holds the keys as of its start.
+//
+// A map iterates in insertion order, and each entry has a sequence number that rises in that order. So the copy stops
+// at the first entry that was added after its start. If an entry is deleted before the copy has reached it, `onDeleted`
+// adds its key to the copy.
 
 /** Entries per step. */
 const STEP = 512
 
 interface Listing {
   readonly map: ReadonlyMap<unknown, unknown>
-  /** Entries with a number in (`reached`, `end`) are still missing. */
+  /** Entries with a sequence number between `reached` and `end`, both exclusive, have not been copied yet. */
   reached: number
   readonly end: number
   readonly keys: unknown[]
 }
 
 export class Listings {
-  /** Bounded by the requests in progress. */
+  /** The copies in progress. Each belongs to a running request, which bounds their number. */
   readonly #running = new Set<Listing>()
 
   /** Must be called for each entry that leaves a map. */
@@ -25,7 +27,7 @@ export class Listings {
     }
   }
 
-  /** `end` is above the numbers of all entries so far, and at most that of any later one. */
+  /** Copies the keys of `map`. `end` is the next sequence number: existing entries are below it, later ones are not. */
   *copySteps<K, V>(
     map: ReadonlyMap<K, V>,
     numberOf: (value: V) => number,

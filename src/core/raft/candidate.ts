@@ -15,7 +15,9 @@ import type { SuspicionCause } from './trace.js'
 
 type Campaign = 'preElection' | 'election' | 'transfer'
 
-/** Marks a vote request as part of a leadership transfer: voters grant it in spite of their lease. */
+/**
+ * Marks a vote request as part of a leadership transfer. Voters consider it even if they just heard from the leader.
+ */
 const TRANSFER_CONTEXT: Uint8Array = Buffer.from('CampaignTransfer', 'latin1')
 
 export const isTransferVote = (message: Message): boolean => equalBytes(message.context, TRANSFER_CONTEXT)
@@ -56,7 +58,7 @@ const askVoters = (raft: Raft, kind: Campaign): void => {
   if (preVote) proceed(raft, raft.countVote(raft.id, true))
 }
 
-/** Makes a follower suspect its leader (succession.ts). */
+/** Makes a follower suspect that its leader is lost, which starts a fast failover (succession.ts). */
 export const suspect = (raft: Raft, cause: SuspicionCause): void => {
   if (!maySuspect(raft)) return
   const [newer = [], older = []] = raft.ignored ?? []
@@ -76,13 +78,19 @@ const maybeAsk = (raft: Raft): void => {
   if (raft.suspicion?.isAsking === true && raft.abstainTicks === 0 && mayCampaign(raft)) askVoters(raft, 'preElection')
 }
 
-/** Counts a pre-vote for a follower that asks. A refusal ends nothing, since its sender campaigns itself. */
+/**
+ * Counts a pre-vote granted to a follower that suspects its leader. Refusals are not counted, because a voter that
+ * refuses campaigns itself.
+ */
 export const onPreVoteGranted = (raft: Raft, { from, term }: Message): void => {
   const isAsking = raft.suspicion?.isAsking === true && raft.votes.has(raft.id)
   if (isAsking && term === raft.term + 1 && mayCampaign(raft)) proceed(raft, raft.countVote(from, true))
 }
 
-/** Keeps a request that the lease has made this node ignore, for `suspect`. */
+/**
+ * Saves a pre-vote request that this node ignored because it still trusted its leader. If it suspects the leader a
+ * moment later, `suspect` answers the request.
+ */
 export const keepIgnored = (raft: Raft, request: Message): void => {
   if (request.type !== MessageType.MsgPreVote || !maySuspect(raft) || !raft.peers.has(request.from)) return
   raft.ignored ??= [new Map(), new Map()]
@@ -104,7 +112,8 @@ const proceed = (raft: Raft, result: VoteResult): void => {
 }
 
 /**
- * Handles a message as candidate or pre-candidate. A message of the term's leader has made this node a follower before.
+ * Handles a message as candidate or pre-candidate. Messages from this term's leader never arrive here: step.ts makes
+ * the node a follower first.
  */
 export const stepCandidate = (raft: Raft, message: Message): void => {
   const awaited = raft.role === 'preCandidate' ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp
@@ -143,15 +152,16 @@ const tellCommit = ({ log }: Raft, message: Message): void =>
   setCommitted(message, log.committed, log.term(log.committed) ?? NO_TERM)
 
 /**
- * Adopts the commit index of a refusal, or of a request that is refused, if this log holds the same entry. Differs:
- * etcd's votes do not carry it, so an election can fail for good after a configuration change.
+ * Adopts the commit index that a vote request or a vote refusal carries, if this log has the same entry there. A node
+ * thus learns of committed configuration changes, such as its own promotion, while there is no leader. Differs: etcd's
+ * votes carry no commit index, so an election can fail for good after a configuration change.
  */
 export const learnCommit = (raft: Raft, message: Message): void => {
   const { log } = raft
   const { commit } = message
   if (commit <= log.committed || !log.matches(commit, committedTermOf(message))) return
   log.commitTo(commit)
-  // Votes may not be counted over an outdated configuration.
+  // If that commits a configuration change, end the campaign: it would count votes among outdated voters.
   if (raft.role !== 'follower' && log.hasUnappliedConfChange) raft.becomeFollower(raft.term, NO_MEMBER)
 }
 
@@ -167,7 +177,8 @@ export const tickElection = (raft: Raft): void => {
   raft.ignored = newer === undefined || newer.size === 0 ? undefined : [new Map(), newer]
   if (raft.electionElapsed < raft.electionTimeout) return
   if (!raft.promotable) {
-    // A learner never campaigns, and would name its last leader for ever. Clients of a replica must learn of the loss.
+    // A learner never campaigns, so it would report its last leader forever. A read replica forgets the leader, so that
+    // its clients learn of the loss.
     if (raft.config.isReadReplica === true) raft.leader = NO_MEMBER
     return
   }

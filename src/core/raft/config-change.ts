@@ -8,7 +8,7 @@ import type { Configuration } from './configuration.js'
 import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2 } from './pb.js'
 import type { ConfChange } from './pb.js'
 
-/** A change that the configuration cannot take: an outcome, since a proposal may carry anything. */
+/** A change that cannot be applied to the configuration. It is returned, not thrown: a proposal may hold anything. */
 interface InvalidChange {
   readonly kind: 'invalid'
   readonly reason: string
@@ -17,7 +17,7 @@ export type ChangeOutcome = { readonly kind: 'changed'; readonly members: Config
 
 const invalid = (reason: string): InvalidChange => ({ kind: 'invalid', reason })
 
-/** Converts the one-operation form to the list form. */
+/** Converts a ConfChange, which has one operation, to the equivalent ConfChangeV2. */
 export const asV2 = (change: ConfChange | ConfChangeV2): ConfChangeV2 => {
   if ('changes' in change) return change
   const single = new ConfChangeSingle()
@@ -46,7 +46,9 @@ export const changeConfiguration = (members: Configuration, change: ConfChangeV2
   return changeSimply(members, change.changes)
 }
 
-/** Keeps today's voters as the outgoing half and applies all operations to the incoming half. */
+/**
+ * Enters a joint configuration. The current voters become its outgoing half; the changes apply to the incoming half.
+ */
 const enterJoint = (
   members: Configuration,
   changes: readonly ConfChangeSingle[],

@@ -16,8 +16,8 @@ interface Era {
 
 export class ConfigurationHistory {
   /**
-   * Ascending; the last one is in force. Earlier eras have entries that were handed out and are not yet reported as
-   * applied.
+   * The eras, oldest first; the last one is in force. An earlier era stays while the state machine is still applying
+   * its entries.
    */
   #eras: Era[]
 
@@ -25,7 +25,7 @@ export class ConfigurationHistory {
     this.#eras = [{ after, members }]
   }
 
-  /** The configuration that elections and commits count over. */
+  /** The configuration in force, whose voters decide elections and commits. */
   get current(): Configuration {
     return this.#eras.at(-1)!.members
   }
@@ -51,7 +51,7 @@ export class ConfigurationHistory {
     this.#eras.push({ after: at, members })
   }
 
-  /** Drops the eras before `at`, up to which everything is applied. */
+  /** Called when all entries up to `at` are applied. Drops the eras that ended before `at`. */
   appliedTo(at: Index): void {
     while (this.#eras.length > 1 && this.#eras[1]!.after < at) this.#eras.shift()
   }

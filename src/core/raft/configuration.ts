@@ -1,5 +1,4 @@
-// The configuration over which elections and commits are counted, as an immutable value, and its form on disk
-// (ConfState).
+// Raft's configuration (who votes and who learns) as an immutable value, and its conversion to and from ConfState.
 
 import { invariant, NO_MEMBER } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
@@ -15,9 +14,10 @@ export interface ConfStateView {
 }
 
 /**
- * All lists ascend. Invariants: voters and outgoing never meet learners; `learnersNext` are outgoing voters that become
- * learners when the joint configuration is left; outside a joint configuration `outgoing` and `learnersNext` are empty
- * and `autoLeave` is false.
+ * The voters and learners of a cluster. All lists are sorted by ID. Invariants:
+ * - No member of `voters` or `outgoing` is in `learners`.
+ * - `learnersNext` are outgoing voters that become learners when the joint configuration is left.
+ * - Outside a joint configuration, `outgoing` and `learnersNext` are empty and `autoLeave` is false.
  */
 export interface Configuration {
   readonly voters: readonly MemberId[]
@@ -73,7 +73,9 @@ export const checked = (members: Configuration): Configuration => {
   return members
 }
 
-/** Names the error in a configuration from outside; undefined when it is sound. */
+/**
+ * Validates an untrusted configuration, such as that of a snapshot. Returns the problem, or undefined if it is valid.
+ */
 export const configurationError = (state: ConfStateView): string | undefined =>
   state.voters.length === 0 ? 'no voters' : contradiction(draftOf(state))
 

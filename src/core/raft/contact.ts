@@ -1,6 +1,7 @@
 // Measures for how long a node has been out of touch with a quorum. It decides nothing in consensus.
 //
-// A node is in touch while its leader is, and during an election while a quorum asks for votes or answers.
+// A node is in touch as long as its leader hears from a quorum. During an election, it is in touch as long as it
+// receives vote requests or responses from a quorum.
 
 import type { MemberId } from '../../base/index.js'
 import type { Configuration } from './configuration.js'
@@ -10,14 +11,14 @@ export class Contact {
   #ticks = 0
   /** Last tick at which this node's leader is known to have heard from a quorum. */
   #ledTick = 0
-  /** Tick of each member's last message about votes since then. */
+  /** Tick of the last vote request or response from each member. Cleared when a leader has a quorum again. */
   readonly #votedTicks = new Map<MemberId, number>()
 
   tick(): void {
     this.#ticks++
   }
 
-  /** The leader, which may be this node, heard from a quorum `ticksAgo`. */
+  /** Records that the leader, which may be this node, heard from a quorum `ticksAgo` ticks ago. */
   onLed(ticksAgo: number): void {
     this.#ledTick = Math.max(this.#ledTick, this.#ticks - ticksAgo)
     if (ticksAgo === 0 && this.#votedTicks.size > 0) this.#votedTicks.clear()

@@ -18,7 +18,7 @@ export function setLeaderState(message: Message, ticksWithoutQuorum: number): vo
   message.rejectHint = toIndex(1 + ticksWithoutQuorum)
 }
 
-/** Whether the sender takes a forwarded proposal only in the term that it names. Release 0.1.0 and etcd do not. */
+/** Whether the sending leader drops proposals that were forwarded in another term. Release 0.1.0 and etcd do not. */
 export const bindsProposals = ({ rejectHint }: Message): boolean => rejectHint >= 1
 export const ticksWithoutQuorumOf = ({ rejectHint }: Message): number => Math.max(0, rejectHint - 1)
 
@@ -39,7 +39,10 @@ export function setForwardedTerm(message: Message, term: Term): void {
   message.logTerm = term
 }
 
-/** NO_TERM: a leader of any term may take the proposal, and the read needs a round of heartbeats. */
+/**
+ * Returns the term in which a proposal or read was forwarded. NO_TERM means unknown: a leader of any term may then
+ * accept the proposal, and the read needs a round of heartbeats.
+ */
 export const forwardedTermOf = ({ logTerm }: Message): Term => logTerm
 
 const CHOSEN: Uint8Array = Buffer.from('Chosen', 'latin1')

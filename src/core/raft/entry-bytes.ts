@@ -1,4 +1,4 @@
-// The size of an entry for all limits in bytes.
+// Computes the size with which an entry counts against Raft's byte limits.
 
 import type { Entry } from './pb.js'
 

@@ -1,4 +1,10 @@
-// The follower: appends the leader's entries and forwards proposals and reads to it.
+// The follower role: copies the leader's log, and forwards proposals and reads to the leader. step.ts has already
+// compared terms, so an append, heartbeat or snapshot that arrives here comes from the leader of the current term. The
+// election timer and voting are in candidate.ts.
+//
+// The handlers change only the log in memory. `Raft.send` holds back each MsgAppResp until the entries are on disk,
+// because the leader counts it towards a commit. Heartbeat responses leave at once, so that a follower with a slow disk
+// does not look dead.
 
 import { index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import { campaign, onPreVoteGranted } from './candidate.js'
@@ -24,7 +30,7 @@ export const stepFollower = (raft: Raft, message: Message): void => {
       break
     case MessageType.MsgProp:
       if (dialect.forwardedTermOf(message) === NO_TERM) forwardToLeader(raft, message)
-      // Its owner makes it again once it knows that it is in no log.
+      // A proposal that is bound to a term is not forwarded twice. Its proposer repeats it once it is known to be lost.
       else raft.trace({ kind: 'proposalDropped', reason: 'another term' })
       break
     case MessageType.MsgReadIndex:
@@ -32,7 +38,7 @@ export const stepFollower = (raft: Raft, message: Message): void => {
       forwardToLeader(raft, message)
       break
     case MessageType.MsgTimeoutNow:
-      // The leader transfers its leadership to this node: skip the pre-vote, and have voters ignore their lease.
+      // The leader hands over to this node. Skip the pre-vote, and ask for votes although the leader is still alive.
       campaign(raft, 'transfer')
       if (raft.role !== 'follower' && dialect.isChosenByOperator(message)) raft.chosenTerm = raft.term
       break
@@ -65,6 +71,10 @@ export const forwardToLeader = (raft: Raft, message: Message): boolean => {
   return true
 }
 
+/**
+ * Restarts the election timer on a message from the leader. With fast failover, the timer starts at the ticks for which
+ * the leader has missed a quorum, so that a leader that can send but not receive is replaced too.
+ */
 const hearLeader = (raft: Raft, message: Message): void => {
   const doubtTicks = raft.failsOverFast ? dialect.ticksWithoutQuorumOf(message) : 0
   raft.electionElapsed = doubtTicks
@@ -74,6 +84,26 @@ const hearLeader = (raft: Raft, message: Message): void => {
   if (dialect.bindsProposals(message)) raft.leaderBindsProposals = true
 }
 
+/**
+ * Handles MsgApp. The message names the index and term of the entry before its entries. If this log has that entry, the
+ * two logs are equal up to it (Raft paper 5.3). Take this log, committed up to index 20:
+ *
+ *   index   19  20  21  22  23
+ *   term     4   4   4   5   5
+ *
+ * Each line below is one possible append to that log, with entries written as index/term:
+ *
+ *   after   entries     effect                                     response
+ *   23/5    24/7        appends 24                                 acknowledges 24
+ *   20/4    21/4        none: 21 is present, and 22 and 23 stay    acknowledges 21
+ *   21/4    22/6        replaces 22, and drops 23                  acknowledges 22
+ *   19/4    20/4        none: it starts below the commit index     acknowledges 20
+ *   26/7    27/7        none: 26 is missing                        rejects, with the hint 23/5
+ *   23/4    24/7        none: 23 has another term                  rejects, with the hint 21/4
+ *
+ * Only a conflict shortens the log. The second line may be a delayed duplicate, and cutting the log after 21 would lose
+ * entries that this node has acknowledged since.
+ */
 const handleAppend = (raft: Raft, message: Message): void => {
   const { log } = raft
   const response = raft.newMessage(MessageType.MsgAppResp, message.from)
@@ -84,7 +114,8 @@ const handleAppend = (raft: Raft, message: Message): void => {
   }
   const last = log.maybeAppend({ index: message.index, term: message.logTerm }, message.entries)
   if (last === undefined) {
-    // The hint lets the leader skip, in one round trip, all entries of terms that this log does not have.
+    // Hint at the last entry that can still match. The leader has no term above `logTerm` up to `message.index`, so
+    // this log's entries of later terms are skipped in one round trip. See `onRejected` in leader.ts.
     const from = toIndex(Math.min(message.index, log.lastIndex))
     const hint = log.agreementAtOrBelow(from, message.logTerm)
     response.index = message.index
@@ -95,6 +126,7 @@ const handleAppend = (raft: Raft, message: Message): void => {
     return
   }
   const committedBefore = log.committed
+  // Commit no further than `last`. Entries after it were not compared, and may be left over from an older leader.
   log.commitTo(toIndex(Math.min(message.commit, last)))
   // Differs: an empty append that only raises the commit index, for entries acknowledged before, gets no response. If
   // the earlier response was lost, the leader repeats the append after a heartbeat, and that one is answered.
@@ -106,6 +138,7 @@ const handleAppend = (raft: Raft, message: Message): void => {
 }
 
 const handleHeartbeat = (raft: Raft, message: Message): void => {
+  // No comparison of logs is needed: the leader caps a heartbeat's commit index at this follower's match index.
   raft.log.commitTo(message.commit)
   const response = raft.newMessage(MessageType.MsgHeartbeatResp, message.from)
   response.context = message.context

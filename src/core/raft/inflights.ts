@@ -3,7 +3,7 @@
 import { invariant, RingQueue } from '../../base/index.js'
 import type { Index } from '../../base/index.js'
 
-/** Growth of a small window per acknowledged append. */
+/** Bytes by which a window smaller than `FIRST_BYTES` grows with each acknowledged append. */
 const GROWTH_BYTES = 32 * 1024
 
 /** Size of a new window. From there it doubles in each round trip in which it is full. */
@@ -62,7 +62,7 @@ export class Inflights {
     }
   }
 
-  /** Admits one append at a time from now on; the window grows again with each acknowledged one. */
+  /** Shrinks the window to one append at a time. It grows again with each acknowledgement. */
   narrow(): void {
     this.#windowBytes = Math.min(1, this.#maxBytes)
   }

@@ -1,4 +1,24 @@
-// The leader: takes proposals, counts acknowledgements, answers reads, checks its quorum, transfers leadership.
+// The leader role: appends proposals, counts acknowledgements, confirms reads, checks that it still has a quorum, and
+// transfers the leadership. Messages arrive through step.ts, which has already compared terms, and local calls through
+// node.ts. progress.ts holds what the leader knows about each follower.
+//
+// The handlers here build no appends or heartbeats. They only note that a peer needs one (`wantAppend`), and
+// replication.ts builds the messages at the next `ready`. So proposals and acknowledgements that arrive together share
+// their messages.
+//
+// This is one write, with the leader A and the followers B and C:
+//
+//                                                           match index    commit
+//   event                          handler                  A    B    C    index
+//   a proposal becomes entry 8     proposeAsLeader          7    7    7    7
+//   A sends 8, and starts writing  RawNode.ready            7    7    7    7
+//   B has synced 8                 onAcknowledged           7    8    7    7
+//   A has synced 8                 onOwnAppendDurable       8    8    7    8
+//   C has synced 8                 onAcknowledged           8    8    8    8
+//
+// The leader writes in parallel with its followers (Raft thesis 10.2.1), so it counts itself only after its own sync.
+// Otherwise entry 8 would be committed in the third line with one durable copy. A could then crash, lose the entry, and
+// form a quorum with C that overwrites it. If C syncs before A, the followers commit the entry without A's disk.
 
 import { EMPTY_BYTES, index as toIndex, invariant, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
@@ -62,9 +82,9 @@ export const stepLeader = (raft: Raft, message: Message): void => {
 }
 
 /**
- * Repeats appends that may have been lost, since the follower is alive. Differs: etcd does so after every heartbeat
- * response; here only after regular heartbeats, not after those sent for reads, or many reads would each cost an append
- * to every follower that lags a little.
+ * Called on a heartbeat response: the follower is alive, so if it lags, an append or its response may have been lost.
+ * Sends another append to find out. Differs: etcd does so after every heartbeat response. Here the heartbeats sent for
+ * reads do not count, or each read would cost an append to every follower that lags a little.
  */
 const repeatLost = (raft: Raft, peer: Progress): void => {
   peer.repeatDue = false
@@ -74,6 +94,10 @@ const repeatLost = (raft: Raft, peer: Progress): void => {
 
 // --- Proposals ---
 
+/**
+ * Handles proposals that a follower forwarded. Those bound to another term are dropped: their proposer takes them for
+ * lost and proposes them again, so appending them could apply a write twice.
+ */
 const proposeForOther = (raft: Raft, entries: readonly Entry[], term: Term): void => {
   if (term !== NO_TERM && term !== raft.term) {
     raft.trace({ kind: 'proposalDropped', reason: 'another term' })
@@ -82,7 +106,7 @@ const proposeForOther = (raft: Raft, entries: readonly Entry[], term: Term): voi
   }
 }
 
-/** Keeps proposals until the transfer is over. False when there is no room. */
+/** Buffers forwarded proposals during a leadership transfer. Returns false if they would exceed the byte limit. */
 const hold = (raft: Raft, entries: readonly Entry[]): boolean => {
   const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), raft.heldBytes)
   const { maxUncommittedBytes } = raft.config
@@ -92,7 +116,7 @@ const hold = (raft: Raft, entries: readonly Entry[]): boolean => {
   return true
 }
 
-/** The transfer has failed: this node goes on to lead. */
+/** Aborts the leadership transfer, if there is one, and appends the proposals that were buffered during it. */
 const goOnLeading = (raft: Raft): void => {
   raft.endTransfer()
   const { held } = raft
@@ -102,7 +126,7 @@ const goOnLeading = (raft: Raft): void => {
   proposeAsLeader(raft, held)
 }
 
-/** Appends all payloads or none; returns the reason when none. */
+/** Appends all payloads or none. Returns undefined on success, and otherwise the reason why they were dropped. */
 export const proposeAsLeader = (raft: Raft, payloads: readonly Payload[]): ProposalDropReason | undefined => {
   const dropped = tryPropose(raft, payloads)
   if (dropped !== undefined) raft.trace({ kind: 'proposalDropped', reason: dropped })
@@ -126,7 +150,7 @@ const tryPropose = (raft: Raft, payloads: readonly Payload[]): ProposalDropReaso
       pendingConfIndex = toIndex(raft.log.lastIndex + i + 1)
       accepted.push(payload)
     } else {
-      // Not an error: an empty entry takes its place, and the proposer sees that its change did not happen.
+      // An empty entry replaces the refused change, so that the rest of the batch is still appended.
       raft.trace({ kind: 'confChangeRefused', reason: refused })
       accepted.push({ type: EntryType.EntryNormal, data: EMPTY_BYTES })
     }
@@ -153,8 +177,8 @@ const refusal = (
 }
 
 /**
- * Proposes to leave a joint configuration with automatic leaving; called after every apply until the proposal is
- * accepted.
+ * Proposes to leave the joint configuration if it has `autoLeave` set. The proposal can be dropped, for example during
+ * a transfer, so this is called after every apply.
  */
 export const maybeLeaveJoint = (raft: Raft): void => {
   if (raft.role !== 'leader' || !raft.members.autoLeave || raft.log.applied < raft.pendingConfIndex) return
@@ -163,9 +187,25 @@ export const maybeLeaveJoint = (raft: Raft): void => {
 
 // --- Acknowledgements ---
 
+/**
+ * Handles a rejected append: moves `next` back, in search of the last entry that both logs share.
+ *
+ * Usually the follower's log is merely shorter, and its hint is its last entry. But it may also end with uncommitted
+ * entries of a deposed leader, and going back by one entry per round trip could take very long. Terms never fall along
+ * a log, so each side can rule out whole terms:
+ *
+ *   index      10  11  12  13  14  15  16  17
+ *   leader      2   2   3   3   6   6   6   6
+ *   follower    2   2   4   4   4   4
+ *
+ * 1. The leader appends after index 17. The follower rejects, with the hint "index 15 has term 4".
+ * 2. So the follower has no term above 4 up to there, and the leader's 14 and 15 cannot match. It appends after index
+ *    13, term 3. By the same argument the follower rules out its 12 and 13, and hints "index 11 has term 2".
+ * 3. The leader appends after index 11. That matches, and the follower replaces its entries from 12 on.
+ */
 const onRejected = (raft: Raft, peer: Progress, message: Message): void => {
   let hint = message.rejectHint
-  // The follower has `logTerm` at the hint, so entries of later terms in this log cannot match.
+  // Skip this log's entries with a term above the follower's term at the hint: first in memory, then in storage.
   if (message.logTerm !== NO_TERM) {
     hint = raft.log.agreementAtOrBelow(hint, message.logTerm).index
     if (raft.config.entrySource !== undefined) hint = raft.log.pastTerms.agreementAtOrBelow(hint, message.logTerm)
@@ -178,12 +218,15 @@ const onRejected = (raft: Raft, peer: Progress, message: Message): void => {
 const onAcknowledged = (raft: Raft, from: MemberId, peer: Progress, acked: Index): void => {
   invariant(acked <= raft.log.lastIndex, "member % acknowledged %, beyond the log's end", from, acked)
   const isNews = peer.maybeUpdate(acked)
+  // Ignore an outdated acknowledgement. One that repeats `match` still ends probing: it shows where the logs agree.
   if (!isNews && !(peer.match === acked && peer.state === 'probe')) return
   if (peer.isCatchingUp && peer.match + 1 >= raft.log.firstIndex) peer.isCatchingUp = false
   if (peer.state === 'probe') {
     peer.becomeReplicate()
   } else if (peer.state === 'snapshot') {
-    // The log reaches the follower again, after this or another snapshot: do not wait for the report.
+    // The follower has caught up with the log in memory, by this snapshot or another, so do not wait for the
+    // transport's report. The state passes through probe, as on every exit from a snapshot. No probe is sent, because
+    // this acknowledgement has already shown where the logs agree.
     if (peer.match + 1 >= raft.log.firstIndex) {
       peer.becomeProbe()
       peer.becomeReplicate()
@@ -196,21 +239,21 @@ const onAcknowledged = (raft: Raft, from: MemberId, peer: Progress, acked: Index
   if (from === raft.transferee && peer.match === raft.log.lastIndex) sendTimeoutNow(raft)
 }
 
-/** Counts this node's own entries up to `log.stable`, which are durable now. */
+/** Called after the leader's own write is synced. Only now do its entries up to `log.stable` count towards a quorum. */
 export const onOwnAppendDurable = (raft: Raft): void => {
   if (raft.role !== 'leader') return
   if (raft.peers.get(raft.id)?.maybeUpdate(raft.log.stable) === true && raft.maybeCommit()) onCommitted(raft)
 }
 
 const onCommitted = (raft: Raft): void => {
-  // An entry of this term has committed, so the parked reads may proceed.
+  // An entry of this term is committed, so the reads that `readAsLeader` postponed can proceed.
   for (const request of raft.reads.takeParked()) addRead(raft, request)
   for (const [id, peer] of raft.peers) if (id !== raft.id) wantCommitTold(raft, peer)
 }
 
 /**
- * Asks for the next entries, or for an empty append when that can still raise the follower's commit index. While later
- * entries are in flight the commit index travels with their commit, the next entries or the next heartbeat. Differs:
+ * Schedules an append that tells the follower the commit index. An empty append is sent only if the whole log is
+ * committed and the follower may not know that. Otherwise the index travels with the next append or heartbeat. Differs:
  * etcd sends an append for every commit, and under load half of them are empty.
  */
 const wantCommitTold = (raft: Raft, peer: Progress): void => {
@@ -219,7 +262,7 @@ const wantCommitTold = (raft: Raft, peer: Progress): void => {
   raft.wantAppend(peer, isAlone ? WantsAppend.always : WantsAppend.entries)
 }
 
-/** Commits entries and confirms reads that have a quorum now: the set of voters may have shrunk. */
+/** Called after a configuration change. With fewer voters, waiting entries and reads may have a quorum now. */
 export const onMembersChanged = (raft: Raft): void => {
   const own = raft.peers.get(raft.id)
   if (own === undefined || own.isLearner) {
@@ -241,7 +284,8 @@ export const readAsLeader = (raft: Raft, request: ReadRequest): void => {
     addRead(raft, request)
     return
   }
-  // Until an entry of its own term commits, a leader does not know the commit index of its predecessors.
+  // A new leader's commit index may be behind its predecessor's, so a read at it could miss acknowledged writes.
+  // Postpone the read until an entry of this term is committed.
   raft.trace({ kind: raft.reads.park(request) ? 'readParked' : 'readDropped' })
 }
 
@@ -314,7 +358,8 @@ export const tickLeader = (raft: Raft): void => {
     raft.isRegularHeartbeat = true
     feedAll(raft)
     for (const peer of raft.peers.values()) peer.repeatDue = true
-    // Differs: etcd tells it once. The target ignores that while it has a committed configuration change to apply.
+    // Repeat MsgTimeoutNow, because the target ignores it while it has a committed configuration change to apply.
+    // Differs: etcd sends it once.
     if (raft.peers.get(raft.transferee)?.match === raft.log.lastIndex) sendTimeoutNow(raft)
   }
 }
@@ -358,6 +403,7 @@ const sendTimeoutNow = (raft: Raft): void => {
 
 export const onSnapshotReported = (peer: Progress, ok: boolean): void => {
   if (peer.state !== 'snapshot') return
+  // After a failure, probing must resume at `match`, and not after the snapshot that never arrived.
   if (!ok) peer.pendingSnapshot = toIndex(0)
   peer.becomeProbe()
   // Wait for the follower's answer, or its next heartbeat response, before sending more.
@@ -365,6 +411,6 @@ export const onSnapshotReported = (peer: Progress, ok: boolean): void => {
 }
 
 export const onUnreachable = (peer: Progress): void => {
-  // Appends in flight are probably lost: probe for the match.
+  // The appends in flight are probably lost. Stop pipelining, and find out again how far the follower's log reaches.
   if (peer.state === 'replicate') peer.becomeProbe()
 }

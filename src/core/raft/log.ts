@@ -32,9 +32,9 @@ export class EntriesLost extends InvariantViolation {
 export type { LogPosition }
 
 /**
- * Proof of a finished append job: every entry up to `index` is durable, unless entries handed out were overwritten
- * since. `rewrites` counts those overwrites: index and term alone cannot show them, because an entry may be replaced
- * and return (ABA) while the write of its replacement is still queued.
+ * The end of the log when an append job was handed out. Once the job is finished, every entry up to `index` is durable,
+ * unless entries were overwritten meanwhile. `rewrites` counts such overwrites. Comparing index and term would not
+ * suffice: an entry can be replaced and then restored (ABA) while the write of its replacement is still queued.
  */
 export interface StableMark extends LogPosition {
   readonly rewrites: number
@@ -54,7 +54,7 @@ export interface LogStart {
 }
 
 export class RaftLog {
-  /** Only this class changes it. */
+  /** Terms of the entries that were compacted out of memory. Only this class changes them. */
   pastTerms: PastTerms
   #compacted: LogPosition
   /** Entries in (compacted.index, lastIndex]. */
@@ -134,7 +134,7 @@ export class RaftLog {
     return this.#stable
   }
 
-  /** Size of all entries held, in `entryBytes`. */
+  /** Total size of the entries in memory, as `entryBytes` counts it. */
   get bytes(): number {
     return this.#bytes
   }
@@ -240,7 +240,7 @@ export class RaftLog {
     return this.#handedOut < this.lastIndex || (this.#pendingSnapshot !== undefined && !this.#snapshotHandedOut)
   }
 
-  /** Returns everything not handed out yet; the caller writes the snapshot first, then the entries. */
+  /** Hands out the snapshot and entries that storage has not been given yet. The caller writes the snapshot first. */
   takeUnwritten(): { readonly snapshot: Snapshot | undefined; readonly entries: Entry[] } {
     const snapshot = this.#snapshotHandedOut ? undefined : this.#pendingSnapshot
     this.#snapshotHandedOut = this.#pendingSnapshot !== undefined
@@ -249,7 +249,7 @@ export class RaftLog {
     return { snapshot, entries }
   }
 
-  /** Returns the mark to keep with the append job that was just handed out. */
+  /** Returns the log position that the latest append job covers. Pass it to `onStable` when the job is durable. */
   stableMark(): StableMark {
     return { index: this.#handedOut, term: this.term(this.#handedOut) ?? NO_TERM, rewrites: this.#rewrites }
   }
@@ -261,7 +261,7 @@ export class RaftLog {
     this.#stable = mark.index
   }
 
-  /** Called when the snapshot that ends at `at` is durable; it is installed before any entry handed out from now on. */
+  /** Called when the snapshot at index `at` is durable. The caller must install it before it applies later entries. */
   onSnapshotStable(at: Index): void {
     const pending = this.#pendingSnapshot?.metadata?.index
     if (pending !== at) return

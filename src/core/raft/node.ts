@@ -1,13 +1,27 @@
-// RawNode: the interface of raft for the member's loop.
+// RawNode is the interface through which the member drives Raft. It does no I/O and reads no clock: events come in as
+// calls, and work goes out as plain data. The state is in raft.ts, and the rules are in the file of each role.
 //
-//   tick(), step(message), propose(list), ...      events in
-//   while hasReady(): ready()                      what to send, write and apply, as plain data
-//   onAppended(job)                                the job is on stable storage: its promises may leave now
-//   onApplied(index)                               the state machine holds these entries
+//   tick(), step(message), propose(list), ...      report events
+//   while hasReady(): ready()                      take what to send, write and apply
+//   onAppended(job)                                report a durable write; returns the messages that waited for it
+//   onApplied(index)                               report what the state machine has applied
 //
 // Writes are always asynchronous: `ready` may be called again while earlier append jobs are on their way to the disk.
-// Jobs become durable in the order in which they were handed out (one sync may cover many). Messages that promise
-// nothing about this write leave at once, in `messages`: heartbeats, reads and a leader's appends.
+// Jobs must become durable in the order in which they were handed out; one sync may cover many.
+//
+// Votes and acknowledgements wait for their job. If they left earlier, a node could crash and then vote twice in a
+// term, or lack an entry that the leader has counted. Heartbeats, reads and a leader's appends promise nothing about
+// this node's disk, and leave at once. On a follower that looks like this:
+//
+//   calls                                       result
+//   step(append of 8), ready()                  job 1: write entry 8
+//   step(heartbeat), ready()                    send the heartbeat response, while job 1 still runs
+//   step(append of 9, commit 8), ready()        job 2: write entry 9 and the commit index
+//   onAppended(job 1)                           send the acknowledgement of 8
+//   ready()                                     apply 8, which is now both committed and durable here
+//   onAppended(job 2)                           send the acknowledgement of 9
+//
+// A loop that waited for each write would be simpler, but a slow sync would then delay heartbeats and reads too.
 
 import { invariant, InvariantViolation, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
@@ -66,20 +80,20 @@ export interface AppendJob {
   /** Whether the write needs a sync. A crash may lose a write that only moves the commit index. */
   readonly mustSync: boolean
   /**
-   * Whether the commit index passes a configuration change. Losing that is safe too, but the node would then need the
-   * quorum of the old configuration.
+   * Whether the new commit index covers a configuration change. Losing this write in a crash is safe, but the node
+   * would restart in the old configuration, and need a quorum of the old voters.
    */
   readonly commitsConfChange: boolean
   /** Messages that depend on this and all earlier jobs being durable; returned by `onAppended`. */
   readonly messagesAfterAppend: readonly Message[]
-  /** Internal to the node. */
+  /** This field and the following ones are for `onAppended`; the caller does not use them. */
   readonly sequence: number
   readonly mark: StableMark
   readonly ownVoteTerm: Term
 }
 
 export interface Ready {
-  /** Present when it changed. */
+  /** Leader and role, if either has changed since the last `ready`. */
   readonly softState: SoftState | undefined
   /** Present when term, vote or commit index changed; the append job carries the same value. */
   readonly hardState: HardState | undefined
@@ -110,7 +124,8 @@ export class RawNode {
   constructor(config: RaftConfig, state: RaftState) {
     this.raft = new Raft(config, state)
     this.#lastSoftState = this.#softState()
-    // Keeps the hard state as it is on disk: a term known only from the entries still has to be written.
+    // Start from the hard state on disk. If `Raft` took a later term from the entries, the first `ready` then writes
+    // it.
     this.#lastHardState = Object.assign(new HardState(), state.hardState)
   }
 
@@ -142,8 +157,8 @@ export class RawNode {
   }
 
   /**
-   * Proposes a configuration change. It takes the place of an ordinary empty entry, silently, while an earlier change
-   * is not applied yet.
+   * Proposes a configuration change. While an earlier change is not applied yet, the leader silently appends an empty
+   * entry instead.
    */
   proposeConfChange(change: ConfChange | ConfChangeV2): Acceptance {
     return this.#propose([encodeConfChange(change)])
@@ -178,13 +193,15 @@ export class RawNode {
     if (this.raft.role === 'leader') resign(this.raft, abstainTicks)
   }
 
-  /** Turns succession.ts on or off. It needs pre-vote and the quorum check, and all voters must agree. */
+  /**
+   * Turns fast failover (succession.ts) on or off. It needs pre-vote and the quorum check, and all voters must agree.
+   */
   failOverFast(isOn: boolean): void {
     const { preVote, checkQuorum } = this.raft.config
     this.raft.failsOverFast = isOn && preVote && checkQuorum
   }
 
-  /** Reports that the process of `id` seems to have ended. A wrong report costs no safety. */
+  /** Reports that the process of `id` seems to have ended. A wrong report cannot violate Raft's safety. */
   reportGone(id: MemberId): void {
     if (id === this.raft.leader) suspect(this.raft, 'gone')
   }
@@ -205,14 +222,14 @@ export class RawNode {
   }
 
   /**
-   * Ends a read of the entry source. False when `entries` are not the wanted ones: the source must then no longer serve
-   * that position.
+   * Delivers the result of `EntrySource.read`. Returns false if `entries` are not the requested ones; the source must
+   * then stop offering that position, so that the follower gets a snapshot.
    */
   onEntriesRead(read: EntryRead, entries: readonly Entry[]): boolean {
     return onEntriesRead(this.raft, read, entries)
   }
 
-  /** Index up to which every follower that takes appends was sent the log. The last index unless this node leads. */
+  /** Index up to which the log was sent to all followers in the replicate state. On a non-leader, the last index. */
   get sentIndex(): Index {
     const { id, log, peers, role } = this.raft
     let sent: number = log.lastIndex
@@ -221,7 +238,7 @@ export class RawNode {
     return sent as Index
   }
 
-  /** Narrows the window of appends to `id` if the others commit without it and it has entries to catch up on. */
+  /** Throttles appends to `id`, but only if it was not yet sent all committed entries: the others commit without it. */
   slowDown(id: MemberId): void {
     const peer = this.raft.peers.get(id)
     if (peer?.state === 'replicate' && peer.next <= this.raft.log.committed) peer.inflights.narrow()
@@ -232,7 +249,7 @@ export class RawNode {
     return this.raft.unfed.size > 0
   }
 
-  /** Releases the appends to the read replica that has waited longest. */
+  /** Sends the held-back appends of the read replica that has waited longest, at the next `ready`. */
   feedReplica(): void {
     feedNext(this.raft)
   }
@@ -425,8 +442,8 @@ export class RawNode {
   }
 
   /**
-   * The term to which proposals made now are bound: those that are not applied before the first entry of a later term
-   * never will be. NO_TERM when nobody can promise that.
+   * The term to which new proposals are bound. A proposal that is not applied before the first entry of a later term
+   * never will be, so it can safely be repeated. NO_TERM if the leader does not guarantee that, as etcd does not.
    */
   get proposalTerm(): Term {
     return this.raft.role === 'leader' || this.raft.leaderBindsProposals ? this.raft.term : NO_TERM
@@ -496,7 +513,7 @@ export class RawNode {
   }
 }
 
-/** Splits proposals into entries without index, in messages of limited size. */
+/** Wraps proposals in entries for forwarding, and groups them into messages of about `maxBytes` at most. */
 const chunksOf = (payloads: readonly Payload[], maxBytes: number): Entry[][] => {
   const chunks: Entry[][] = []
   let bytes = Infinity

@@ -8,7 +8,7 @@ export interface LogPosition {
   readonly term: Term
 }
 
-/** Maximum of terms; the oldest is forgotten. */
+/** Maximum number of terms to remember. Beyond it, the oldest is forgotten. */
 const TERMS_MAX = 1024
 
 export class PastTerms {
@@ -20,7 +20,7 @@ export class PastTerms {
     this.#starts = [origin]
   }
 
-  /** Records the next position. */
+  /** Records the term of an entry that leaves memory. Calls must come in log order. */
   note(index: Index, term: Term): void {
     if (term !== this.#starts.at(-1)!.term && this.#starts.push({ index, term }) > TERMS_MAX) this.#starts.shift()
   }
@@ -30,7 +30,7 @@ export class PastTerms {
     return this.#starts.findLast((start) => start.index <= index)?.term
   }
 
-  /** Returns the highest index up to `from` whose term may be at most `term`. */
+  /** Like `RaftLog.agreementAtOrBelow`: lowers `from` past the entries that are known to have a term above `term`. */
   agreementAtOrBelow(from: Index, term: Term): Index {
     const later = this.#starts.find((start) => start.term > term)
     return later === undefined ? from : toIndex(Math.max(0, Math.min(from, later.index - 1)))

@@ -1,10 +1,28 @@
-// The leader's view of one peer's log, and flow control towards that peer (etcd-io/raft tracker/progress.go).
+// The leader's view of one peer's log, and flow control towards that peer (etcd-io/raft tracker/progress.go). leader.ts
+// updates it from responses, and replication.ts consults it before each append. `match` is what the peer has
+// acknowledged, and decides commits. `next` is where the next append starts, and is only a guess.
 //
-//              ack                          `next` is not sent from storage
-//   probe ------------> replicate ------------------> snapshot
-//     ^                     |                            |
-//     +---------------------+----------------------------+
-//        rejection, unreachable         reported result (an ack that reconnects goes straight to replicate)
+// - probe: it is unknown where the logs agree. The leader sends one append and waits, since more might all be rejected.
+// - replicate: the logs agree. The leader advances `next` as it sends, until the window (inflights.ts) is full.
+// - snapshot: the leader cannot send the entries that the peer needs. Appends pause while a snapshot travels.
+//
+//   from               to          when
+//   probe              replicate   an append is acknowledged
+//   replicate          probe       an append is rejected, or the peer is unreachable
+//   probe, replicate   snapshot    entry `next` cannot be sent, from memory or from storage
+//   snapshot           probe       the transport reports the end of the transfer
+//   snapshot           replicate   an acknowledgement shows that the peer has reached the log in memory
+//
+// The leader recovers from a lost append like this:
+//
+//   event                                   state       match   next
+//   30 is acknowledged                      replicate   30      31
+//   sends 31-33, which is lost              replicate   30      34
+//   sends 34-35, and then 36                replicate   30      37
+//   the append after 33 is rejected         probe       30      31
+//   sends 31-36, and pauses                 probe       30      31
+//   the append after 35 is rejected         probe       30      31     ignored: it does not answer the probe
+//   36 is acknowledged                      replicate   36      37
 
 import { index as toIndex, invariant } from '../../base/index.js'
 import type { Index } from '../../base/index.js'
@@ -20,7 +38,7 @@ export const WantsAppend = {
   no: 0,
   /** Send an append only when there are entries. */
   entries: 1,
-  /** An empty one too: to find the match, to repair a lost window or to tell the commit index. */
+  /** Send an append even without entries: to probe, to detect lost appends, or to tell the commit index. */
   always: 2,
 } as const
 export type WantsAppend = (typeof WantsAppend)[keyof typeof WantsAppend]
@@ -41,22 +59,22 @@ export class Progress {
   silentTicks = 0
   /** Holds back appends until an acknowledgement, a rejection or a heartbeat response. */
   paused = false
-  /** A regular heartbeat was sent and is not yet answered. */
+  /** Set at each regular heartbeat. The next heartbeat response then makes the leader check for lost appends. */
   repeatDue = false
   isLearner: boolean
   /** The peer has announced that it serves reads while it is a learner. */
   servesReads = false
-  /** Appends to this read replica are not held back until it was sent the whole log. */
+  /** Set while this read replica is being sent the rest of the log. Its appends are not held back meanwhile. */
   isFeeding = false
   wantsAppend: WantsAppend = WantsAppend.no
-  /** The read from storage that is under way, and the unsent entries of the last one. */
+  /** The running read of old entries from storage for this peer. `fetched` holds those read but not yet sent. */
   reading: EntryRead | undefined = undefined
   fetched: Entry[] = []
   /** The peer was sent a snapshot or entries from storage, and has not reached the entries in memory since. */
   isCatchingUp = false
   /** Highest commit index sent; keeps empty appends from repeating it. */
   #sentCommit: Index = toIndex(0)
-  /** A snapshot was sent, and the appends after it have not been pipelined yet. */
+  /** Whether a snapshot was sent since the peer was last in the replicate state. */
   #isBehindSnapshot = false
   readonly inflights: Inflights
 
@@ -76,7 +94,7 @@ export class Progress {
   becomeReplicate(): void {
     this.#enter('replicate')
     this.next = toIndex(this.match + 1)
-    // All entries after the snapshot are waiting, and the peer has only just installed it: start small.
+    // After a snapshot, start with a small window: the whole backlog would flood a peer that has just installed it.
     this.inflights.reset(this.#isBehindSnapshot)
     this.#isBehindSnapshot = false
   }
@@ -130,8 +148,9 @@ export class Progress {
   }
 
   /**
-   * Handles a rejection of the append after `rejected`; `hint` is the highest index where the logs may still agree.
-   * False when the rejection is stale: the peer has acknowledged more since.
+   * Moves `next` back after the peer rejected the append that follows index `rejected`. `hint` is the highest index
+   * where the logs may still agree. Returns false for a stale rejection: the peer has acknowledged that index since, or
+   * the rejection does not answer the current probe.
    */
   maybeStepBack(rejected: Index, hint: Index): boolean {
     if (this.state === 'replicate') {

@@ -1,5 +1,19 @@
-// The state of one consensus node and its transitions. follower.ts, candidate.ts and leader.ts handle the messages of
-// each role; step.ts dispatches to them.
+// The state of one Raft node, and the transitions between its roles. node.ts is the interface for callers. step.ts
+// compares the term of each message, and passes it to follower.ts, candidate.ts or leader.ts, whose functions work on
+// the `Raft` object below.
+//
+//              election timeout                quorum of pre-votes             quorum of votes
+//   follower -------------------> preCandidate --------------------> candidate ----------------> leader
+//
+// Only becoming a candidate starts a new term. So with pre-vote, a node that is cut off does not raise its term, and
+// cannot depose a working leader when it returns. A follower becomes a candidate directly if pre-vote is off, in a
+// leadership transfer, or when it has collected its pre-votes as a follower (succession.ts).
+//
+// Any node becomes a follower when it enters another node's later term. So does a candidate that loses, and a leader
+// that misses its quorum or resigns.
+//
+// Only the hard state (term, vote, commit index) and the log are written for a restart. `#reset` clears the state that
+// belongs to one role or term, so that a new leader never counts acknowledgements from an earlier leadership.
 
 import { index as toIndex, invariant, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
@@ -39,7 +53,7 @@ const isPromise = (type: number): boolean =>
   type === MessageType.MsgVoteResp ||
   type === MessageType.MsgPreVoteResp
 
-/** Reports whether an acknowledgement covers the one before it to the same leader, which need not be sent then. */
+/** Reports whether `message` makes the queued acknowledgement `before` redundant, by acknowledging at least as much. */
 const supersedes = (message: Message, before: Message | undefined): boolean =>
   before !== undefined &&
   message.type === MessageType.MsgAppResp &&
@@ -72,7 +86,7 @@ export class Raft {
   heartbeatElapsed = 0
   /** Ticks without a leader until this node campaigns; redrawn at every reset. */
   electionTimeout = 0
-  /** Whether all voters replace a lost leader as succession.ts says. The owner sets it, and only with pre-vote. */
+  /** Whether all voters use fast failover (succession.ts). Set by `RawNode.failOverFast`. */
   failsOverFast = false
   /** Follower: set while it believes that `leader` is lost. */
   suspicion: Suspicion | undefined
@@ -87,13 +101,13 @@ export class Raft {
   abstainTicks = 0
   /** Target of a leadership transfer, else NO_MEMBER. */
   transferee: MemberId = NO_MEMBER
-  /** Whether an operator has asked for that transfer. */
+  /** Whether an operator asked for the transfer to `transferee`. */
   isTransferChosen = false
   /** Term for which an operator has chosen this node as leader. */
   chosenTerm: Term = NO_TERM
   /**
-   * Others' proposals that arrived during the transfer: appended should it fail, while their owners keep them for the
-   * next term.
+   * Leader: forwarded proposals that arrived during a transfer. They are appended if the transfer fails. If it
+   * succeeds, they are dropped, and their proposers repeat them in the next term.
    */
   held: Payload[] = []
   heldBytes = 0
@@ -114,14 +128,14 @@ export class Raft {
   outboxAfterAppend: Message[] = []
   readStates: ReadState[] = []
   /**
-   * Leader: heartbeats, appends to build at the next `ready`; collected so that one turn sends each peer at most one
-   * round.
+   * Leader: whether the next `ready` must build heartbeats and appends. Deferring them lets all events since the last
+   * `ready` share one round of messages.
    */
   heartbeatWanted = false
   appendsWanted = false
-  /** Leader: the wanted heartbeats are regular ones. Those that only confirm reads leave read replicas out. */
+  /** Leader: the pending heartbeats are due to the timer. Heartbeats that only confirm reads skip read replicas. */
   isRegularHeartbeat = false
-  /** Leader: read replicas whose appends are held back, longest first. */
+  /** Leader: read replicas whose appends are held back, the one that has waited longest first. */
   readonly unfed = new Set<Progress>()
 
   constructor(config: RaftConfig, state: RaftState) {
@@ -185,7 +199,7 @@ export class Raft {
     this.#traceRole()
   }
 
-  /** Changes neither term nor vote nor timers. */
+  /** Starts a pre-vote. Term, vote and timers stay as they are, so a failed pre-vote disturbs nobody. */
   becomePreCandidate(): void {
     invariant(this.role !== 'leader', 'a leader cannot become pre-candidate')
     this.votes.clear()
@@ -204,7 +218,7 @@ export class Raft {
     this.#traceRole()
   }
 
-  /** Appends the empty entry of the new term. Its commit commits the entries of earlier terms too and opens reads. */
+  /** Becomes leader and appends an empty entry. Committing it commits all earlier entries, and allows reads. */
   becomeLeader(): void {
     invariant(this.role === 'candidate', 'a % cannot become leader', this.role)
     this.#reset(this.term)

@@ -23,7 +23,7 @@ export interface ReadAnswer {
   readonly index: Index
 }
 
-/** The answer for the member that asked. */
+/** A confirmed read: the member that asked may serve it once it has applied `index`. */
 export interface ReadState {
   readonly index: Index
   readonly context: Uint8Array
@@ -48,7 +48,7 @@ export class ReadQueue {
     return this.#pending.length + this.#parked.length
   }
 
-  /** Number for the next heartbeats; 0 when no read waits. */
+  /** Number of the newest waiting read, which the next heartbeats carry; 0 when no read waits. */
   get newest(): number {
     return this.#pending.length === 0 ? 0 : this.#position
   }
@@ -99,7 +99,7 @@ export class ReadQueue {
   }
 }
 
-/** 8 bytes, big endian. */
+/** Encodes a read's number for the context of a heartbeat: 8 bytes, big endian. */
 export const encodePosition = (position: number): Uint8Array => {
   const bytes = new Uint8Array(8)
   new DataView(bytes.buffer).setBigUint64(0, BigInt(position))

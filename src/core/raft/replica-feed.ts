@@ -1,6 +1,6 @@
-// Appends to read replicas, which no commit waits for. The leader holds them back and feeds one replica at a time, so
-// that the number of its messages follows neither the number of writes nor that of replicas
-// (docs/operating/replicas.md).
+// Batches the appends to read replicas, which no commit waits for. The leader holds these appends back, and "feeds" one
+// replica at a time: it sends all that the replica lacks. Its message rate then grows neither with the writes nor with
+// the number of replicas (docs/operating/replicas.md).
 //
 // Holding an append only delays a message, which consensus allows at any time. A replica is fed
 //   - when the owner calls `feedNext`, and with each regular heartbeat,
@@ -15,14 +15,14 @@ import type { Index } from '../../base/index.js'
 import { type Progress, WantsAppend } from './progress.js'
 import type { Raft } from './raft.js'
 
-/** Holds back the append that `replica` wants, unless it is due. True when it is held. */
+/** Holds back the pending append to `replica`, unless it must leave now. Returns true if it is held back. */
 export const maybeHold = (raft: Raft, replica: Progress): boolean => {
   if (replica.isFeeding || replica.state !== 'replicate' || raft.pendingConfIndex > raft.log.applied) return false
   raft.unfed.add(replica)
   return true
 }
 
-/** Feeds the replica that has waited longest. */
+/** Releases the held-back appends of the replica that has waited longest. */
 export const feedNext = (raft: Raft): void => {
   const [first] = raft.unfed
   if (first !== undefined) feed(raft, first)
@@ -32,7 +32,7 @@ export const feedAll = (raft: Raft): void => {
   for (const replica of raft.unfed) feed(raft, replica)
 }
 
-/** Feeds the replicas that were not sent the entry at `index`. False when there are none. */
+/** Releases the appends of all replicas that were not yet sent entry `index`. Returns false if there are none. */
 export const feedBehind = (raft: Raft, index: Index): boolean => {
   const before = raft.unfed.size
   for (const replica of raft.unfed) if (replica.next <= index) feed(raft, replica)

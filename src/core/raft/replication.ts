@@ -13,14 +13,17 @@ import { encodePosition } from './read-index.js'
 import { maybeHold } from './replica-feed.js'
 import { takeStored } from './stored-entries.js'
 
-/** Followers add these ticks to their election timers, so a leader that hears nothing is replaced like a silent one. */
+/**
+ * Returns the ticks for which this leader has missed a quorum. Followers add them to their election timers, so a leader
+ * that can send but not receive is replaced as fast as a dead one.
+ */
 const ticksWithoutQuorum = (raft: Raft): number => (raft.missesQuorum ? Math.max(0, quorumSilence(raft) - 1) : 0)
 
 /** Returns the ticks since a quorum was last heard from. */
 export const quorumSilence = ({ members, peers }: Raft): number =>
   -quorumReached(members, (id) => -(peers.get(id)?.silentTicks ?? 0))
 
-/** Bytes for one peer after which the rest waits for the next flush, so that a wide window makes no turn long. */
+/** Bytes that one flush sends to one peer. The rest waits, so that filling a large window does not block the loop. */
 const FLUSH_BYTES = 1024 * 1024
 
 /** Sends the heartbeats and appends that were requested since the last flush. */
@@ -51,8 +54,8 @@ export const flushReplication = (raft: Raft): void => {
 }
 
 /**
- * Sends each peer a heartbeat with the newest read that waits for a quorum, and with the commit index, at most up to
- * the peer's match.
+ * Sends each peer a heartbeat with the number of the newest unconfirmed read, and the commit index. That index is
+ * capped at the peer's match index, because beyond it the peer may hold other entries than the leader.
  */
 const sendHeartbeats = (raft: Raft): void => {
   const newestRead = raft.reads.newest
@@ -76,7 +79,7 @@ const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: bo
   if (prevTerm === undefined || prev < floor)
     return maybeSendSnapshot(raft, to, peer, toIndex(Math.max(floor, peer.next)))
   const entries = entriesFor(raft, to, peer)
-  // A probe without entries finds the match too, and costs no read for a member that is down.
+  // If the entries would have to come from storage, probe without them: the read is wasted if the member is down.
   const isBareProbe = peer.state === 'probe' && peer.next < raft.log.firstIndex
   if (entries.length === 0 && !evenEmpty && !isBareProbe) return false
 
@@ -109,7 +112,10 @@ const entriesFor = (raft: Raft, to: MemberId, peer: Progress): Entry[] => {
   return peer.next >= end ? [] : raft.log.slice(peer.next, end, raft.config.maxSizePerMessageBytes)
 }
 
-/** Sends a snapshot if the peer is active and storage has one that reaches into the log, and to `floor`. */
+/**
+ * Sends a snapshot to a recently active peer. Its index must be at least `floor`, and the leader must be able to send
+ * the entries after it.
+ */
 const maybeSendSnapshot = (raft: Raft, to: MemberId, peer: Progress, floor: Index): false => {
   if (!peer.recentActive) return false
   const snapshot = raft.config.snapshotSource(floor)

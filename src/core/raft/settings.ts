@@ -82,7 +82,7 @@ export interface RaftConfig {
   readonly unreadableIndex?: (follower: MemberId) => Index
   /** Tells whether a member can be reached; one that cannot is skipped in the order of succession. Default: true. */
   readonly isReachable?: (id: MemberId) => boolean
-  /** Returns the rank of a voter in that order, which must be the same at all of them. Default: equal ranks. */
+  /** Returns a voter's rank in the order of succession. All voters must get the same ranks. Default: all equal. */
   readonly rankOf?: (id: MemberId) => Rank
   /** Tells whether this node's log is so slow that it lets all others campaign first. Default: false. */
   readonly isSlow?: () => boolean
@@ -106,7 +106,7 @@ export interface RaftState {
 }
 
 /**
- * etcd's limits and our own. The window to one follower is smaller than etcd's, but above what Linux lets one TCP
+ * Default limits. The in-flight window to one follower is smaller than etcd's, but still above what Linux lets one TCP
  * connection have in flight by default.
  */
 export const DEFAULT_LIMITS = {
@@ -117,7 +117,7 @@ export const DEFAULT_LIMITS = {
   maxUncommittedBytes: 128 * 1024 * 1024,
 } as const
 
-/** @throws InvariantViolation for values that no configuration check lets through. */
+/** @throws InvariantViolation for invalid values, which the validation of the flags should have refused. */
 export const checkConfig = (config: RaftConfig): void => {
   const whole = (name: string, value: number, atLeast: number): void =>
     invariant(Number.isSafeInteger(value) && value >= atLeast, '% must be an integer of at least %', name, atLeast)

@@ -64,7 +64,7 @@ const enterLaterTerm = (raft: Raft, message: Message): boolean => {
     keepIgnored(raft, message)
     return false
   }
-  // A pre-vote only asks about the next term, and a granted response repeats that term.
+  // A pre-vote request, and a response that grants it, name a term that has not begun. Do not enter it.
   if (message.type === MessageType.MsgPreVote) return true
   if (message.type === MessageType.MsgPreVoteResp && !message.reject) return true
   raft.becomeFollower(message.term, isFromLeader(message) ? message.from : NO_MEMBER)

@@ -1,5 +1,5 @@
-// Entries that have left the leader's memory, on their way from storage to a follower. The core asks for them, and is
-// given them later. Only applied entries leave memory, so storage has their final version.
+// Sends a lagging follower entries that the leader has only on disk. Raft requests them from the `EntrySource`, and
+// receives them in a later call. Only applied entries leave memory, so storage has their final version.
 //
 // Differs: etcd sends a snapshot to a follower that needs such an entry.
 
@@ -26,10 +26,12 @@ export function takeStored(raft: Raft, follower: MemberId, peer: Progress): Entr
   return fetched.splice(0, count)
 }
 
-/** Takes the result of a read. False when it does not hold the entries of this log. */
+/**
+ * Accepts entries read from storage. Returns false if there are none, or their indexes or terms are not as expected.
+ */
 export function onEntriesRead(raft: Raft, read: EntryRead, found: readonly Entry[]): boolean {
   const peer = raft.peers.get(read.follower)
-  // Each term has progress records of its own.
+  // Ignore a read that began in an earlier term: each term starts with new `Progress` objects.
   if (peer?.reading !== read) return true
   peer.reading = undefined
   raft.wantAppend(peer, WantsAppend.entries)

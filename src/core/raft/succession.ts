@@ -11,12 +11,17 @@ import type { Message } from './pb.js'
 import type { RaftConfig } from './settings.js'
 import type { SuspicionCause } from './trace.js'
 
-/** Ticks that a member leaves to a better candidate, besides its own turn. They cover its sync and a round trip. */
+/**
+ * Extra ticks that a member waits after it gave way to a better candidate: time for that one's sync and a round trip.
+ */
 const GIVE_WAY_TICKS = 3
 
 export const EQUAL_RANK: Rank = { priority: 0, electionMs: 0 }
 
-/** Sorts the higher priority first, and then the shorter election timeout: a long one keeps an etcd from leading. */
+/**
+ * Orders voters for succession: the higher priority first, then the shorter election timeout. The timeout counts
+ * because etcd's operators set a long one to keep a member from leading.
+ */
 export const compareRanks = (a: Rank, b: Rank): number => b.priority - a.priority || a.electionMs - b.electionMs
 
 type SuspicionConfig = Pick<RaftConfig, 'id' | 'electionTicks' | 'rankOf' | 'isSlow'>
@@ -24,11 +29,14 @@ type SuspicionConfig = Pick<RaftConfig, 'id' | 'electionTicks' | 'rankOf' | 'isS
 export class Suspicion {
   readonly cause: SuspicionCause
   readonly #leader: MemberId
-  /** Ticks that this voter leaves to those that campaign before it, one for each. */
+  /** Ticks that this voter waits before it asks for pre-votes: one for each voter ahead of it, plus any extra delay. */
   readonly #turn: number
   readonly #self: MemberId
   readonly #rankOf: (id: MemberId) => Rank
-  /** Members whose first request has been weighed. Later ones get a plain answer: their sender may be unable to win. */
+  /**
+   * Members whose first pre-vote request `meet` has seen. This node gives way to each only once, because a member that
+   * keeps asking may be unable to win.
+   */
   readonly #met = new Set<MemberId>()
   readonly #patienceTicks: number
   #ticks = 0
@@ -42,23 +50,24 @@ export class Suspicion {
     this.#self = self
     this.#rankOf = rankOf
     const ahead = voters.filter((id) => this.#precedes(id, self))
-    // The others do not know that this log is slow. They wait for its usual turn, and then take theirs.
+    // A voter with a slow log goes last. The others do not know that, so it waits out a full round of turns.
     const slowTicks = config.isSlow?.() === true ? voters.length + 1 : 0
-    // A voter with a shorter timeout has asked long ago, and asks again only at its random timeout.
+    // A voter ahead with a shorter election timeout noticed the silence earlier, and asked in vain. It asks again only
+    // at its random timeout, so wait one more election timeout for it.
     const isLate = cause === 'silent' && ahead.some((id) => rankOf(id).electionMs < rankOf(self).electionMs)
     const delayTicks = slowTicks + (isLate ? config.electionTicks : 0)
     this.#turn = ahead.length + delayTicks
-    // The first tick may come at once.
+    // Wait one tick more, because the first tick may come immediately.
     this.#waitTicks = this.#turn === 0 ? 0 : this.#turn + 1
     this.#patienceTicks = voters.length + 2 + delayTicks
   }
 
-  /** Whether this member asks for pre-votes, at every tick. */
+  /** Whether this member's wait is over, so that it asks for pre-votes at every tick. */
   get isAsking(): boolean {
     return this.#waitTicks === 0
   }
 
-  /** Whether every voter has had its turn. A random timeout that ends earlier would split the votes. */
+  /** Whether every voter has had its turn. Until then the random election timeout is ignored: it would split votes. */
   get isSpent(): boolean {
     return this.#ticks > this.#patienceTicks
   }
@@ -68,7 +77,10 @@ export class Suspicion {
     if (this.#waitTicks > 0) this.#waitTicks--
   }
 
-  /** Weighs the pre-vote request of another member, so that only one of the two goes on. */
+  /**
+   * Decides how to react to another member's pre-vote request, so that only one of the two campaigns. The one with the
+   * less up-to-date log gives way. With equal logs this node does, unless it is already asking and comes first.
+   */
   meet(log: RaftLog, { from, logTerm, index }: Message): 'answer' | 'ignore' | 'answer and ask' {
     if (this.#met.has(from)) return 'answer'
     this.#met.add(from)
@@ -82,7 +94,9 @@ export class Suspicion {
     return 'answer'
   }
 
-  /** The order is that of the ranks, and then that of the IDs, beginning after the leader's. */
+  /**
+   * Reports whether `a` campaigns before `b`: by rank, then by ID, starting after the leader's ID and wrapping around.
+   */
   #precedes(a: MemberId, b: MemberId): boolean {
     const order = compareRanks(this.#rankOf(a), this.#rankOf(b))
     if (order !== 0) return order < 0

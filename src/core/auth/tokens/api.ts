@@ -55,14 +55,14 @@ export interface PasswordHasher {
    */
   hash(password: string): Promise<Uint8Array>
   /**
-   * Compares a password. For an unknown user `hash` is undefined: the result is false and takes as long as for a wrong
-   * password. False when `gaveUp` aborts, which belongs to this one login.
+   * Checks a password against its hash. For an unknown user, pass undefined as `hash`: the result is false and takes as
+   * long as for a wrong password. It is also false once `gaveUp` aborts. Each login needs its own signal.
    * @throws PasswordRefused
    */
   matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean>
 }
 
-/** Thrown with the client's error: the password is too long, or there is no memory to wait. */
+/** Carries the error for the client when a password is too long, or the queue of hashes is out of memory. */
 export class PasswordRefused extends Error {
   override readonly name = 'PasswordRefused'
   readonly status: ClientError

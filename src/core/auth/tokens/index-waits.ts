@@ -2,12 +2,12 @@
 
 import { WAITING_CALL_BYTES, type WaitingRoom } from '../../../env/index.js'
 
-/** Called with false when the wait was given up, or everything closed. */
+/** Ends a wait. `isApplied` is false if the caller gave up, or `close` was called. */
 type Settle = (isApplied: boolean) => void
 
 export class IndexWaits {
   readonly #room: WaitingRoom
-  /** By index; all are above the applied one. */
+  /** The waiters, by the index that they wait for. All of these indexes are above the applied one. */
   readonly #waits = new Map<number, Set<Settle>>()
   #appliedIndex = 0
 
@@ -27,7 +27,10 @@ export class IndexWaits {
     else for (const each of this.#waits.keys()) if (each <= index) this.#settle(each, true)
   }
 
-  /** Resolves with true once `index` is applied; with false without memory, when `gaveUp` aborts or everything closes. */
+  /**
+   * Resolves with true once `index` is applied. Resolves with false if the memory for waiting requests is used up,
+   * `gaveUp` aborts, or `close` is called.
+   */
   wait(index: number, gaveUp: AbortSignal | undefined): Promise<boolean> {
     if (gaveUp?.aborted === true || !this.#room.hasRoom()) return Promise.resolve(false)
     return new Promise((resolve) => {

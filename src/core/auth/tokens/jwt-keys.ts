@@ -29,7 +29,7 @@ class UnusableKeys extends Error {
   override readonly name = 'UnusableKeys'
 }
 
-/** Tells whether the key files are PEM. A secret of HMAC is every byte of its file, as in etcd. */
+/** Tells whether the method's key files are PEM. With HMAC, the raw bytes of the file are the secret, as in etcd. */
 export const usesPem = (method: string): boolean => FAMILIES.get(method) !== 'HMAC'
 
 export const isSignMethod = (name: string): boolean => FAMILIES.has(name)
@@ -72,14 +72,15 @@ function privateKey(family: Asymmetric, file: Uint8Array): KeyObject {
     if (key === undefined) continue
     if (key.asymmetricKeyType === KEY_TYPES[family]) return key
     if (type === 'pkcs8') throw new UnusableKeys(`key is not a valid ${family} private key`)
-    // Decided by the type of the key, since newer versions of OpenSSL read one format under the name of the other.
+    // Choose the hint by the key's type, not by `type`: newer OpenSSL versions accept PKCS #1 and SEC 1 under either
+    // name.
     const hint = key.asymmetricKeyType === 'ec' ? 'ParseECPrivateKey' : 'ParsePKCS1PrivateKey'
     throw new UnusableKeys(`x509: failed to parse private key (use ${hint} instead for this key format)`)
   }
   throw new UnusableKeys('x509: failed to parse private key')
 }
 
-/** Certificates are accepted for their keys, but not for Ed25519, as in etcd. */
+/** Parses a public key. As in etcd, the file may hold a certificate instead, except for Ed25519. */
 function publicKey(family: Asymmetric, file: Uint8Array): KeyObject {
   const block = firstBlock(file)
   const { der, type } = block
@@ -92,7 +93,7 @@ function publicKey(family: Asymmetric, file: Uint8Array): KeyObject {
   return key
 }
 
-/** Returns the first block, of whatever type. */
+/** Returns the file's first PEM block, of whatever type. */
 function firstBlock(file: Uint8Array): PemBlock {
   const pem = readPem(file)
   const [block] = pem.blocks

@@ -10,7 +10,7 @@ import { RememberedTokens } from './remembered-tokens.js'
 export interface JwtOptions {
   /** Value of `alg` in a token. */
   readonly signMethod: string
-  /** Paths; empty when not given. */
+  /** Paths of the key files; empty when not given. */
   readonly publicKeyFile: string
   readonly privateKeyFile: string
   /** Lifetime of a token. With zero or less every token is expired from the start, as in etcd. */
@@ -66,7 +66,7 @@ class JwtTokens implements TokenKeeper {
   readonly #jose: Jose
   readonly #timer: Timer
   #files: KeyFiles
-  /** Replaced together with the cached tokens, so that tokens of an old key are verified again. */
+  /** The current keys. Replacing them also clears `#remembered`, so that tokens of an old key are verified again. */
   #keys: JwtKeys
   #remembered = new RememberedTokens()
   /** Tokens being verified for the first time; concurrent calls share the result. */
@@ -102,14 +102,14 @@ class JwtTokens implements TokenKeeper {
         .setProtectedHeader({ alg: signMethod, typ: 'JWT' })
         .sign(signing)
     } catch (error) {
-      // An elliptic curve that does not fit the method: etcd, too, detects it only here.
+      // The key's elliptic curve does not fit the signing method. etcd also notices that only when it signs.
       this.#seams.logger.warn('failed to sign a JWT token', { 'user-name': user, revision: authRevision, error })
       return errors.tokenKeyInvalid
     }
   }
 
   applied(): void {
-    // No token waits for an entry.
+    // A signed token is verified without the log, so no request waits for an applied index.
   }
 
   check(token: string): Checked | undefined | Promise<Checked | undefined> {
@@ -155,7 +155,7 @@ class JwtTokens implements TokenKeeper {
     }
   }
 
-  /** Unusable files change nothing: they may be half written. */
+  /** Reloads the key files. If they are unusable, the old keys stay in use, since a file may be half written. */
   async #readAgain(): Promise<void> {
     if (this.#isReading) return
     this.#isReading = true

@@ -2,7 +2,7 @@
 
 import type { Checked } from './api.js'
 
-/** Beyond it the entry that was verified first is evicted, and verified again at its next use. */
+/** Capacity of the cache. When it is full, the oldest token is evicted, and verified again at its next use. */
 export const REMEMBERED_TOKENS_MAX = 10_000
 /** Longer tokens are verified each time: together with `REMEMBERED_TOKENS_MAX` this limits the memory. */
 const REMEMBERED_TOKEN_CHARS_MAX = 4_096
@@ -19,7 +19,7 @@ export class RememberedTokens {
     return this.#tokens.size
   }
 
-  /** The token is valid before `endsMs`, which is a wall-clock time. */
+  /** Caches a verified token until `endsMs`, its expiry in wall-clock time. */
   add(token: string, checked: Checked, endsMs: number): void {
     if (token.length > REMEMBERED_TOKEN_CHARS_MAX) return
     if (this.#tokens.size >= REMEMBERED_TOKENS_MAX && !this.#tokens.has(token)) {

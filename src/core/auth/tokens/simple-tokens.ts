@@ -1,6 +1,8 @@
-// Random tokens that every member knows because they are derived from the log: 16 letters, a dot, an index. etcd
-// members take the index before the login's entry, ours that of the entry itself, so a token is valid with either. They
-// are kept only in memory, for a time after their last use on this member.
+// etcd's simple tokens: 16 random letters, a dot, and a log index. Every member knows them, because each login goes
+// through the log. They live only in memory, and expire some time after their last use on this member.
+//
+// A token issued by quorate has the index of the login's entry, and one issued by etcd the index before it. Both forms
+// are accepted.
 
 import { TextMap } from '../../../base/index.js'
 import { type Clock, type Random, WaitingRoom } from '../../../env/index.js'
@@ -10,17 +12,17 @@ import { IndexWaits } from './index-waits.js'
 export interface SimpleTokensOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly random: Random
-  /** Life after the last use; 0 means the default of 300. */
+  /** Time for which a token stays valid after its last use; 0 means the default of 300. */
   readonly ttlSeconds: number
   /** Returns the current auth revision: simple tokens survive changes of users and roles. */
   readonly authRevision: () => number
   /** Default: `SIMPLE_TOKENS_MAX`. */
   readonly tokensMax?: number
-  /** Memory of the requests that wait for their token's entry. */
+  /** Limits the memory of requests that wait until the login entry of their token is applied. */
   readonly room?: WaitingRoom
 }
 
-/** Beyond it the least recently used token is evicted, approximately. */
+/** Maximum number of tokens. Beyond it, roughly the least recently used one is evicted. */
 const SIMPLE_TOKENS_MAX = 100_000
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ'
@@ -34,7 +36,7 @@ const LOOKS = 4
 
 /** Shared by all tokens of a user, so that all of them can be revoked in one step. */
 interface Owner {
-  /** Result of every check until the auth revision changes. */
+  /** Cached result of `check` for this user's tokens. It is replaced when the auth revision changes. */
   checked: Checked
   isForgotten: boolean
   tokens: number
@@ -52,8 +54,8 @@ export class SimpleTokens implements TokenKeeper {
   readonly #ttlMs: number
   readonly #tokensMax: number
   /**
-   * Ordered by position, oldest first. May still contain expired entries and those of revoked owners, which are
-   * ignored.
+   * All tokens, in the order in which `#makeRoom` examines them. Expired and revoked tokens are removed lazily, so a
+   * lookup must check for both.
    */
   readonly #entries = new Map<string, Entry>()
   readonly #owners = new TextMap<string, Owner>()
@@ -133,7 +135,8 @@ export class SimpleTokens implements TokenKeeper {
   }
 
   /**
-   * Finds the entry of a token with etcd's index. It is kept under that from then on, so that the next check is fast.
+   * Looks up a token issued by an etcd member, whose index is one below ours. The entry is then stored under that
+   * token, so that the next check finds it directly.
    */
   #rename(token: string, index: number): Entry | undefined {
     const prefix = token.slice(0, token.indexOf('.'))
@@ -145,7 +148,9 @@ export class SimpleTokens implements TokenKeeper {
     return entry
   }
 
-  /** The login's entry is the one at `index`, or the next one. */
+  /**
+   * Waits until the token's login is applied here, and checks again. The login is at `index`, or for etcd at the next.
+   */
   async #checkLater(token: string, index: number, gaveUp: AbortSignal | undefined): Promise<Checked | undefined> {
     for (const place of [index, index + 1]) {
       if (place > this.#waits.appliedIndex && !(await this.#waits.wait(place, gaveUp))) return undefined
