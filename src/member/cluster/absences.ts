@@ -1,4 +1,4 @@
-// Times for which other members have been away, and the removal of members that were away for longer than
+// Tracks how long each other member has been unreachable. The leader removes those that have been away for longer than
 // `--quorate-remove-after`.
 
 import type { Membership } from '../../core/apply/index.js'
@@ -11,9 +11,9 @@ import type { AutomaticChanges } from './automatic-changes.js'
 import { describeMembers, unsteadyOf, votersOf } from './reconfig-checks.js'
 
 const CHECK_MS = 1000
-/** After a longer pause of this process, nothing is known about the others' absences. */
+/** If this process pauses for longer, all absences are counted from zero again: it could not observe the others. */
 const PAUSE_MAX_MS = 10_000
-/** With fewer voters, a cluster does not survive the loss of one. */
+/** Automatic removals leave at least this many voters. With fewer, a cluster does not survive the loss of one. */
 const VOTERS_MIN = 3
 
 const TASK = 'remove absent members'
@@ -39,7 +39,7 @@ export class Absences {
     this.#host = host
   }
 
-  /** Time for which a member has been away, as far as this process has seen it or was told. */
+  /** Returns how long a member has been unreachable, both for this member and for the voters that report to it. */
   lengthMs(id: MemberId): number {
     const sinceMs = this.#sinceMs.get(id)
     return sinceMs === undefined ? 0 : this.#checkedMs - sinceMs
@@ -92,7 +92,7 @@ export class Absences {
     return membership.members().filter(({ id }) => this.lengthMs(id) >= removeAfterMs)
   }
 
-  /** Voters are removed only if enough remain, and all of those are healthy. Learners need neither. */
+  /** Returns why no voter may be removed now: too few would remain, or one of the rest lacks a stable connection. */
   #whyNot(due: readonly MemberRecord[]): string | undefined {
     const voters = votersOf(this.#host.membership)
     const staying = voters.filter((voter) => !due.includes(voter))

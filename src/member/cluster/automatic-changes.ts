@@ -37,7 +37,7 @@ export interface AutomaticChangesHost {
 
 export class AutomaticChanges {
   readonly #host: AutomaticChangesHost
-  /** Leadership under which the running change was decided; undefined while none runs. */
+  /** The leadership in which the running change began. Losing it cancels the change. Undefined while none runs. */
   #tenure: Requester | undefined
 
   constructor(host: AutomaticChangesHost) {
@@ -45,8 +45,8 @@ export class AutomaticChanges {
   }
 
   /**
-   * Runs `change` with the newest membership, alone. Returns undefined on success; `errors.notLeader` on a member that
-   * does not lead.
+   * Runs `change` after a read barrier, so that it sees the newest membership. Refuses while another change runs.
+   * Returns undefined on success, and `errors.notLeader` on a member that does not lead.
    */
   async run(change: () => Promise<Status | undefined>): Promise<Status | undefined> {
     const { leadership, etcdMembers, barrier, driver } = this.#host

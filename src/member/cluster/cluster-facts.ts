@@ -1,13 +1,16 @@
-// Facts about the cluster that are not in the replicated state, which equals etcd's. The member's owner keeps them.
+// The cluster's token, and the reasons why members were removed. The replicated state must equal etcd's and cannot hold
+// them, so the server stores them separately and provides them through `ClusterFacts`.
 
 import type { MemberId } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { type LogEnd, asLogEnd } from '../state/log-end.js'
 
 /**
- * The part of a removed member's log that its cluster has. It is `all` if a quorum committed the removal. If a forced
- * member (--force-new-cluster) made it, it is the end of that member's log, or `unknown` if that member ran etcd or an
- * earlier release.
+ * Says how much of a removed member's log the cluster still has. That member may give up its data and join again only
+ * if no acknowledged write is lost by it.
+ * - `all`: a quorum committed the removal, so the cluster has every committed entry.
+ * - A `LogEnd`: another member was started with --force-new-cluster, and its log ended there.
+ * - `unknown`: likewise, but that member ran etcd or an earlier release, which does not record the end.
  */
 export type KeptLog = 'all' | 'unknown' | LogEnd
 
@@ -28,8 +31,8 @@ export interface ClusterFacts {
 }
 
 /**
- * Context of the configuration change by which a leader removes a member automatically. A forced removal has a `LogEnd`
- * there instead. No state machine reads the context of a removal, etcd's included.
+ * Value of `ConfChange.context` that marks a removal as automatic. A removal by --force-new-cluster has a `LogEnd`
+ * there instead. The field is free for this use: neither etcd nor quorate reads it when it applies a removal.
  */
 export const AUTOMATIC_REMOVAL = '{"automatic":true}'
 

@@ -1,4 +1,4 @@
-// The cluster version, and the storage version with which this member marks its own store (etcd
+// Decides the cluster version on the leader. On every member, records it in the store as the storage version (etcd
 // server/etcdserver/version/monitor.go).
 
 import type { Membership, RowBuffer } from '../../core/apply/index.js'
@@ -56,10 +56,7 @@ export class ClusterVersion {
   readonly #options: ClusterVersionOptions
   readonly #own: string
   #marked: string | undefined
-  /**
-   * Cluster version at the last call of `#mark`, which stores it as the storage version. `onApplied` looks for a
-   * change.
-   */
+  /** Cluster version at the last call of `#mark`. `onApplied` compares with it to detect a change. */
   #seen: string | undefined
   #timer: Timer | undefined
   #proposing: Promise<void> | undefined
@@ -109,14 +106,16 @@ export class ClusterVersion {
   }
 
   /**
-   * Holds the cluster version if there is an etcd member. Called several times a second, because that member may be
-   * gone before the next `check`.
+   * Pins the cluster version if an etcd member is present (held-version.ts). Called several times a second, because
+   * that member may be gone before the next `check`.
    */
   tick(): void {
     if (this.#hasEtcdVersion()) void this.#options.held.hold()
   }
 
-  /** `LOWEST` is no member's version, so it is not worth holding. */
+  /**
+   * Reports whether there is an etcd member and a version to pin. `LOWEST` is only a placeholder, and is not pinned.
+   */
   #hasEtcdVersion(): boolean {
     return this.#options.etcdMembers.any && this.#options.membership.clusterVersion !== LOWEST
   }
@@ -136,8 +135,8 @@ export class ClusterVersion {
   }
 
   /**
-   * Raises a held version to the highest that all members support. Returns undefined on success, also when they support
-   * no higher one.
+   * Raises a pinned cluster version to the highest that all members support. Returns undefined on success, also when
+   * they support no higher one.
    */
   async raise(requester?: Requester): Promise<Status | undefined> {
     const { held, logger, membership, proposer } = this.#options
@@ -225,8 +224,8 @@ export class ClusterVersion {
   }
 
   /**
-   * Holds the cluster version while there are etcd members, and whenever the leader holds it. It then stays held after
-   * the members that saw etcd have left. A leader learns of a hold from the responses of all others.
+   * Pins the cluster version if there are etcd members, or if the leader has pinned it. The pin thus spreads, and
+   * outlives the members that saw etcd. A leader learns of it from the others' responses, in `#lowestOfAll`.
    */
   async #learnHold(): Promise<void> {
     const { held, leadership, membership, queries } = this.#options
@@ -252,8 +251,8 @@ export class ClusterVersion {
   }
 
   /**
-   * Returns the lowest version of this server, `own`, and all other members as `major.minor.0`; undefined when a member
-   * does not answer.
+   * Asks all other members for their versions, and returns the lowest of those and `own`, as `major.minor.0`. Returns
+   * undefined when a member does not answer.
    */
   async #lowestOfAll(versionOf: (versions: PeerVersions) => string, own: string): Promise<string | undefined> {
     const { held, self, membership, queries, logger } = this.#options
@@ -282,6 +281,6 @@ export class ClusterVersion {
   }
 }
 
-/** Reports whether a member supports a higher version, but reports the cluster's. */
+/** Reports whether a member pins the cluster version: it reports that version, although it supports a higher one. */
 const isHolding = ({ server, supported }: PeerVersions, decided: string | undefined): boolean =>
   server === decided && supported !== '' && isLowerVersion(server, supported)

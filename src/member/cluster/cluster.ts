@@ -324,20 +324,21 @@ export class Cluster implements MemberClusterApi {
 
   // --- events of the member's loop
 
-  /** A committed configuration change was accepted or rejected. The membership already includes it. */
+  /** Called when a committed configuration change was accepted or rejected. The membership is already updated. */
   onDecided(change: raftpb.ConfChange, decision: ConfigDecision): void {
     const { self, membership, clusterFacts, driver } = this.#parts
     this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
     clusterFacts.noteRemoval(decision.member, causeOf(change))
-    // A member of etcd or of an earlier release removes a leader without a transfer. Then no heartbeat will come again.
+    // etcd and earlier releases remove a leader without transferring the leadership first. Tell Raft that the member is
+    // gone, so that it does not wait an election timeout for heartbeats.
     if (decision.member !== self) return driver.reportGone(decision.member)
     this.#removal.onApplied()
     this.#transfer.onRemoved()
   }
 
-  /** Consensus has been told the applied index. */
+  /** Called after Raft has been told the new applied index. */
   onAdvanced(): void {
     this.#config.onAdvanced()
     this.version.onApplied()
@@ -347,7 +348,7 @@ export class Cluster implements MemberClusterApi {
     this.#config.answer()
   }
 
-  /** The state was replaced by that of another member's snapshot. */
+  /** Called after a snapshot from another member has replaced the state. */
   onInstalled(): void {
     this.#config.onInstalled()
     this.firstContact.onStored()
@@ -355,7 +356,7 @@ export class Cluster implements MemberClusterApi {
     this.version.onInstalled()
   }
 
-  /** A leader is known. */
+  /** Called when a leader becomes known. Sends the calls and configuration changes that waited for one. */
   onLeader(): void {
     this.leaderCalls.onLeader()
     this.#config.flush()
@@ -375,12 +376,12 @@ export class Cluster implements MemberClusterApi {
     void this.version.check()
   }
 
-  /** Other members report that this one was removed for good. */
+  /** Called when other members report that this one was permanently removed. */
   onRemoved(): void {
     this.#removal.onTold()
   }
 
-  /** Returns the number of changes that timed out. */
+  /** Runs the periodic work. Returns the number of configuration changes that timed out. */
   tick(nowMs: number): number {
     this.#absences.tick(nowMs)
     this.version.tick()

@@ -13,7 +13,7 @@ import { type Refused, refusedWith } from './leader-calls.js'
 
 /** Maximum of pending changes; more are refused. */
 const CHANGES_MAX = 1000
-/** Interval between the proposals of a repeated change. */
+/** Interval at which a change submitted with `isRepeated` is proposed again. */
 const REPEAT_MS = 500
 
 export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonly MemberRecord[] } | Refused
@@ -26,9 +26,9 @@ interface PendingChange {
   /** Whether consensus has accepted the change. */
   taken: boolean
   isUnsent: boolean
-  /** Time of its next proposal, if consensus has not decided it by then. */
+  /** Time at which the change is proposed again, unless it was applied by then; Infinity for never. */
   repeatAtMs: number
-  /** Term in which consensus accepted it, as for other proposals. */
+  /** Term to which the proposal is bound, or NO_TERM. If a later term begins before it is applied, it is lost. */
   boundTo: Term
   /** Result of applying the change, and whether consensus knows that it is applied. */
   decided?: { readonly outcome: ConfChangeOutcome; isAdvanced: boolean }
@@ -44,8 +44,8 @@ export interface ConfigProposalsOptions {
 }
 
 /**
- * Consensus replaces a change by an empty entry while an earlier one is not applied yet. Such a change looks like a
- * lost one: it is proposed again in the next term, or times out.
+ * Tracks this member's proposed configuration changes. While an earlier change is unapplied, Raft silently replaces a
+ * new one with an empty entry. That looks like a lost proposal: it is repeated in the next term, or times out.
  */
 export class ConfigProposals {
   readonly #options: ConfigProposalsOptions
@@ -62,10 +62,11 @@ export class ConfigProposals {
   }
 
   /**
-   * `change` is owned; its id is set here. Returns the members right after the change. Never rejects.
+   * Proposes `change`, which is owned and gets its ID here. Resolves with the members after the change; never rejects.
    *
-   * `isRepeated` suits a change that a new leader gets, and that is rejected if it is applied twice. That leader
-   * replaces every change until it has applied the entries that it inherited, and tells nobody.
+   * With `isRepeated`, the change is proposed every `REPEAT_MS` until it is applied. That is needed right after a
+   * change of leader, because a new leader silently drops changes until it has applied the entries that it inherited.
+   * Use it only for changes that are rejected when applied twice.
    */
   submit(change: raftpb.ConfChange, requester?: Requester, isRepeated = false): Promise<ConfChangeOutcome> {
     if (this.#closed) return Promise.resolve(refusedWith(errors.stopped))
@@ -107,7 +108,7 @@ export class ConfigProposals {
     }
   }
 
-  /** See `PendingProposals.onTermStart`. */
+  /** Called at the first entry of `term`. Changes bound to an earlier term are lost, and will be proposed again. */
   onTermStart(term: Term): void {
     for (const pending of this.#pending.values()) {
       if (pending.boundTo !== NO_TERM && pending.boundTo < term) {
@@ -117,7 +118,9 @@ export class ConfigProposals {
     }
   }
 
-  /** The state was replaced by a snapshot, which may contain any accepted change. */
+  /**
+   * Called after a snapshot was installed. It may already contain the proposed changes, so they must not be repeated.
+   */
   onInstalled(): void {
     for (const pending of this.#pending.values()) {
       pending.boundTo = NO_TERM
@@ -134,7 +137,10 @@ export class ConfigProposals {
     pending.decided ??= { outcome, isAdvanced: false }
   }
 
-  /** `self` was removed, and stops. It may never apply or save that change, so the calls that ask for it succeed now. */
+  /**
+   * Called when this member learns of its removal. It may stop before it applies or saves that change, so pending
+   * requests for this removal succeed now.
+   */
   onRemoved(self: MemberId, members: readonly MemberRecord[]): void {
     for (const [id, { change, settle }] of this.#pending) {
       if (change.type !== raftpb.ConfChangeType.ConfChangeRemoveNode || change.nodeId !== self) continue
@@ -153,7 +159,7 @@ export class ConfigProposals {
     this.answer()
   }
 
-  /** Answers the changes of `onAdvanced` if their commit is durable. */
+  /** Responds to the changes that `onAdvanced` has seen, once their commit index is on disk and survives a crash. */
   answer(): void {
     if (this.#options.driver.isSavingConfChange) return
     for (const [id, { decided, settle }] of this.#pending) {

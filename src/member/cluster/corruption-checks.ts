@@ -29,7 +29,7 @@ export interface CorruptionOptions {
 /** This member's data differs from that of its cluster. The message is etcd's. */
 export class DataInconsistent extends Error {
   override readonly name = 'DataInconsistent'
-  /** Whether all other members agree with each other and can rebuild this one, which etcd members cannot. */
+  /** Whether this member can be rebuilt: all others agree with each other, and none of them runs etcd. */
   readonly isAlone: boolean
   constructor(id: MemberId, isAlone: boolean) {
     super(`${hexId(id)} found data inconsistency with peers`)
@@ -89,9 +89,9 @@ export class CorruptionChecks {
   }
 
   /**
-   * Compares this member with the others. Members that do not answer, or cannot hash that revision, prove nothing.
-   * Differs: a member whose hash a quorum of the voters has starts. etcd keeps it down, and with it the quorum that
-   * could replace the odd member.
+   * Compares this member's hash with the others' at start-up. Members that do not answer, or cannot hash that revision,
+   * are ignored. Differs: if a quorum of voters has this member's hash, it starts although another member differs. etcd
+   * refuses the start, which can cost the quorum needed to replace the corrupt member.
    * @throws DataInconsistent
    */
   async initialCheck(): Promise<void> {
@@ -130,7 +130,7 @@ export class CorruptionChecks {
     logger.info('initial corruption checking passed; no corruption', fields)
   }
 
-  /** Compares the newest revision. Raises at most one alarm. */
+  /** Compares the hashes of all members at the leader's newest revision. Raises at most one alarm. */
   async periodicCheck(): Promise<void> {
     const { barrier, logger, replacements, self } = this.#host
     const before = await this.#own()
@@ -185,8 +185,8 @@ export class CorruptionChecks {
   }
 
   /**
-   * Compares the hashes of compactions, newest first, until one gives a verdict. Members outside the majority are
-   * corrupt.
+   * Compares the hashes computed by compactions, newest first, until one matches on all members or shows a mismatch.
+   * Members that differ from the majority count as corrupt.
    */
   async compactHashCheck(): Promise<void> {
     const { logger, self } = this.#host
@@ -202,7 +202,7 @@ export class CorruptionChecks {
     logger.info('finished compaction hash check', { 'number-of-hashes-checked': checked })
   }
 
-  /** Returns false when some members could not be compared: an older compaction may show more. */
+  /** Compares the hashes of one compaction. Returns false if none differs but some members could not be compared. */
   async #compare(own: OwnHash, reports: readonly HashReport[]): Promise<boolean> {
     const { logger, replacements, self } = this.#host
     const membersOf = new Map<number, MemberId[]>([[own.hash, [self]]])
@@ -308,7 +308,7 @@ function oddOneOf(self: MemberId, own: HashKvResult, reports: readonly HashRepor
 
 /** This member's hashes. `hash` is computed in the way that all quorate releases share, so it is the one to compare. */
 interface OwnHash extends HashKvResult {
-  /** Hash that etcd members have of the same keys. */
+  /** The hash that an etcd member computes for the same keys. */
   readonly etcdHash: number
 }
 

@@ -71,7 +71,7 @@ export class Downgrades implements DowngradeApi {
   }
 
   /**
-   * Returns to the newest version, whether a downgrade or etcd members lowered it. Differs: etcd reports success even
+   * Ends a downgrade, and raises a cluster version that was pinned for etcd members. Differs: etcd reports success even
    * when it could not determine the state or end the downgrade.
    */
   async cancel(requester?: Requester): Promise<DowngradeOutcome> {

@@ -33,7 +33,7 @@ export class EtcdMembers {
     return this.ids().length > 0
   }
 
-  /** Logs a change since the last call; called every few seconds. */
+  /** Logs when the first etcd member has appeared or the last one has left. Called every few seconds. */
   check(): void {
     const ids = this.ids()
     const isOff = ids.length > 0

@@ -1,7 +1,8 @@
-// Follows whether a member's log is still blank: as a bootstrap or a join has created it.
+// Tracks whether a member's log is still "blank": as bootstrap or join created it, with nothing from the cluster.
 //
-// Invariant: a member publishes its attributes only once its log is durably not blank. So published attributes beside a
-// blank log prove that an earlier log was lost (test/sim/lost-disk.test.ts).
+// Invariant: a member publishes its name and client URLs only after something from the cluster is durable in its log.
+// So if the cluster knows these attributes while the log is blank, the member has lost an earlier log
+// (test/sim/lost-disk.test.ts).
 
 import type { Term } from '../../base/index.js'
 import type { LogEntry, RecoveredLog } from '../../env/index.js'
@@ -11,7 +12,7 @@ import { logEndOf } from '../state/log-end.js'
 const BOOTSTRAP_TERM = 1
 
 export class FirstContact {
-  /** Resolves when a blank log has ceased to be one. */
+  /** Resolves at the first durable write from the cluster into a blank log. */
   readonly made: Promise<void>
   #resolve!: () => void
   /**
@@ -22,8 +23,8 @@ export class FirstContact {
   #awaited: 'entry' | 'term' | undefined
 
   /**
-   * `revision` is the store's. A member that was restored with keys never counts as blank: it may meet members of the
-   * old cluster, which know its ID as one that has served.
+   * `revision` is the store's revision. A member restored from a snapshot with keys never counts as blank. Members of
+   * the old cluster may know its ID as one that has served, which would look like a lost disk.
    */
   constructor(recovered: RecoveredLog, revision: number) {
     this.made = new Promise((resolve) => (this.#resolve = resolve))
@@ -41,11 +42,11 @@ export class FirstContact {
   onAppend(term: Term, entries: readonly LogEntry[], written: Promise<void>): void {
     if (this.#awaited === undefined) return
     const isAwaited = this.#awaited === 'term' ? term > 0 : (entries.at(-1)?.term ?? 0) > BOOTSTRAP_TERM
-    // The driver reports a failed write.
+    // A failed write is ignored here, because the Raft driver reports it.
     if (isAwaited) written.then(this.onStored, () => undefined)
   }
 
-  /** The awaited write, or a leader's snapshot, is durable. */
+  /** Ends the blank state. Called when the awaited write, or a leader's snapshot, is durable. */
   readonly onStored = (): void => {
     this.#awaited = undefined
     this.#resolve()

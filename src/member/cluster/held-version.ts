@@ -1,19 +1,20 @@
-// The cluster version that this member holds. A cluster that has or had etcd members keeps their version, so that
-// they can come back, until an operator raises it (docs/internals/snapshots-and-import.md).
+// Holds (pins) the cluster version. etcd refuses a cluster that is newer than itself. So a cluster that has or had etcd
+// members keeps their version, to allow a rollback, until an operator raises it
+// (docs/internals/snapshots-and-import.md).
 //
-// Invariant: the mark names a version, and has no effect once the cluster has a higher one. So raising the cluster
-// ends the hold on every member, also on those that were down or take their state from a snapshot
+// Invariant: a member saves the held version itself, not a flag, and ignores it once the cluster has a higher one. So
+// raising the version ends the hold on every member, also on those that were down or take their state from a snapshot
 // (held-version.test.ts).
 
 import type { Membership } from '../../core/apply/index.js'
 import type { Logger } from '../../env/index.js'
 import { isLowerVersion, shortVersion } from './version-rules.js'
 
-/** Stores the mark, which is the held cluster version, across restarts. */
+/** Stores the held cluster version across restarts. */
 export interface VersionMark {
-  /** Marked version at the start, `major.minor.0`; undefined without a mark. */
+  /** The held version found at start-up, `major.minor.0`; undefined if none was saved. */
   readonly version: string | undefined
-  /** Saves the mark; durable when it resolves. */
+  /** Saves the held version; durable when it resolves. */
   save(version: string): Promise<void>
 }
 
@@ -21,7 +22,7 @@ export interface HeldVersionOptions {
   readonly membership: Pick<Membership, 'clusterVersion'>
   /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
-  /** Stores the mark. Without it the mark ends with the process. */
+  /** Storage for the held version. If absent, the hold ends with the process. */
   readonly versionMark?: VersionMark | undefined
   readonly logger: Logger
 }
@@ -47,8 +48,9 @@ export class HeldVersion {
   }
 
   /**
-   * Version that this server reports to other members, so that no leader raises the cluster's: `major.minor.patch`. The
-   * mark of an import applies already while the member replays the log that leads to its version.
+   * Version that this server reports to other members, as `major.minor.patch`. During a hold it is the held version, so
+   * that no leader raises the cluster version. After an import that applies at once, even while the replay of the log
+   * has not reached that cluster version yet.
    */
   get reportedVersion(): string {
     const { membership, serverVersion } = this.#options
@@ -57,7 +59,7 @@ export class HeldVersion {
     return isLowerVersion(marked, membership.clusterVersion ?? marked) ? serverVersion : marked
   }
 
-  /** Marks the present cluster version. */
+  /** Holds the current cluster version, and saves it for later starts. */
   async hold(): Promise<void> {
     const { logger, membership, versionMark } = this.#options
     const { clusterVersion } = membership
@@ -70,7 +72,7 @@ export class HeldVersion {
     }
   }
 
-  /** Logs a change since the last call; called every few seconds. */
+  /** Logs when a hold has begun or ended. Called every few seconds. */
   check(): void {
     const { logger, serverVersion } = this.#options
     const held = this.isHeld ? this.#marked : undefined

@@ -27,8 +27,8 @@ import type { AutomaticChanges } from './automatic-changes.js'
 import { describeMembers, whyNotReplace, whyNotVoter } from './reconfig-checks.js'
 
 /**
- * Shortest absence after which a member is replaced by one with the same name at other peer URLs. A restart is shorter:
- * it must not get a member removed if another one was given its name by mistake.
+ * Time for which a member must be away before one with the same name but other peer URLs may replace it. It is longer
+ * than a restart, so that a name given twice by mistake does not get a restarting member removed.
  */
 const MOVED_AFTER_MS = 30_000
 /** Time that a new member has for its first connection. Until then, it is not replaced. */
@@ -99,7 +99,7 @@ export class Joins {
     const learners = membership.members().filter(({ isLearner }) => isLearner)
     if (learners.length >= membership.learnersMax)
       return failedPrecondition(`${describeMembers(learners)} must be promoted first`)
-    // The record has the name before the member publishes it, so that a later join under this name finds the member.
+    // Record the name now, before the member publishes it, so that a later join under this name finds the member.
     const member: MemberRecord = { id, peerUrls, isLearner: true, name, clientUrls: [] }
     const refusal = membership.checkAdd(member) ?? (await own.addLearner(member))
     if (refusal !== undefined) return refusal
@@ -116,7 +116,8 @@ export class Joins {
   #whyNoReplica(itsLearnersMax: number, old: MemberRecord | undefined): string | undefined {
     const { membership } = this.#host
     const { learnersMax } = membership
-    // Each member checks additions in the log against its own value, so the replica's membership would diverge.
+    // Each member checks logged additions against its own --max-learners. With another value than the leader's, the
+    // replica's membership would diverge.
     if (itsLearnersMax !== learnersMax)
       return `--max-learners is ${itsLearnersMax} on the read replica and ${learnersMax} on the leader; they must be equal`
     if (old?.isLearner === false)

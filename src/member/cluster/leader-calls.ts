@@ -28,7 +28,10 @@ export type LeaderResult<T> = { readonly kind: 'ok'; readonly value: T } | Refus
 export const answered = <T>(value: T): LeaderResult<T> => ({ kind: 'ok', value })
 export const refusedWith = (status: Status): Refused => ({ kind: 'refused', status })
 
-/** Reads a response with `value` for `LeaderQuery.read`. `notFound` is the error that the query reports as such. */
+/**
+ * Helper for `LeaderQuery.read`. Returns `value` on success, a refusal on an error, and undefined if the query must be
+ * repeated. `notFound` is the error that NOT_FOUND stands for in this query.
+ */
 export function readResult<T>(
   message: quoratepeer.QueryStatus | undefined,
   notFound: Status,
@@ -44,7 +47,7 @@ export interface LeaderQuery<Req, Res, T> {
   readonly request: Req
   /** Whether a new leader may be asked while the old one has not answered. */
   readonly isRepeatable?: boolean
-  /** Response to assume if the leader does not implement the method. Without it, that leader is asked again. */
+  /** Response to assume if the leader does not implement the method. By default, the query is repeated. */
   readonly ifUnknown?: Res
   /** Answers locally when this member leads. Returns undefined when it does not lead, or not yet. */
   local(): Promise<LeaderResult<T> | undefined>
@@ -60,7 +63,7 @@ export interface LeaderCallsOptions {
   readonly timeoutMs: number
 }
 
-/** The callers bound the number of calls. */
+/** Forwards calls to the leader, with retries. It does not limit their number; the callers must. */
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
   /** Functions that `onLeader` calls. Each ends a pause between attempts, or the wait for a repeatable attempt. */
@@ -71,13 +74,13 @@ export class LeaderCalls {
     this.#options = options
   }
 
-  /** Ends the calls with their next attempt. Idempotent. */
+  /** Makes all running calls fail with `errors.stopped` instead of trying again. Idempotent. */
   close(): void {
     this.#closed = true
     this.onLeader()
   }
 
-  /** A leader was elected: it is asked at once. */
+  /** Called when a leader was elected. Wakes the waiting calls, so that they ask it at once. */
   onLeader(): void {
     for (const wake of [...this.#wakers]) wake()
   }

@@ -36,7 +36,9 @@ export class LeaderTransfer {
     this.#host = host
   }
 
-  /** Transfers the leadership to `target`, which then keeps it whatever its priority. Resolves with undefined once it leads. */
+  /**
+   * Serves MoveLeader. `target` then keeps the leadership whatever its priority. Resolves with undefined on success.
+   */
   async move(target: MemberId, signal?: AbortSignal): Promise<Status | undefined> {
     const { self, membership, timeoutMs } = this.#host
     if (this.#host.leadership.leader !== self) return errors.notLeader
@@ -70,10 +72,11 @@ export class LeaderTransfer {
   }
 
   /**
-   * Lets another voter lead before the leader is removed. Afterwards it is too late: the others drop the messages of a
-   * removed member, and would wait for their election timeout. If only one other voter remains and misses the last
-   * message, it would even wait for the removed member's vote for ever. Differs: etcd removes the leader as it is.
-   * Reports whether `id` was the leader.
+   * If `id`, which is about to be removed, is the leader: transfers its leadership and returns true.
+   *
+   * After the removal it would be too late. The others drop a removed member's messages, and would wait for their
+   * election timeout. If only one voter remains and misses the removal's commit, it would even wait forever for the
+   * removed member's vote. Differs: etcd removes a leader without a transfer.
    */
   async beforeRemoval(id: MemberId): Promise<boolean> {
     const { leadership, electionMs, self } = this.#host

@@ -40,7 +40,7 @@ export interface MemberChangesHost {
   readonly driver: Pick<RaftDriver, 'node' | 'tenure'>
   readonly promotions: Counter
   promotionFailures(reason: string): Counter
-  /** Reports whether `id` was the leader. */
+  /** Transfers the leadership away from `id` before its removal. Resolves with true if `id` was the leader. */
   beforeRemoval(id: MemberId): Promise<boolean>
 }
 
@@ -52,7 +52,8 @@ export class MemberChanges {
   }
 
   /**
-   * `peerUrls` are valid and sorted. The id depends on the current second, so the same URLs can be added again later.
+   * Adds a member; `peerUrls` must be valid and sorted. Its ID is derived from the URLs and the current second, so the
+   * same URLs get a new ID when they are added again later.
    */
   async add(peerUrls: readonly string[], isLearner: boolean, requester?: Requester): Promise<MemberAddOutcome> {
     const { strictReconfigCheck, clock } = this.#host
@@ -75,8 +76,8 @@ export class MemberChanges {
   }
 
   /**
-   * Like etcd, does not validate the URLs. The entry repeats that a learner is one: etcd 3.5 would otherwise make it a
-   * voter.
+   * Changes a member's peer URLs, which are not validated, as in etcd. The entry includes `isLearner`, because etcd 3.5
+   * would otherwise turn a learner into a voter.
    */
   async update(id: MemberId, peerUrls: readonly string[], requester?: Requester): Promise<MembersOutcome> {
     const isLearner = this.#host.membership.get(id)?.isLearner === true
@@ -114,11 +115,14 @@ export class MemberChanges {
     const tenure = driver.tenure()
     const refusal = (await this.#notReady(id)) ?? (strictReconfigCheck ? mayPromote(id, this.#facts()) : undefined)
     if (refusal !== undefined) return refusedWith(refusal)
-    // Byte for byte the entry that etcd logs. The next leader judges the learner's progress anew.
+    // The context has the same bytes as etcd's. `tenure` cancels the proposal if this member stops leading, so that the
+    // next leader checks the learner's progress again.
     return this.#submit(ConfChangeAddNode, id, `{"id":${id},"peerURLs":null,"isPromote":true}`, tenure)
   }
 
-  /** Checks the progress only. Applying the change checks that the member is a learner. */
+  /**
+   * Returns an error unless the member has caught up. Whether it is a learner is checked when the change is applied.
+   */
   async #notReady(id: MemberId): Promise<Status | undefined> {
     const late = await new Promise<Status | undefined>((resolve) => {
       this.#host.appliedWaits.wait({ onReady: () => resolve(undefined), onFailed: resolve })
@@ -155,7 +159,7 @@ export class MemberChanges {
   }
 }
 
-/** Converts a member for the responses of the client and peer ports. Owned by the caller. */
+/** Converts a member record to a new protobuf message, for responses to clients and peers. */
 export function memberMessage(record: MemberRecord): etcdserverpb.Member {
   const member = new etcdserverpb.Member()
   member.id = record.id

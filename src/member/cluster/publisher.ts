@@ -13,7 +13,7 @@ export interface PublisherOptions {
   readonly clusterId: ClusterId
   readonly name: string
   readonly clientUrls: readonly string[]
-  /** Pause after a failure, since a refusal may come at once. */
+  /** Used as the pause between attempts, so that an immediate refusal does not cause a busy loop. */
   readonly heartbeatMs: number
   readonly requestTimeoutMs: number
   readonly clock: Clock
@@ -70,8 +70,8 @@ export class Publisher {
   }
 
   /**
-   * A snapshot may contain the entry of the current attempt, whose result then never arrives. Compare the membership
-   * instead.
+   * Called after a snapshot was installed. It may cover the proposed entry, whose result then never arrives. So the
+   * attempt counts as successful if the new membership has this member's attributes.
    */
   onInstalled(): void {
     const { name, clientUrls, membership, self } = this.#options

@@ -29,7 +29,7 @@ function codeOf(status: Status | undefined, notFound: Status | undefined): quora
     case errors.notLeader:
     case errors.notPrimaryLessor:
     case errors.leaderChanged:
-    // The next leader can answer.
+    // A stopping leader also reports NOT_LEADER, so that the caller asks the next one.
     case errors.stopped:
       return QueryCode.NOT_LEADER
     case errors.timeoutWaitAppliedIndex:
@@ -41,7 +41,7 @@ function codeOf(status: Status | undefined, notFound: Status | undefined): quora
 
 /**
  * Decodes an outcome. `again` means that the queried member cannot answer, or not yet. Known errors are returned as the
- * catalogue's objects, so that they compare by identity.
+ * objects in `errors`, so that callers can compare them by identity.
  */
 export function readQueryStatus(
   message: quoratepeer.QueryStatus | undefined,

@@ -32,7 +32,7 @@ const connectedOf = ({ links, nowMs, self }: ReconfigFacts, members: readonly Me
     members.map(({ id }) => id),
   )
 
-/** Names members for the reasons that operators read. */
+/** Formats members as `name (ID, peer URLs)`, for messages to operators. */
 export const describeMembers = (members: readonly MemberRecord[]): string =>
   members.map(({ id, name, peerUrls }) => `${name} (${hexId(id)}, ${peerUrls.join()})`.trimStart()).join(' and ')
 
@@ -56,7 +56,7 @@ function refuse(
   return status
 }
 
-/** Returns undefined when the member may be added. It counts as not started. */
+/** Returns undefined if the member may be added. The new quorum must exist without it, since it has not started. */
 export function mayAdd(member: MemberRecord, facts: ReconfigFacts): Status | undefined {
   const voters = votersOf(facts.membership)
   const started = startedOf(voters)
@@ -84,7 +84,7 @@ export function mayRemove(id: MemberId, facts: ReconfigFacts): Status | undefine
     const message = 'rejecting member remove request; not enough healthy members'
     return refuse(facts, 'remove', id, errors.notEnoughStarted, message)
   }
-  // An unreachable member does not count for the current quorum.
+  // Removing an unreachable member is safe: it contributes nothing to the current quorum.
   if (id !== self && links.activeSinceMs(id) === undefined) return undefined
   if (connectedOf(facts, voters) - 1 < 1 + Math.floor((voters.length - 1) / 2)) {
     const message =
@@ -132,9 +132,9 @@ export function whyNotReplace(id: MemberId, facts: ReconfigFacts): string | unde
 export const votersToPromote = (voters: number): number => (voters === 1 ? 1 : quorumOf(voters + 1))
 
 /**
- * Returns undefined when a learner may become a voter without weakening the quorum. One more voter enlarges the
- * quorum if their number was odd: then the others must have that quorum without the new one, which could fail at once.
- * A single voter has no other way to grow.
+ * Returns why promoting a learner would weaken the quorum, or undefined. With an odd number of voters, one more
+ * enlarges the quorum. The existing voters must then reach it alone, because the new one could fail at once. A cluster
+ * with one voter is exempt, or it could never grow.
  */
 export function whyNotVoter(id: MemberId, facts: ReconfigFacts): string | undefined {
   const voters = votersOf(facts.membership)

@@ -1,8 +1,9 @@
 // Checks that the members support a new kind of log entry. Earlier releases skip unknown entries, so their state would
 // diverge. A downgrade therefore waits until every member has reported support.
 //
-// The first user or role needs only a quorum, as in etcd: installers that ignore a failure would leave the cluster open.
-// If an absent member returns without authentication, it gets no messages (net/peer/lane.ts).
+// Adding the first user or role needs the support of only a quorum. etcd accepts it while a member is down, and an
+// installer that ignored our refusal would leave the cluster unprotected. If the absent member returns with a release
+// that lacks authentication, it gets no messages (net/peer/lane.ts).
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
@@ -15,7 +16,7 @@ import { errors, quoratepeer } from '../../proto/index.js'
  */
 export type ReleaseFeature = 'hasAccounts' | 'hasDowngrades' | 'supported'
 
-/** Time for which the first user waits for a silent member beside a quorum. `etcdctl` gives up after 5 s. */
+/** Time for which adding the first user waits for all members, before a quorum suffices. etcdctl gives up after 5 s. */
 const SILENCE_MS = 2000
 
 export interface ReleaseSupportOptions {

@@ -25,7 +25,7 @@ export class Removal {
     return this.#told || this.#timer !== undefined
   }
 
-  /** The removal was applied from the log. */
+  /** Called when this member applies its own removal. It stops after `DELAY_MS`. */
   onApplied(): void {
     this.#timer ??= this.#clock.after(DELAY_MS, () => this.onTold())
   }

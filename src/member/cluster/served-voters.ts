@@ -1,4 +1,5 @@
-// Tells which members must not return with a blank log under their ID (docs/internals/membership.md).
+// Finds the voters that have already served. If one returns with an empty log, it has forgotten its votes and
+// acknowledgements, and must not keep its ID (docs/internals/membership.md).
 
 import type { Index, MemberId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
@@ -6,12 +7,12 @@ import type { LogEntry } from '../../env/index.js'
 import { MalformedMessage, type MemberRecord, raftpb } from '../../proto/index.js'
 import { membersAt } from '../state/force-new-cluster.js'
 
-/** Larger entries are not searched for attributes. */
+/** Larger entries are skipped in the search for published member attributes (name and client URLs). */
 const ATTRIBUTES_BYTES_MAX = 4096
 
 /**
- * Reports whether `id` has published its attributes, and is one of three or more voters. Of two voters the other one
- * has every committed entry, and only it can be elected.
+ * Reports whether `id` has published its attributes, and is one of three or more voters. One of two voters may safely
+ * return empty: the other has every committed entry, and is the only one that can be elected.
  */
 export function isServedVoter(members: readonly MemberRecord[], id: MemberId): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner)
@@ -29,7 +30,7 @@ export class ServedVoters {
   /** Members as of `#loggedIndex`; empty if the unapplied entries can add nothing to the membership in the store. */
   readonly #logged: readonly MemberRecord[] = []
 
-  /** `recovered` is borrowed. */
+  /** `recovered` are the entries that the log had at start-up. They are not retained. */
   constructor(membership: Membership, node: { readonly applied: Index }, recovered: readonly LogEntry[]) {
     this.#membership = membership
     this.#node = node

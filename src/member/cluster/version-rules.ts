@@ -45,7 +45,10 @@ export type VersionDecision =
 
 const STAY: VersionDecision = { kind: 'stay' }
 
-/** `lowest` is the lowest version of all members, `target` that of a downgrade under way. */
+/**
+ * Decides whether the cluster version changes from `decided`. `lowest` is the lowest server version of all members, and
+ * `target` the target of a downgrade in progress.
+ */
 export function decideVersion(decided: string, lowest: string, target: string | undefined): VersionDecision {
   if (target === undefined) {
     const isRise = isLowerVersion(decided, lowest) && numbersOf(decided)[0] === numbersOf(lowest)[0]

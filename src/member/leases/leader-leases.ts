@@ -1,8 +1,10 @@
-// The lease calls of a member that does not lead, as queries to the leader.
+// Forwards a follower's lease renewals and TTL queries to the leader.
 //
-// A leader whose disk stalls applies no grant and no revocation. It answers batches from its old state, and this member
-// completes them from its own. A lease that the leader does not have yet counts as renewed: a quorum has confirmed that
-// leader after the call began, so it, or a later one, starts the full TTL after that too.
+// A leader whose disk stalls applies no grants or revocations, although the followers still commit them. It then
+// answers batches from its old state, and this member corrects the answers from its own, newer state.
+//
+// A lease whose grant the leader has not applied yet counts as renewed. That is safe: a quorum confirmed the leader
+// after the call began, so this leader or a later one will start the lease's full TTL after the call began.
 
 import type { LeaseId } from '../../base/index.js'
 import type { Lessor } from '../../core/lease/index.js'
@@ -16,12 +18,14 @@ import { type BatchResults, LeaseForwarder, type LeaseForwarderOptions } from '.
 
 const { methods } = quoratepeer.QueryService
 
-/** Maximum of calls for single leases under way. With the batches, they stay below a link's limit of open queries. */
+/**
+ * Maximum of concurrent queries for single leases. With the batches, they stay below a link's limit of open queries.
+ */
 const SINGLE_RENEWALS_MAX = 512
 const SINGLE_TIMES_MAX = 256
 
 export const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
-/** TTL in a batch for a lease that the leader does not have yet, and whose revocation is in its log. */
+/** Special TTL in a batch response: the leader has not applied the lease's grant yet, but has logged its revocation. */
 export const REVOKED_TTL = -2
 
 interface Follower {
@@ -37,7 +41,7 @@ export interface LeaderLeases {
   readonly times: LeaseForwarder<LeaseTimeToLive>
 }
 
-/** `here` answers if this member is elected meanwhile. */
+/** Creates the forwarders. `here` serves a call locally if this member becomes the leader while the call waits. */
 export function leaderLeases(
   { leaderCalls, lessor, driver, barrier }: Follower,
   here: Pick<LeaseApi, 'renewHere' | 'timeToLiveHere' | 'batchHere'>,
@@ -73,7 +77,7 @@ export function leaderLeases(
     const whenCurrent = async (i: number): Promise<T | undefined> =>
       (await (current ??= barrier.passed())) === undefined ? complete(i) : undefined
     const isLiving = (i: number): boolean => ttls[i] !== REVOKED_TTL && lessor.grantedTtlOf(ids[i]!) > 0
-    // The renewal of a living lease waits for no disk, not even this member's.
+    // Answer the renewal of a live lease at once. Other results need a read barrier, which may wait for a disk.
     return answered(ttls.map((_, i) => (renews && isLiving(i) ? complete(i) : whenCurrent(i))))
   }
 
@@ -84,7 +88,8 @@ export function leaderLeases(
     renewals: new LeaseForwarder<number>({
       ...options,
       singlesMax: SINGLE_RENEWALS_MAX,
-      // A stream's responses keep their order, so the renewal of a dead lease would hold up those of living ones.
+      // Report a missing lease without waiting for the leader. A stream's responses keep their order, so this renewal
+      // would otherwise delay those of live leases.
       ifGone: async (id) => ((await isGone(id)) ? 0 : undefined),
       askBatch: (ids) => askBatch(ids, true, (_, grantedTtl) => grantedTtl),
       askSingle: (id) =>

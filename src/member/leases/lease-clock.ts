@@ -1,16 +1,17 @@
-// The time against which leases expire. It stops while the member cannot serve: while its process is paused or starved,
-// and while one entry takes many ticks to apply, since grants, logins and some renewals wait behind that entry.
+// The clock by which leases expire. It stops while the member cannot serve, so that clients do not lose leases that
+// they had no chance to renew. That is the case while the process is paused or starved of CPU, and while one entry
+// takes many ticks to apply, since grants, logins and some renewals wait behind that entry.
 
 import type { Clock } from '../../env/index.js'
 
-/** Bound of the time that counts between two ticks: this many tick intervals, but at least `COUNTED_MS_MIN`. */
+/** Between two ticks, leases age by at most this many tick intervals, or by `COUNTED_MS_MIN` if that is more. */
 const COUNTED_TICKS = 3
 const COUNTED_MS_MIN = 300
 
 export class LeaseClock {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'skippedMs'>
   readonly #countedMsMax: number
-  /** Time of the last tick that `onTick` did not ignore, and the total time up to then in which leases did not age. */
+  /** Time of the last tick that counted. `#stalledMs` is the total time before it in which leases did not age. */
   #tickMs: number
   #stalledMs = 0
   /** Entry that was being applied at the last tick. */

@@ -1,12 +1,12 @@
-// Forwards one kind of lease call to the leader in batches, so that distance costs latency and not throughput.
+// Forwards lease renewals, or TTL queries, to the leader. Batches keep a long round trip from limiting throughput.
 //
 // 1. A call waits for the next batch. Calls for the same lease are merged, because clients repeat an unanswered renewal.
 // 2. The leader answers what it can at once. A lease that is unknown, expired or checkpointed would stall the others, so
 //    it gets no result, and is asked for alone.
 // 3. A leader of etcd or of a release before 0.5.0 knows no batches. For the rest of its term, each lease goes alone.
 //
-// Invariant: a call never joins one that was sent, since the lease would restart before its client asked
-// (lease-forwarder.test.ts).
+// Invariant: a call is never merged with one that was already sent. The leader could have restarted the TTL before the
+// client asked, and the lease would end earlier than the client expects (lease-forwarder.test.ts).
 
 import { type LeaseId, RingQueue, type Term } from '../../base/index.js'
 import { type Clock, type Counter, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
@@ -14,7 +14,7 @@ import { errors } from '../../proto/index.js'
 import type { ResultWaiter } from '../api.js'
 import { type LeaderResult, answered, refusedWith } from '../cluster/leader-calls.js'
 
-/** Leases in one batch: about a millisecond of the leader's time. */
+/** Maximum number of leases in a batch. A full batch takes the leader about a millisecond. */
 export const BATCH_LEASES_MAX = 1024
 /** Maximum of batches under way. That is enough for 100,000 renewals a second at a round trip of 200 ms. */
 const BATCHES_MAX = 64
@@ -27,14 +27,14 @@ const GATHER_MS = 20
 const LOOK_MS = 400
 
 /**
- * A result for each lease, now or later, or undefined where it must be asked for alone. Empty if the leader knows no
- * batches.
+ * The results of a batch, one per lease and possibly as a promise. Undefined means that the lease needs a query of its
+ * own. The list is empty if the leader does not support batches.
  */
 export type BatchResults<T> = readonly (T | undefined | Promise<T | undefined>)[]
 
 export interface LeaseForwarderOptions<T> {
   readonly clock: Clock
-  /** Longest wait of a call before it is sent. */
+  /** A call that has waited this long fails with a timeout instead of being sent. */
   readonly timeoutMs: number
   /** Maximum of `askSingle` calls under way; further ones wait. */
   readonly singlesMax: number
@@ -70,7 +70,7 @@ class Unsent<T> {
     this.#byAge.push(call)
   }
 
-  /** Allowed only while there is a call. */
+  /** Removes and returns the oldest call. The queue must not be empty. */
   shift(): Call<T> {
     const call = this.#byAge.shift()!
     this.#byId.delete(call.id)
@@ -78,7 +78,7 @@ class Unsent<T> {
   }
 }
 
-/** The owner bounds the number of waiters. */
+/** Batches and forwards calls. It does not limit the number of waiting calls; its caller must. */
 export class LeaseForwarder<T> {
   readonly #options: LeaseForwarderOptions<T>
   readonly #tasks: TaskQueue

@@ -1,5 +1,6 @@
 // Lease duties of the leader: revokes expired leases through the log, and logs checkpoints of the remaining TTLs of
-// long ones. Both are dropped when the term ends: the next leader restarts the leases, and may renew them.
+// long ones. Pending proposals are canceled when the term ends: the next leader restarts the leases, and may renew
+// them.
 
 import type { LeaseId } from '../../base/index.js'
 import { type Clock, MEMBER, type Timer } from '../../env/index.js'
@@ -28,7 +29,7 @@ export interface LeaseKeeperOptions {
 
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions
-  /** Expired leases that wait for their revocation. Bound: the number of leases. */
+  /** Expired leases whose revocation is not proposed yet. The number of leases bounds the set. */
   readonly #waiting = new Set<LeaseId>()
   readonly #inFlight = new Set<LeaseId>()
   #timer: Timer | undefined
@@ -54,8 +55,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Only the lessor of a leader is primary and reports leases. A leader that paused must first confirm its leadership:
-   * a new leader may have extended them.
+   * Proposes the revocations and checkpoints that are due; does nothing on a follower. The leadership is confirmed
+   * first: if this process was paused, a new leader may have renewed the leases meanwhile.
    */
   scan(): void {
     const { leadership, lessor } = this.#options
@@ -91,7 +92,7 @@ export class LeaseKeeper {
       // A new term may have restarted the lease while it waited, or a client has revoked it and granted its id again.
       if (!lessor.isExpired(id, leaseClock.nowMs()) || this.#options.revocations.has(id)) continue
       this.#inFlight.add(id)
-      // The lessor reports a lease again when its revocation failed.
+      // A failed revocation needs no retry here: the lessor will report the lease as expired again.
       const done = (): void => {
         this.#inFlight.delete(id)
         this.#revokeNext()

@@ -38,7 +38,7 @@ export interface LeaseHost {
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
   readonly onFatal: (error: Error) => void
   readonly requestTimeoutMs: number
-  /** Memory for renewals without a response. */
+  /** Memory limit for renewals that have not been answered yet. */
   readonly backlogBytes: number
   /** Counts the calls that wait before they are forwarded. */
   readonly delayed: Counter
@@ -49,7 +49,7 @@ export interface LeaseHost {
   readonly ids: Pick<RequestIds, 'next'>
   readonly appliedWaits: Pick<AppliedWaits, 'wait'>
   readonly barrier: Pick<ReadBarrier, 'wait' | 'passed'>
-  /** A barrier that does not wait for applying. */
+  /** Confirms the leadership with a quorum, like `barrier`, but does not wait until the read index is applied. */
   readonly termCheck: Pick<ReadBarrier, 'wait'>
 }
 
@@ -58,8 +58,8 @@ const LISTS_MAX = 64
 /** Interval at which a forwarded renewal checks whether it waits for this member's disk. */
 const DISK_CHECK_MS = 200
 /**
- * Time for which expiry is delayed after each check that finds such a wait. It lets the renewals arrive that an etcd
- * follower has queued behind the waiting one.
+ * Time for which expiry is delayed whenever a forwarded renewal is found waiting for the disk. An etcd follower queues
+ * further renewals behind that one, and they need this time to arrive.
  */
 const UNBLOCK_MS = 1000
 const NOT_FOUND = { kind: 'not-found' } as const
@@ -73,7 +73,7 @@ export class LeaseRequests implements LeaseApi {
   readonly #host: LeaseHost
   readonly #leader: LeaderLeases
   readonly #runner: TaskQueue
-  /** Functions that begin the lists which wait; one for each call. */
+  /** Listings that wait because `LISTS_MAX` are running. Each function starts one. */
   readonly #nextLists = new RingQueue<() => void>()
   #lists = 0
 
@@ -138,8 +138,8 @@ export class LeaseRequests implements LeaseApi {
   }
 
   /**
-   * `mayForward`: forward the call to the leader when this member's lessor is not primary. `isCurrent`: everything
-   * committed when the renewal arrived has been applied.
+   * Renews a lease at this member's lessor. If that is not the primary, `mayForward` passes the call to the leader.
+   * `isCurrent` says that everything committed before the call is applied, so a missing lease is really gone.
    */
   #renew(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean, isCurrent: boolean): void {
     const { lessor, leaseClock } = this.#host
@@ -169,7 +169,9 @@ export class LeaseRequests implements LeaseApi {
     }
   }
 
-  /** Reports whether the others may have acknowledged a revocation that this leader's disk still lacks. */
+  /**
+   * Reports whether the followers may have committed a revocation of the lease that is not on this leader's disk yet.
+   */
   #mayBeRevoked(id: LeaseId): boolean {
     const { driver, revocations } = this.#host
     return driver.node.stable < driver.node.committed && revocations.has(id)
@@ -190,8 +192,8 @@ export class LeaseRequests implements LeaseApi {
   }
 
   /**
-   * Runs before reporting that a lease does not exist, because clients then give up its keys. The grant may be
-   * committed but not applied yet, or come from a newer leader that this member has not heard of.
+   * Waits until this member's state is current. That must precede the answer that a lease does not exist, on which
+   * clients give up its keys: the grant may be committed but unapplied, or come from a newer, still unknown leader.
    */
   #whenCertain(waiter: ReadWaiter): void {
     const { appliedWaits, barrier } = this.#host
@@ -199,8 +201,9 @@ export class LeaseRequests implements LeaseApi {
   }
 
   /**
-   * An expired lease cannot be renewed: waits until it is revoked and reports it as missing. The listener runs inside
-   * apply, hence `soon`. A revocation that fails, for example during a CORRUPT alarm, ends the wait with a timeout.
+   * Handles the renewal of an expired lease: waits until it is revoked, and then tries again. The retry is deferred
+   * with `soon`, because the listener runs while an entry is being applied. If the revocation fails, for example during
+   * a CORRUPT alarm, the call times out.
    */
   #renewSettled(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean): void {
     const { lessor, clock, requestTimeoutMs } = this.#host
@@ -258,7 +261,7 @@ export class LeaseRequests implements LeaseApi {
     request.keys = withKeys
     const { permissions } = this.#host
     const onResult = (result: LeaseTimeToLive): void => {
-      // Keys may have been attached since the first check.
+      // Check the permissions again, since keys may have been attached to the lease after the first check.
       const verdict = permissions.beginKeyCheck(caller, request, { keysOf: () => result.keys, ids: () => [id] })
       this.#whenAllowed(verdict, waiter, () => waiter.onResult(result))
     }
@@ -342,7 +345,7 @@ export class LeaseRequests implements LeaseApi {
     )
   }
 
-  /** Begins a list when fewer than `LISTS_MAX` are being made. It calls `leave` once, at its end. */
+  /** Calls `begin` as soon as fewer than `LISTS_MAX` listings run. `begin` must call `leave` once, when it is done. */
   #inTurn(waiter: ResultWaiter<never>, begin: (leave: () => void) => void): void {
     if (this.#lists < LISTS_MAX) {
       this.#lists++

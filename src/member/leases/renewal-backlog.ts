@@ -1,10 +1,10 @@
-// Memory of the renewals that clients have sent, and that have no response yet.
+// Limits the memory of lease renewals that have been received but not answered yet.
 
 /** Estimated memory of one renewal, with its wait for the leader or the quorum. */
 const RENEWAL_BYTES = 384
 
 export class RenewalBacklog {
-  /** Counted up and down by the streams. */
+  /** Number of unanswered renewals. The keep-alive streams update it. */
   count = 0
   readonly #bytesMax: number
 
@@ -16,12 +16,12 @@ export class RenewalBacklog {
     return this.count * RENEWAL_BYTES
   }
 
-  /** Whether each stream may have only one renewal under way, as in etcd. */
+  /** Whether half of the limit is used. Each stream may then have only one renewal in progress, as in etcd. */
   get isCrowded(): boolean {
     return 2 * this.bytes >= this.#bytesMax
   }
 
-  /** Whether renewals are refused: a transport without flow control can send more than it may. */
+  /** Whether the limit is reached, so that renewals are refused. A transport without flow control can get that far. */
   get isFull(): boolean {
     return this.bytes >= this.#bytesMax
   }

@@ -1,5 +1,6 @@
-// The revocations in a leader's log that it has not applied. While its disk stalls, the others acknowledge them, and may
-// grant the same ID again. The leader must then neither renew the old lease nor let it expire.
+// Tracks the lease revocations that a leader has logged but not applied. While its disk stalls, the followers commit
+// them, and may then grant the same ID again. The leader must not renew the old lease, which is gone, nor revoke it as
+// expired, which would hit the new one.
 
 import type { Index, LeaseId } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
@@ -11,10 +12,10 @@ const REVOKE_TAG = 0x4a
 
 type Node = Pick<RawNode, 'role' | 'applied'>
 
-/** Bound: the entries of a leader that are not applied. */
+/** The leases with an unapplied revocation. The leader's limit of unapplied entries bounds their number. */
 export class Revocations {
   readonly #node: Node
-  /** Index of each lease's last revocation, ascending. */
+  /** Log index of each lease's latest revocation. The map is in ascending order of these indexes. */
   readonly #indexes = new Map<LeaseId, Index>()
 
   constructor(node: Node) {
@@ -26,8 +27,8 @@ export class Revocations {
   }
 
   /**
-   * Called for each write to the log. A write as a follower forgets all revocations; a deposed leader always writes
-   * before it can lead again.
+   * Called for each write to the log. A write in another role than leader clears the map. A deposed leader always makes
+   * such a write before it leads again, so nothing stale reaches its next term.
    */
   onAppend(entries: readonly LogEntry[]): void {
     const isLeader = this.#node.role === 'leader'

@@ -1,8 +1,9 @@
-// The cooldown between two automatic leadership transfers. The cluster has one, which members tell each other in their
-// link probes.
+// The minimum wait between two automatic leadership transfers. It applies to the whole cluster: members pass it on in
+// their link probes.
 //
-// It doubles with each transfer, and starts afresh only after the longest cooldown without any. A new leader restarts
-// every lease, so however links flap, there comes a time in which all leases below that length can end.
+// A new leader restarts every lease, so frequent transfers over flapping links would keep leases from ever expiring.
+// The cooldown therefore doubles with each transfer, and is reset only after `LONGEST_COOLDOWN` without one. Every
+// lease shorter than that eventually gets the time to expire.
 
 import type { LinkProbe } from '../../env/index.js'
 
@@ -26,7 +27,7 @@ export class Cooldown {
     return nowMs - this.#transferMs >= this.#cooldownMs
   }
 
-  /** The leader of `term` transfers its leadership. */
+  /** Starts the next, doubled cooldown. Called when the leader of `term` begins a transfer. */
   begin(term: number, nowMs: number): void {
     const { cooldownMs } = this.told(nowMs)
     this.#cooldownMs = Math.min(

@@ -1,4 +1,4 @@
-// What a member knows of its own ability to lead: stalls of its process, and waits for its disk and its state machine.
+// Measures how fit this member is to lead: whether its process stalls, and how long writing and applying entries take.
 
 import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
@@ -19,17 +19,25 @@ export class Fitness {
   #ticks = 0
   #tickedMs: number | undefined
   #pausedTick = -Infinity
-  /** Lateness of the recent ticks beyond `LATE_PART`, and the tick at which it last added up to a stall. */
+  /** Accumulated lateness of recent ticks beyond `LATE_PART`. `#laggedTick` is when it last amounted to a stall. */
   #lateMs = 0
   #laggedTick = -Infinity
-  /** The sample: a last index that must become durable, a commit index that must be applied, and the tick of both. */
+  /**
+   * The current sample: the last index and the commit index at `#sampledTick`. The ticks until the first is durable and
+   * the second is applied are this member's lag.
+   */
   #written: Index = NO_INDEX
   #committed: Index = NO_INDEX
   #sampledTick = 0
-  /** Whether the sample has a new entry, and the moving share of such entries that were not durable a tick later. */
+  /**
+   * Whether the sample was just taken and covers a new entry. `#slowShare` is the moving average of how often such an
+   * entry was not yet durable one tick later.
+   */
   #isSampleNew = false
   #slowShare = 0
-  /** Longest wait for a sample in the current period of `GaugeTicks.memory` ticks, and in the period before. */
+  /**
+   * Longest lag in the current period of `GaugeTicks.memory` ticks. `#earlierLagTicks` is that of the period before.
+   */
   #lagTicks = 0
   #earlierLagTicks = 0
 
@@ -56,7 +64,7 @@ export class Fitness {
     return this.#ticks - this.#laggedTick <= this.#limits.memory
   }
 
-  /** Whether most writes of the log take longer than a tick. Without writes, the last verdict stands. */
+  /** Whether most log writes take longer than a tick. The value does not change while nothing is written. */
   get isSlow(): boolean {
     return this.#slowShare > 1 / 2
   }
@@ -85,7 +93,8 @@ export class Fitness {
   }
 
   #countLateness(lateMs: number): void {
-    // Two ticks less than a link's stall: members do not tick in phase, so the others may count a gap that much longer.
+    // The threshold is two ticks below that for a link. Members do not tick in phase, so the others may measure a pause
+    // of this process as that much longer, and would blame the link.
     const stallMs = (this.#limits.stall - 2) * this.#tickMs
     if (lateMs > stallMs) this.#pausedTick = this.#ticks
     this.#lateMs = Math.max(0, this.#lateMs - LATE_PART * this.#tickMs) + lateMs

@@ -1,10 +1,11 @@
-// Grades one link by the echoes of its probes. Only gaps between echoes count, so a long but even round trip is clean.
+// Grades the link to one member by the echoes of the probes sent to it. Only the gaps between echoes count, so a link
+// with a long but steady round trip is graded as clean.
 
-/** Between `clean` and `lossy` lies a wide margin, so that two members do not judge one link in opposite ways. */
+/** Quality of a link. `unsure` is a wide margin, so that one end does not find a link clean and the other lossy. */
 export type LinkGrade = 'clean' | 'unsure' | 'lossy' | 'down'
 
 export interface GaugeTicks {
-  /** Gap that counts as a stall. */
+  /** Gap between two echoes that counts as a stall. */
   readonly stall: number
   /** Gap after which a link is down, and time without a stall after which it is clean. */
   readonly down: number
@@ -12,7 +13,7 @@ export interface GaugeTicks {
   readonly memory: number
 }
 
-/** A link is lossy with this many stalls that fill this share of the time. */
+/** A link is lossy if it recently had at least `LOSSY_STALLS` stalls, which took at least `LOSSY_SHARE` of the time. */
 const LOSSY_STALLS = 2
 const LOSSY_SHARE = 0.2
 
@@ -23,7 +24,7 @@ export class LinkGauge {
   #silentTicks = 0
   /** Tick of the first echo. */
   #firstTick: number | undefined
-  /** Stalls that have ended. Bound: one for each `stall` ticks of the memory. */
+  /** The stalls that ended within the last `GaugeTicks.memory` ticks; at most `memory / stall` of them. */
   readonly #stalls: { readonly endTick: number; readonly ticks: number }[] = []
 
   /** Echoes up to `seq` belong to an earlier measurement. */
@@ -43,7 +44,7 @@ export class LinkGauge {
     return stalls.length >= LOSSY_STALLS && share >= LOSSY_SHARE ? 'lossy' : 'unsure'
   }
 
-  /** `hasPaused`: this process has stalled, so the gap that began before says nothing about the link. */
+  /** Advances by one tick. `hasPaused` says that this process stalled, so a short gap is not blamed on the link. */
   tick(hasPaused: boolean): void {
     const { stall, memory } = this.#limits
     this.#ticks++
@@ -54,7 +55,7 @@ export class LinkGauge {
   onEcho(seq: number): void {
     if (seq <= this.#echo) return
     const { stall, down } = this.#limits
-    // The first echo takes a round trip, and the time until the other member begins.
+    // Allow more time for the first echo: it needs a round trip, and the other member must first start probing.
     const gapMax = this.#firstTick === undefined ? down - stall : stall
     if (this.#silentTicks >= gapMax) this.#stalls.push({ endTick: this.#ticks, ticks: this.#silentTicks })
     this.#firstTick ??= this.#ticks

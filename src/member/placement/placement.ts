@@ -1,4 +1,5 @@
-// Lets the member lead that can serve best: gathers the facts at every tick, and carries out what policy.ts decides.
+// Moves the leadership to the member that can serve best. At every tick it collects the state of disks, links and
+// priorities, and carries out what policy.ts decides.
 
 import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
@@ -55,16 +56,18 @@ export class Placement {
   readonly #rank: Rank
   readonly #report: PlacementReport
   #isOn = false
-  /** Whether all voters order by rank. Release 0.4.0 orders by ID alone. */
+  /** Whether all voters use ranks for the order in which they campaign. Release 0.4.0 uses only member IDs. */
   #hasRanks = false
   /** The other voters. */
   #voters: readonly MemberId[] = []
   #ticks = 0
-  /** Ticks for which the links or a priority have called for a transfer. */
+  /**
+   * Consecutive ticks in which the policy advised a transfer. One for links or priority must be advised for a while.
+   */
   #betterTicks = 0
   /** The last two samples of the commit index, older first. One is taken every `2 * GaugeTicks.down` ticks. */
   #commits: readonly [number, number] = [0, 0]
-  /** The transfer that consensus carries out. */
+  /** The leadership transfer that this class has started, and that Raft has not finished or aborted yet. */
   #running: Transfer | undefined
   #slowUntilMs = -Infinity
   #term: Term = NO_TERM
@@ -87,12 +90,12 @@ export class Placement {
     this.#report = new PlacementReport(parts.driver.node.id, parts)
   }
 
-  /** Whether all voters take part in fast failover, as far as this member has met them. */
+  /** Whether fast failover is in effect: this member has it on, and no other voter is known to lack it. */
   get isOn(): boolean {
     return this.#isOn
   }
 
-  /** Whether the last leader was lost to an election that should end in a moment. */
+  /** Whether a new term has just begun and has no leader yet. Its election is expected to end in a moment. */
   get isElecting(): boolean {
     return this.#isOn && this.#parts.clock.monotonicMs() < this.#electingUntilMs
   }
@@ -107,7 +110,7 @@ export class Placement {
     return this.#fitness.isSlow
   }
 
-  /** Returns equal ranks unless all voters take part. */
+  /** Returns a voter's rank in the order of succession. All ranks are equal unless every voter supports them. */
   rankOf(id: MemberId): Rank {
     if (!this.#hasRanks) return EQUAL_RANK
     return id === this.#parts.driver.node.id ? this.#rank : (this.#parts.network.rankOf?.(id) ?? EQUAL_RANK)
@@ -146,7 +149,7 @@ export class Placement {
     this.#running = undefined
   }
 
-  /** Follows each tick of consensus. */
+  /** Called after each Raft tick. Updates the measurements, may start a transfer, and sends link probes. */
   tick(isStopping: boolean): void {
     const { driver, pace, membership, network, clock } = this.#parts
     const { node } = driver

@@ -1,8 +1,9 @@
-// Decides whether a leader transfers its leadership, and to whom: because of its disk, its links, or the priority of another voter
-// (docs/internals/consensus.md).
+// Decides whether a leader transfers its leadership, and to whom: because of its disk, its links, or the priority of
+// another voter (docs/internals/consensus.md).
 //
-// The comparison of links leans towards staying. Of the leader's own, only those count against it that are clearly bad.
-// Of a successor's, all count that are not clearly good. A member that is simply down counts against both.
+// The comparison of links favors the current leader, so that the leadership does not move back and forth. A link counts
+// against the leader only if it is clearly bad, but against a successor unless it is clearly good. A member that is
+// simply down counts against both.
 
 import type { MemberId } from '../../base/index.js'
 import { compareRanks } from '../../core/raft/index.js'
@@ -17,7 +18,7 @@ export interface Voter {
   readonly link: LinkGrade
   readonly match: number
   readonly rank: Rank
-  /** Whether it has a higher priority than the leader, and may get the leadership for it now. */
+  /** Whether this voter has a higher priority than the leader, and has been up long enough to take over. */
   readonly isPreferred: boolean
   /** The voter's report on itself, from its last link probe; undefined while it sends none. */
   readonly view: Pick<LinkProbe, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs' | 'isSlow'> | undefined
@@ -25,17 +26,17 @@ export interface Voter {
 
 export interface Situation {
   readonly voters: readonly Voter[]
-  /** Whether the leader's own process has stalled of late. */
+  /** Whether the leader's own process has stalled recently. */
   readonly hasPaused: boolean
   /** Whether most writes of the leader's log take longer than a tick. */
   readonly isSlow: boolean
   readonly committed: number
   /** The commit index of some time ago. A voter below it is catching up. */
   readonly earlierCommitted: number
-  /** Longest `lagMs` of a successor. */
+  /** A voter that reports a higher `lagMs` than this is unfit to take over. */
   readonly lagMsMax: number
   readonly disk: DiskFault | undefined
-  /** Whether this member has transferred its leadership because of its disk of late. */
+  /** Whether this member recently gave up the leadership because of its disk. */
   readonly wasSlow: boolean
   /** Whether the cluster's cooldown after the last transfer still lasts. */
   readonly isInCooldown: boolean
@@ -58,7 +59,10 @@ export function decide(situation: Situation): Transfer | undefined {
   return forDisk ?? forLinks(situation) ?? forPriority(situation)
 }
 
-/** Returns the voters to which the leader's link is clearly bad. A process that stalls makes all its links look lossy. */
+/**
+ * Returns the voters to which the leader's link is clearly bad. Loss does not count if the process at either end has
+ * stalled, because a stall makes a good link look lossy.
+ */
 export const badLinksOf = (voters: readonly Voter[], hasPaused: boolean): Voter[] =>
   voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && !hasPaused && view?.hasPaused !== true))
 
@@ -96,7 +100,10 @@ function forLinks(situation: Situation): Transfer | undefined {
   return { target: target.id, cause: 'links', mayResign: followers.length + 1 >= quorum }
 }
 
-/** Links and disks come first: the successor must serve no worse, or it would have to transfer the leadership back. */
+/**
+ * Chooses a voter of higher priority. Its links and disk must be no worse than the leader's, or it would soon have to
+ * hand the leadership back.
+ */
 function forPriority(situation: Situation): Transfer | undefined {
   const { voters, earlierCommitted, isSlow } = situation
   const down = voters.filter(({ link }) => link === 'down').length
@@ -114,8 +121,8 @@ const isFit = ({ link, view }: Voter, { lagMsMax }: Situation): boolean =>
   link !== 'down' && view !== undefined && !view.declines && view.lagMs <= lagMsMax
 
 /**
- * Counts the links of a voter that are not clean; it has as many links as the leader. Its link to the leader must be
- * clean to both: a member that has just started remembers none of the stalls that the others hold against it.
+ * Counts a voter's links that are not clean. Its link to the leader is clean only if both ends say so, because a member
+ * that has just restarted has forgotten that link's stalls.
  */
 function uncleanOf({ link, view }: Voter, { voters }: Situation): number {
   const cleanIds = view?.cleanIds ?? []

@@ -1,9 +1,9 @@
 // Decides when a voter of higher priority has run long enough to get the leadership.
 //
-// Each change of leader restarts all leases, so a preferred member that keeps failing must get it ever more rarely. The
-// time that it must have run doubles whenever it loses the leadership or fails to take it. Every member keeps its own
-// count, since it sees the changes of leader itself. This wait is apart from the cooldown between transfers, which would
-// otherwise delay a transfer from bad links.
+// Each change of leader restarts all leases, so a preferred member that keeps failing must lead less and less often.
+// Its required uptime doubles whenever it loses the leadership or fails to take it. Every member counts these failures
+// itself, since all see the changes of leader. The wait is separate from cooldown.ts, so that a transfer for priority
+// never delays one for bad links.
 
 import type { MemberId } from '../../base/index.js'
 import { FIRST_COOLDOWN, LONGEST_COOLDOWN } from './cooldown.js'
@@ -15,7 +15,7 @@ interface Failures {
 
 export class Preference {
   readonly #electionMs: number
-  /** Bound: the members that have failed within the longest wait. */
+  /** Failures by member. Entries older than `LONGEST_COOLDOWN` are removed, which bounds the map. */
   readonly #failures = new Map<MemberId, Failures>()
 
   constructor(electionMs: number) {
@@ -28,7 +28,7 @@ export class Preference {
     this.#failures.set(id, { count: (this.#failures.get(id)?.count ?? 0) + 1, lastMs: nowMs })
   }
 
-  /** `linkedMs`: time since which the member has been connected without a break. */
+  /** Reports whether `id` has been up long enough to lead. `linkedMs` is the time since which it has been connected. */
   isDue(id: MemberId, linkedMs: number, nowMs: number): boolean {
     const { count = 0, lastMs = -Infinity } = this.#failures.get(id) ?? {}
     const isForgotten = nowMs - lastMs > LONGEST_COOLDOWN * this.#electionMs

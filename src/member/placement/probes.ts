@@ -1,5 +1,6 @@
-// The exchange of probes between voters. It measures their links, and tells each one the others' views. It runs only
-// while some member has trouble: that one asks the voters that it reaches to send probes, and they ask theirs.
+// Exchanges link probes between voters, to measure their links and to share each voter's report on itself. Probes are
+// sent only while some member has trouble. That member asks the voters that it reaches to send probes, and they pass
+// the request on.
 
 import type { MemberId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
@@ -19,10 +20,10 @@ export type View = Omit<LinkProbe, 'seq' | 'echo' | 'hopLimit' | 'cleanIds'>
 export class Probes {
   readonly #limits: GaugeTicks
   #tick = 0
-  /** Last tick at which this member sends probes, for each hop limit. */
+  /** Indexed by hop limit: the tick until which this member sends probes with that limit. */
   readonly #untilTicks = new Array<number>(HOP_LIMIT_MAX + 1).fill(0)
   #gauges = new Map<MemberId, LinkGauge>()
-  /** Bound: one for each voter. */
+  /** The latest probe from each voter, and the tick of its arrival. */
   readonly #heard = new Map<MemberId, { readonly probe: LinkProbe; readonly tick: number }>()
 
   constructor(limits: GaugeTicks) {
@@ -56,7 +57,7 @@ export class Probes {
       this.#untilTicks[Math.min(probe.hopLimit, HOP_LIMIT_MAX) - 1] = this.#tick + ASKED_DOWNS * this.#limits.down
   }
 
-  /** `voters` are the others. */
+  /** Advances by one tick, and starts or stops measuring the links to `voters`, which excludes this member. */
   tick(voters: readonly MemberId[], hasPaused: boolean): void {
     const seq = this.#tick++
     if (this.#hopLimit() < 0 && !this.isRunning) return
@@ -78,7 +79,7 @@ export class Probes {
     return ids.map((id) => [id, { ...probe, echo: this.#heard.get(id)?.probe.seq ?? 0 }])
   }
 
-  /** -1 while no probes are wanted. */
+  /** Returns the hop limit for outgoing probes; -1 if none are to be sent. */
   #hopLimit(): number {
     return this.#untilTicks.findLastIndex((tick) => tick >= this.#tick)
   }

@@ -59,7 +59,7 @@ export class PlacementReport {
     this.#parts.eventHistory.did('resigned, since the hand-over did not get through', { to: this.#nameOf(target) })
   }
 
-  /** `bad` are the running voters to which this leader has a bad link. */
+  /** Updates the metric and the status. `bad` are the running voters to which this leader has a bad link. */
   onLinks(bad: readonly Voter[]): void {
     if (bad.length === 0 && this.#bad.length === 0) return
     for (const id of this.#bad) this.#isBad(hexId(id)).set(0)

@@ -1,5 +1,5 @@
-// Writes the content of an arriving snapshot into a store. Rows (row-stream.ts) are written as they come. etcd's
-// database file is kept as a file until it is complete, because its trees may begin anywhere.
+// Writes an arriving snapshot into a store. A quorate member sends rows (row-stream.ts), which are written as they
+// come. An etcd member sends a bbolt file, which is converted only when complete, since its root pages may be anywhere.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
@@ -11,7 +11,7 @@ import { type ReceivedStore, StoreBuild } from './store-build.js'
 
 /** An etcd database file while it arrives. */
 export interface DatabaseReceipt {
-  /** `chunk` is borrowed until the promise settles. */
+  /** Appends to the file. The caller may reuse `chunk` once the promise settles. */
   add(chunk: Uint8Array): Promise<void>
   /**
    * Opens the whole file.
@@ -24,7 +24,7 @@ export interface DatabaseReceipt {
 
 export type ReceiveDatabase = () => Promise<DatabaseReceipt>
 
-/** The snapshot is not that of the raft message, or this member cannot accept it. */
+/** Thrown when the received data does not match its Raft message, or this member cannot accept it. */
 export class SnapshotUnusable extends Error {
   override readonly name = 'SnapshotUnusable'
 }
@@ -59,7 +59,7 @@ export class ArrivingRows {
   }
 
   /**
-   * Called after the last chunk. Resolves when the store is durable as that of `snapshot`.
+   * Called after the last chunk. Resolves when the new store durably holds the state of `snapshot`.
    * @throws MalformedRows, CorruptStore, BboltCorrupt, SnapshotUnusable; call `abort` then.
    */
   async finish(clusterId: ClusterId, point: AppliedPoint, snapshot: raftpb.Snapshot): Promise<ReceivedStore> {
@@ -90,7 +90,7 @@ export class ArrivingRows {
     }
   }
 
-  /** Closes the store and leaves its rows to the next start. */
+  /** Closes the store without deleting it. The next start decides whether it is needed. */
   async close(): Promise<void> {
     await this.#database?.remove()
     await this.#build.close()

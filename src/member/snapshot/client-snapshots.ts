@@ -1,5 +1,5 @@
-// Snapshots for clients: the member's state at one revision as an etcd database file, generated while it is sent. The
-// sizes of all rows are read first, from their hints, because the file begins with numbers that depend on them.
+// Snapshots for clients: the member's state at one revision as an etcd database file, generated while it is sent. A
+// bbolt file begins with its size and its root page, so a first pass reads the sizes of all rows, without their values.
 
 import { EMPTY_BYTES, formatMs, humanBytes } from '../../base/index.js'
 import {
@@ -25,7 +25,7 @@ import type { BackendCommitter } from '../state/backend-committer.js'
  * queue.
  */
 const SNAPSHOTS_MAX = 16
-/** Stored bytes processed at once: half a millisecond's work if the values are small. */
+/** Bytes of the store to process between two pauses: half a millisecond's work if the values are small. */
 export const SLICE_BYTES = 32 * 1024
 const STORAGE_VERSION = Buffer.from('storageVersion')
 

@@ -6,8 +6,8 @@ import { type IndexBuilder, StoreBuild, unlimitedIndexes } from './store-build.j
 import type { OpenStore } from './stores.js'
 
 /**
- * Builds a new store in `directory` with all rows of `view`, whose applied index is that of `header`. Durable when it
- * resolves; not valid until `completeStore`. Removes everything when it fails.
+ * Copies all rows of `view` into a new store in `directory`. `header` must name the view's applied index. The store is
+ * durable when this resolves, but not valid until `completeStore`. On failure it is removed.
  */
 export async function buildStore(
   {

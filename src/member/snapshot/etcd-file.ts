@@ -1,5 +1,5 @@
-// A store as etcd's database file, without the checksum of client snapshots: for etcd members, and for an etcd that
-// takes over this member's data directory.
+// Converts a store to etcd's database file, without the checksum that ends a client's snapshot. The file is sent to
+// etcd members, or left for an etcd that takes over this member's data directory.
 
 import type { DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
 import { hintsOf } from '../../core/mvcc/index.js'
@@ -12,8 +12,8 @@ export interface EtcdFile {
 }
 
 /**
- * Reads the sizes of all rows of `view`, and the rows while the pages are read. `pause` is called after each
- * `sliceBytes` of stored bytes, for other work of the process.
+ * Computes the file's layout from the sizes of all rows of `view`. The rows themselves are read while `pages` is
+ * consumed. `pause` is awaited after every `sliceBytes`, so that other work can run.
  */
 export async function planEtcdFile(
   view: RowSource,

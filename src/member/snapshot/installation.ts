@@ -3,11 +3,12 @@
 //
 //   idle --> receiving --> waiting-for-log --> switching --> idle
 //
-// - `receiving`: rows are written to a store in the unused slot. An aborted transfer removes them: back to `idle`.
-// - `waiting-for-log`: the store is complete, and takes effect only when the log begins with the snapshot. Unless
-//   consensus restores that snapshot, the store is removed: back to `idle`.
-// - `switching`: the log begins with it, durably. The state is read and exchanged in one turn, or the member cannot
-//   continue.
+// - `receiving`: rows are written to the unused one of the two store directories. If the transfer is aborted, they are
+//   removed: back to `idle`.
+// - `waiting-for-log`: the new store is complete, and waits until the snapshot is recorded in the WAL. If Raft refuses
+//   the snapshot, the store is removed: back to `idle`.
+// - `switching`: the WAL record is durable. The new state is loaded, and replaces the old one in one turn. If that
+//   fails, the member cannot continue.
 
 import { invariant } from '../../base/index.js'
 

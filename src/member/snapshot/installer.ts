@@ -18,7 +18,7 @@ import type { ReceivedStore } from './store-build.js'
 import { type OpenStore, discard, otherDirectory } from './stores.js'
 import type { Retired, SwitchedBackend } from './switched-backend.js'
 
-/** Parts of a running member that hold its state and are exchanged. */
+/** The parts of a running member whose state a snapshot replaces. */
 export interface ExchangedState extends Omit<LoadedState, 'applied'> {
   readonly machine: { readonly applied: AppliedPoint; adopt(point: AppliedPoint): void }
   readonly tokens: Pick<TokenKeeper, 'forgetUser'> | undefined
@@ -30,7 +30,7 @@ export interface InstallerOptions {
   readonly installation: Installation
   /** Makes the received store of a snapshot valid, and returns it. */
   readonly take: (point: AppliedPoint) => Promise<ReceivedStore>
-  /** Store in use at the start; `switched` holds its backend. */
+  /** The store that the member started with. Its backend is used through `switched`. */
   readonly store: OpenStore
   readonly switched: SwitchedBackend
   /** Loads the whole state from a received store, in slices and without metrics. */
@@ -40,8 +40,7 @@ export interface InstallerOptions {
   readonly state: ExchangedState
   readonly committer: Pick<BackendCommitter, 'pause' | 'resume'>
   /**
-   * Called right after the exchange, in the same turn, for parts that depend on the state, such as watches and the
-   * peers of consensus.
+   * Called in the same turn in which the state was replaced, to update what depends on it, such as watches and peers.
    */
   readonly onInstalled: (point: AppliedPoint) => void
 }
@@ -62,15 +61,17 @@ export class PeerSnapshotInstaller {
     return this.#cleaning !== undefined
   }
 
-  /** Returns the unused slot, once the store that was there has no readers and is removed. */
+  /**
+   * Returns the directory for the next received store, after the old store in it has lost its readers and is removed.
+   */
   async freeSlot(): Promise<StoreDirectory> {
     await this.#cleaning
     return otherDirectory(this.#store.directory)
   }
 
   /**
-   * Called when the log begins with the snapshot, durably; nothing is applied meanwhile. Resolves when the member has
-   * the new state.
+   * Installs the snapshot at `at`, once it is durably recorded in the WAL. No entry is applied meanwhile. Resolves when
+   * the member has the new state.
    * @throws SnapshotLost, CorruptStore: the member cannot continue.
    */
   async install(at: AppliedPoint): Promise<void> {
@@ -126,7 +127,7 @@ export class PeerSnapshotInstaller {
     onInstalled(loaded.applied)
     logger.info('applied snapshot', { ...incoming, 'current-applied-index': at.index })
     this.#cleaning = this.#clean(old, retired, drained)
-      // The next start removes the remains.
+      // A failure is harmless: the next start removes what is left of the old store.
       .catch((error: unknown) => logger.warn('failed to remove the replaced store', { error }))
       .finally(() => (this.#cleaning = undefined))
   }
@@ -140,7 +141,7 @@ export class PeerSnapshotInstaller {
 
 /** Exchanges the state in one turn. Resolves when the old one has no readers. */
 function adoptState(state: ExchangedState, next: LoadedState): Promise<void> {
-  // Waiting rows belong to the old state.
+  // Discard the rows that were not committed yet: they belong to the old state.
   state.rows.take()
   state.lessor.adopt(next.lessor)
   state.alarms.adopt(next.alarms)

@@ -1,5 +1,5 @@
-// Writes a store as etcd's database into the data directory, so that etcd can start as this member: the log has etcd's
-// format already. The file gets its name when it is durable; an older one stays until then.
+// Writes a store as etcd's database into the data directory, so that etcd can start as this member; the WAL already has
+// etcd's format. The file is written under a temporary name, and replaces an older one only when it is durable.
 
 import { CONSISTENT_INDEX } from '../../core/apply/index.js'
 import { compareBytes } from '../../base/index.js'
@@ -16,11 +16,11 @@ import { SLICE_BYTES } from './client-snapshots.js'
 import { planEtcdFile } from './etcd-file.js'
 import { RECEIVED_INDEX } from './stores.js'
 
-/** Size of a slice when nothing else has to run. */
+/** Bytes to read from the store at a time when there is no `pause`, because no other work has to run. */
 const UNPACED_SLICE_BYTES = 1024 * 1024
-/** Bytes between two syncs while the member runs. A single sync at the end would delay the log's for seconds. */
+/** Bytes between two syncs while the member runs. One large sync at the end would stall WAL syncs for seconds. */
 const SYNC_BYTES = 1024 * 1024
-/** Bytes between two checks of the free space, which others use too. */
+/** Bytes between two checks of the free disk space, which other writers may use up meanwhile. */
 const CHECK_BYTES = 16 * 1024 * 1024
 /** Bytes of an unfinished file that are freed at a time, as in storage/wal/segment-removal.ts. */
 const FREED_BYTES = 4 * 1024 * 1024
@@ -52,7 +52,7 @@ export async function leaveDatabase(
   rows: RowSource,
   name = 'db',
 ): Promise<LeftDatabase> {
-  // Every etcd, and every start of this server, removes a file of this name (`isSnapTemporary` of storage/).
+  // If a crash leaves the temporary file, both etcd and quorate remove it at their next start (`isSnapTemporary`).
   const [path, temporary] = [`${snapDir}/${name}`, `${snapDir}/tmp-${name}`]
   const sliceBytes = pause === undefined ? UNPACED_SLICE_BYTES : SLICE_BYTES
   const { pages, sizeBytes } = await planEtcdFile(rows, planFile, sliceBytes, pause ?? (async () => undefined))
@@ -90,7 +90,7 @@ async function empty(file: FileHandle): Promise<void> {
   for (let left = (await file.sizeBytes()) - FREED_BYTES; left > 0; left -= FREED_BYTES) await file.truncate(left)
 }
 
-/** Returns the rows of a received store as they will be once the log begins with its snapshot (snapshot/stores.ts). */
+/** Presents a received store as it will be after `completeStore`: with its applied index under the regular key. */
 export function asCompleted(received: RowSource): RowSource {
   async function* meta(slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice> {
     const rows: BackendSlice[number][] = []

@@ -1,8 +1,8 @@
-// Sets the speed at which a member catches up, because that shares event loops, disks and links with clients.
+// Throttles the sending of a snapshot, which competes with clients for event loops, disks and links.
 //
 // Ten times a second the leader checks whether clients are delayed: writes take much longer to commit than before the
-// transfer, or its event loop, which every read waits for, is late. Then the speed drops by a third; otherwise it
-// rises by a quarter. Commits that do not happen at all delay nobody: the quorum may be waiting for this very member.
+// transfer, or its event loop, which every read waits for, is late. If so, the speed drops by a third; otherwise it
+// rises by a quarter. A period without commits is no reason to slow down: the quorum may need this very member.
 //
 // Rejected: a fixed speed. It is too slow for an idle cluster and too fast for a thin link.
 
@@ -11,7 +11,7 @@ import type { CommitTimes } from '../consensus/commit-times.js'
 
 /** One MiB/s in bytes per millisecond, the unit of all speeds here. */
 const MIB_S = (1024 * 1024) / 1000
-/** Initial speed. The receiver has often just started, and neither side has compiled this code yet. */
+/** Initial speed. It is moderate, because the receiver has often just started, and neither side's JIT is warm. */
 const FIRST_SPEED = 16 * MIB_S
 /**
  * Lowest speed at the start, and the time in which it doubles. The log after the snapshot is kept only up to a bound
@@ -25,11 +25,13 @@ const DROP = 2 / 3
 /** Interval of the timer that shows the delay of the event loop. */
 const CHECK_MS = 10
 const PERIOD_MS = 100
-/** Delay that is tolerated: of the event loop, and of commits beyond twice their usual time. */
+/**
+ * Clients count as delayed if the event loop is late by more than this, or commits exceed twice their usual time by it.
+ */
 const TOLERATED_MS = 5
 /**
- * A transfer that has waited for its receiver makes up for at most this much time. One that is ahead of its speed
- * sleeps once it is ahead by this much.
+ * Tolerance of the sending schedule. A transfer that fell behind catches up by at most this much time, and one that is
+ * ahead sleeps only once it leads by this much.
  */
 const SLACK_MS = 5
 /**
@@ -41,7 +43,7 @@ const LOG_PACED_MS = 10_000
 export type CommitSamples = Pick<CommitTimes, 'listen' | 'usualMs'>
 type PaceClock = Pick<Clock, 'monotonicMs' | 'after'>
 
-/** Yields the same chunks as fast as clients allow. */
+/** Passes `chunks` through, as fast as is possible without delaying clients. */
 export async function* paced(
   chunks: AsyncIterable<Uint8Array>,
   clock: PaceClock,
@@ -60,7 +62,7 @@ export async function* paced(
     speed = Math.max(floor, Math.min(wanted, Math.max(speed, 2 * reached)))
     sentBytes = 0
   })
-  // A transport that fails may leave this generator unfinished.
+  // Also stop measuring when `ended` aborts: a failed transport may abandon this generator, so `finally` never runs.
   ended.addEventListener('abort', cancel)
   try {
     let dueMs = startedMs
@@ -107,7 +109,7 @@ function measureDelays(
     const periodMs = checkedMs - beganMs
     if (periodMs < PERIOD_MS) return
     period = newPeriod()
-    // Weigh each commit by its length: a long one holds up as many more clients.
+    // Weight each commit by its duration, because a commit that takes twice as long delays twice as many clients.
     const commitMs = commitsMs === 0 ? 0 : commitSquares / commitsMs
     const lateMs = periodMs / checks - CHECK_MS
     onPeriod(Math.max(commitMs - 2 * commits.usualMs, lateMs) > TOLERATED_MS, periodMs)

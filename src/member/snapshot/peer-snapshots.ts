@@ -1,4 +1,4 @@
-// Snapshots between members, in both directions.
+// Connects the sender, the receiver and the installer of the snapshots that members exchange.
 
 import { PeerSnapshotSender, type SenderOptions } from './sender.js'
 import { Installation } from './installation.js'
@@ -29,7 +29,7 @@ export interface PeerSnapshotsOptions {
   readonly storedLog: SenderOptions['storedLog']
   /** Gauge that is 1 while a snapshot is being installed. */
   readonly installing: Gauge
-  /** Called right after the exchange, in the same turn. */
+  /** Called in the same turn in which a snapshot has replaced the member's state. */
   readonly onInstalled: (point: AppliedPoint) => void
 }
 
@@ -91,7 +91,7 @@ export class PeerSnapshots {
     this.#receiver = receiver
   }
 
-  /** See `PeerSnapshotSender.heldIndex`. */
+  /** Index after which the log must be retained for the receivers of snapshots; Infinity if there are none. */
   get heldIndex(): number {
     return this.#sender.heldIndex
   }
@@ -137,7 +137,7 @@ export class PeerSnapshots {
    */
   async close(): Promise<void> {
     await this.#sender.close()
-    // In parallel, because a transfer that begins waits for the installation to end.
+    // Close both in parallel: the receiver may be starting a transfer, which waits for the installation to end.
     await Promise.all([this.#receiver.close(), this.#installer.close()])
   }
 }

@@ -1,5 +1,5 @@
-// Receives a snapshot of another member into a store in the unused slot. The store waits there until the log begins
-// with the snapshot. It is removed at once unless consensus restores that snapshot.
+// Receives another member's snapshot into the unused one of the two store directories, and then passes its message to
+// Raft. If Raft accepts it, the new store waits until the snapshot is recorded in the WAL. Otherwise it is removed.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type ClusterId, NO_MEMBER } from '../../base/index.js'
@@ -20,9 +20,9 @@ export interface ReceiverOptions {
   readonly indexes?: IndexBuilder | undefined
   readonly clusterId: ClusterId
   readonly installation: Installation
-  /** Returns the unused slot, once the store that was there has no readers and is removed. */
+  /** Returns the directory for the new store, after the old store in it has lost its readers and is removed. */
   readonly freeSlot: () => Promise<StoreDirectory>
-  /** Receives the snapshots of etcd members. Without it they are refused. */
+  /** Starts receiving the database file of an etcd member. If absent, such snapshots are refused. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
   /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
   readonly onReceived?: ((backend: Backend, point: AppliedPoint) => Promise<void>) | undefined
@@ -30,7 +30,7 @@ export interface ReceiverOptions {
   readonly onDropped?: (() => Promise<void>) | undefined
   /** Checks the disk space; by default a snapshot always fits. */
   readonly space?: SnapshotSpace | undefined
-  /** `step` handles a message before it returns. */
+  /** `step` must be synchronous: the receiver checks right after it whether Raft accepted the snapshot. */
   readonly driver: Pick<RaftDriver, 'step'> & {
     readonly node: Pick<RaftDriver['node'], 'committed' | 'termAt' | 'isRestoring'>
   }
@@ -42,14 +42,14 @@ interface Received {
   readonly store: ReceivedStore
 }
 
-/** Refuses further snapshots during an installation; the leader then offers one again. */
+/** Receives one snapshot at a time. Others are refused until it is installed; the leader then offers them again. */
 export class PeerSnapshotReceiver {
   readonly #options: ReceiverOptions
   /** Complete store; set while the installation waits for the log. */
   #received: Received | undefined
   #progress = { peer: NO_MEMBER, doneBytes: 0, sizeBytes: 0 }
   #arriving: ArrivingRows | undefined
-  /** The last step that uses the disk. Never rejects. */
+  /** The latest disk operation, which `close` waits for. Never rejects. */
   #lastStep: Promise<unknown> = Promise.resolve()
   #closed = false
 
@@ -68,7 +68,7 @@ export class PeerSnapshotReceiver {
     if (at === undefined || at.index === 0 || installation.stage === 'receiving' || this.#closed) return undefined
     // The log already contains everything up to the snapshot, so its rows are not needed.
     if (at.index <= driver.node.committed || driver.node.termAt(at.index) === at.term) {
-      // Consensus responds with the index of this member.
+      // Raft must still respond with this member's index, or the leader would offer the snapshot forever.
       driver.step([message])
       return undefined
     }
@@ -85,7 +85,7 @@ export class PeerSnapshotReceiver {
   }
 
   /**
-   * Called when the log begins with the snapshot at `point`, durably: makes its store valid. The caller owns it.
+   * Called once the snapshot at `point` is durably recorded in the WAL. Makes its store valid, and hands it over.
    * @throws SnapshotLost
    */
   async take(point: AppliedPoint): Promise<ReceivedStore> {
@@ -161,7 +161,7 @@ export class PeerSnapshotReceiver {
         installation.enter('waiting-for-log')
         driver.step([message])
         if (driver.node.isRestoring(point.index)) return
-        // The sender no longer leads, or entries have overtaken the snapshot.
+        // Raft refused the snapshot: its sender no longer leads, or the log has caught up with it meanwhile.
         try {
           await this.#step(this.#drop(store))
         } finally {

@@ -52,7 +52,7 @@ export const CHUNK_BYTES = 256 * 1024
 /** Longer rows are treated as corruption. The limit is far above the size of any request. */
 const ROW_BYTES_MAX = 512 * 1024 * 1024
 
-/** Distinguishes rows from an etcd database, which begins with a zero, by the first byte of either. */
+/** Tells a row stream from an etcd database by the first byte, which is zero in a database. */
 export const isRowStream = (bytes: Uint8Array): boolean => bytes[0] === MAGIC >>> 24
 
 /** Encodes a view in chunks, each valid until the next one is requested. The view stays owned by the caller. */
@@ -150,7 +150,7 @@ export type OnRow = (bucket: Bucket, key: Uint8Array, value: Uint8Array) => void
 export class RowStreamReader {
   readonly #onRow: OnRow
   #bytes = Buffer.allocUnsafe(2 * CHUNK_BYTES)
-  /** Bytes held, from the start of `#bytes`. */
+  /** Number of buffered bytes at the start of `#bytes`. */
   #length = 0
   /** Number of buffered bytes needed before the next attempt to decode. */
   #needed = HEADER_BYTES
@@ -263,7 +263,7 @@ export class RowStreamReader {
 
   #wait(at: number, bytes: number): number {
     if (bytes > ROW_BYTES_MAX) throw new MalformedRows('a row exceeds the size limit')
-    // An incomplete varint yields too small a size, which only costs another attempt.
+    // If a length is itself incomplete, `bytes` is too small. That only costs one more attempt to decode.
     this.#needed = Math.max(bytes, this.#length - at + 1)
     return at
   }

@@ -1,5 +1,5 @@
-// Sends snapshots to members that need entries no longer in the log. One is prepared when consensus first requests it,
-// serves all members that need one, and is streamed row by row; as pages of a database file to etcd members.
+// Sends snapshots to members that need entries no longer in the log. A snapshot is prepared when Raft first asks for
+// one, and then serves all such members. quorate members get it as a stream of rows, etcd members as a database file.
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, hexId } from '../../base/index.js'
@@ -58,7 +58,7 @@ interface Prepared {
   readonly sizeBytes: number
   users: number
   timer: Timer | undefined
-  /** Whether only running transfers use this snapshot. */
+  /** Whether the snapshot is no longer offered. It is dropped when its running transfers end. */
   retired: boolean
 }
 
@@ -75,15 +75,15 @@ export class PeerSnapshotSender {
   /** Snapshots with an open view. The last one is offered unless it is retired. */
   readonly #prepared: Prepared[] = []
   readonly #transfers = new Set<Transfer>()
-  /** Members that were sent a snapshot lately, and the timer that paces the log after it. */
+  /** Members that recently received a snapshot, and the timer that throttles the entries sent to them after it. */
   #catchingUp: { readonly ids: Set<MemberId>; readonly timer: Timer } | undefined
   #openViews = 0
-  /** Number of calls of `forget`. A capture that began before the last one is not offered. */
+  /** Counts the calls of `forget`, to detect that the state was replaced while a snapshot was being prepared. */
   #forgotten = 0
   #preparing: Promise<void> | undefined
   /** Applied index when the preparation began. */
   #preparingFrom = 0
-  /** Index of the last snapshot that has arrived, and the time until which its receiver may still install it. */
+  /** Index of the last delivered snapshot. The log after it is retained until `#holdUntilMs`, while it is installed. */
   #arrivedIndex = Infinity
   #holdUntilMs = -Infinity
   #closed = false
@@ -93,7 +93,7 @@ export class PeerSnapshotSender {
     this.#options = options
   }
 
-  /** Index of the oldest snapshot after which a member will need the entries; Infinity without one. */
+  /** Index after which the log must be retained, because a snapshot's receiver will need it; Infinity if none will. */
   get heldIndex(): number {
     return Math.min(
       this.#preparing === undefined ? Infinity : this.#preparingFrom,
@@ -135,7 +135,7 @@ export class PeerSnapshotSender {
       driver.reportSnapshot(to, false)
       return
     }
-    // Replaces a transfer of an earlier leadership, whose result must not be taken for that of the new one.
+    // Abort any transfer to this member from an earlier leadership. Raft would mistake its result for the new one's.
     for (const earlier of this.#transfers) {
       if (earlier.to !== to) continue
       earlier.superseded = true
@@ -155,8 +155,8 @@ export class PeerSnapshotSender {
   }
 
   /**
-   * The state was replaced by that of another member's snapshot: ends transfers and closes views. Open views would keep
-   * the replaced store, and the next installation needs its slot.
+   * Ends all transfers and closes their views, because this member has itself installed a snapshot. An open view would
+   * prevent the removal of the old store, whose directory the next installation needs.
    */
   forget(): void {
     this.#forgotten++

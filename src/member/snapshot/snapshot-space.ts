@@ -2,7 +2,10 @@
 
 import { type Clock, DISK_USES } from '../../env/index.js'
 
-/** Time for which a refusal also holds for later snapshots, unless space is freed. The leader's data may shrink. */
+/**
+ * After a refusal, further snapshots are refused for this long, unless space is freed. Then one is tried again, since
+ * the leader's data may have shrunk.
+ */
 const RETRY_MS = 30_000
 
 /**
@@ -18,7 +21,7 @@ export class SnapshotSpace {
   readonly #clock: Clock
   readonly #path: string
   readonly #spareBytes: SpareBytes
-  /** The last refusal, with the space that was not enough. */
+  /** The last refusal, with the space that was available when that transfer began. */
   #refused: { readonly error: Error; readonly spareBytes: number; readonly atMs: number } | undefined
 
   constructor(clock: Clock, path: string, spareBytes: SpareBytes) {

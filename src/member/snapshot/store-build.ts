@@ -1,9 +1,8 @@
-// Builds a store from a snapshot while it arrives. All rows are written as they come, except the applied index, which
-// is stored under another name. A store without an applied index belongs to no member: after a crash it stays a store
-// that only the log can claim (stores.ts).
+// Builds a store from a snapshot while it arrives. All rows are written as they come, but the applied index is stored
+// under another key. So after a crash the store is not used, unless the WAL has recorded its snapshot (stores.ts).
 //
 // The key index is built at the same time. Reading all rows again at the end would occupy all cores, which other
-// members may share. If it does not fit beside the member's own index, it is left to the server, which reopens.
+// members may share. If memory does not suffice for a second index, the server reopens to build it (installer.ts).
 
 import { poison } from '../../base/index.js'
 import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.js'
@@ -27,7 +26,7 @@ const BATCH_ROWS = 2000
 
 /** A complete store that the member does not use yet. */
 export interface ReceivedStore extends OpenStore {
-  /** Key index restored from all revisions of the store; undefined if it did not fit beside the member's own. */
+  /** Key index of the new store; undefined if it did not fit into memory beside the index in use. */
   readonly restored: Restore | undefined
 }
 
@@ -35,7 +34,7 @@ export interface ReceivedStore extends OpenStore {
 export interface IndexBuilder {
   begin(backend: Backend): Restore
   /**
-   * Called after each chunk. Returns false if the index can be built only in place of the member's own.
+   * Called after each chunk. Returns false if the new index fits into memory only after the one in use is freed.
    * @throws Error when the index does not fit in any case
    */
   check(restore: Restore): boolean
@@ -98,8 +97,8 @@ export class StoreBuild {
   }
 
   /**
-   * Called after the last chunk. Resolves when the store is durable as that of the snapshot at `point`. The caller
-   * closes its backend.
+   * Called after the last chunk. Resolves when the store durably holds the snapshot at `point`. The caller must close
+   * its backend.
    * @throws MalformedRows, CorruptStore; call `abort` then.
    */
   async finish(clusterId: ClusterId, point: AppliedPoint): Promise<ReceivedStore> {
@@ -115,7 +114,7 @@ export class StoreBuild {
     ) {
       throw new MalformedRows('the rows are not those of the snapshot')
     }
-    // No log holds these rows.
+    // Sync now: unlike ordinary writes, these rows cannot be replayed from the WAL after a crash.
     await backend.sync()
     await this.#directories.sync(directory)
     return { ...this.#store, restored: this.#restore }
@@ -126,7 +125,7 @@ export class StoreBuild {
     await discard(this.#directories, this.#store)
   }
 
-  /** Closes the store and leaves its rows to the next start. */
+  /** Closes the store without deleting it. The next start decides whether it is needed. */
   async close(): Promise<void> {
     await this.#store.backend.close()
   }

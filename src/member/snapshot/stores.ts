@@ -1,4 +1,5 @@
-// The two slots for a store. One is in use; a received snapshot is written to the other (store-build.ts):
+// Chooses between a member's two store directories. One is in use, and a snapshot is received into the other
+// (store-build.ts). These steps, in this order, make the switch safe against crashes:
 //
 //   receive   rows, each batch synced; last of all RECEIVED_INDEX; the directory synced; then consensus sees the
 //             message
@@ -6,12 +7,13 @@
 //   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store replaces the old one, which is
 //             removed
 //
-// A store that was corrupt and lost its end (docs/internals/storage.md) is brought up to date by the log, if that
-// still holds what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
+// If corruption has cost a store its latest commits (docs/internals/storage.md), they are replayed from the log,
+// provided it still has them. A store that cannot be opened is rebuilt from scratch if the log holds every entry.
 //
-// Invariants: of the stores with an applied index, the one with the highest is the member's. When the log begins with a
-// snapshot beyond that index, the other store was received for it. Entries are applied only to the state that precedes
-// them, so never to a store with RECEIVED_INDEX (stores.test.ts).
+// Invariants (stores.test.ts):
+// - The member's store is the one with the highest applied index.
+// - If the log starts from a snapshot beyond that index, the other store holds that snapshot.
+// - Entries are applied only to the state that precedes them, so never to a store with RECEIVED_INDEX.
 
 import { type AppliedPoint, CONSISTENT_INDEX, readAppliedPoint } from '../../core/apply/index.js'
 import { EMPTY_BYTES, type Index, NO_INDEX } from '../../base/index.js'
@@ -34,7 +36,7 @@ interface StoreParts {
   readonly logger: Logger
 }
 
-/** No store has the state with which the log begins. */
+/** Thrown when the log starts from a snapshot whose state is in neither store. */
 export class SnapshotLost extends Error {
   override readonly name = 'SnapshotLost'
   constructor(applied: Index, at: Index) {
@@ -45,7 +47,7 @@ export class SnapshotLost extends Error {
   }
 }
 
-/** Key in the bucket `meta` for the applied index of a received store that the log does not need yet. */
+/** Key in the bucket `meta` that holds a received store's applied index, until the WAL has recorded its snapshot. */
 export const RECEIVED_INDEX = Buffer.from('received_index')
 
 export const appliedIndexOf = (backend: Backend): Index =>
@@ -86,7 +88,7 @@ export async function openNewest(
   return { directory: newest.directory, backend: await directories.open(newest.directory) }
 }
 
-/** Returns at least one store. */
+/** Opens all stores, and sets corrupt ones aside if the log can replace them. Creates a store if none is left. */
 async function openAll(directories: BackendDirectories, logger: Logger, logReaches: LogReaches): Promise<OpenStore[]> {
   const found = await directories.list()
   const stores: OpenStore[] = []
@@ -116,8 +118,9 @@ async function openAll(directories: BackendDirectories, logger: Logger, logReach
 }
 
 /**
- * Releases up to 0.8.0 could apply entries to a received store that already held them.
- * @throws StoreFileCorrupt also for such a store
+ * Opens a store. One with both a received and an applied index is corrupt: releases up to 0.8.0 could apply entries to
+ * a received store that already contained them.
+ * @throws StoreFileCorrupt
  */
 async function openChecked(directories: BackendDirectories, directory: StoreDirectory): Promise<Backend> {
   const backend = await directories.open(directory)
@@ -126,7 +129,7 @@ async function openChecked(directories: BackendDirectories, directory: StoreDire
   throw new StoreFileCorrupt(directory, 'the store is corrupt: entries were applied to a snapshot that held them')
 }
 
-/** Rows without an applied index belong to no state: the end of a received store is missing. */
+/** Reports whether the store is the remainder of an incomplete snapshot: it has rows, but no index of either kind. */
 async function isRemnant(backend: Backend): Promise<boolean> {
   if (appliedIndexOf(backend) !== NO_INDEX || receivedPointOf(backend) !== undefined) return false
   for (const bucket of BUCKETS) for await (const _ of backend.scan(bucket, EMPTY_BYTES, undefined)) return true
@@ -143,9 +146,8 @@ export async function logStartMax(directories: BackendDirectories, { backend }: 
 }
 
 /**
- * Brings the store to the beginning of the log, at a start. When the log's snapshot is ahead of the store, a crash
- * happened between saving that snapshot and completing the received store, which is completed now. Closes the stores
- * that it does not return.
+ * At start-up, returns the store on which the log can be replayed, and closes the other. If the log's snapshot is ahead
+ * of the opened store, a crash interrupted that snapshot's installation, which is completed now.
  * @throws SnapshotLost
  */
 export async function catchUpStore(
@@ -159,15 +161,15 @@ export async function catchUpStore(
     : undefined
   const applied = appliedIndexOf(opened.backend)
   if (snapshot === undefined || snapshot.index <= applied) {
-    // The log never began with its snapshot.
+    // The log has not recorded the received store's snapshot, so that store is not needed.
     if (received !== undefined) await discard(directories, received)
     if (receivedPointOf(opened.backend) === undefined) return opened
-    // The member's own store is lost. The log starts with its first entry, and needs an empty one.
+    // Only a received store was left; the member's own is lost. Replay the whole log on an empty store.
     await discard(directories, opened)
     return { directory: opened.directory, backend: await directories.open(opened.directory) }
   }
   if (isSamePoint(snapshot, receivedPointOf(opened.backend))) {
-    // The opened store lost its last batch, which had completed it.
+    // The opened store holds this snapshot, but has lost the batch that `completeStore` wrote. Write it again.
     await received?.backend.close()
     await completeStore(directories, opened)
     return opened
@@ -188,7 +190,10 @@ export async function catchUpStore(
   return received
 }
 
-/** Makes a received store the member's, because the log begins with its snapshot. Durable when it resolves. */
+/**
+ * Makes a received store valid by giving it its applied index. Call it once the WAL has recorded its snapshot. Durable
+ * when it resolves.
+ */
 export async function completeStore(directories: BackendDirectories, { directory, backend }: OpenStore): Promise<void> {
   await backend.write([
     { bucket: 'meta', key: CONSISTENT_INDEX, value: backend.get('meta', RECEIVED_INDEX)! },

@@ -1,4 +1,4 @@
-// A backend that can be exchanged while the parts of a member use it.
+// Forwards to the current backend, so that installing a snapshot can replace it while reads of the old one still run.
 
 import {
   type Backend,
@@ -42,7 +42,7 @@ export type Retired = Pick<Usage, 'idle'>
 export class SwitchedBackend implements Backend {
   #usage: Usage
 
-  /** Owns `backend` and every later one. */
+  /** Takes ownership of `backend`: `close` closes it, or the backend that has replaced it. */
   constructor(backend: Backend) {
     this.#usage = new Usage(backend)
   }
