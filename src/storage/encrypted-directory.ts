@@ -1,4 +1,5 @@
-// Marks of an encrypted member's directory. A start without keys looks for them without loading encryption/.
+// Recognizes the directory of an encrypted member. It is outside encryption/, so that a start without keys need not
+// load that code.
 
 import { dirname } from 'node:path'
 import { type FileSystem, STORE_DIRECTORIES } from '../env/index.js'
@@ -6,8 +7,8 @@ import { type FileSystem, STORE_DIRECTORIES } from '../env/index.js'
 export const KEYRING_FILES = ['keyring', 'keyring.copy'] as const
 
 /**
- * A directory with the name of the file by which etcd and older releases test whether they can write. They stop there,
- * before they could take encrypted files for corrupt ones and replace them.
+ * An encrypted member has a directory of this name. etcd and releases without encryption test their write access by
+ * creating a file `.touch`. That then fails, so they exit before they can mistake encrypted files for corrupt ones.
  */
 export const ENCRYPTION_GUARD = '.touch'
 
@@ -17,7 +18,7 @@ export const SEALED_STORE_KEY = Buffer.from('quorate_encrypted')
 export async function isEncrypted(fs: FileSystem, memberDir: string): Promise<boolean> {
   const namesIn = (path: string): Promise<string[]> =>
     fs.list(path).catch((error: NodeJS.ErrnoException) => {
-      // A start reports these with etcd's messages.
+      // Ignore an unusable directory here: the start reports it later, with etcd's message.
       if (error.code === 'ENOTDIR' || error.code === 'EACCES') return []
       throw error
     })
@@ -27,8 +28,8 @@ export async function isEncrypted(fs: FileSystem, memberDir: string): Promise<bo
 }
 
 /**
- * Puts the encrypted copy of the store in `directory` in its place, if the plain one was renamed
- * (values/sealed-store.ts).
+ * Completes the encryption of the store in `directory` (values/sealed-store.ts). If the plain store was already renamed
+ * to `*.plain`, moves the encrypted copy into place and deletes the plain one.
  */
 export async function finishSealing(fs: FileSystem, directory: string): Promise<void> {
   if (!(await fs.exists(`${directory}.plain`))) return
@@ -38,10 +39,13 @@ export async function finishSealing(fs: FileSystem, directory: string): Promise<
   await fs.syncDirectory(dirname(directory))
 }
 
-/** Makes a member plain again whose keyring has sealed nothing that counts. Can be repeated after a crash. */
+/**
+ * Undoes an encryption that has not replaced any plain data yet: removes the unfinished copies, the guard and the
+ * keyring. Can be repeated after a crash.
+ */
 export async function removeKeyring(fs: FileSystem, memberDir: string): Promise<void> {
   const copies = STORE_DIRECTORIES.map((directory) => `${directory}.sealing`)
-  // The keyring goes last: a guard without one is the mark of lost keys.
+  // Remove the keyring last. After a crash, a guard directory without a keyring would look as if the keys were lost.
   for (const name of [...copies, ENCRYPTION_GUARD, ...KEYRING_FILES]) {
     await fs.removeTree(`${memberDir}/${name}`)
     await fs.syncDirectory(memberDir)

@@ -1,7 +1,8 @@
-// The files of a member: their paths, and one table of their names. Code that removes, renames, encrypts or measures
-// files from a listing asks the table, which tells them from those that an operator keeps beside them.
+// The paths of a member's files, and a table of all their names. Operators keep files of their own in the same
+// directories, and a member must never change those. So code that removes, renames, encrypts or measures files from a
+// directory listing must consult the table.
 //
-// A name counts if etcd, LevelDB or any release gives it, and only in its own kind of directory.
+// A name is the member's if etcd, LevelDB or any release of quorate uses it in that kind of directory.
 
 import { resolve } from 'node:path'
 import { type FileSystem, LOG_RESERVE_FILE, RESERVE_FILE } from '../env/index.js'
@@ -13,9 +14,9 @@ import { fileNumberOf } from './values/value-file.js'
 import { parseMark } from './store-mark.js'
 
 export const memberDirIn = (dataDir: string): string => `${dataDir}/member`
-/** Returns the directory of the log without `--wal-dir`. */
+/** Returns the default directory of the WAL, used when `--wal-dir` is not set. */
 export const walDirIn = (memberDir: string): string => `${memberDir}/wal`
-/** Returns the directory of a log that is on its way to `--wal-dir`. */
+/** Returns the directory that holds the WAL while it is being moved to `--wal-dir`. */
 export const movingLogIn = (memberDir: string): string => `${memberDir}/wal.moving`
 export const snapDirIn = (memberDir: string): string => `${memberDir}/snap`
 /** Returns the path of etcd's database. */
@@ -25,16 +26,19 @@ export const receivedDatabaseIn = (snapDir: string, index: number): string =>
 
 /** Name of the directory with etcd's files from the import `number`, which counts from 1. */
 export const originalName = (number: number): string => (number === 1 ? 'etcd' : `etcd.${number}`)
-/** Name of that directory while an import fills it. */
+/** Name of the directory for etcd's original files while an import fills it. */
 export const UNFINISHED_ORIGINAL = 'etcd.tmp'
-/** Name of `member/wal` once its log is in `--wal-dir`. `number` counts from 1. */
+/** Name that `member/wal` gets after its log was moved to `--wal-dir`. `number` counts the moves from 1. */
 export const movedLogName = (number: number): string => (number === 1 ? 'wal.moved' : `wal.moved.${number}`)
-/** Name of `member` while a restore writes it. */
+/** Name of the directory `member` while a restore writes it. */
 export const UNFINISHED_RESTORE = 'member.part'
 
-/** Empty file in `member/` while the old files of log and snapshots move to `damagedPlaces`. */
+/** Empty file in `member/` that exists while a member that replaces itself moves its old WAL and snapshots aside. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
-/** Empty file in `member/` that keeps a member down (server/bootstrap/other-origin.ts). */
+/**
+ * Empty file in `member/` that blocks starts, because the member began empty while its cluster was restored
+ * (server/bootstrap/other-origin.ts).
+ */
 export const OTHER_ORIGIN_FILE = 'other-origin'
 export const BOOTSTRAP_FILE = 'place.json'
 export const CLUSTER_FILE = 'cluster.json'
@@ -42,7 +46,7 @@ export const FIRST_STATE_FILE = 'first-state.db'
 export const HELD_VERSION_FILE = 'held-version'
 export const REPLACEMENT_FILE = 'rebuild.json'
 
-/** Returns the two directories that can hold the files of `directory` after a member has replaced itself. */
+/** Returns the two directories to which a member that replaces itself may move the old files of `directory`. */
 export const damagedPlaces = (directory: string, kind: 'wal' | 'snap'): { beside: string; inside: string } => {
   const path = directory.replace(/\/+$/, '')
   return { beside: `${path}.damaged`, inside: `${path}/${kind}.damaged` }
@@ -51,16 +55,18 @@ export const damagedPlaces = (directory: string, kind: 'wal' | 'snap'): { beside
 export const hasUsualLog = ({ memberDir, walDir }: { readonly memberDir: string; readonly walDir: string }): boolean =>
   resolve(walDir) === resolve(walDirIn(memberDir))
 
-/** `data` is a data directory: `member/etcd` is one too. `guard` is `ENCRYPTION_GUARD`. */
+/**
+ * Kinds of directories in `NAMES`. `data` is a data directory, or etcd's copy in `member/etcd`; `guard` is `.touch`.
+ */
 type DirectoryKind = 'data' | 'member' | 'wal' | 'snap' | 'store' | 'guard'
 
-/** Labels of the metric of disk space. */
+/** The categories by which the metric of disk usage is labeled. */
 export const FILE_USES = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
 export type FileUse = (typeof FILE_USES)[number]
 
 /**
- * Whether a file of an encrypted member can hold plain data. With `unmarked`, it can unless its first bytes say that it
- * is encrypted. All files below a directory with `maybe` are `maybe`.
+ * Whether a file of an encrypted member can hold unencrypted data. `unmarked` means that it can unless it begins with
+ * the magic bytes of encryption. A directory's `maybe` applies to all files below it.
  */
 type Plain = 'never' | 'unmarked' | 'maybe'
 
@@ -68,12 +74,12 @@ interface Row {
   readonly name: string | RegExp | ((name: string) => boolean)
   /** Kind of the directory with this name; undefined for a file. */
   readonly holds?: DirectoryKind
-  /** Default: that of its directory. */
+  /** Category in the metric of disk usage. Default: that of the parent directory. */
   readonly use?: FileUse
   readonly plain?: Plain
-  /** Kept for the operator alone, with all that it contains. */
+  /** Whether the file, or the directory with all its content, is retained only for the operator. */
   readonly isKept?: true
-  /** A database that can be made again. */
+  /** Whether the file is a database that can be recreated, so that it may be deleted instead of encrypted. */
   readonly isDisposable?: true
 }
 
@@ -147,7 +153,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
 const COMPANION = /\.(?:lock|lock-dir|sealing)$/
 
 export interface PathFacts {
-  /** False for somebody else's path. Its `use` is that of the member's directory in which it lies. */
+  /** Whether the path is the member's. If not, `use` is that of the nearest directory above it that is. */
   readonly isOwn: boolean
   readonly use: FileUse
   readonly plain: Plain
@@ -171,7 +177,7 @@ export function factsOfPath(root: DirectoryKind, path: string, isDirectory = fal
     const own = isFile && companion !== '' ? companionOf(row, companion) : row
     facts = {
       isOwn: true,
-      // The space of kept or passing directories is not divided further.
+      // Files in a set-aside or temporary directory count under that directory's category, not their own.
       use: (facts.isKept || facts.plain === 'maybe') && own.use !== 'kept' ? facts.use : (own.use ?? facts.use),
       plain: facts.plain === 'maybe' ? 'maybe' : (own.plain ?? 'never'),
       isKept: facts.isKept || own.isKept === true,
@@ -192,8 +198,8 @@ export const isOwnPath = (root: DirectoryKind, path: string, isDirectory = false
   factsOfPath(root, path, isDirectory).isOwn
 
 /**
- * Tells whether an entry of `member/` or `member/snap/` may be a database or kept data. It is wider than the table,
- * since such files still need the keyring after an operator has renamed them.
+ * Tells whether an entry of `member/` or `member/snap/` may be an encrypted database or set-aside data. It accepts more
+ * names than `NAMES`, since such files still need the keyring after an operator has renamed them.
  */
 export const mayNeedKeyring = (name: string): boolean => /^(?:etcd|db$)|\.(?:damaged|broken)$/.test(name)
 
@@ -203,7 +209,9 @@ export const ownIn =
   (path: string, isDirectory: boolean): boolean =>
     isOwnPath(root, path, isDirectory)
 
-/** Lists the files in `directory` that `isWanted` accepts. A directory with such a name is somebody else's. */
+/**
+ * Lists the files in `directory` that `isWanted` accepts. Directories with such names are not ours, and are skipped.
+ */
 export async function listFiles(
   fs: FileSystem,
   directory: string,

@@ -1,10 +1,11 @@
-// The mark that ties a store to its log: an empty file in the store's directory, with the name
+// Ties a store to its WAL, so that a start never replays another cluster's or member's log on it. The "mark" is an
+// empty file in the store's directory, with the name
 //
 //   origin.CLUSTER_ID.MEMBER_ID.ORIGIN_IN_THE_LOG.ORIGIN
 //
-// The two origins differ after a restore by etcd's tools, which record none in the log. The mark ends with its store, so
-// a release that does not know it leaves no stale one. A name cannot be torn, and needs no block of a full disk.
-// Rejected: a row of the bucket `meta`, which would enter hashes and snapshots.
+// The two origins differ after a restore by etcd's tools, which record none in the log. The mark is removed together
+// with its store, so even a release that does not know it leaves no stale one. The data is in the name, because a name
+// cannot be half written and needs no block on a full disk. A row in `meta` would enter hashes and snapshots.
 
 import { ORIGIN_RUNBOOK, type Origin, clusterId, hexId, memberId, originText, parseOrigin } from '../base/index.js'
 import type { FileSystem } from '../env/index.js'
@@ -18,7 +19,7 @@ export interface StoreMark {
 const markName = ({ log, origin }: StoreMark): string =>
   `origin.${hexId(log.clusterId)}.${hexId(log.memberId)}.${log.origin ?? 'unknown'}.${origin}`
 
-/** Returns undefined for any name that `markName` does not give. */
+/** Parses the file name of a mark. Returns undefined for any other name. */
 export function parseMark(name: string): StoreMark | undefined {
   const [, cluster, member, logged, origin] = /^origin\.([\da-f]{1,16})\.([\da-f]{1,16})\.(.*)\.(.*)$/.exec(name) ?? []
   if (cluster === undefined) return undefined
@@ -27,7 +28,7 @@ export function parseMark(name: string): StoreMark | undefined {
   return markName(mark) === name ? mark : undefined
 }
 
-/** A store has several marks if the files of another one were copied over it. */
+/** Reads the marks that name a store's WAL. There are several if another store's files were copied over it. */
 export const readMarks = async (fs: Pick<FileSystem, 'list'>, directory: string): Promise<StoreMark[]> =>
   (await fs.list(directory)).flatMap((name) => parseMark(name) ?? [])
 
@@ -46,11 +47,14 @@ const PATH_REMEDY =
   'Correct --data-dir or --wal-dir, or mount the right disk; if the matching files are lost, move the files of both away, ' +
   'and let the member join again or restore it. Keep the moved files: they may hold the only copy of some writes'
 
-/** Two sound parts of a data directory do not belong together. This is no corruption, and nothing heals it. */
+/**
+ * Thrown when two intact parts of a data directory, such as store and WAL, do not belong together. This does not count
+ * as corruption, so the member does not replace itself.
+ */
 export class OriginMismatch extends Error {
   override readonly name = 'OriginMismatch'
 
-  /** `one` and `other` are clauses, as `partText` returns them. */
+  /** `one` and `other` describe the two parts, as formatted by `partText`. */
   constructor(one: string, other: string, remedy = PATH_REMEDY) {
     super(`different origins: ${one}, but ${other}. Nothing was changed. ${remedy} (${ORIGIN_RUNBOOK})`)
   }

@@ -1,4 +1,4 @@
-/** A set of pages or rows with one bit each: for pages of 4 KiB, a 32,768th of the size of their database. */
+/** A set of page or row numbers, with one bit each. For the 4 KiB pages of a 1 GiB database it takes 32 KiB. */
 export class BitSet {
   readonly #bits: Uint8Array
 

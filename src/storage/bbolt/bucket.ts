@@ -45,13 +45,13 @@ export class BboltBucket {
     this.#holds = holds
   }
 
-  /** Opens the tree of buckets. */
+  /** Opens the root bucket, whose rows are the headers of all other buckets. */
   static ofRoot(pages: PageReader): BboltBucket {
     return new BboltBucket('', pages, pages.meta.root, undefined, BUCKET_FLAG)
   }
 
   /**
-   * Opens a bucket; `header` is its value in the tree of buckets.
+   * Opens a bucket; `header` is its value in the root bucket.
    * @throws BboltCorrupt
    */
   static ofHeader(name: string, pages: PageReader, header: Uint8Array): BboltBucket {
@@ -85,7 +85,7 @@ export class BboltBucket {
   }
 
   /**
-   * Returns a single value; owned.
+   * Returns a copy of the value of `key`; undefined if the key is missing.
    * @throws BboltCorrupt
    */
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {

@@ -6,7 +6,7 @@ export interface ByteSource {
   /** Name of the source in errors. */
   readonly path: string
   readonly sizeBytes: number
-  /** Reads `length` bytes, or fewer at the end. The result is owned. */
+  /** Reads `length` bytes, or fewer at the end. The caller may keep the result. */
   read(position: number, length: number): Promise<Uint8Array>
 }
 
@@ -29,7 +29,7 @@ export async function withSource<T>(fs: FileSystem, path: string, use: (source: 
   }
 }
 
-/** Opens a source in memory; `bytes` are frozen. */
+/** Wraps bytes in memory as a source. They must not change afterwards. */
 export const memorySource = (path: string, bytes: Uint8Array): ByteSource => ({
   path,
   sizeBytes: bytes.length,
@@ -62,7 +62,7 @@ export class ByteReadAhead {
     return at >= 0 && at + length <= this.#block.length ? this.#block.subarray(at, at + length) : undefined
   }
 
-  /** Reads a piece, which is shorter only when the source is shorter than its size. */
+  /** Reads `length` bytes, and more ahead. Returns fewer only if the source ends earlier than expected. */
   async read(position: number, length: number): Promise<Uint8Array> {
     const blockEnd = this.#start + this.#block.length
     const follows = position >= this.#start && position <= blockEnd + this.#ahead

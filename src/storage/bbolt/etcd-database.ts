@@ -35,10 +35,10 @@ import {
 import type { LeafRow } from './page.js'
 import { BboltReader } from './reader.js'
 
-/** Errors for rows that etcd never writes; `BboltCorrupt` adds their location. */
+/** The errors that mean a malformed row. `#decode` wraps them in a `BboltCorrupt` with the row's location. */
 const MALFORMED = [MalformedRow, MalformedMessage, MalformedMember, MalformedDowngrade]
 
-/** All methods throw BboltCorrupt with the file, the bucket and the key for rows that etcd never writes. */
+/** Typed access to an etcd database. For a malformed row, methods throw BboltCorrupt with file, bucket and key. */
 export class EtcdDatabase {
   readonly file: BboltReader
 
@@ -70,7 +70,7 @@ export class EtcdDatabase {
   /** Returns the revision from which a server continues with this database. */
   async currentRevision(): Promise<number> {
     const { finishedCompactRevision = 0, scheduledCompactRevision = 0 } = await this.meta()
-    // A compaction may have removed the newest rows if they were deletions.
+    // The last row alone may be too old: a compaction removes the newest rows if they are tombstones.
     return Math.max(1, (await this.lastRevision())?.main ?? 0, finishedCompactRevision, scheduledCompactRevision)
   }
 
@@ -82,7 +82,7 @@ export class EtcdDatabase {
     return this.#all('alarm', decodeAlarmRow)
   }
 
-  /** Returns the members, ascending by the text of their ids. See `EtcdMeta.term` for when this may be outdated. */
+  /** Returns the members, sorted by their IDs as text. The list may be outdated if etcd 3.4 wrote the database last. */
   members(): Promise<MemberRecord[]> {
     return this.#all('members', decodeMemberRow)
   }

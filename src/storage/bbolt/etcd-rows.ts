@@ -54,18 +54,18 @@ export interface EtcdRevisionRow {
 export interface EtcdMeta {
   /** Index of the last applied log entry. Undefined in a database that no server has used. */
   readonly consistentIndex: Index | undefined
-  /** Term of that entry. Undefined when etcd 3.4 wrote the database last; then the bucket `members` may be outdated. */
+  /** Term of the last applied entry. Undefined if etcd 3.4 wrote the database last; `members` may then be outdated. */
   readonly term: Term | undefined
   /** Configuration of the cluster that wrote the database, which after a restore is the old cluster. From 3.5 on. */
   readonly confState: LogConfState | undefined
   readonly scheduledCompactRevision: number | undefined
   readonly finishedCompactRevision: number | undefined
-  /** `major.minor.0`; from 3.6 on. */
+  /** Version of the storage schema, as `major.minor.0`. Written by etcd 3.6 and later. */
   readonly storageVersion: string | undefined
 }
 
 export interface EtcdClusterRows {
-  /** `major.minor.0`. */
+  /** Has the form `major.minor.0`. */
   readonly clusterVersion: string | undefined
   /** Target version of a downgrade in progress. */
   readonly downgradeTarget: string | undefined
@@ -84,7 +84,7 @@ const TOMBSTONE = 0x74
 const REMOVED = Buffer.from('removed')
 const keyValue = new KeyValueView()
 
-/** Encodes a revision key. Owned. */
+/** Encodes the key of a row in the bucket `key`, into a new buffer. */
 export const encodeRevisionKey = (main: number, sub: number, tombstone: boolean): Uint8Array => {
   const key = Buffer.alloc(REVISION_BYTES + (tombstone ? 1 : 0))
   key.writeBigUInt64BE(BigInt(main), 0)
@@ -173,7 +173,7 @@ export const decodeCounter = (value: Uint8Array): number => {
   return counterAt(viewOf(value), 0)
 }
 
-/** Owned. */
+/** Encodes a big-endian u64 into a new buffer. */
 export const encodeCounter = (value: number): Uint8Array => {
   const bytes = Buffer.alloc(8)
   bytes.writeBigUInt64BE(BigInt(value))
@@ -181,7 +181,7 @@ export const encodeCounter = (value: number): Uint8Array => {
 }
 
 /**
- * Decodes a row of `meta` about compactions.
+ * Decodes `scheduledCompactRev` or `finishedCompactRev` of the bucket `meta`.
  * @throws MalformedRow
  */
 export const decodeCompactRevision = (value: Uint8Array): number => {

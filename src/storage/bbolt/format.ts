@@ -39,12 +39,12 @@ export const PageFlag = { BRANCH: 1, LEAF: 2, META: 4, FREELIST: 16 } as const
 /** Flag of a leaf element whose value is a bucket. */
 export const BUCKET_FLAG = 1
 
-/** Range of the page sizes that are read; a file with another one is refused. */
+/** Smallest and largest supported page size. Other files are refused. */
 export const PAGE_BYTES_MIN = 512
 export const PAGE_BYTES_MAX = 16 * 1024 * 1024
 export const KEY_BYTES_MAX = 32_768
 export const VALUE_BYTES_MAX = 2 ** 31 - 2
-/** A free list with at least this many ids has its count in front of them. */
+/** From this number of free pages on, their count does not fit the page header, and is stored before the IDs. */
 export const FREELIST_COUNT_MAX = 0xffff
 
 const MAGIC = 0xed0cdaed

@@ -1,5 +1,5 @@
-// Hash table with two numbers per key, in a third of the memory of a Map of strings. It serves passes over a whole
-// store.
+// A hash table from keys to two numbers, for passes over a whole store. It needs a third of the memory of a Map of
+// strings.
 //
 //   slots      hash table with open addressing: number of the entry + 1, or 0
 //   entries    hash, address of the key, value, tag: four u32 each
@@ -11,16 +11,16 @@
 import { randomInt } from 'node:crypto'
 import { invariant } from '../../base/index.js'
 
-/** Entries of a page: 2^16. */
+/** Entries are allocated in pages of 2^16. */
 const PAGE_BITS = 16
 const PAGE_MASK = 0xffff
 const COLUMNS = 4
 const [HASH, ADDRESS, VALUE, TAG] = [0, 1, 2, 3] as const
-/** Value of a deleted key. */
+/** Stored as an entry's value to mark its key as deleted. */
 const NOTHING = 0xffff_ffff
 const ARENA_BYTES = 1024 * 1024
 const LENGTH_BYTES = 4
-/** Alignment of the keys, with which 32 bits are enough to address them. */
+/** Keys start at multiples of this, so that a 32-bit address reaches 16 GiB. */
 const ALIGNMENT = 4
 const SLOTS_MIN = 1024
 const DEAD_MIN = 4096
@@ -42,7 +42,10 @@ export class KeyTable {
     return this.#live
   }
 
-  /** `value` is below 2^32 - 1, `tag` below 2^32. Copies the key `bytes[start, end)`. Returns whether it existed. */
+  /**
+   * Stores `value` (below 2^32 - 1) and `tag` (below 2^32) under a copy of the key `bytes[start, end)`. Returns whether
+   * the key existed.
+   */
   set(bytes: Uint8Array, start: number, end: number, value: number, tag: number): boolean {
     const hash = this.#hashOf(bytes, start, end)
     let slot = this.#slotOf(hash, bytes, start, end)
@@ -103,7 +106,7 @@ export class KeyTable {
     let hash = this.#seed
     for (let i = start; i < end; i++) {
       hash = Math.imul(hash ^ bytes[i]!, this.#factor)
-      // The high bits of the product have to influence the low ones.
+      // Mix the high bits into the low ones, which choose the slot.
       hash ^= hash >>> 15
     }
     return hash >>> 0

@@ -1,4 +1,5 @@
-// Computes the origin of a cluster that is restored from a database.
+// Computes the origin of a restored cluster: the revision and a digest of its database. Members compare origins, so
+// that those restored from different snapshots never form one cluster.
 //
 // The digest covers the live keys, the IDs of the leases, and users and roles. It leaves out history, members and the
 // layout of the file, so that snapshots of different members and restores by different tools agree. Members compare
@@ -12,7 +13,7 @@ import type { EtcdDatabase } from './etcd-database.js'
 import { KeyTable } from './key-table.js'
 
 /**
- * Reads the whole database, with about 40 bytes of memory for each key.
+ * Computes the origin by reading the whole database. Needs about 40 bytes of memory for each key.
  * @throws BboltCorrupt
  */
 export async function originOf(database: EtcdDatabase, onProgress?: () => void): Promise<Origin> {
@@ -23,7 +24,7 @@ export async function originOf(database: EtcdDatabase, onProgress?: () => void):
   for (const bucket of ['lease', 'authUsers', 'authRoles']) {
     hash.update(bucket)
     for await (const rows of database.file.bucket(bucket)?.scan() ?? []) {
-      // The value of a lease has its remaining time.
+      // Hash only a lease's ID: its value holds the remaining TTL, which may differ between snapshots.
       for (const { key, value } of rows) hash.update(bucket === 'lease' ? key : value)
       isEmpty &&= rows.length === 0
     }
@@ -35,11 +36,11 @@ export async function originOf(database: EtcdDatabase, onProgress?: () => void):
 async function sumOfLiveKeys(database: EtcdDatabase, onProgress?: () => void): Promise<number> {
   const live = new KeyTable()
   const view = new KeyValueView()
-  // Two checksums stand for a key of any length.
+  // To save memory, the table identifies a key by two checksums, 8 bytes in all.
   const name = Buffer.alloc(8)
   for await (const rows of database.revisions()) {
     for (const { keyValue, tombstone } of rows) {
-      // The row of `--bump-revision` has no key.
+      // Skip the empty row that `snapshot restore --bump-revision` adds.
       if (keyValue.length === 0) continue
       const { keyStart, keyEnd } = view.load(keyValue)
       const key = keyValue.subarray(keyStart, keyEnd)

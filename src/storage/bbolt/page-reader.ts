@@ -1,4 +1,4 @@
-// Reads pages by id, and checks id and extent of each page, and that its bucket reaches it only once.
+// Reads bbolt pages by ID. Checks that each page carries its own ID, lies within the file, and is reached only once.
 
 import { compareBytes } from '../../base/index.js'
 import { type ByteSource, ByteReadAhead } from './byte-source.js'
@@ -68,7 +68,7 @@ export class PageReader {
   }
 
   /**
-   * Reads a page of a bucket, or of the tree of buckets (`holds`: see decodeTreePage).
+   * Reads a branch or leaf, and checks its keys against `bounds`. `holds` is the flag that leaf elements must have.
    * @throws BboltCorrupt
    */
   async readTreePage(

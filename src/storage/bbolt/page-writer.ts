@@ -68,7 +68,7 @@ export class PageOutput {
   }
 }
 
-/** Encodes a leaf into zeroed bytes; `holds` is the flag of its elements. */
+/** Encodes a leaf into zeroed bytes. `holds` is `BUCKET_FLAG` if its elements are buckets, and otherwise 0. */
 export const encodeLeaf = (
   page: Uint8Array,
   id: number,

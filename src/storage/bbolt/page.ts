@@ -1,5 +1,5 @@
-// Decodes one page and refuses pages that no writer of the format creates. Keys and values have no gaps, so a wrong
-// count, position or length shows at the next element.
+// Decodes and validates one bbolt page. These pages have no checksum, but bbolt stores keys and values without gaps. So
+// a corrupt count, position or length contradicts the next element.
 
 import { compareBytes } from '../../base/index.js'
 import {
@@ -21,7 +21,7 @@ export interface LeafPage {
   readonly flags: typeof PageFlag.LEAF
   /** Views into the page, in key order. */
   readonly rows: readonly LeafRow[]
-  /** All keys and values, which are adjacent: the input for hashes of a database. */
+  /** All keys and values of the page as one run of bytes, from which a database's hash is computed. */
   readonly data: Uint8Array
   /** End position of the data. */
   readonly end: number
@@ -29,7 +29,7 @@ export interface LeafPage {
 
 export interface BranchPage {
   readonly flags: typeof PageFlag.BRANCH
-  /** `keys[i]` is the lower bound of the child `ids[i]`; at least one. */
+  /** `keys[i]` is the lower bound of the child `ids[i]`. A branch has at least one child. */
   readonly keys: readonly Uint8Array[]
   readonly ids: readonly number[]
 }

@@ -35,15 +35,17 @@ export interface DatabasePlan {
 }
 
 /**
- * Takes the lengths of all rows: call `bucket` for each bucket in byte order of the names, and `row` for each of its
- * rows in key order. For callers that know lengths without creating the rows; others use `planDatabase`.
+ * Computes a database's layout from the lengths of its rows. Call `bucket` for each bucket in byte order of the names,
+ * and `row` for each of its rows in key order. `planDatabase` does that for a list of buckets.
  */
 export class DatabaseSizer {
   readonly #pageBytes: number
   readonly #numbers: PageNumbers
   readonly #root: TreeShape
   readonly #buckets: BucketPlan[] = []
-  /** Lengths of the root tree's rows; its pages come last. */
+  /**
+   * Key and value lengths of the root bucket's rows, one per bucket. They are added last, since its pages come last.
+   */
   readonly #headers: { readonly keyBytes: number; readonly valueBytes: number }[] = []
   #name: string | undefined
   #shape: TreeShape

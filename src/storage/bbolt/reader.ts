@@ -113,7 +113,7 @@ export const statedBytes = async (source: ByteSource): Promise<number | undefine
   return typeof found === 'string' ? undefined : found.meta.highWater * found.meta.pageBytes
 }
 
-/** Returns the valid meta with the higher transaction id: the other one is its predecessor. */
+/** Returns the newer of the valid meta pages, by transaction ID. If neither is valid, returns the reason. */
 const newestMeta = async (source: ByteSource): Promise<{ readonly meta: Meta; readonly page: number } | string> => {
   const first = decodeMeta(await source.read(0, META_END))
   const second = typeof first === 'string' ? await searchSecond(source) : await readSecond(source, first.pageBytes)
@@ -127,7 +127,7 @@ const readSecond = async (source: ByteSource, pageBytes: number): Promise<Meta |
   return typeof meta === 'string' || meta.pageBytes === pageBytes ? meta : 'metas disagree about the page size'
 }
 
-/** Searches the meta of page 1 at every possible page size. */
+/** Finds the second meta page by trying every page size. Needed when the first, which states the size, is invalid. */
 const searchSecond = async (source: ByteSource): Promise<Meta | string> => {
   for (let pageBytes = PAGE_BYTES_MIN; pageBytes <= PAGE_BYTES_MAX && pageBytes < source.sizeBytes; pageBytes *= 2) {
     const meta = await readSecond(source, pageBytes)

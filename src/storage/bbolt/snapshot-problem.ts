@@ -32,7 +32,7 @@ export const snapshotProblem = async (source: ByteSource): Promise<string | unde
   const stated = await statedBytes(source)
   if (stated === undefined) return problemOfHead(Buffer.from(await source.read(0, HEAD_BYTES)))
   const behindSectors = sizeBytes % SECTOR_BYTES
-  // A database has no hash after it, and may have unused space after its last page.
+  // A snapshot ends with a hash, and a plain database does not. Both may have unused space after the last page.
   if (sizeBytes >= stated && (behindSectors === 0 || behindSectors === TRAILER_BYTES)) return undefined
   const whole = stated + TRAILER_BYTES
   return sizeBytes < whole

@@ -8,9 +8,9 @@
 import { ELEMENT_BYTES, KEY_BYTES_MAX, PAGE_HEADER_BYTES, VALUE_BYTES_MAX } from './format.js'
 
 export interface PageSink {
-  /** The next page is a leaf with the oldest `count` rows that have no page yet. */
+  /** Emits the next page: a leaf with the first `count` rows that are not in a page yet. */
   leaf(count: number, sizeBytes: number): void
-  /** The next page is a branch with the oldest `count` pages of `level` that have no branch yet. Leaves are level 0. */
+  /** Emits the next page: a branch over the first `count` pages of `level` that have no parent. Leaves are level 0. */
   branch(level: number, count: number, sizeBytes: number): void
 }
 
@@ -52,8 +52,8 @@ export class TreeShape {
   }
 
   /**
-   * Ends the tree; the last page is its root. A single leaf of at most `inlineBytes` becomes no page: the result is
-   * then its size.
+   * Emits the remaining pages; the last one is the root. If the whole tree is one leaf of at most `inlineBytes`, it
+   * emits nothing and returns the leaf's size, so that the caller can store it inline.
    */
   end(inlineBytes = 0): number | undefined {
     if (this.#levels.length === 0 && this.#leafBytes <= inlineBytes) return this.#leafBytes
@@ -70,7 +70,7 @@ export class TreeShape {
     this.#child(0, this.#firstKeyBytes)
   }
 
-  /** Adds a page of `level` that was written. */
+  /** Registers a finished page of `level` as a child of the next branch above it. */
   #child(level: number, keyBytes: number): void {
     const open = (this.#levels[level] ??= { keyBytes: [], fitting: 0, sizeBytes: PAGE_HEADER_BYTES, written: false })
     open.keyBytes.push(keyBytes)
@@ -102,8 +102,8 @@ export class TreeShape {
     const count = open.keyBytes.length
     if (count === 1 && !open.written) return
     const left = count - open.fitting
-    // A single child would be left over: give it a second one from the full branch, or keep it there if that has only
-    // two (large keys).
+    // Avoid a last branch with a single child, by moving one more child into it. If the full branch has only two (large
+    // keys), all three stay together instead.
     if (left === 1 && count > 3) this.#endBranch(level, open, count - 2)
     this.#endBranch(level, open, open.keyBytes.length)
   }

@@ -11,7 +11,9 @@ import { type BucketPlan, type BucketRows, type DatabasePlan, FREELIST_PAGE, inl
 import { type PageSink, TreeShape } from './tree-shape.js'
 
 const CHUNK_BYTES = 64 * 1024
-/** Even, so that bbolt's next transaction writes page 1 and leaves this meta until then. */
+/**
+ * Transaction ID of meta page 0. It is even, so that bbolt's next commit overwrites page 1 and leaves page 0 intact.
+ */
 export const WRITTEN_TXID = 2n
 
 /** Thrown when the rows differ from those of the first pass: the output so far is not a valid database. */

@@ -1,4 +1,5 @@
-// AES-256-GCM under a list of keys: the first one seals, each one opens.
+// AES-256-GCM with a list of keys. The first key encrypts ("seals"), and any of them decrypts ("opens"). A sealed
+// message has this layout:
 //
 //   size  content
 //   4     SEAL_MARK                                             \
@@ -35,9 +36,9 @@ const CRC_BYTES = 4
 const NUMBER_BYTES = 4
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
-/** Sealed bytes after which the next subkey is drawn. With heads and tags counted, that is fewer than 2^27 messages. */
+/** Bytes to encrypt with one subkey. Headers and tags count too, so that is fewer than 2^27 messages. */
 const SUBKEY_BYTES_MAX = 2 ** 32
-/** Subkeys that are cached for reading; others are derived again. */
+/** Maximum number of subkeys that are cached for decryption. */
 const KNOWN_SUBKEYS_MAX = 1024
 
 interface Subkey {
@@ -51,11 +52,11 @@ export class Cipher implements Sealer {
   readonly #keys: readonly SecretKey[]
   readonly #subkeyBytesMax: number
   readonly #nonce = Buffer.alloc(NONCE_BYTES)
-  /** Subkeys of opened messages, by head. */
+  /** Cache of subkeys for decryption, by the message header from which each was derived. */
   readonly #known = new Map<string, KeyObject>()
   #subkey: Subkey | undefined
 
-  /** A cipher without keys cannot seal, and refuses every message with the id of its key. */
+  /** `keys` may be empty. The cipher then cannot encrypt, and `open` throws an error that names the needed key. */
   constructor(keys: readonly SecretKey[], subkeyBytesMax = SUBKEY_BYTES_MAX) {
     this.#keys = keys
     this.#subkeyBytesMax = subkeyBytesMax
@@ -118,7 +119,7 @@ export const isSealedBy = (sealed: Uint8Array, key: SecretKey): boolean =>
 /** Bytes by which a message is longer than its plain text; needs only the first bytes of the message. */
 export const overheadOf = (sealed: Uint8Array): number => headBytesOf(sealed) + NUMBER_BYTES + TAG_BYTES
 
-/** Names a key that none of `keys` matches. */
+/** Describes, for an error message, the needed key `id` and why `keys` do not contain it. */
 export function whyUnknown(id: string, keys: readonly SecretKey[]): string {
   if (id === '') return "a data key that this member's keyring does not hold"
   if (keys.length === 0) return `the key ${quote(id)}, and no key file was given`

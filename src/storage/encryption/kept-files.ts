@@ -1,8 +1,8 @@
-// Files that a member keeps only for its operator: etcd's originals after an import, and corrupt parts that were set
-// aside. When encryption is switched on they are sealed in place, so that nothing is lost and nothing stays readable.
+// Encrypts "kept files", which a member retains only for its operator: etcd's originals after an import, and corrupt
+// parts that were set aside. They are encrypted in place, so that nothing is lost and nothing stays readable.
 //
-// Each start also looks at all other files. Those that neither etcd nor quorate has written are never opened or
-// changed.
+// Each start also warns of other files that may hold plain data. Files that neither etcd nor quorate has written are
+// never opened or changed.
 
 import { basename, dirname, relative, resolve, sep } from 'node:path'
 import {
@@ -28,18 +28,21 @@ import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
 const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024
-/** Files that the warning about unencrypted data names; the others are counted. */
+/** Maximum number of paths in the warning about unencrypted files. Further files are only counted. */
 const NAMED_MAX = 20
 
 export interface MemberDirectories {
   readonly memberDir: string
   readonly snapDir: string
   readonly walDir: string
-  /** Other paths of these directories. The files there are in use, and must not be sealed as kept ones. */
+  /** Other paths that lead to these directories. They are skipped, so that files in use are not encrypted in place. */
   readonly aliases?: readonly string[]
 }
 
-/** Call it with the plain file system, when store and log are open. Can be repeated after a crash. */
+/**
+ * Encrypts the files retained for the operator, and deletes databases that can be recreated. Call it with the
+ * unencrypted file system, when store and log are open. Can be repeated after a crash.
+ */
 export async function sealKeptFiles(
   fs: FileSystem,
   directories: MemberDirectories,
@@ -97,13 +100,13 @@ interface Unencrypted {
   readonly ownPath: string
 }
 
-/** Returns the path that an entry would have in the member's directory; '' for one that is not the member's. */
+/** Maps `path` to its usual path relative to `member/`, also under --wal-dir. Returns '' if it is not the member's. */
 function ownPathOf(directories: MemberDirectories, path: string, isDirectory = false): string {
   const place = logPlaces(directories).findIndex((directory) => resolve(directory) === resolve(dirname(path)))
   if (place >= 0 && !isDirectory && isOwnPath('wal', basename(path)))
     return `${place === 0 ? 'wal' : 'wal.damaged'}/${basename(path)}`
   const ownPath = relative(directories.memberDir, path).replaceAll(sep, '/')
-  // A log in `member/wal` is a leftover when the member has its own elsewhere.
+  // If --wal-dir points elsewhere, `member/wal` is a leftover and does not count as the member's.
   const isLeftover = /^wal(?:\/|$)/.test(ownPath) && !hasUsualLog(directories)
   return !isLeftover && isOwnPath('member', ownPath, isDirectory) ? ownPath : ''
 }
@@ -113,7 +116,7 @@ const logPlaces = ({ walDir }: MemberDirectories): string[] => [walDir, ...Objec
 
 const isKeptFile = (ownPath: string): boolean => factsOfPath('member', ownPath).isKept
 
-/** Yields the files that are not known to be encrypted or without data. A foreign directory counts as one file. */
+/** Yields the files that may hold unencrypted data. A directory that is not the member's is yielded as a whole. */
 async function* unencrypted(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<Unencrypted> {
   const dataDir = dirname(resolve(directories.memberDir))
   const roots = [dataDir, directories.memberDir, ...logPlaces(directories)].map((root) => resolve(root))
@@ -140,7 +143,7 @@ async function* unencrypted(fs: FileSystem, directories: MemberDirectories): Asy
   for (const root of roots) yield* visit(root)
 }
 
-/** Returns undefined for a file, and for a directory that cannot be read, except for that of a mounted volume. */
+/** Lists a directory. Returns undefined for a file or an unreadable directory, but treats `lost+found` as empty. */
 const namesIn = (fs: FileSystem, path: string): Promise<string[] | undefined> =>
   fs.list(path).catch(() => (basename(path) === 'lost+found' ? [] : undefined))
 
@@ -161,7 +164,7 @@ async function sealFile(fs: FileSystem, path: string, sealer: Sealer, onProgress
   await replaceFile(fs, path, write, path + UNFINISHED)
 }
 
-/** Yields the paths of all kept files. */
+/** Yields the paths of all files that the member retains only for its operator. */
 export async function* keptFiles(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<string> {
   const seen = new Set(directories.aliases?.map((path) => resolve(path)))
   async function* visit(directory: string): AsyncGenerator<string> {

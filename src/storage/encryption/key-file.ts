@@ -5,11 +5,11 @@ import { equalBytes, errorText, fileText } from '../../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
 import type { SecretKey } from './cipher.js'
 
-/** A larger file, or one with more keys, ends a start. A running process keeps its keys. */
+/** Limits of the key file. If it exceeds one, a start fails, and a running process keeps its current keys. */
 const FILE_BYTES_MAX = 64 * 1024
 const KEYS_MAX = 64
 const CHECK_EVERY_MS = 1000
-/** Ids are shorter than keys, so a key in the place of an id is never logged or stored. */
+/** Matches `ID: KEY`. IDs must be shorter than keys, so a key written in the ID's place is never logged or stored. */
 const LINE = /^(["']?)([\w.-]{1,32})\1\s*:\s*(["']?)([^\s"']+)\3$/
 /** Start and end of a YAML document. */
 const MARKER = /^(?:---|\.\.\.)$/
@@ -18,7 +18,7 @@ const QUOTE = /["'`\u00ab\u00bb\u2018-\u201f]/
 const QUOTES_RULE = `quotes must be a pair of straight " or ' around the id, or around the key`
 
 /**
- * Returns at least one key.
+ * Reads and parses the key file. The result has at least one key.
  * @throws KeyRefused
  */
 export async function readKeyFile(fs: FileSystem, path: string): Promise<readonly SecretKey[]> {
@@ -69,9 +69,9 @@ export interface KeyWatchParts {
 }
 
 /**
- * Passes the file's keys to `use`: before it resolves, and after each change. A failure is logged once, and tried
- * again. Polling also sees files that are replaced through links, as Kubernetes does it. Returns the function that ends
- * it.
+ * Passes the file's keys to `use`, once before resolving and then after each change. Failures are logged once and
+ * retried. The file is polled, which also notices a swapped symbolic link, as Kubernetes uses for Secrets. Resolves
+ * with a function that stops watching.
  */
 export async function watchKeyFile(
   path: string,

@@ -1,5 +1,6 @@
-// A member's keyring: the random data keys that encrypt its files, sealed once for each key of the operator. A change
-// of the operator's keys rewrites only this file, and adds a data key that no removed key has ever opened.
+// A member's keyring holds the random data keys that encrypt its files. It is itself encrypted once with each of the
+// operator's keys, so changing those rewrites only this file. Such a change also adds a new data key, which the holder
+// of a removed key cannot know.
 //
 //   member/keyring        a line for each of the operator's keys: base64 of a sealed message
 //   member/keyring.copy   the same, written second; read when the first is corrupt
@@ -30,7 +31,7 @@ const GUARD_TEXT =
 
 interface Content {
   readonly isConverted: boolean
-  /** Concatenated, newest first. */
+  /** The data keys, concatenated, newest first. */
   readonly dataKeys: Uint8Array
 }
 
@@ -39,7 +40,7 @@ interface Stored extends Content {
 }
 
 export class Keyring implements Sealer {
-  /** Fingerprint of the oldest data key that each store needs, by its directory; as of its last report. */
+  /** By store directory: the fingerprint of the oldest data key that the store needs, as it last reported. */
   readonly stores = new Map<string, Uint8Array>()
   readonly #fs: FileSystem
   readonly #directory: string
@@ -47,9 +48,11 @@ export class Keyring implements Sealer {
   #stored: Stored
   #cipher: Cipher
   #fingerprints: readonly Uint8Array[]
-  /** Keys that have left the files. An open view of the store may still read rows that they sealed. */
+  /**
+   * Data keys that were removed from the keyring files. They stay in memory, since an open view may still need them.
+   */
   #dropped: readonly SecretKey[] = []
-  /** Changes of the files. */
+  /** Serializes the writes of the keyring files. */
   readonly #changes = new SerialQueue()
 
   private constructor(fs: FileSystem, directory: string, keys: readonly SecretKey[], stored: Stored) {
@@ -70,7 +73,7 @@ export class Keyring implements Sealer {
     return new Keyring(fs, memberDir, keys, await load(fs, memberDir, keys))
   }
 
-  /** Returns a first keyring for a member. It seals nothing before `store`. */
+  /** Creates a member's first keyring in memory. It must not encrypt anything until `store` has saved it. */
   static draft(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Keyring {
     return new Keyring(fs, memberDir, keys, { isConverted: false, dataKeys: randomBytes(KEY_BYTES), slots: [] })
   }
@@ -82,7 +85,7 @@ export class Keyring implements Sealer {
     return keyring
   }
 
-  /** Writes a draft to the disk. Durable when it resolves. */
+  /** Writes a keyring made by `draft` to the disk. Durable when it resolves. */
   async store(): Promise<void> {
     await this.#fs.makeDirectory(this.#directory)
     this.#take(await save(this.#fs, this.#directory, this.#keys, this.#stored))
@@ -94,7 +97,7 @@ export class Keyring implements Sealer {
     return this.#stored.slots.map(keyIdOf)
   }
 
-  /** Reports that no file from before the keyring is left. */
+  /** Whether all data from before encryption was switched on has been encrypted. */
   get isConverted(): boolean {
     return this.#stored.isConverted
   }
@@ -121,11 +124,14 @@ export class Keyring implements Sealer {
     return this.#cipher.open(sealed, context, path)
   }
 
-  /** Keeps programs that know no encryption out of the directory, and makes the keyring that was read durable. */
+  /**
+   * Creates `ENCRYPTION_GUARD`, which makes etcd and releases without encryption refuse this directory. Also syncs the
+   * directory, so that a keyring written by an earlier process is durable before it is used.
+   */
   async guard(): Promise<void> {
     const fs = this.#fs
     const path = `${this.#directory}/${ENCRYPTION_GUARD}`
-    // A killed start may have left the file of its write test.
+    // A start that was killed during its write test may have left `.touch` as a file. Remove it.
     const names = await fs.list(path).catch(() => fs.remove(path))
     if (!names?.includes('README')) {
       await fs.makeDirectory(path)
@@ -135,7 +141,7 @@ export class Keyring implements Sealer {
   }
 
   /**
-   * Takes over what another process wrote while it still had the store. Writes nothing.
+   * Reads the keyring again, since another process that had the store open may have added data keys. Writes nothing.
    * @throws KeyRefused
    */
   async reread(): Promise<void> {

@@ -1,4 +1,4 @@
-// Encryption in the life of a server:
+// Sets up and maintains a member's encryption at rest. A start goes through these stages:
 //
 //   open      the key file opens the keyring, or the start is refused; nothing is written
 //   create    a first start creates the keyring, just before it seals anything
@@ -42,7 +42,7 @@ export class MemberEncryption {
   }
 
   /**
-   * Writes nothing.
+   * Reads the key file and the keyring, or prepares a first keyring in memory. Writes nothing.
    * @throws KeyRefused
    */
   static async open(
@@ -57,22 +57,24 @@ export class MemberEncryption {
     return new MemberEncryption(keyFile, directories, parts, keyring)
   }
 
-  /** Reports that no plain file is left. */
+  /** Whether all data from before encryption was switched on has been encrypted. */
   get isConverted(): boolean {
     return this.#keyring.isConverted
   }
 
-  /** Creates the keyring. */
+  /** Writes the member's first keyring to the disk. */
   create(): Promise<void> {
     return this.#keyring.store()
   }
 
-  /** Call it before anything is sealed with a keyring that an earlier process has written. */
+  /** Makes an existing keyring durable (`Keyring.guard`). Call it before encrypting anything with that keyring. */
   guard(): Promise<void> {
     return this.#keyring.guard()
   }
 
-  /** Returns the size of the largest kept file, which `start` needs once more while it seals it. */
+  /**
+   * Returns the size of the largest file that `start` encrypts in place. It needs that much free space for the copy.
+   */
   async keptBytesMax(): Promise<number> {
     const { fs } = this.#parts
     let bytesMax = 0
@@ -82,13 +84,13 @@ export class MemberEncryption {
     return bytesMax
   }
 
-  /** Call it while another process has the store open, which may add data keys. */
+  /** Reads the keyring again. Call it while waiting for another process to close the store: it may add data keys. */
   reread(): Promise<void> {
     return this.#keyring.reread()
   }
 
   /**
-   * Call it with the index of the open store, before the log is opened.
+   * Encrypts the WAL if it may still be plain. Call it with the store's applied index, before the WAL is opened.
    * @throws WalCorrupt
    */
   async convertLog(applied: Index): Promise<void> {
@@ -97,7 +99,8 @@ export class MemberEncryption {
   }
 
   /**
-   * Call it when store and log are open. Returns the function that ends it, to be called before the store is closed.
+   * Encrypts the remaining plain files, and starts to watch the key file and to drop unused data keys. Call it when
+   * store and log are open. Resolves with a stop function, which must be called before the store is closed.
    */
   async start(): Promise<() => Promise<void>> {
     const { fs, clock, metrics, onProgress } = this.#parts

@@ -1,11 +1,11 @@
 // Drops the oldest data keys of a keyring once no file of the member needs them.
 //
-// An open store reports the oldest key of its rows. All other files are searched for the fingerprints of the keys,
-// which each sealed message has in its head; so a kind of file that this code does not know keeps its key too. In doubt
-// all keys stay: for a store that has not reported, and for LevelDB's files elsewhere, which are compressed.
+// An open store reports the oldest key of its rows. All other files are searched for the keys' fingerprints, which
+// every encrypted message has in its header. That also protects kinds of files that this code does not know. In doubt
+// all keys stay: if a store has not reported, or if LevelDB's compressed files lie outside a store.
 //
-// Invariant: a key goes only with all older ones. A message that is not on the disk yet is thus covered by those before
-// it (space.test.ts).
+// Invariant: a key is dropped only together with all older ones. So the key of a message that is not on the disk yet is
+// protected by the messages written before it (space.test.ts).
 
 import { basename } from 'node:path'
 import { equalBytes } from '../../base/index.js'
@@ -17,21 +17,21 @@ import { isSealedFile } from './sealed-file.js'
 
 const PIECE_BYTES = 1024 * 1024
 const LEVELDB_FILE = /^\d+\.(?:ldb|sst|log)(?:\.broken)?$/
-/** Closing LevelDB's file LOCK would release the lock. */
+/** Names that the search skips. Opening and closing LevelDB's LOCK file would release this process's lock on it. */
 const WITHOUT_DATA = ['lost+found', 'LOCK']
 const STORE_NEEDS = 'the store needs it until the next defragmentation'
 
 export interface OldDataKeysParts {
-  /** The plain file system. */
+  /** The underlying file system, which does not decrypt. */
   readonly fs: FileSystem
   readonly logger: Logger
 }
 
-/** Keys that may go, as far as the search has come. */
+/** State of a search for data keys that no file needs. */
 interface Search {
-  /** Fingerprints, oldest first. */
+  /** Fingerprints of the keys for which no use was found so far, oldest first. */
   readonly unneeded: Uint8Array[]
-  /** The file or store that needs the next key. */
+  /** The file or store that needs the oldest key that must stay. */
   holder?: { readonly path: string; readonly reason: string }
 }
 
@@ -50,7 +50,7 @@ export class OldDataKeys {
     this.#parts = parts
   }
 
-  /** Drops the keys that can go, and logs why the next one stays. Calls must not overlap. Never rejects. */
+  /** Drops the unneeded keys, or logs why the oldest must stay. Calls must not overlap. Never rejects. */
   async look(): Promise<void> {
     const { fs, logger } = this.#parts
     if (this.#keyring.fingerprints.length === 1) return
@@ -67,7 +67,7 @@ export class OldDataKeys {
         this.#report(holder.reason, holder.path)
       }
     } catch (error) {
-      // Also a file that was renamed or removed during the search.
+      // This also happens if a file is renamed or removed during the search. The next call searches again.
       if (!this.#isClosed) this.#report(`the search failed: ${String(error)}`, this.#directories.memberDir)
     }
   }
@@ -114,7 +114,7 @@ export class OldDataKeys {
     for (const name of names) {
       if (!stores.includes(path) || name.endsWith('.broken')) await this.#searchUnder(search, `${path}/${name}`, stores)
     }
-    // A crash must not bring back a file that was removed before the listing.
+    // Make earlier removals durable. Otherwise a crash could bring back a file whose key has been dropped.
     if (search.unneeded.length > 0) await fs.syncDirectory(path)
   }
 
@@ -125,7 +125,7 @@ export class OldDataKeys {
       }
       for (let pos = 0; pos < source.sizeBytes && search.unneeded.length > 0; pos += PIECE_BYTES) {
         if (this.#isClosed) throw new Error('the member is closing')
-        // Pieces overlap, for a fingerprint that spans two.
+        // The reads overlap, so that a fingerprint on the boundary between two is found.
         const { buffer, byteOffset, length } = await source.read(
           Math.max(0, pos - search.unneeded[0]!.length),
           PIECE_BYTES + search.unneeded[0]!.length,
@@ -142,7 +142,7 @@ export class OldDataKeys {
   }
 }
 
-/** Keeps the keys from position `pos` on; none for -1. */
+/** Records that `path` needs the key at `pos`, so that it and all newer keys stay. Does nothing for -1. */
 function keep(search: Search, pos: number, path: string, reason: string): void {
   if (pos < 0 || pos >= search.unneeded.length) return
   search.unneeded.length = pos

@@ -1,5 +1,5 @@
-// The file system of an encrypted member. It carries the sealer to the log and the store, which seal their own records,
-// and encrypts every database of etcd as a whole: restored, received from a leader, or read from an archive.
+// The file system of an encrypted member. It transparently encrypts etcd database files, whether restored, received
+// from a leader, or read from an archive. The WAL and the store encrypt their own records, with its `sealer`.
 
 import { invariant } from '../../base/index.js'
 import type { FileHandle, FileSystem, Sealer } from '../../env/index.js'
@@ -37,7 +37,7 @@ export const sealedFileSystem = (fs: FileSystem, sealer: Sealer): SealedFileSyst
   lock: (path) => fs.lock(path),
 })
 
-/** Takes writes from front to back. The first sync or read completes the file. */
+/** An encrypted file. Writes must be sequential, and the first sync or read finishes the file: no write may follow. */
 class SealedHandle implements FileHandle {
   readonly #path: string
   readonly #file: FileHandle

@@ -4,8 +4,8 @@
 //   16 bytes   random id of the file
 //   blocks     sealed messages of BLOCK_BYTES each; the last one is shorter, and may be empty
 //
-// The context of a block is the file's head and the block's number, so blocks cannot be moved. A file that was cut
-// lacks its short block.
+// Each block is authenticated together with the file's header and its own number, so blocks cannot be swapped. A
+// truncated file is detected because it lacks the short last block.
 
 import { randomBytes } from 'node:crypto'
 import { EMPTY_BYTES, concatBytes, copyBytes, equalBytes } from '../../base/index.js'
@@ -17,7 +17,10 @@ const MARK = Buffer.from('quorate sealed 1')
 const HEAD_BYTES = 32
 export const BLOCK_BYTES = 32 * 1024
 
-/** Turns the plain bytes of one file into stored bytes. The id of the sealer's key must keep its length. */
+/**
+ * Encrypts one file as a stream. The length of the key's ID must not change meanwhile, because readers rely on blocks
+ * of equal size.
+ */
 export class FileSealer {
   readonly #sealer: Sealer
   readonly #head = Buffer.concat([MARK, randomBytes(HEAD_BYTES - MARK.length)])
@@ -28,7 +31,7 @@ export class FileSealer {
     this.#sealer = sealer
   }
 
-  /** Returns the next bytes of the file, which may be none. `bytes` are borrowed. */
+  /** Encrypts `bytes`, which are not retained. Returns the next bytes of the file; none until a block is full. */
   add(bytes: Uint8Array): Uint8Array {
     const plain = this.#rest.length === 0 ? bytes : concatBytes([this.#rest, bytes])
     const blocks: Uint8Array[] = []

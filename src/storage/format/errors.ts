@@ -14,10 +14,7 @@ export class WalCorrupt extends Error {
   }
 }
 
-/**
- * Thrown for bytes that no writer of the format creates. Readers of files turn it into `WalCorrupt`, which adds the
- * location.
- */
+/** Thrown for a record that cannot be decoded. File readers turn it into `WalCorrupt`, which adds the location. */
 export class MalformedRecord extends Error {
   override readonly name = 'MalformedRecord'
 }

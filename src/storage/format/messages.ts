@@ -44,11 +44,11 @@ export const EMPTY_HARD_STATE: LogHardState = { term: term(0), vote: 0n as Membe
 export const isEmptyHardState = (state: LogHardState): boolean =>
   state.term === 0 && state.vote === 0n && state.commit === 0
 
-/** Normal, ConfChange, ConfChangeV2. */
+/** Highest valid entry type: Normal is 0, ConfChange 1, and ConfChangeV2 2. */
 const ENTRY_TYPE_MAX = 2
 
 /**
- * Decodes messages with the codecs of proto/.
+ * Runs `decode`, which uses the codecs of proto/, and converts their error for malformed bytes.
  * @throws MalformedRecord
  */
 export const lenient = <T>(decode: () => T): T => {
@@ -59,7 +59,7 @@ export const lenient = <T>(decode: () => T): T => {
   }
 }
 
-/** Owned result. */
+/** Encodes the metadata record of a segment into a new buffer. */
 export const encodeMetadata = ({ memberId, clusterId, origin = 'unknown' }: Metadata): Uint8Array => {
   const message = new etcdserverpb.Metadata()
   message.nodeId = memberId
@@ -76,7 +76,7 @@ export const decodeMetadata = (bytes: Uint8Array): Metadata => {
   return { memberId: nodeId, clusterId, ...(origin !== 'unknown' && { origin }) }
 }
 
-/** Owned result. */
+/** Encodes a snapshot record into a new buffer. */
 export const encodeSnapshotRecord = ({ index, term, confState }: SnapshotRecord): Uint8Array => {
   const message = new walpb.Snapshot()
   message.index = index
@@ -138,7 +138,7 @@ export const putEntry = (bytes: Uint8Array, position: number, entry: LogEntry): 
   return pos + entry.data.length
 }
 
-/** Writes an entry up to its data, and returns the end. */
+/** Writes everything of an entry but its data bytes. Returns the position at which those belong. */
 export const putEntryHead = (bytes: Uint8Array, position: number, entry: LogEntry): number => {
   bytes[position] = 0x08
   let pos = putVarint(bytes, position + 1, entry.type)
@@ -153,7 +153,7 @@ export const putEntryHead = (bytes: Uint8Array, position: number, entry: LogEntr
 }
 
 /**
- * `data` is a view.
+ * Decodes an entry. Its `data` points into `bytes`, and is not copied.
  * @throws MalformedRecord
  */
 export const decodeEntry = (bytes: Uint8Array, start: number, end: number): raftpb.Entry => {

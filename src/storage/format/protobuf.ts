@@ -72,7 +72,7 @@ export class FieldReader {
     return length
   }
 
-  /** Returns a view. */
+  /** Reads a length-delimited value without copying it. */
   view(): Uint8Array {
     const length = this.skipBytes()
     return this.bytes.subarray(this.pos - length, this.pos)

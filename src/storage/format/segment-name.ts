@@ -33,7 +33,7 @@ export const preparedSegmentName = (sequence: number): string => `${sequence % 2
 export const removedSegmentName = (segment: string): string => `${segment}.tmp`
 /** Name of the unfinished encrypted copy of a log. */
 export const SEALED_SEGMENT = 'sealed.tmp'
-/** Recognises these three sorts, which a start removes. */
+/** Recognizes the WAL's temporary files, which a start removes: prepared, half-removed and half-encrypted segments. */
 export const isLogTemporary = (name: string): boolean =>
   /^[01]\.tmp$/.test(name) || isSegmentWith('.tmp', name) || name === SEALED_SEGMENT
 
@@ -56,7 +56,7 @@ export const newestRun = (segments: readonly SegmentName[]): SegmentName[] => {
 
 export const hex16 = (value: number): string => value.toString(16).padStart(16, '0')
 
-/** Returns the segments that a log with a snapshot at `index` needs: from the last one that begins before it. */
+/** Returns the segments needed to replay from a snapshot at `index`: the last that begins before it, and all later. */
 export const segmentsFrom = <S extends SegmentName>(segments: readonly S[], index: number): S[] => {
   const later = segments.findIndex((segment) => segment.index >= index)
   return segments.slice(Math.max(0, (later === -1 ? segments.length : later) - 1))

@@ -31,7 +31,7 @@ export class ByteReader {
   }
 
   /**
-   * Returns a view.
+   * Returns the next `length` bytes without copying them.
    * @throws MalformedFile
    */
   take(length: number): Uint8Array {

@@ -8,11 +8,11 @@ import { BackendLocked } from './level-backend.js'
 const LOCKED_HERE = new Set<string>()
 
 /**
- * Creates the directory if it is missing. Resolves with undefined where directories cannot be locked.
+ * Locks the directory, and creates it if it is missing. Resolves with undefined where directories cannot be locked.
  * @throws BackendLocked
  */
 export async function lockDirectory(fs: Pick<FileSystem, 'lock'>, path: string): Promise<FileLock | undefined> {
-  // Other systems would leave a file beside the directory.
+  // Only on Linux: elsewhere `fs.lock` would leave a lock file beside the directory.
   if (process.platform !== 'linux') return undefined
   await mkdir(path, { recursive: true, mode: 0o700 })
   const directory = await realpath(path)

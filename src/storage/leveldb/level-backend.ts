@@ -1,5 +1,5 @@
-// Buckets in one LevelDB: the catalogue of a store (../values/disk-store.ts). A row's key is one byte for its bucket,
-// then the row key, so buckets are adjacent and rows keep their order.
+// A backend on one LevelDB database. A store uses it for everything but the revisions (../values/disk-store.ts). A
+// LevelDB key is one byte for the bucket, then the row's key, so the rows of a bucket are adjacent and in order.
 
 import { mkdir, readdir, realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -33,7 +33,7 @@ import { checkStore, type StoreRepair } from './store-check.js'
  */
 export class BackendLocked extends Error {
   override readonly name = 'BackendLocked'
-  /** The other instance is in this process. */
+  /** Whether the store is open in this very process. */
   readonly isHere: boolean
   constructor(path: string, cause?: unknown) {
     super(`${path}: in use by ${cause === undefined ? 'another server of this process' : 'another process'}`, { cause })
@@ -62,9 +62,12 @@ export interface LevelBackendOptions {
   readonly memoryBytes?: number
   /** Receives a function that returns the memory which LevelDB uses now. */
   readonly meter?: (heldBytes: () => number) => void
-  /** Opens a store whose journal is missing, with the state of its tables. The journal cannot be put back afterwards. */
+  /**
+   * Opens a store even if LevelDB's log is missing, with the older state of its tables. The log cannot be put back
+   * afterwards.
+   */
   readonly mayLoseJournal?: boolean
-  /** Called before a repair. If it drops corrupt batches at the end, the store then has the state before them. */
+  /** Called before each repair. A repair may drop the latest batches, which returns the store to an earlier state. */
   readonly onRepair?: (repair: Pick<StoreRepair, 'path' | 'reason'>) => void
 }
 
@@ -84,10 +87,10 @@ const SLICE_BYTES = 256 * 1024
  */
 const PIECE_BYTES = 256 * 1024
 const ROW_BYTES = 1024
-/** Somebody may delete a new log before it is seen, so one attempt proves no failure. */
+/** A flush is verified by finding a new `*.log` file. A clean-up script may delete that first, so try several times. */
 const FLUSH_ATTEMPTS = 3
 
-// These numbers are stored: `key` is the last bucket.
+// The key prefix of each bucket. These numbers are on disk and must not change; `key` has the highest.
 const BUCKET_BYTES = Object.fromEntries(
   [...BUCKETS.filter((bucket) => bucket !== 'key'), 'key'].map((bucket, i) => [bucket, i]),
 ) as Readonly<Record<Bucket, number>>
@@ -106,7 +109,7 @@ export class LevelBackend implements Backend {
   readonly #level: Level
   readonly #syncWrites: boolean
   readonly #files: PrivateFiles
-  /** LevelDB appends to one MANIFEST until it is closed. */
+  /** Name of the MANIFEST in use. LevelDB keeps the same one until it is closed. */
   readonly #manifest: string
   readonly #bufferBytesMax: number
   #buffer: WriteBuffer = { bytes: 0 }
@@ -170,7 +173,7 @@ export class LevelBackend implements Backend {
     sliceBytes = SLICE_BYTES,
   ): AsyncIterable<BackendSlice> {
     const opened = this.#openIterators([rangeOf(bucket, lo, hi)], sliceBytes).then(([iterator]) => iterator!)
-    // A scan reports its failure only when it is read.
+    // Avoid an unhandled rejection. The caller gets the error when it reads the scan.
     opened.catch(() => undefined)
     return slicesOf(opened)
   }
@@ -203,11 +206,13 @@ export class LevelBackend implements Backend {
   /** Opens iterators after the writes that were called before, and before all later ones. */
   #openIterators(ranges: readonly KeyRange[], stepBytes: number): Promise<RowIterator[]> {
     const open = (): RowIterator[] => openIterators(this.#level, ranges, stepBytes)
-    // The next write waits for the same promise, and its callback runs after this one.
+    // A later write waits for the same promise, but registers its callback after this one, so it cannot overtake.
     return this.#lastWrite.then(open, open)
   }
 
-  /** LevelDB no longer counts a write buffer that has become a table, even if a view keeps it. */
+  /**
+   * Returns LevelDB's memory use. Adds the flushed write buffers that open views retain, which LevelDB does not count.
+   */
   #heldBytes(): number {
     if (this.#level.status !== 'open') return 0
     let bytes = Number(this.#level.getProperty('leveldb.approximate-memory-usage'))
@@ -250,39 +255,48 @@ export class LevelBackend implements Backend {
     )
   }
 
-  /** Turns the log into a table. LevelDB's compactRange reports no failure, so the files have to show the result. */
+  /**
+   * Moves the rows of LevelDB's log into a table, and returns whether that worked. `compactRange` reports no errors, so
+   * the result is inferred from the files.
+   */
   async #flush(): Promise<boolean> {
     await this.#lastWrite
-    // LevelDB would remove the files of a store that was copied over its own.
+    // Stop if another store's files were copied over ours. The flush would make LevelDB delete them as unknown.
     const named = await manifestIn(this.#path).catch(() => undefined)
     if (named !== undefined && named !== this.#manifest) throw new Error(`${this.#path}: replaced by another store`)
     const old = (await logsIn(this.#path)).at(-1)
-    // A range after all rows rewrites none. Writes wait: LevelDB drops a request that it happens to group with one.
+    // Compacting a range beyond all keys only flushes the log. Writes must wait meanwhile, because LevelDB drops the
+    // flush request if it happens to group it with a write.
     this.#lastWrite = this.#lastWrite.then(() => this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET))
     await this.#lastWrite
     this.#buffer = { bytes: 0 }
     const logs = await logsIn(this.#path)
-    // LevelDB removes the old log once its table is durable. Without that proof, a write fails if the table has failed.
+    // LevelDB removes the old log once the table is durable. If that cannot be seen, try a dummy write: it throws if
+    // writing the table has failed.
     if (old === undefined || logs.includes(old)) await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
-    // If LevelDB cannot begin a new log, it continues the old one and forgets the error.
+    // Check that a new log exists. If LevelDB cannot create one, it silently continues the old one.
     return (logs.at(-1) ?? 0) > (old ?? 0)
   }
 
   /**
-   * A table that was made from the log holds deleted values too, and LevelDB rewrites its lowest level only where a
-   * higher one overlaps it. So the log becomes a table first, and another one that spans all rows follows.
+   * Rewrites all tables, to remove deleted values from the disk. One compaction is not enough: a table flushed from the
+   * log still holds deleted values, and LevelDB rewrites its deepest level only where a table above overlaps it. So
+   * this flushes the log, adds a table that spans all keys, and then compacts.
    */
   async reclaim(): Promise<void> {
     await this.sync()
     await this.#deleteAbsent(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
     await this.sync()
     await this.#level.compactRange(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
-    // Only a write tells whether the tables were rewritten.
+    // `compactRange` reports no errors, but this dummy write throws if the compaction has failed.
     await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
     await this.#files.closeToOthers()
   }
 
-  /** Leaves out CURRENT, which a start writes again. Only releases up to 0.8.0 need the journal, even an empty one. */
+  /**
+   * Lists the files that the next start needs. CURRENT is left out, since a start can recreate it. LevelDB's log is
+   * listed only if it is missing, so that it gets recreated: releases up to 0.8.0 need one, even an empty one.
+   */
   async neededFiles(): Promise<readonly NeededFile[]> {
     const logs = await logsIn(this.#path).catch(() => undefined)
     const files: NeededFile[] = [{ path: join(this.#path, this.#manifest), sizeBytes: undefined, isAppended: true }]
@@ -320,9 +334,9 @@ const logsIn = async (path: string): Promise<number[]> =>
     .sort((a, b) => a - b)
 
 /**
- * Throws LevelDB's error when another process has the store open: its files change while they are read, and must not be
- * repaired. LevelDB takes the lock, finds an existing store where it was told to expect none, and leaves everything as
- * it is, except for the report of its last run.
+ * Throws LevelDB's error if another process has the store open, whose changing files must not be checked or repaired.
+ * To test the lock, this opens LevelDB with `errorIfExists`. LevelDB then takes the lock and fails, having changed
+ * nothing but its text file LOG, which is put back.
  */
 const mustBeFree = async (path: string): Promise<void> => {
   const names = await readdir(path)

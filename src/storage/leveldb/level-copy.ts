@@ -14,12 +14,12 @@ const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
 interface CopyOptions {
   /** Directory for the copy, which is emptied first. Default: a new one among the system's temporary files. */
   readonly at?: string
-  /** Default true. */
+  /** Whether to open the store even if LevelDB's log is missing. Default: true. */
   readonly mayLoseJournal?: boolean
 }
 
 /**
- * Closing the result removes the copy.
+ * Opens the LevelDB at `path` for reading, through a temporary copy. Closing the result removes the copy.
  * @throws BackendNotOpened, StoreFileCorrupt
  */
 export async function openLevelCopy(path: string, { at, mayLoseJournal = true }: CopyOptions = {}): Promise<Backend> {

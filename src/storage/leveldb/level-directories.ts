@@ -1,4 +1,4 @@
-// The two slots for a member's store, as directories side by side.
+// Manages a member's two store directories on disk: the one in use, and the one into which a snapshot is received.
 
 import {
   type Backend,

@@ -1,11 +1,11 @@
-// Changes LevelDB's files while it is closed. They bypass `FileSystem`, as they do when LevelDB writes them.
+// Helpers that change LevelDB's files while it is closed. Like LevelDB itself, they bypass `FileSystem`.
 
 import { open, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 export const fileStem = (number: number): string => String(number).padStart(6, '0')
 
-/** Returns the name in CURRENT. */
+/** Returns the name of the MANIFEST in use, which the file CURRENT holds. */
 export const manifestIn = async (directory: string): Promise<string> => {
   const path = join(directory, 'CURRENT')
   const name = /^(MANIFEST-\d+)\n$/.exec(await readFile(path, 'latin1'))?.[1]
@@ -33,8 +33,8 @@ export const syncDirectory = async (directory: string): Promise<void> => {
   }
 }
 
-/** Node.js' copyFile calls fchown, which a sandbox may forbid. */
+/** Copies a file. Avoids Node.js' copyFile, because that calls fchown, which a sandbox may forbid. */
 export const copyWhole = async (from: string, to: string): Promise<void> => writeFile(to, await readFile(from))
 
-/** Lets another LevelDB read a table. Windows allows links only to privileged users. */
+/** Links a table into another LevelDB's directory. Copies it if that fails, as for unprivileged users on Windows. */
 export const lendTable = (from: string, to: string): Promise<void> => symlink(from, to).catch(() => copyWhole(from, to))

@@ -1,8 +1,8 @@
 // Reads LevelDB as of one moment, without holding a snapshot of it.
 //
-// For a snapshot, a compaction keeps a row beside its later deletion, and may end a table between the two. LevelDB 1.20
-// can then drop the deletion alone, and the row is back (google/leveldb#320). Without a snapshot that is older than the
-// last write, a compaction keeps one version of each key, so there is nothing to part.
+// Snapshots trigger a bug of LevelDB 1.20 (google/leveldb#320). While one is held, a compaction keeps both a row and
+// its later deletion, and may put them into different tables. A further compaction can then drop only the deletion, and
+// the row is back. If no snapshot is older than the last write, a compaction keeps just one version of each key.
 //
 // An iterator does not need its snapshot once it exists: it holds on to the tables and write buffers that it reads. So
 // the snapshot ends in the turn in which it began, between two writes.
@@ -38,14 +38,15 @@ export const STEP_BYTES = 64 * 1024
 
 /** Opens one iterator for each range, which reads `stepBytes` at a time. No write may be in flight. */
 export function openIterators(level: Level, ranges: readonly KeyRange[], stepBytes: number): RowIterator[] {
-  // Each step of an iterator would call `ref`, which refuses a closed snapshot. LevelDB never looks at it again.
+  // Disable the reference counting: each read of an iterator calls `ref`, which throws once the snapshot is closed.
+  // That is safe, because LevelDB uses the snapshot only to create the iterator.
   const snapshot = Object.assign(level.snapshot(), { ref: ignore, unref: ignore })
   try {
     return ranges.map((range) =>
       level.iterator({ ...range, snapshot, highWaterMarkBytes: stepBytes, fillCache: false }),
     )
   } finally {
-    // Without references, this releases the snapshot before it returns.
+    // No references are counted, so `close` releases the snapshot synchronously.
     void snapshot.close()
   }
 }
@@ -69,7 +70,7 @@ export async function* slicesOf(opened: Promise<RowIterator>): AsyncGenerator<Ba
 }
 
 /**
- * One bucket of a view. All its scans share one iterator, since a later one would show later rows.
+ * One bucket of a view. All its scans share one iterator, since an iterator opened later would see later writes.
  *
  * It seeks only to keys that it has read. A seek blocks the event loop until it finds a row, and from any other key it
  * might have to pass a million deleted leases.
@@ -128,7 +129,7 @@ export class BucketView {
   }
 }
 
-/** Removes the byte of the bucket. */
+/** Converts a LevelDB entry to a row, by removing the bucket's prefix byte from its key. */
 const rowOf = ([key, value]: Entry): BackendSlice[number] => ({ key: key.subarray(1), value })
 
 const ignore = (): undefined => undefined

@@ -14,7 +14,7 @@ export interface Table {
   readonly level: number
   readonly number: number
   readonly sizeBytes: number
-  /** The first and the last key, each followed by its version. */
+  /** The table's first and last key, each with LevelDB's suffix of type and sequence number. */
   readonly smallest: Uint8Array
   readonly largest: Uint8Array
 }
@@ -31,7 +31,7 @@ export interface StoreFiles {
 }
 
 /**
- * Keeps no records: a long run of an earlier release may have left very many.
+ * Returns the files that a MANIFEST lists. Records are handled one by one: an earlier release may have left very many.
  * @throws MalformedFile
  */
 export const readManifest = (file: Uint8Array): StoreFiles => {
@@ -65,8 +65,8 @@ export const readManifest = (file: Uint8Array): StoreFiles => {
     // Within one change additions win over removals, in any order.
     for (const table of added) tables.set(`${table.level}/${table.number}`, table)
   })
-  // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
-  // missing.
+  // A torn last record is accepted: its change never took effect, so the earlier files still exist. If one does not,
+  // the check of the store reports it as missing.
   if (rest === 'corrupt' || end === 0) throw new MalformedFile(`corrupt at offset ${end}`)
   return { logNumber, previousLogNumber, nextFileNumber, lastSequence, tables: [...tables.values()] }
 }

@@ -1,6 +1,6 @@
-// Closes LevelDB's files to other users. LevelDB creates them in threads of its own with the mode that the umask
-// leaves, and the umask belongs to the whole process: to its log files, and to the host of an embedded member. So each
-// file gets its mode afterwards. Until then the mode of the directory, 0700, protects it.
+// Makes LevelDB's files inaccessible to other users. LevelDB creates them in its own threads, with a mode that only the
+// umask restricts. Changing the umask would affect the whole process, including its log files and the host of an
+// embedded member. So each file's mode is set afterwards; until then the directory's mode, 0700, protects it.
 
 import { type FSWatcher, watch } from 'node:fs'
 import { chmod, lstat, readdir, stat } from 'node:fs/promises'
@@ -11,7 +11,7 @@ import { closedMode } from '../../env/index.js'
 export const isLevelFile = (name: string): boolean =>
   /^(?:CURRENT(?:\.new)?|LOCK|LOG(?:\.old)?|MANIFEST-\d{6,}|\d{6,}\.(?:log(?:\.broken)?|ldb|sst|dbtmp))$/.test(name)
 
-/** No method fails: files vanish meanwhile, and some volumes have no modes or belong to another user. */
+/** Restricts file modes and ignores all errors: files may vanish, and some volumes have no modes or another owner. */
 export class PrivateFiles {
   readonly #directory: string
   #isWanted = false
@@ -21,9 +21,10 @@ export class PrivateFiles {
     this.#directory = directory
   }
 
-  /** Closes the existing files, and from now on each new one. */
+  /** Restricts the modes of the existing files, and from now on that of each new one. */
   async open(): Promise<void> {
-    // Another user's server must be able to read what a command of root leaves, also one that is interrupted.
+    // If root runs a command in another user's directory, leave the modes alone. That user's server must be able to
+    // read the new files, even if the command is interrupted.
     const isGuest = process.getuid?.() === 0 && (await stat(this.#directory).catch(ignore))?.uid !== 0
     this.#isWanted = process.platform !== 'win32' && !isGuest
     if (!this.#isWanted) return
@@ -32,7 +33,7 @@ export class PrivateFiles {
         if (event === 'rename' && name !== null) void this.#closeFile(name)
       }).on('error', ignore)
     } catch {
-      // The system has no watch left. New files then wait for the next call of `closeToOthers`.
+      // The system's limit of file watches is reached. New files get their mode at the next `closeToOthers`.
     }
     await this.closeToOthers()
   }
@@ -42,7 +43,7 @@ export class PrivateFiles {
     for (const name of (await readdir(this.#directory).catch(ignore)) ?? []) await this.#closeFile(name)
   }
 
-  /** Call it once LevelDB is closed. */
+  /** Stops watching, and restricts the modes a last time. Call it after LevelDB is closed. */
   async close(): Promise<void> {
     this.#watcher?.close()
     await this.closeToOthers()
@@ -52,7 +53,7 @@ export class PrivateFiles {
     if (!isLevelFile(name)) return
     const path = join(this.#directory, name)
     const found = await lstat(path).catch(ignore)
-    // A link leads to a store that is only read (level-copy.ts).
+    // Skip symbolic links: they lead to the tables of a store that must not be changed (level-copy.ts).
     const mode = found?.isFile() === true ? closedMode(found.mode) : undefined
     if (mode !== undefined) await chmod(path, mode).catch(ignore)
   }

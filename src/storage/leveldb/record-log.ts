@@ -90,7 +90,7 @@ export const fileOfRecord = (record: Uint8Array): Uint8Array => {
 
 const MASK_DELTA = 0xa282ead8
 
-/** LevelDB stores checksums rotated and shifted, since it also computes checksums of data that contains some. */
+/** Recovers a CRC from its stored form. LevelDB masks CRCs, because it also checksums data that contains CRCs. */
 export const unmasked = (masked: number): number => {
   const turned = (masked - MASK_DELTA) >>> 0
   return ((turned >>> 17) | (turned << 15)) >>> 0

@@ -1,8 +1,8 @@
-// Reopens LevelDB now and then. Each `sync` adds about 600 bytes to its MANIFEST and LOG, which only an opening begins
-// anew. At a thousand writes a second they would reach 2 GB in a year, and the next start reads the whole MANIFEST.
+// Reopens LevelDB periodically, because its MANIFEST and LOG files shrink only then. Each `sync` adds about 600 bytes
+// to them. At a thousand writes a second they would reach 2 GB in a year, and a start reads the whole MANIFEST.
 //
-// A crash meanwhile is like one during a start. A lock on the directory keeps other processes out; without that lock,
-// LevelDB stays open. So it does on NFS, where only LevelDB's own lock keeps other hosts out.
+// A crash during the reopening is like one during a start. While LevelDB is closed, a lock on the directory keeps other
+// processes out. So LevelDB is never reopened without that lock, nor on NFS, where the lock does not stop other hosts.
 
 import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type {
@@ -29,11 +29,14 @@ export class ReopeningBackend implements Backend {
   #level: LevelBackend
   #closing: Promise<void> | undefined
   #syncs = 0
-  /** Calls, scans and views that have not ended. LevelDB is reopened only without any. */
+  /** Number of running calls, scans and views. LevelDB is reopened only when it is 0. */
   #uses = 0
-  /** Uses that wait for the reopening, in order; undefined at other times. */
+  /** Operations that wait for the reopening to finish, in order; undefined unless one is in progress. */
   #waiting: (() => void)[] | undefined
-  /** Rows of `meta` while LevelDB is closed, since `get` cannot wait. A running member gets from no other bucket. */
+  /**
+   * Copy of the bucket `meta`, from which the synchronous `get` is served while LevelDB is closed. A running member
+   * calls `get` on no other bucket.
+   */
   #meta: BackendSlice | undefined
 
   private constructor(
@@ -56,7 +59,7 @@ export class ReopeningBackend implements Backend {
     options: LevelBackendOptions & { readonly fs: Pick<FileSystem, 'lock'> },
     syncsMax = SYNCS_MAX,
   ): Promise<ReopeningBackend> {
-    // The caller keeps each meter for good, so all openings share one.
+    // A memory meter cannot be unregistered, so register just one, which follows the current LevelDB instance.
     let heldBytes: () => number
     const own: LevelBackendOptions = { ...options, meter: (newest) => void (heldBytes = newest) }
     const lock = await lockDirectory(options.fs, path)
@@ -115,17 +118,18 @@ export class ReopeningBackend implements Backend {
     return this.#call(() => this.#level.neededFiles())
   }
 
-  /** This use never ends, so nothing reopens a closed store. */
+  /** Closes LevelDB. `#uses` is never decremented for this call, so nothing reopens a closed store. */
   close(): Promise<void> {
     return (this.#closing ??= this.#begin(() => this.#level.close()).finally(() => this.#lock?.release()))
   }
 
   async #reopen(): Promise<void> {
-    // Also after a failed check, which is too costly for each sync.
+    // Reset the count first, so that a failed check, which is costly, is not repeated at every sync.
     this.#syncs = 0
-    // A write may have followed the last sync. With all rows in tables, a journal that is deleted now loses nothing.
+    // Flush any write since the last sync. With all rows in tables, nothing is lost if LevelDB's log is deleted now.
     await this.#level.sync()
-    // A store that has lost a file works only while it stays open. LevelDB's own compaction can fail this check too.
+    // Stay open unless the files are sound: a store that has lost a file still works, but could not be opened again. A
+    // background compaction of LevelDB can fail this check too.
     const repairs = await checkStore(this.#path).catch(() => undefined)
     if (repairs?.length !== 0) return
     const meta: BackendSlice[] = []
@@ -139,12 +143,12 @@ export class ReopeningBackend implements Backend {
     return this.#begin(call).finally(() => this.#uses--)
   }
 
-  /** Begins a use now, or right after the reopening. The caller counts its end. */
+  /** Runs `use` now, or right after the reopening in progress. The caller must decrement `#uses` when it is done. */
   #begin<T>(use: () => T | Promise<T>): Promise<T> {
     this.#uses++
     const [waiting, begin] = [this.#waiting, async (): Promise<T> => use()]
     const begun = waiting === undefined ? begin() : new Promise<T>((resolve) => waiting.push(() => resolve(begin())))
-    // A view reports its failure only when it is read.
+    // Avoid an unhandled rejection. The user of a view gets the error when it reads.
     begun.catch(() => undefined)
     return begun
   }

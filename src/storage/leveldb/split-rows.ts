@@ -1,7 +1,7 @@
-// Finds and rejoins a row whose versions LevelDB has parted (level-reads.ts), as it could up to release 0.9.0. The next
-// compaction may bring the older version back, and LevelDB begins to compact as soon as it is opened.
+// Finds and repairs a row whose versions LevelDB has split between two tables (level-reads.ts), which could happen up
+// to release 0.9.0. The next compaction may bring the older version back, and LevelDB compacts as soon as it is opened.
 //
-// So another LevelDB copies the tables first, in the directory `COPY_DIRECTORY`:
+// So before the store is opened, a second LevelDB instance rewrites the tables, in the directory `COPY_DIRECTORY`:
 //
 //   lend      It gets links to the tables, copies of the logs, and a MANIFEST that has all tables in level 0. Only there
 //             does a compaction take every table that has a version of its keys.
@@ -20,11 +20,11 @@ import { isDiskFull } from '../../env/index.js'
 import { copyWhole, fileStem, lendTable, manifestIn, syncDirectory } from './level-files.js'
 import { manifestWithOneLevel, readManifest, type StoreFiles, type Table } from './manifest.js'
 
-/** Each opening of a store removes it, so it has a name that no operator would choose. */
+/** Work directory of the repair. Opening a store deletes it, so it has a name that no operator would choose. */
 export const COPY_DIRECTORY = 'rejoined-rows.tmp'
 /** LevelDB ends each key with a byte for put or deletion, and seven for its sequence number; little-endian. */
 const VERSION_BYTES = 8
-/** Size of a table. LevelDB may begin to move one to the next level before it is closed. */
+/** Extra disk space for one table, which LevelDB may begin to move to the next level before it is closed. */
 const SPARE_BYTES = 2 * 1024 * 1024
 const [BEFORE_ALL_KEYS, AFTER_ALL_KEYS] = ['', '\x7f']
 const LOG = /^\d+\.log$/
@@ -73,14 +73,15 @@ export async function rejoinRows(directory: string, files: StoreFiles): Promise<
     await mkdir(copy, 0o700)
     for (const name of await readdir(directory)) {
       const [from, to] = [resolve(directory, name), join(copy, name)]
-      // Other tables are left from a crash. LevelDB may use their numbers again, and would write through the link.
+      // Link only the tables in the MANIFEST. Others are left from a crash: LevelDB may reuse their numbers, and would
+      // then write through the link.
       if (files.tables.some(({ number }) => isTable(name, number))) await lendTable(from, to)
       else if (LOG.test(name)) await copyWhole(from, to)
     }
     await writeFile(join(copy, current), manifestWithOneLevel(files))
     await writeFile(join(copy, 'CURRENT'), `${current}\n`)
     await compact(copy)
-    // LevelDB's lock was free meanwhile, and each opening begins a new MANIFEST.
+    // Check that no other process has opened the unlocked store meanwhile, which would have started a new MANIFEST.
     if ((await manifestIn(directory)) !== current) throw new Error(`${directory}: opened by another process`)
     await moveInto(directory, copy, files)
   } catch (error) {
@@ -90,7 +91,7 @@ export async function rejoinRows(directory: string, files: StoreFiles): Promise<
   }
 }
 
-/** A log is copied, and then becomes a table, which is merged like the others. */
+/** Estimates the disk space for the repair. LevelDB's logs count twice: each is copied, and then becomes a table. */
 async function bytesForCopy(directory: string, { tables }: StoreFiles): Promise<number> {
   let bytes = tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, SPARE_BYTES)
   for (const name of await readdir(directory)) if (LOG.test(name)) bytes += 2 * (await stat(join(directory, name))).size
@@ -103,7 +104,7 @@ async function compact(copy: string): Promise<void> {
   try {
     await level.compactRange(BEFORE_ALL_KEYS, AFTER_ALL_KEYS)
     if (level.getProperty('leveldb.num-files-at-level0') === '0') return
-    // Only a write tells why a compaction has failed.
+    // The compaction has failed, but `compactRange` reports no errors. A dummy write throws the cause.
     await level.del(BEFORE_ALL_KEYS)
     throw new Error(`${copy}: cannot create a file; check the free space, the permissions and the limit of open files`)
   } finally {
@@ -111,11 +112,13 @@ async function compact(copy: string): Promise<void> {
   }
 }
 
-/** LevelDB has synced the tables, the MANIFEST and CURRENT. The new log is empty. */
+/**
+ * Moves the rewritten files into the store, CURRENT last. LevelDB has already synced them, and its new log is empty.
+ */
 async function moveInto(directory: string, copy: string, old: StoreFiles): Promise<void> {
   const manifest = await manifestIn(copy)
   const { tables, logNumber } = readManifest(await readFile(join(copy, manifest)))
-  // A table that overlaps no other one may only have changed its level.
+  // Move only new tables. One that overlaps no other may just have changed its level, and is already in the store.
   const written = tables.filter(({ number }) => !old.tables.some((table) => table.number === number))
   const names = [...written.map(({ number }) => `${fileStem(number)}.ldb`), `${fileStem(logNumber)}.log`, manifest]
   for (const name of names) await rename(join(copy, name), join(directory, name))

@@ -3,9 +3,9 @@
 // MANIFEST does not name.
 //
 //   CURRENT      names the MANIFEST
-//   MANIFEST-*   names the tables and the first log that counts
-//   *.ldb        tables: rows up to that log
-//   *.log        the journal: batches since, in order. Up to the first gap they are a state that the store once had.
+//   MANIFEST-*   names the tables, and the first log that is still needed
+//   *.ldb        tables: the rows from before that log
+//   *.log        logs: the later batches, in order. Up to the first gap they give a state that the store once had.
 
 import { open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ import { type LogRecord, readRecordLog } from './record-log.js'
 import { hasSplitRow, rejoinRows } from './split-rows.js'
 import { checkTable } from './table-file.js'
 
-/** Repairs the files of a store. That of a log returns to an earlier batch. */
+/** A repair of a store's files. Repairing LevelDB's log drops batches, and so returns the store to an earlier state. */
 export interface StoreRepair {
   /** Path of the corrupt file. */
   readonly path: string
@@ -27,7 +27,7 @@ export interface StoreRepair {
   apply(): Promise<void>
 }
 
-/** The first log that counts is gone. The tables are sound, and hold an earlier state. */
+/** Thrown when the LevelDB log that the MANIFEST names is missing. The tables are sound, but hold an earlier state. */
 export class JournalMissing extends StoreFileCorrupt {}
 
 const BROKEN = '.broken'
@@ -35,14 +35,14 @@ const CURRENT = 'CURRENT'
 const FIRST_MANIFEST = 'MANIFEST-000001'
 
 /**
- * Reads every file in use once; changes nothing. `directory` must exist.
+ * Checks every file in use, and returns the repairs that are needed. Changes nothing. `directory` must exist.
  * @throws StoreFileCorrupt when no repair leads to a state that the store once had; JournalMissing unless
  * `mayLoseJournal`.
  */
 export const checkStore = async (directory: string, mayLoseJournal = false): Promise<readonly StoreRepair[]> => {
   const names = (await readdir(directory)).sort()
   const hasRows = names.some((name) => /^\d+\.(ldb|sst|log)$/.test(name))
-  // The first start was interrupted, or there was none.
+  // Without tables and logs, the store is new, or its creation was interrupted.
   if (!hasRows) return checkCreation(directory, names)
   const { manifest, repairs } = await findManifest(directory, names)
   const files = await manifestOf(join(directory, manifest))
@@ -56,8 +56,9 @@ export const checkStore = async (directory: string, mayLoseJournal = false): Pro
 }
 
 /**
- * LevelDB 1.20 names its first MANIFEST in CURRENT without syncing it, and could never open the store after a power cut
- * at that moment. It replaces that MANIFEST before it takes a row, so the store can be created again.
+ * Detects an interrupted creation. LevelDB 1.20 points CURRENT at its first MANIFEST without syncing that file, so a
+ * power cut can leave a store that never opens. That MANIFEST is replaced before any row is written, so it is safe to
+ * create the store again.
  */
 const checkCreation = async (directory: string, names: readonly string[]): Promise<StoreRepair[]> => {
   const path = join(directory, CURRENT)
@@ -65,7 +66,10 @@ const checkCreation = async (directory: string, names: readonly string[]): Promi
   return [{ path, reason: 'the creation of the store was interrupted', apply: () => rm(path) }]
 }
 
-/** LevelDB removes older ones at each start: if CURRENT is corrupt and there is a single one, that is it. */
+/**
+ * Finds the MANIFEST in use. If CURRENT is corrupt but only one MANIFEST exists, that one is right, because LevelDB
+ * removes older ones at each start.
+ */
 const findManifest = async (
   directory: string,
   names: readonly string[],
@@ -164,7 +168,8 @@ const checkLogs = async (
     let isWhole = rest !== 'corrupt'
     for (const record of records) {
       const batch = batchHead(record)
-      // An empty log before this one may have been emptied.
+      // Sequence numbers must be consecutive. If all earlier logs are empty, they may have lost their batches, and
+      // nothing proves that this one is the next.
       if (batch === undefined || (sequence === undefined ? i > 0 : batch.sequence !== sequence)) {
         isWhole = false
         break
@@ -198,7 +203,10 @@ const batchHead = ({ parts }: LogRecord): BatchHead | undefined => {
   return { sequence: Number(view.getBigUint64(0, true)), count: view.getUint32(8, true) }
 }
 
-/** Removes later logs first: after a log that ends cleanly LevelDB would read them again. */
+/**
+ * Truncates the log at `path`, and sets the `later` logs aside. Those go first: after a crash in between, LevelDB would
+ * otherwise find a cleanly ending log, and replay them across the gap.
+ */
 const cutLogs = async (
   directory: string,
   path: string,

@@ -47,7 +47,7 @@ export const checkTable = (file: Uint8Array): void => {
 
 const readHandle = (reader: ByteReader): BlockHandle => ({ offset: reader.varint(), size: reader.varint() })
 
-/** Returns the values of an index; `block` is followed by its compression type. */
+/** Returns the block handles that an index block lists. The last byte of `block` is its compression type. */
 const handlesIn = (block: Uint8Array): BlockHandle[] => {
   const compression = block[block.length - 1]
   const stored = block.subarray(0, -1)

@@ -13,16 +13,16 @@ import {
 import type { Metadata } from '../format/messages.js'
 import type { MemoryDisk } from './memory-disk.js'
 
-/** Entries of one read. They are not copied. */
+/** Maximum number of entries that one `read` returns. */
 const READ_ENTRIES = 1024
-/** Memory of an entry besides its data, about. */
+/** Estimated memory of an entry, not counting its data. */
 const ENTRY_BYTES = 200
 
-/** Entries and state that are still needed. */
+/** The content of the log, which outlives each `MemoryLog` that opens it. */
 class LogState {
   readonly ids: Metadata
   hardState: LogHardState = { term: NO_TERM, vote: NO_MEMBER, commit: NO_INDEX }
-  /** Consecutive, starting at any index. */
+  /** Entries with consecutive indexes; the first may have any index. */
   entries: LogEntry[] = []
   /** For each entry, the size of all that were appended before it. */
   #bytesBefore: number[] = []

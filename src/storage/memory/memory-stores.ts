@@ -1,4 +1,4 @@
-// The two slots for a member's store, in memory. They survive a stop of the member, so that it can be restarted.
+// In-memory stand-ins for a member's two store directories. They survive a stop, so that the member can be restarted.
 
 import type { Backend, BackendDirectories, StoreDirectory } from '../../env/index.js'
 import { VolatileBackend } from './volatile-backend.js'

@@ -11,7 +11,7 @@ import {
 } from '../../env/index.js'
 import type { MemoryDisk } from './memory-disk.js'
 
-/** Rows by key, with one character for each byte. */
+/** The values of a bucket, by their keys as Latin-1 strings. */
 type Rows = Map<string, Uint8Array>
 
 const SLICE_BYTES = 256 * 1024

@@ -44,7 +44,7 @@ const isDatabase = (name: string): boolean => name === 'db' || isReceivedDatabas
 const temporaryName = (name: string): string => `tmp-${name}`
 /** Name of the database that arrives from an etcd member. */
 export const ARRIVING_DATABASE = temporaryName('received.db')
-/** Recognises these, the unfinished files of `leaveDatabase`, and a database that etcd was receiving. */
+/** Recognizes unfinished snapshot files and databases, whether quorate or etcd was writing them. */
 export const isSnapTemporary = (name: string): boolean => {
   const final = /^tmp-(.+)$/.exec(name)?.[1] ?? ''
   return SNAP_FILE.test(final) || isDatabase(final) || name === ARRIVING_DATABASE || /^tmp\d{1,10}$/.test(name)
@@ -94,7 +94,7 @@ export const saveSnapFile = async (
   await replaceFile(fs, `${directory}/${name}`, fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, temporary)
 }
 
-/** Lists the files of a log's newest snapshot and checkpoint, as far as a start reads them. */
+/** Lists the files that the next start will read: the newest snapshot, and the checkpoint if that is newer. */
 export const neededSnapFiles = (
   fs: FileSystem,
   directory: string,
@@ -106,7 +106,7 @@ export const neededSnapFiles = (
     sizeBytes: undefined,
     renew: () => saveSnapFile(fs, directory, content, kind),
   })
-  // Recovery has done without the file of a snapshot that has no data.
+  // A snapshot without data was recovered from its WAL record alone, so it needs no file.
   const files = snapshot === undefined || snapshot.data.length === 0 ? [] : [fileOf(snapshot, 'snap')]
   if (checkpoint !== undefined && checkpoint.index > (snapshot?.index ?? 0))
     files.push(fileOf(checkpoint, 'checkpoint'))
@@ -146,7 +146,7 @@ export const loadSnapFile = async (
 }
 
 /**
- * Reads one file for a tool.
+ * Reads a snapshot file. Unlike `loadSnapFile`, it does not rename a corrupt one.
  * @throws WalCorrupt with the file's name when it is corrupt.
  */
 export const readSnapFile = async (fs: FileSystem, path: string): Promise<LogSnapshot> => {

@@ -7,7 +7,7 @@ import { raftpb, snappb } from '../../proto/index.js'
 import { MalformedRecord } from '../format/errors.js'
 import { confStateMessage, lenient } from '../format/messages.js'
 
-/** Owned result. */
+/** Encodes the content of a `.snap` file into a new buffer. */
 export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): Uint8Array => {
   const snapshot = new raftpb.Snapshot()
   snapshot.data = data

@@ -49,7 +49,7 @@ export const encodeV2Store = ({ members, removed, clusterVersion }: SnapshotMemb
   return encoder.encode(JSON.stringify({ Root: root, CurrentIndex: 0, CurrentVersion: 2 }))
 }
 
-/** @throws MalformedRecord for anything but such a dump. */
+/** @throws MalformedRecord if the bytes are not a valid dump of the v2 store. */
 export const decodeV2Store = (bytes: Uint8Array): SnapshotMembership => {
   const root = child(parse(decodeText(bytes), 'v2 store'), 'Root')
   const cluster = children(children(root).get('0'))
@@ -89,7 +89,7 @@ const node = (Path: string, Value: string, Children: StoreNode['Children']): Sto
   Children,
 })
 
-/** Go escapes these three characters inside strings. */
+/** Encodes JSON as Go does, which escapes `<`, `>` and `&` inside strings. */
 const goJson = (value: unknown): string =>
   JSON.stringify(value).replace(/[<>&]/g, (c) => `\\u00${c.charCodeAt(0).toString(16)}`)
 
@@ -155,7 +155,7 @@ const fileText = (node: unknown): string => {
   return value
 }
 
-/** Go writes null for an empty list. */
+/** Parses a list of strings. Accepts null, which Go writes for an empty list. */
 const strings = (value: unknown): string[] => {
   if (value === undefined || value === null) return []
   if (!Array.isArray(value) || !value.every((item) => typeof item === 'string')) {

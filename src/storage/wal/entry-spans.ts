@@ -1,4 +1,4 @@
-// Positions of the entries in the segments, so that a leader can read them again.
+// A sparse index of where entries lie in the WAL's segments, so that a leader can read them for a lagging follower.
 //
 // A span is a run of whole records in one segment. It holds the entries from the lowest index written in it up to that
 // of the next span. The rule of recovery applies within a span and between spans: a later record overrides its own index
@@ -22,7 +22,7 @@ const SPAN_BYTES = 1024 * 1024
 const SPAN_ENTRIES = 4096
 /** Maximum of spans, which only `--max-wals=0` reaches; then the older half is forgotten. */
 const SPANS_MAX = 65_536
-/** Size of an entry's record besides its data, about. */
+/** Approximate size of an entry's record, not counting its data. */
 const FRAME_BYTES = 32
 
 interface Span {
@@ -30,7 +30,7 @@ interface Span {
   /** Offset of the first record, and the running CRC before it. */
   readonly offset: number
   readonly crc: number
-  /** Size of all entries that were written before. */
+  /** Total size of the entries written before this span. */
   readonly bytesBefore: number
   /** Offset of the last record. */
   lastOffset: number
@@ -43,7 +43,10 @@ export class EntrySpans {
   readonly #spans: Span[] = []
   #bytes = 0
 
-  /** Records an entry in the order of writing. `offset` is that of its record, `crc` the value before that. */
+  /**
+   * Registers an entry; calls must follow the order of writing. `offset` is the position of its record, and `crc` the
+   * running CRC before that record.
+   */
   note(index: number, dataBytes: number, segment: SegmentName, offset: number, crc: number): void {
     const spans = this.#spans
     let span = spans[spans.length - 1]
@@ -66,7 +69,7 @@ export class EntrySpans {
     this.#spans.splice(0, this.#spans.findLastIndex(({ segment }) => segment.sequence <= sequence) + 1)
   }
 
-  /** Returns the size of the entries from the span of `index` on; undefined when it is gone. */
+  /** Returns the size of the log from the span that holds `index` to its end; undefined if that span was dropped. */
   bytesFrom(index: number): number | undefined {
     const span = this.#spans[this.#find(index)]
     return span && this.#bytes - span.bytesBefore
@@ -78,7 +81,7 @@ export class EntrySpans {
   }
 
   /**
-   * Reads the entries of one span from `index` on; none when it is gone. `durable` is the end of the complete records.
+   * Reads the entries from `index` to the end of its span; none if that was dropped. Reads no further than `durable`.
    * @throws WalCorrupt, or an error of the file system
    */
   async read(

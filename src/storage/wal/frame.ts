@@ -8,7 +8,7 @@
 
 import { FieldReader } from '../format/protobuf.js'
 
-/** `sealedEntries` is not etcd's (sealed-entries.ts). */
+/** etcd's record types, and quorate's own `sealedEntries` for encrypted entries (sealed-entries.ts). */
 export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5, sealedEntries: 120 } as const
 
 export interface RecordVisitor {
@@ -77,8 +77,8 @@ export class RecordView {
 }
 
 /**
- * Returns the record size according to the head of a record: `08 type 10 crc [1a length]`. Undefined when the bytes are
- * no such head, `'short'` when they end inside it.
+ * Computes a record's size from its protobuf header, `08 type 10 crc [1a length]`, as a cross-check of the frame's
+ * length word. Returns undefined if the bytes are no such header, and `'short'` if they end inside it.
  */
 export const claimedSize = (bytes: Uint8Array, start: number, end: number): number | 'short' | undefined => {
   let pos = start

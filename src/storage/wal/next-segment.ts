@@ -1,20 +1,21 @@
 // Prepares the file of the next segment while the current one fills, so that a rotation does not wait.
 //
-// The file gets its full size at once (without blocks), then is filled with real zeros in step with the log. The pieces
-// are small, since an append waits for a piece being written. Writes into blocks that exist
-// need no allocation and no journal commit. Measured on ext4 with durable writes of 11 KB: p50 0.15 ms and 75 us of CPU
-// into zeros, 0.23 ms and 120 us into a file without blocks; filling in step costs 0.01 ms of that, filling all at once
-// delays other syncs by up to 30 ms. A part that is not filled at the rotation stays without blocks, which is slower
-// but correct.
+// The file is created sparse at its full size, and then filled with zeros as fast as the log grows. A later append then
+// overwrites existing blocks, so the file system need not allocate any or commit its journal. The zeros are written in
+// small pieces, because an append has to wait for the piece in progress. A part that is still sparse at the rotation is
+// slower to write, but correct.
+//
+// Measured on ext4 with durable writes of 11 KB: p50 0.15 ms and 75 us of CPU into zeros, against 0.23 ms and 120 us
+// into a sparse file. Gradual filling costs 0.01 ms of that; filling all at once delays other syncs by up to 30 ms.
 
 import type { FileHandle, FileSystem } from '../../env/index.js'
 
 /**
- * Size of a piece of zeros: its durable write takes 1.2 ms (three members on one disk). On ext4 each piece also costs two
- * writes and 24 KB for the journal, so smaller ones use up a cheap disk.
+ * Bytes of zeros per write, which takes 1.2 ms (three members on one disk). Each also costs two writes and 24 KB for
+ * ext4's journal, so smaller ones would exhaust a cheap disk.
  */
 const PIECE_BYTES = 256 * 1024
-/** Filling stays this far ahead of the log's own progress. */
+/** The next segment is filled this many bytes beyond the write offset of the current one. */
 const LEAD = 1024 * 1024
 /** Appends of this size gain nothing from zeros, which would only double the bytes written. */
 const LARGE_APPEND_BYTES = 512 * 1024
@@ -76,7 +77,7 @@ export class NextSegment {
   async take(): Promise<FileHandle> {
     this.#taken = true
     await this.#work
-    // The disk may have been full hours ago, or a clean-up may have removed the file: try again.
+    // Create the file again if preparing it failed, perhaps on a disk that was full hours ago, or if it was deleted.
     if (this.#hasFailed || !(await this.#fs.exists(this.path))) {
       await this.#file?.close()
       this.#file = undefined
@@ -115,8 +116,8 @@ export class NextSegment {
   }
 
   /**
-   * Keeps an error until the file is needed. Until then its zeros are removed: on a full disk others may need the
-   * space.
+   * Catches a failure of background work, so that `take` can try again. Empties the file meanwhile, because the disk
+   * may be full and other writes need the space.
    */
   async #guard(work: Promise<void>): Promise<void> {
     try {

@@ -49,7 +49,7 @@ export const createWal = async (
   options: WalOptions,
 ): Promise<Wal> => {
   if (await hasWal(fs, directory)) throw new Error(`${directory}: a log is there already`)
-  // A checkpoint of an earlier log could match an entry of this one.
+  // Remove the checkpoints of an earlier log. One could match a new entry's index and term, and be taken as valid.
   await removeCheckpoints(fs, snapDirectory)
   await fs.makeDirectory(directory)
   // An interrupted start may have created the directory without making it durable.
@@ -98,8 +98,8 @@ export const createWal = async (
 
 /**
  * Opens a log for appending: locks all segments, reads those that it needs, and cuts off a torn tail (keeping a copy in
- * `<segment>.broken`). `startMax` is the applied index of the store. The log then starts at an earlier snapshot than
- * the newest, if its entries lead from there to its end.
+ * `<segment>.broken`). `startMax` is the store's applied index. If the newest snapshot is beyond it, recovery starts
+ * from an older one, provided that the log has all entries since.
  * @throws WalCorrupt when the log is corrupt, FileLocked when another process has it open.
  */
 export const openWal = async (
@@ -124,7 +124,7 @@ export const openWal = async (
     await clearTail(file, recovery.endOffset, options)
     const { log, metadata, lastIndex, crc, endOffset: offset } = recovery
     const { hardState } = log
-    // etcd needs the segments before a checkpoint.
+    // A checkpoint must not release earlier segments: etcd ignores it, and would need them to start.
     const snapshot = log.isCheckpoint ? undefined : log.snapshot
     const state = {
       fs,
@@ -169,7 +169,7 @@ export const inspectWal = async (
   return read(fs, directory, segments, snapDirectory, options.logger, startMax)
 }
 
-/** Returns the log of `inspectWal`. */
+/** Like `inspectWal`, but returns only the recovered log. */
 export const readWal = async (...args: Parameters<typeof inspectWal>): Promise<RecoveredLog<raftpb.Entry>> =>
   (await inspectWal(...args)).log
 
@@ -216,7 +216,7 @@ const keepBroken = async (
     await fs.syncDirectory(dirname(path))
   } catch (error) {
     if (!isDiskFull(error)) throw error
-    // A full disk tears writes itself, and the torn part was never acknowledged.
+    // Continue without the copy. The full disk may itself have torn the write, which was never acknowledged.
     await fs.remove(brokenSegmentName(path))
     logger.warn('no disk space for a copy of the torn WAL segment', { path, error })
   }
@@ -224,8 +224,8 @@ const keepBroken = async (
 }
 
 /**
- * Clears the space after the last record: remains of a torn write could look like records one day. Synced, so that they
- * cannot return.
+ * Erases everything after the last valid record, and syncs. Otherwise, after further appends, a later recovery could
+ * mistake the remains of a torn write for records.
  */
 const clearTail = async (file: FileHandle, offset: number, options: WalOptions): Promise<void> => {
   await file.truncate(offset)
@@ -234,9 +234,9 @@ const clearTail = async (file: FileHandle, offset: number, options: WalOptions):
 }
 
 /**
- * Gives the file its full size, and writes real zeros to the first part after `offset`: writes into existing blocks
- * need no journal commit (next-segment.ts). Zeros for the whole segment would make a start wait for 64 MB of disk
- * writes. On a nearly full disk the zeros are left out, so that the member starts and can be compacted.
+ * Gives the file its full size, and writes zeros to the first part after `offset`, because overwriting existing blocks
+ * is faster (next-segment.ts). Zeros for the whole segment would make a start wait for 64 MB of disk writes. On a
+ * nearly full disk the zeros are left out, so that the member starts and can be compacted.
  */
 const makeRoom = async (file: FileHandle, offset: number, options: WalOptions): Promise<void> => {
   const { segmentBytes = SEGMENT_BYTES, isTight } = options

@@ -9,7 +9,7 @@ import { entrySize, hardStateSize, putEntry, putEntryHead, putHardState } from '
 const START_SIZE = 64 * 1024
 /** A buffer grown beyond this size by one huge entry is released afterwards. */
 const KEEP_SIZE_MAX = 4 * 1024 * 1024
-/** Size of tag, type, tag and a CRC of five bytes, as 15 of 16 checksums need. */
+/** Size of a record's type and CRC fields if the CRC's varint takes five bytes, as it does in 15 of 16 cases. */
 const HEAD_SIZE = 8
 const CRC_SIZE_MAX = 5
 
@@ -36,7 +36,7 @@ export class RecordBuffer {
     return this.#bytes.subarray(0, this.#length)
   }
 
-  /** Removes the bytes; the CRC continues. */
+  /** Empties the buffer, but keeps the running CRC for the next record. */
   clear(): void {
     poison?.(this.#bytes, 0, this.#length)
     this.#length = 0
@@ -51,8 +51,8 @@ export class RecordBuffer {
   }
 
   /**
-   * Adds the frame of an entry up to its data. The caller writes the buffer and the data, clears the buffer, and passes
-   * the result to `addPadding`.
+   * Adds an entry's frame without its data, so that large data need not be copied. Returns the size of the padding. The
+   * caller must write the buffer and then the data, clear the buffer, and call `addPadding`.
    */
   addEntryHead(entry: LogEntry): number {
     const size = entrySize(entry)
@@ -84,12 +84,14 @@ export class RecordBuffer {
     this.#finish(type, dataStart, data.length)
   }
 
-  /** Adds a record from which a reader continues the checksum: the head of a segment, or a sync mark (tail.ts). */
+  /** Adds a record that holds only the running CRC. It begins a segment, or serves as a sync mark (tail.ts). */
   addCrc(): void {
     this.addRaw(RecordType.crc, EMPTY_BYTES)
   }
 
-  /** Returns the position of a record's data, if its CRC takes five bytes. */
+  /**
+   * Makes space for a record, and returns where its data goes. Assumes a CRC of five bytes; `#finish` corrects that.
+   */
   #beginData(size: number): number {
     const lengthField = size === 0 ? 0 : 1 + varintSize(size)
     this.#reserve(LENGTH_WORD_SIZE + HEAD_SIZE + lengthField + size + 7)

@@ -1,17 +1,19 @@
-// Reads segments once, chooses the start snapshot, and collects the entries after it.
+// Recovers the WAL: reads its segments, chooses the snapshot to start from, and collects the entries after it.
 //
-// Rules (as in etcd's server/storage/wal/wal.go): a later record overrides its own index and drops everything after it;
-// the last hard state wins; metadata is the same in every segment; a snapshot is valid once it was committed and its
-// record is in the log. The start is the newest such snapshot whose `.snap` file is good. Without one the log is
-// replayed from its first entry, or, when that was purged, from the newest snapshot record that has the conf state
-// itself (from 3.5 on), with no membership data. The record of a restore is a start even without its file: no entry
-// holds the restored keys.
+// The rules are those of etcd's server/storage/wal/wal.go:
+// - A later entry replaces an earlier one with its index, and drops everything after that.
+// - The last hard state wins, and the metadata must be the same in every segment.
+// - A snapshot is valid once its record is in the log and its index is committed.
 //
-// A store that lost its newest batches needs an earlier start: then only snapshots up to its applied index are valid,
-// and all entries after them must exist. Otherwise the start is the newest one again.
+// The start is the newest valid snapshot with a good `.snap` file. Without one, the log is replayed from its first
+// entry. If that was purged, the start is the newest snapshot record that holds a conf state (from etcd 3.5 on), with
+// no membership data. A restore's record is a start even without its file, because no entry holds the restored keys.
 //
-// A checkpoint has no record. It is valid like a snapshot once the log has an entry with its index and term, and that
-// entry is committed.
+// A store that lost its newest batches needs an earlier start. Then only snapshots up to its applied index count, and
+// all entries after them must exist. If they do not, the newest snapshot is chosen after all.
+//
+// A checkpoint is a snapshot file without a record. It is valid once the log has a committed entry with its index and
+// term.
 //
 // To save memory, entries up to a snapshot that will probably be the start are dropped while reading. If its file turns
 // out to be broken, the log is read again without it.
@@ -46,7 +48,7 @@ export interface TornTail {
 
 export interface Recovery {
   readonly log: RecoveredLog<raftpb.Entry>
-  /** Encoded, to be repeated unchanged in later segments. */
+  /** The encoded metadata record, which every new segment repeats unchanged. */
   readonly metadata: Uint8Array
   /** Index of the last entry, or of the snapshot if that is higher. */
   readonly lastIndex: Index
@@ -58,8 +60,8 @@ export interface Recovery {
 }
 
 /**
- * Recovers a log; `startMax` is the highest index at which the start should be, and the caller checks the result.
- * `checkpoint` may be the start too.
+ * Recovers a log from `segments`, starting at a snapshot or at `checkpoint`. It prefers a start at or below `startMax`,
+ * but falls back to a later one, so the caller must check the result.
  * @throws WalCorrupt
  */
 export const recover = async (
@@ -92,8 +94,8 @@ export const recover = async (
 }
 
 /**
- * Like `recover`, without reading the segments that end before the start: they are kept for operators and for a store
- * that loses its end. Reads all segments when the newest `.snap` file or checkpoint turns out not to be the start.
+ * Like `recover`, but skips the segments before the newest `.snap` file or checkpoint. They remain only for operators,
+ * and for a store that loses its latest commits. If recovery cannot start from that file, all segments are read.
  */
 export const recoverFromSnapshot = async (
   fs: FileSystem,
@@ -120,7 +122,7 @@ export const recoverFromSnapshot = async (
       if (!(error instanceof WalCorrupt)) throw error
     }
   }
-  // A broken checkpoint has another name by now.
+  // List the checkpoints again: the attempt above has renamed the newest if it was corrupt.
   return recover(fs, directory, segments, snapDirectory, logger, startMax, await checkpoint())
 }
 
@@ -131,7 +133,7 @@ const readAll = async (fs: FileSystem, directory: string, segments: readonly Seg
     const isLast = segment === segments.at(-1)
     scan.beginSegment(segment)
     end = await readSegment(fs, path, isLast, end.crc, scan)
-    // The head was durable before the segment got its name, so no crash can have removed it.
+    // Missing metadata is corruption, not a torn write: a segment gets its name only after that record is durable.
     if (!scan.sawMetadata) throw new WalCorrupt(path, 'no metadata record', end.offset)
   }
   return end
@@ -141,8 +143,8 @@ interface Start {
   readonly record: SnapshotRecord
   readonly file: SnapFileName | undefined
   /**
-   * A leader sent this snapshot in place of entries: the entries after its index, read before the record,
-   * are void.
+   * Whether the snapshot came from a leader and replaced the log. All entries written before its record are then
+   * invalid, even those with higher indexes.
    */
   readonly replaces: boolean
   /** Number of entries read before the record. */
@@ -161,7 +163,7 @@ const loadStart = async (
   const { index, term, confState } = record
   logger.warn('snapshot record without usable snap file', { 'snapshot-index': index, 'snapshot-term': term })
   if (changes === undefined) return { index, term, confState: confState!, data: EMPTY_BYTES }
-  // The record of etcd 3.4 has no conf state.
+  // Derive the configuration from the entries, because the snapshot record of etcd 3.4 has none.
   const members = changes.flatMap(membersOfChange)
   const initial = messageOf(raftpb.ConfState, { voters: members.map(({ id }) => id) })
   return { index, term, confState: initial, data: encodeV2Store({ members, removed: [], clusterVersion: undefined }) }
@@ -227,12 +229,12 @@ class Scan implements RecordVisitor {
     }
   }
 
-  /** Returns the newest usable start; undefined means the first entry. */
+  /** Returns the newest snapshot from which recovery can start; undefined to start from the first entry. */
   start(): Start | undefined {
     const max = Math.min(this.#hardState.commit, this.#startMax)
     const committed = this.#snapshots.filter(({ record }) => record.index > 0 && record.index <= max)
     const withFile = committed.findLast(({ file }) => file !== undefined)
-    // If the newest file was deleted, an older one may lack the entries that follow it.
+    // If the newest `.snap` file was deleted, an older one is usable only if the entries after it are still in the log.
     if (withFile !== undefined && withFile.record.index >= this.#floor) return withFile
     if (this.#floor > 0) return committed.findLast(({ record }) => (record.confState?.voters.length ?? 0) > 0)
     const restore = committed.findLast(({ record }) => this.#isRestore(record))
@@ -240,8 +242,8 @@ class Scan implements RecordVisitor {
   }
 
   /**
-   * Tells whether the entries after `base` lead to the end of the log. A received snapshot among them stands for
-   * entries that this log never had, or had from a leader that did not commit them. Always true when any start will do.
+   * Tells whether replaying the entries after `base` gives the full state. It does not if a later snapshot was received
+   * or restored, since that holds changes which are in no entry of this log. Always true without a `startMax`.
    */
   isWholeBehind(base: number): boolean {
     if (this.#startMax === Infinity) return true
@@ -260,7 +262,7 @@ class Scan implements RecordVisitor {
   }
 
   /**
-   * Checks the collected entries against the start.
+   * Validates the entries after the start snapshot, and returns the recovered log.
    * @throws WalCorrupt
    */
   finish(path: string, snapshot: LogSnapshot | undefined, start: Start | undefined): RecoveredLog<raftpb.Entry> {
@@ -284,8 +286,8 @@ class Scan implements RecordVisitor {
   }
 
   /**
-   * Drops entries with a smaller term than the snapshot before them, which a received snapshot replaced: nothing in the
-   * log has overwritten them yet, but no leader can have committed them.
+   * Drops the entries after a snapshot if they begin with a lower term than the snapshot's. They are left over from the
+   * log that a received snapshot replaced: nothing has overwritten them yet, but they cannot have been committed.
    */
   #withoutStale(entries: raftpb.Entry[], snapshotTerm: Term | undefined): raftpb.Entry[] {
     const first = entries[0]

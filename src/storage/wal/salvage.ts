@@ -1,4 +1,4 @@
-// Reads what is left of a log, for a salvage. Changes no file.
+// Reads as much as possible of a corrupt WAL, to salvage its data. Changes no file.
 
 import { type Index, errorCode } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
@@ -38,7 +38,9 @@ export async function salvageLog(
   return { log: part instanceof WalCorrupt ? undefined : part, corruption: whole }
 }
 
-/** Visits the entries of each segment up to its first corruption, overwritten ones too. They are borrowed. */
+/**
+ * Visits all entries of each segment up to its first corruption, even overwritten ones. `visit` must not retain them.
+ */
 export async function visitEntries(
   fs: FileSystem,
   directory: string,
@@ -52,14 +54,14 @@ export async function visitEntries(
   }
 }
 
-/** @throws errors that are not corruption */
+/** Returns `error` as a WalCorrupt if it is corruption or an I/O error, and rethrows it otherwise. */
 function corruptionOf(error: unknown, directory: string): WalCorrupt {
   if (error instanceof WalCorrupt) return error
   if (errorCode(error) === 'EIO') return new WalCorrupt(directory, 'input/output error')
   throw error
 }
 
-/** Shows a log that ends at the corruption. */
+/** Wraps the file system so that the WAL appears to end just before the corruption. */
 const cutAt = (fs: FileSystem, directory: string, { path, offset = 0 }: WalCorrupt): FileSystem => ({
   ...fs,
   list: async (dir) => (await fs.list(dir)).filter((name) => dir !== directory || `${dir}/${name}` <= path),

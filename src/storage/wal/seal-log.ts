@@ -1,8 +1,8 @@
 // Encrypts a log that was written without keys.
 //
-// Checksums run through all segments, so these cannot be replaced one by one. All records go into one new segment,
-// whose sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole
-// log.
+// The running checksum spans all segments, so they cannot be replaced one by one. Instead all records go into one new
+// segment, whose sequence number skips one. Readers ignore the segments before such a gap, so a single rename replaces
+// the whole log.
 
 import type { Index } from '../../base/index.js'
 import { type FileHandle, type FileLock, type FileSystem, type Sealer, replaceFile } from '../../env/index.js'
@@ -18,8 +18,8 @@ import { readSegment } from './segment-reader.js'
 import type { WalOptions } from './wal.js'
 
 /**
- * Rewrites the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a
- * crash. `applied` is the store's index: corruption before a snapshot that the store holds does not stop it.
+ * Encrypts the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a
+ * crash. Corrupt segments are dropped if they precede a snapshot at or below `applied`, the store's applied index.
  * @throws WalCorrupt and FileLocked before anything is replaced
  */
 export async function sealLog(
@@ -68,7 +68,7 @@ export async function sealLog(
   }
 }
 
-/** Holds one segment in memory at a time. */
+/** Copies the records of all segments into `file` and encrypts the entries, with one segment in memory at a time. */
 async function copyRecords(
   fs: FileSystem & { readonly sealer: Sealer },
   paths: readonly string[],
@@ -88,7 +88,7 @@ async function copyRecords(
         if (type !== RecordType.crc) records.addRaw(type, bytes.subarray(start, end))
       },
     })
-    // In the copy, a segment that lost its content could not be noticed any more.
+    // Detect an emptied segment now. Once the segments are merged, recovery could no longer notice it.
     if (!types.has(RecordType.metadata)) throw new WalCorrupt(path, 'no metadata record', end.offset)
     crc = end.crc
     entries.flush()

@@ -12,7 +12,7 @@ import type { RecordBuffer } from './record-buffer.js'
 
 const CONTEXT = Buffer.from('log entries')
 const SIZE_BYTES = 4
-/** A record ends with the entry that reaches this size. */
+/** Once the collected entries reach this size, they are encrypted as one record. */
 const RECORD_BYTES = 256 * 1024
 
 /** Collects entries for sealed records. Call `flush` before another record is added, and before a write. */
@@ -45,7 +45,7 @@ export class SealedEntries {
 }
 
 /**
- * Shows the entries of sealed records to `visitor` as records of their own.
+ * Wraps `visitor` so that it sees each entry of an encrypted record as an ordinary entry record.
  * @throws KeyRefused while visiting
  */
 export const unsealing = (visitor: RecordVisitor, sealer: Sealer | undefined, path: string): RecordVisitor => ({
@@ -53,7 +53,8 @@ export const unsealing = (visitor: RecordVisitor, sealer: Sealer | undefined, pa
   visit: (type, bytes, start, end) => {
     if (type !== RecordType.sealedEntries) return visitor.visit(type, bytes, start, end)
     const sealed = bytes.subarray(start, end)
-    // The checksum does not cover the type: a corrupt plain record may have this one.
+    // The checksum does not cover a record's type, so corruption can make a plain record look encrypted. Check its
+    // magic bytes first, so that it is reported as corrupt and not as needing a key.
     const plain = isSealed(sealed) ? sealerFor(path, sealer).open(sealed, CONTEXT, path) : undefined
     if (plain === undefined) throw new MalformedRecord('encrypted entries fail authentication')
     const sizes = new DataView(plain.buffer, plain.byteOffset, plain.length)

@@ -32,7 +32,7 @@ import { hasLaterWrite, readRemains } from './tail.js'
 
 /** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
 const BLOCK_SIZE = 1024 * 1024
-/** Bytes read beyond the start of the last wanted record, which usually hold it. */
+/** Bytes to read ahead from the start of the last wanted record. That usually covers the record in the same read. */
 const LAST_RECORD_SIZE = 16 * 1024
 
 export interface SegmentEnd {
@@ -60,7 +60,8 @@ export const readSegment = async (
     const unseal = (inner: RecordVisitor): RecordVisitor => unsealing(inner, fs.sealer, path)
     const reader = new SegmentReader(path, file, await file.sizeBytes(), isLast, crc)
     const end = await reader.read(unseal(visitor))
-    // The checksum at the head of the next segment shows whether an earlier one is whole.
+    // Only the last segment's tail needs a check. If an earlier one lost records, the next one's first CRC will not
+    // match.
     return isLast ? await reader.checkRest(end, unseal) : end
   } finally {
     await file.close()
@@ -96,7 +97,7 @@ export class SegmentReader {
   readonly #isLast: boolean
   readonly #record = new RecordView()
   #crc: number
-  /** Whether a sync mark was read. */
+  /** Whether this segment has sync marks: CRC records that show that all bytes before them were synced (tail.ts). */
   #isMarked = false
   #block: Uint8Array = new Uint8Array(0)
   /** File offset of the block's first byte. */
@@ -131,7 +132,10 @@ export class SegmentReader {
     }
   }
 
-  /** Reads what follows the end, which is torn unless that is all zeros. */
+  /**
+   * Examines the bytes after the last valid record. Zeros are a clean end. Anything else is a torn write, or corruption
+   * if it includes records of a later write.
+   */
   async checkRest(end: SegmentEnd, unseal: (visitor: RecordVisitor) => RecordVisitor): Promise<SegmentEnd> {
     const remains = await readRemains(this.#file, end.offset, this.#fileSize)
     if (remains.length === 0) return end
@@ -185,7 +189,8 @@ export class SegmentReader {
     const recordOffset = offset + LENGTH_WORD_SIZE
     const frameEnd = recordOffset + size + paddingOf(size)
     const end = Math.min(frameEnd, this.#fileSize)
-    // A record may end in zeros, such as its padding. Its last sector is unwritten only if the rest of it is zero too.
+    // Zeros at a record's end may be its own, such as padding. So read its whole last sector: that counts as never
+    // written only if the rest of it is zero too.
     const sectorEnd = Math.min(Math.ceil(end / SECTOR_SIZE) * SECTOR_SIZE, this.#fileSize)
     if (!this.#holds(offset, sectorEnd - offset)) await this.#load(offset, sectorEnd - offset)
     const start = recordOffset - this.#blockOffset
@@ -195,7 +200,7 @@ export class SegmentReader {
     const toSector = SECTOR_SIZE - (recordOffset % SECTOR_SIZE)
     const firstPieceEnd = Math.min(stop, start + toSector)
     const secondPieceEnd = Math.min(stop, firstPieceEnd + SECTOR_SIZE)
-    // The head of a record lies in one or two sectors; where they were written, it must agree with the length word.
+    // A record's header lies in one or two sectors. If they were written, its size must agree with the length word.
     const headMissing =
       isZero(this.#block, start, firstPieceEnd) ||
       (firstPieceEnd - start < HEAD_SIZE_MAX && isZero(this.#block, firstPieceEnd, secondPieceEnd))
@@ -234,5 +239,5 @@ export class SegmentReader {
   }
 }
 
-/** `08 type 10 crc 1a length`, with varints of at most 1, 5 and 6 bytes. */
+/** Maximum size of a record's header, `08 type 10 crc 1a length`, whose varints take up to 1, 5 and 6 bytes. */
 const HEAD_SIZE_MAX = 15

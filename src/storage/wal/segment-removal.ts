@@ -26,7 +26,7 @@ export const removeSegments = async (
   }
 }
 
-/** Frees all but the first piece of a file, unless a hard-linked copy shares it. */
+/** Truncates a file step by step. Skips a file with another hard link, since that would destroy the linked copy. */
 const shorten = async (fs: FileSystem, path: string, pieceBytes: number): Promise<void> => {
   const file = await fs.open(path, 'edit')
   try {

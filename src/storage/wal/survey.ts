@@ -1,4 +1,5 @@
-// Salvages the identity and the peer URLs from a corrupt log and its snapshots, and tells how a log began.
+// Extracts the member's identity and its peers' URLs from a corrupt WAL and its snapshots. Also tells whether a WAL
+// began empty or from a restore.
 
 import { type Index, type MemberId, NO_INDEX } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
@@ -26,7 +27,7 @@ export interface LogSurvey {
   readonly memberIds: readonly MemberId[]
 }
 
-/** Reads each file up to its first corruption; of the segments only those that the newest good snapshot needs. */
+/** Reads the snapshot files, and the segments from the newest good snapshot on, each up to its first corruption. */
 export async function surveyLog(fs: FileSystem, directory: string, snapDirectory: string): Promise<LogSurvey> {
   let identity: Metadata | undefined
   const members: Pick<MemberRecord, 'id' | 'peerUrls'>[] = []
@@ -54,12 +55,15 @@ export async function surveyLog(fs: FileSystem, directory: string, snapDirectory
   return { identity, peerUrls, memberIds: members.map(({ id }) => id) }
 }
 
-/** Holds all that a restore writes, which is one entry for each member and a snapshot record. */
+/**
+ * Bytes to read at the log's start. They cover all that a restore writes: an entry per member and a snapshot record.
+ */
 const BEGINNING_BYTES = 64 * 1024
 
 /**
- * Returns the index of the last entry that adds an initial member, if the log shows that it began empty: a leader's entry
- * follows, and no record of a restore. Returns 0 for any other log, also one whose beginning was purged.
+ * If the log proves that its cluster began empty, returns the index of the last entry that adds an initial member. The
+ * proof is a leader's entry after those, and no snapshot record of a restore. Otherwise returns 0, also if the log's
+ * beginning was purged.
  */
 export async function emptyBeginningOf(fs: FileSystem, directory: string): Promise<Index> {
   const [first] = newestRun(segmentsOf(await fs.list(directory)))
@@ -80,7 +84,7 @@ export async function emptyBeginningOf(fs: FileSystem, directory: string): Promi
 export function membersOfChange({ type, data }: raftpb.Entry): readonly MemberRecord[] {
   if (type !== raftpb.EntryType.EntryConfChange) return []
   const change = raftpb.ConfChangeCodec.decode(data, 0, data.length)
-  // The context of a removal is no member.
+  // A removal may have a context too, but that does not describe a member.
   if (change.type === raftpb.ConfChangeType.ConfChangeRemoveNode || change.context.length === 0) return []
   return [decodeMemberJson(Buffer.from(change.context).toString())]
 }

@@ -1,11 +1,11 @@
-// Judges the bytes that follow the last valid record of a log.
+// Decides whether the bytes after the WAL's last valid record are a torn write, which may be cut off, or corruption.
 //
 // A crash tears only the last write, whose sectors may reach the disk in any order. So intact records may follow a bad
 // one, but none of a later write: that would prove that the bad record was synced, and possibly acknowledged.
 //
-// A CRC record inside a segment is a sync mark: the writer adds one when all bytes before it are durable. etcd and
-// earlier releases read such records, but write none. In their segments a later write shows as an entry that follows a
-// hard state which commits an entry behind the bad record.
+// A later write is recognized by a sync mark: a CRC record that the writer adds once all bytes before it are durable.
+// etcd and earlier releases accept such records, but write none. In their segments, the proof is this sequence after
+// the bad record: an entry, a hard state that commits it, and another entry.
 
 import { crc32c } from '@node-rs/crc32'
 import { poison } from '../../base/index.js'
@@ -56,7 +56,7 @@ export function hasLaterWrite(
     },
   })
   const record = new RecordView()
-  /** Checksum in the frame before; undefined after a gap. */
+  /** Running CRC of the previous frame; undefined after bytes that were no frame. */
   let crc: number | undefined
   for (let at = 0; at + LENGTH_WORD_SIZE < remains.length && !isProven;) {
     const size = readLengthWord(remains, at)

@@ -1,4 +1,35 @@
-// The write side of the log: each batch takes one write and at most one sync; segments are rotated between batches.
+// The writer of the write-ahead log. The member passes it Raft's entries, hard states and snapshots, and sends votes
+// and acknowledgements only after the returned promise resolves. The log is a series of segment files in etcd's format
+// (frame.ts). open.ts creates a `Wal`, and recover.ts reads the log at a start.
+//
+// A sync costs far more than a small write, so calls share one (group commit). Each call passes three stages:
+//
+// 1. `#submit` checks that its entries leave no gap, and queues it as a job.
+// 2. `#drive` takes all queued jobs as one batch, encodes them into `#records`, and writes them with one sync.
+// 3. `#settle` resolves the jobs in order. If the segment is full, `#rotate` begins the next before another batch.
+//
+// Only one batch is in flight, and no timer delays it. So a lone call is written at once, and under load a batch holds
+// whatever arrived during the previous sync:
+//
+//   event                     queued   being written     resolved
+//   append(entry 7)                    7
+//   append(entry 8)           8        7
+//   append(entry 9)           8 9      7
+//   the sync ends                      M 8 9             7
+//   the sync ends                                        8 9
+//   append(commit index 9)                               at once: it is only buffered
+//   append(entry 10)                   M commit=9 10
+//
+// A new commit index alone needs no sync, because Raft finds it again after a crash. M is a sync mark: a small record
+// that says that all bytes before it were durable when it was written.
+//
+// Suppose that the power fails while 8 and 9 are written, and only the sectors of 9 reach the disk. Recovery finds a
+// bad record at 8 and no mark after it. Neither call had resolved, so it cuts off both. If instead the disk corrupts 8
+// later, the mark before entry 10 proves that 8 was synced and may have been acknowledged. Recovery then reports
+// corruption (tail.ts).
+//
+// A failed write or sync is final: `#fail` rejects all pending and later calls. It is unknown which bytes have reached
+// the disk, so nothing may be acknowledged on top of them.
 
 import { type Index, formatMs, invariant, errorText } from '../../base/index.js'
 import {
@@ -30,7 +61,7 @@ import { type SegmentName, preparedSegmentName, segmentName, segmentsFrom, segme
 import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
 
-/** etcd's value, which is not 64 MiB. */
+/** Size at which a segment is rotated. Like etcd's, it is 64 MB and not 64 MiB. */
 export const SEGMENT_BYTES = 64_000_000
 /**
  * A larger batch is built and written in pieces of about this size, with one sync at the end: building a piece takes a
@@ -38,14 +69,14 @@ export const SEGMENT_BYTES = 64_000_000
  */
 const PIECE_BYTES = 1024 * 1024
 /**
- * Maximum of buffered records that need no sync (commit-only states) and wait for the next durable write; beyond it
- * they are written and synced.
+ * Maximum of bytes buffered for hard states that change only the commit index. They normally wait for the next durable
+ * write; beyond this size they are written and synced.
  */
 const UNWRITTEN_BYTES_MAX = 64 * 1024
 const SLOW_SYNC_MS = 1000
 /** Number of steps in which an unneeded segment is removed. */
 const REMOVED_PIECES = 64
-/** Share of its size at which a segment ends on a tight disk: only whole segments can be removed. */
+/** On a nearly full disk, segments end at this fraction of their usual size, since only whole ones can be removed. */
 const TIGHT_SHARE = 1 / 16
 
 export interface WalOptions {
@@ -53,7 +84,7 @@ export interface WalOptions {
   readonly logger: Logger
   /** Called after every durable write with its duration and the bytes written since the last call. */
   readonly onSync?: (durationMs: number, writtenBytes: number) => void
-  /** Default: 64,000,000. A multiple of 8. */
+  /** Size at which a segment is rotated; must be a multiple of 8. Default: `SEGMENT_BYTES`. */
   readonly segmentBytes?: number
   /** Reports a lack of disk space. Segments are then short, and no zeros are written ahead. */
   readonly isTight?: () => boolean
@@ -66,7 +97,7 @@ export interface LockedSegment extends SegmentName {
   sizeBytes?: number
 }
 
-/** State of `Wal` at the end of a log, which is durable. */
+/** The state with which a `Wal` starts: the durable end of a log that was just created or recovered. */
 export interface WalState {
   readonly fs: FileSystem
   readonly directory: string
@@ -85,12 +116,12 @@ export interface WalState {
   readonly checkpoint: LogSnapshot | undefined
 }
 
-/** The content of one call. */
+/** The records that one call wants written. */
 interface Work {
   readonly entries: readonly LogEntry[]
   readonly hardState: LogHardState | undefined
   readonly snapshot: LogSnapshot | undefined
-  /** The snapshot replaces the log: its file is written first, then its record, then the rest. */
+  /** Whether the snapshot came from the leader and replaces the log. Its file and record then precede the entries. */
   readonly replaces: boolean
   readonly mustSync: boolean
 }
@@ -102,7 +133,7 @@ interface Job extends Work {
 
 const SETTLED = Promise.resolve()
 
-/** Reports whether a batch fits in one piece and has no snapshots. */
+/** Reports whether a batch can take the fast path: it has no snapshot, and less than `PIECE_BYTES` of data. */
 const isPlain = (batch: readonly Job[]): boolean => {
   let bytes = 0
   for (const { entries, snapshot } of batch) {
@@ -113,12 +144,11 @@ const isPlain = (batch: readonly Job[]): boolean => {
 }
 
 /**
- * Callers bound the number of waiting jobs: each awaits its promise, and consensus limits the proposals in flight.
+ * An open WAL. It does not limit its queue: callers await their promises, and Raft limits the proposals in flight.
  *
- * Invariant: `#records` holds exactly the bytes that follow in the file at `#flushedTo`; they are not written yet. A
- * state that only moves the commit index waits there for the next durable write: a write of its own would be a trip
- * through the thread pool for data that may be lost anyway. So does the sync mark (tail.ts), which is added only when
- * all bytes before it are durable.
+ * Invariant: `#records` holds exactly the unwritten bytes that belong in the file at `#flushedTo`. Between batches
+ * these are the last sync mark (tail.ts), and hard states that only move the commit index. They wait for the next
+ * durable write, because a write of their own would cost a trip through the thread pool for data that may be lost.
  */
 export class Wal implements LogStorage {
   readonly #fs: FileSystem
@@ -139,19 +169,22 @@ export class Wal implements LogStorage {
   #next: NextSegment
   /** File offset of the first byte in `#records`. */
   #flushedTo: number
-  /** The segment may have zeros written ahead. One that began on a tight disk has none. */
+  /** Whether the current segment may be prefilled with zeros. One that began on a nearly full disk is not. */
   #mayHaveZeros: boolean
   #bytesSinceSync = 0
   #lastSyncBytes = 0
-  /** The last hard state written, and the last one accepted for writing. */
+  /** The last hard state that was encoded for writing. `#acceptedState` also counts the jobs that are still queued. */
   #hardState: LogHardState
   #acceptedState: LogHardState
-  /** The last index written, and the last one accepted, which names the next segment and bounds the next entry. */
+  /**
+   * The last index that was encoded for writing, from which the next segment gets its name. `#acceptedIndex` also
+   * counts queued jobs, and is used to check new entries for gaps.
+   */
   #lastIndex: number
   #acceptedIndex: number
   /**
-   * The snapshot from which a recovery would start. There may be newer files: those of received snapshots whose records
-   * a crash cut off.
+   * The snapshot from which a recovery would start, whose file `purge` must keep. It need not be the newest file: a
+   * crash can leave the file of a received snapshot without its record.
    */
   #snapshot: LogSnapshot | undefined
   #checkpoint: LogSnapshot | undefined
@@ -190,7 +223,10 @@ export class Wal implements LogStorage {
     this.#next = this.#prepareNext()
   }
 
-  /** An empty call keeps its place in the order of calls: its promise settles after those before it. */
+  /**
+   * Appends the entries and the hard state, and resolves when they are durable. A change of only the commit index is
+   * not synced, unless `savesCommit` is set. Promises settle in the order of the calls, even for an empty call.
+   */
   append(hardState: LogHardState | undefined, entries: readonly LogEntry[], savesCommit = false): Promise<void> {
     const state = hardState === undefined || isEmptyHardState(hardState) ? undefined : hardState
     let mustSync = savesCommit || entries.length > 0
@@ -202,7 +238,7 @@ export class Wal implements LogStorage {
     return this.#submit({ hardState: state, entries, snapshot: undefined, replaces: false, mustSync })
   }
 
-  /** Fast path for every second call of a lone put: nothing is waiting, and nothing has to be written. */
+  /** Buffers a new commit index without writing it. With a single client, every second append takes this fast path. */
   #keepForLater(state: LogHardState | undefined): Promise<void> {
     if (state !== undefined) {
       this.#acceptedState = state
@@ -212,8 +248,9 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * Saves a snapshot of entries that are already in this log; `append` calls made before it resolves may come before
-   * it. Writes no record after that of a newer snapshot, because etcd 3.7 starts from the last record.
+   * Saves the file, and then the record, of a snapshot whose entries are already in this log. Later appends may
+   * overtake the record. It is left out if a newer snapshot was recorded meanwhile, because etcd 3.7 starts from the
+   * last record.
    */
   async saveSnapshot(snapshot: LogSnapshot): Promise<void> {
     await this.#refusal()
@@ -228,7 +265,7 @@ export class Wal implements LogStorage {
   }
 
   async saveCheckpoint(snapshot: LogSnapshot): Promise<void> {
-    // A checkpoint takes effect when the commit index on disk has reached it.
+    // Sync the commit index first: recovery uses a checkpoint only if the commit index on disk has reached it.
     await this.saveCommit()
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot, 'checkpoint')
     this.#checkpoint = snapshot
@@ -265,7 +302,7 @@ export class Wal implements LogStorage {
       await removeSegments(this.#fs, this.#directory, names, Math.ceil(this.#segmentBytes / REMOVED_PIECES))
       for (const name of names) this.#options.logger.info('purged', { path: `${this.#directory}/${name}` })
     }
-    // After a start from a checkpoint, any file may be that of the last record.
+    // After a start from a checkpoint, it is unknown which `.snap` file the last snapshot record needs. Keep them all.
     if (this.#snapshot === undefined) return
     await removeCheckpoints(this.#fs, this.#snapDirectory, this.#snapshot.index)
     const needed = snapFileName(this.#snapshot.term, this.#snapshot.index)
@@ -307,8 +344,7 @@ export class Wal implements LogStorage {
     this.#accept(work)
     const { entries, hardState, snapshot, replaces, mustSync } = work
     return new Promise((resolve, reject) => {
-      // Set field by field: with a spread each job had a layout of its own, which cost a twentieth of a lone put's
-      // time.
+      // List the fields, so that all jobs share one V8 object shape. A spread would make a single put 5 % slower.
       this.#waiting.push({ entries, hardState, snapshot, replaces, mustSync, resolve, reject })
       if (this.#isDriving) return
       this.#isDriving = true
@@ -343,8 +379,8 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * Writes batches until nothing is waiting. The usual path consists of preallocated callbacks: asynchronous functions
-   * left 3 KB of garbage per write of a lone put, a sixth of a follower's total.
+   * Writes batches until the queue is empty. It uses preallocated callbacks, because async functions would allocate 3
+   * KB per write: a sixth of a follower's garbage for a single put.
    */
   readonly #drive = (): void => {
     while (this.#waiting.length > 0) {
@@ -375,7 +411,7 @@ export class Wal implements LogStorage {
     this.#fail(error)
   }
 
-  /** Settles the written batch. False when a rotation follows, which continues by itself. */
+  /** Resolves the jobs of the written batch. Returns false if it starts a rotation, which calls `#drive` when done. */
   #settle(): boolean {
     const batch = this.#batch
     this.#batch = []
@@ -383,7 +419,7 @@ export class Wal implements LogStorage {
     for (const job of batch) job.resolve()
     const isTight = this.#options.isTight?.() === true
     if (isTight) this.#next.dropZeros()
-    // The rotation also cuts off the zeros of this segment.
+    // On a nearly full disk, rotate a prefilled segment at once: that truncates it, and frees the space of its zeros.
     const endBytes = !isTight ? this.#segmentBytes : this.#mayHaveZeros ? 0 : this.#segmentBytes * TIGHT_SHARE
     if (this.#flushedTo + this.#records.length >= endBytes) {
       this.#mayHaveZeros = !isTight
@@ -407,7 +443,7 @@ export class Wal implements LogStorage {
     return mustSync || this.#records.length > UNWRITTEN_BYTES_MAX ? this.#writeDurably(false) : undefined
   }
 
-  /** Writes a batch with snapshots, or larger than one piece. */
+  /** Slow path of `#write`, for a batch with a snapshot or with `PIECE_BYTES` of data or more. */
   async #writeInSteps(batch: readonly Job[]): Promise<void> {
     let mustSync = false
     let inPieces = false
@@ -439,7 +475,7 @@ export class Wal implements LogStorage {
     if (mustSync || this.#records.length > UNWRITTEN_BYTES_MAX) await this.#writeDurably(inPieces)
   }
 
-  /** Writes the data of a large entry from where it is: a copy would hold up the event loop. */
+  /** Writes a large entry's data directly from its own buffer. Copying it would block the event loop. */
   async #writeUncopied(entry: LogEntry): Promise<void> {
     this.#noteEntry(entry)
     const padding = this.#records.addEntryHead(entry)
@@ -456,7 +492,7 @@ export class Wal implements LogStorage {
     else this.#sealed.addEntry(entry)
   }
 
-  /** Called before the record of an entry is added. */
+  /** Records the entry's position for `read`. Must be called before its record is added to the buffer. */
   #noteEntry({ index, data }: LogEntry): void {
     const segment = this.#segments[this.#segments.length - 1]!
     this.#spans.note(index, data.length, segment, this.#flushedTo + this.#records.length, this.#records.crc)
@@ -469,8 +505,12 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * Continues the log after a received snapshot. File and record of the snapshot are durable before anything that needs
-   * them. A state that commits exactly the snapshot comes next: wherever a crash cuts the rest, the log is valid.
+   * Continues the log after a snapshot from the leader, in an order that is valid wherever a crash cuts it:
+   *
+   * 1. The snapshot's file, and then its record, become durable. Recovery ignores them while they are not committed.
+   * 2. A hard state commits exactly the snapshot. The job's own commit index may be higher, and would point beyond the
+   *    log's end if the following entries were lost.
+   * 3. The caller adds those entries, and then the job's hard state.
    */
   async #beginAt(snapshot: LogSnapshot, hardState: LogHardState | undefined, afterPieces: boolean): Promise<void> {
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot)
@@ -515,8 +555,8 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * Ends the segment and continues in the prepared file, which gets its final name once its head is durable: a segment
-   * with a name always has a head.
+   * Ends the segment, and continues in the prepared file. That file gets its segment name only after its first records
+   * (CRC, metadata, hard state) are durable, so a crash never leaves a segment without them.
    */
   async #rotate(): Promise<void> {
     const old = this.#file
@@ -540,8 +580,8 @@ export class Wal implements LogStorage {
     const path = `${this.#directory}/${name}`
     await this.#fs.rename(next.path, path)
     await this.#fs.syncDirectory(this.#directory)
-    // Lock the file now: lock files are named after it on some systems. The previous segments keep other processes out
-    // until then.
+    // Lock only after the rename, because on some systems a lock file is named after the segment. Until then, the locks
+    // on the earlier segments keep other processes out.
     const lock = await this.#fs.lock(path)
     this.#segments.push({ name, sequence, index, lock })
     Object.assign(this.#durable, { sequence, offset: this.#flushedTo })
