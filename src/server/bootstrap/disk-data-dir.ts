@@ -292,7 +292,11 @@ export class DiskDataDir implements DataDir {
       onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
       ...more,
     }
-    return { ...options, openCatalogue: (directory) => space.openCatalogue(() => openCatalogue(directory, options)) }
+    return {
+      ...options,
+      openCatalogue: (directory) =>
+        space.openCatalogue((onDiskFull) => openCatalogue(directory, { ...options, onDiskFull })),
+    }
   }
 
   /**

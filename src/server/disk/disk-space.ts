@@ -176,12 +176,17 @@ export class DiskSpace implements DiskRoom {
    * Opens the LevelDB database of a store, and wraps it to free disk space before each write. Retrying after ENOSPC is
    * not possible: LevelDB bypasses `fs`, and refuses all writes once one has failed.
    */
-  async openCatalogue(open: () => Promise<Backend>): Promise<Backend> {
+  async openCatalogue(openWith: (onDiskFull: (error: unknown) => Promise<void>) => Promise<Backend>): Promise<Backend> {
     const { data } = this
     const ensureFree = async (bytes: number): Promise<void> => {
       if (this.#isOpen) await data.ensureFree(bytes + data.unitBytes * SLACK_UNITS)
     }
     const tableBytesMax = Math.min(TABLE_BYTES, data.unitBytes / 2)
+    const open = (): Promise<Backend> =>
+      openWith(async (error) => {
+        if (!this.#isOpen) throw error
+        await data.release(tableBytesMax, isOverQuota(error))
+      })
     await ensureFree(tableBytesMax)
     const catalogue = await open().catch((error: unknown) => {
       if (error instanceof NoRoomForCopy) return this.#repeat(error, data.path, error.neededBytes, open)

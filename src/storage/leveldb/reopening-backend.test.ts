@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync, symlinkSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
@@ -130,4 +130,55 @@ t.test('others cannot take the store during a reopening, but after a close or a 
   remove(/\.ldb$/)
   await t.rejects(ReopeningBackend.open(path, { fs }), /missing/)
   await (await fs.lock(path)).release()
+})
+
+/** Opens a store whose next table meets a full disk. */
+async function openOnFullDisk(whenFull: (path: string) => void = () => undefined) {
+  const path = temporaryDirectory(t)
+  const errors: unknown[] = []
+  const onDiskFull = async (error: unknown): Promise<void> => {
+    errors.push(error)
+    whenFull(path)
+  }
+  const backend = await ReopeningBackend.open(path, { fs, onDiskFull })
+  await backend.write(row(1))
+  // LevelDB removes the link together with the table that it could not write.
+  symlinkSync('/dev/full', join(path, '000005.ldb'))
+  return { path, backend, errors }
+}
+
+t.test('a sync that meets a full disk is repeated, before the calls that follow it', onLinux, async (t) => {
+  const { path, backend, errors } = await openOnFullDisk()
+  const [synced, scan, written] = [backend.sync(), backend.scan(...ALL), backend.write(row(2))]
+  await Promise.all([synced, written])
+  t.match(errors.join(), /^[^,]*000005.ldb: No space left on device$/)
+  t.same(await valuesOf(scan), [1])
+  await backend.close()
+  const next = await LevelBackend.open(path)
+  t.equal(next.get('meta', KEY)?.[0], 2)
+  await next.close()
+})
+
+t.test('a crash during that repetition loses no row', onLinux, async (t) => {
+  const { path, backend } = await openOnFullDisk()
+  whileClosed(() => Promise.reject(new Error('killed')))
+  await t.rejects(backend.sync(), /killed/)
+  await t.rejects(backend.write(row(2)))
+  await backend.close()
+  const next = await LevelBackend.open(path)
+  t.equal(next.get('meta', KEY)?.[0], 1)
+  await next.close()
+})
+
+t.test('a full disk is final if the reopening would lose rows, or break a view', onLinux, async (t) => {
+  const emptied = await openOnFullDisk((path) => truncateSync(join(path, '000003.log')))
+  const viewed = await openOnFullDisk()
+  const view = viewed.backend.view()
+  for (const { backend } of [emptied, viewed]) {
+    await t.rejects(backend.sync(), /No space left/)
+    await t.rejects(backend.write(row(2)))
+  }
+  t.same(await valuesOf(view.scan(...ALL)), [1])
+  await view.close()
+  for (const { backend } of [emptied, viewed]) await backend.close()
 })

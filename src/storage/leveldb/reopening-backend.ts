@@ -1,19 +1,26 @@
-// Reopens LevelDB periodically, because its MANIFEST and LOG files shrink only then. Each `sync` adds about 600 bytes
-// to them. At a thousand writes a second they would reach 2 GB in a year, and a start reads the whole MANIFEST.
+// Reopens LevelDB under a running member, for two reasons:
+//
+// - Its MANIFEST and LOG files shrink only then. Each `sync` adds about 600 bytes to them. At a thousand writes a second
+//   they would reach 2 GB in a year, and a start reads the whole MANIFEST.
+// - It takes no more writes after one has failed. Space is freed before each write, but another program can fill the
+//   disk at any moment, and the member would then exit with its reserve untouched.
 //
 // A crash during the reopening is like one during a start. While LevelDB is closed, a lock on the directory keeps other
 // processes out. So LevelDB is never reopened without that lock, nor on NFS, where the lock does not stop other hosts.
 
-import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
-import type {
-  Backend,
-  BackendRow,
-  BackendSlice,
-  BackendView,
-  Bucket,
-  FileLock,
-  FileSystem,
-  NeededFile,
+import { crc32c } from '@node-rs/crc32'
+import { EMPTY_BYTES, SerialQueue, equalBytes } from '../../base/index.js'
+import {
+  type Backend,
+  type BackendRow,
+  type BackendSlice,
+  type BackendView,
+  type Bucket,
+  BUCKETS,
+  type FileLock,
+  type FileSystem,
+  type NeededFile,
+  isDiskFull,
 } from '../../env/index.js'
 import { lockDirectory } from './directory-lock.js'
 import { LevelBackend, type LevelBackendOptions } from './level-backend.js'
@@ -21,31 +28,30 @@ import { checkStore } from './store-check.js'
 
 const SYNCS_MAX = 1000
 
+export interface ReopeningOptions extends LevelBackendOptions {
+  /** Frees the space for a reopening after `error`, a full disk. Without it, that error is final. */
+  readonly onDiskFull?: (error: unknown) => Promise<void>
+}
+
 export class ReopeningBackend implements Backend {
   readonly #path: string
-  readonly #options: LevelBackendOptions
+  readonly #options: ReopeningOptions
   readonly #syncsMax: number
   readonly #lock: FileLock | undefined
   #level: LevelBackend
   #closing: Promise<void> | undefined
   #syncs = 0
-  /** Number of running calls, scans and views. LevelDB is reopened only when it is 0. */
+  /** Number of scans, views and other calls that have begun and left the queue. A reopening would break them. */
   #uses = 0
-  /** Operations that wait for the reopening to finish, in order; undefined unless one is in progress. */
-  #waiting: (() => void)[] | undefined
+  /** Starts all calls in order. A write or a sync holds it to its end, so that nothing overtakes its repetition. */
+  readonly #queue = new SerialQueue()
   /**
    * Copy of the bucket `meta`, from which the synchronous `get` is served while LevelDB is closed. A running member
    * calls `get` on no other bucket.
    */
   #meta: BackendSlice | undefined
 
-  private constructor(
-    path: string,
-    options: LevelBackendOptions,
-    syncsMax: number,
-    level: LevelBackend,
-    lock?: FileLock,
-  ) {
+  private constructor(path: string, options: ReopeningOptions, syncsMax: number, level: LevelBackend, lock?: FileLock) {
     this.#path = path
     this.#options = options
     this.#syncsMax = syncsMax
@@ -56,20 +62,19 @@ export class ReopeningBackend implements Backend {
   /** See `LevelBackend.open`. */
   static async open(
     path: string,
-    options: LevelBackendOptions & { readonly fs: Pick<FileSystem, 'lock'> },
+    options: ReopeningOptions & { readonly fs: Pick<FileSystem, 'lock'> },
     syncsMax = SYNCS_MAX,
   ): Promise<ReopeningBackend> {
     // A memory meter cannot be unregistered, so register just one, which follows the current LevelDB instance.
     let heldBytes: () => number
-    const own: LevelBackendOptions = { ...options, meter: (newest) => void (heldBytes = newest) }
+    const own: ReopeningOptions = { ...options, meter: (newest) => void (heldBytes = newest) }
     const lock = await lockDirectory(options.fs, path)
     const level = await LevelBackend.open(path, own).catch(async (error: unknown) => {
       await lock?.release()
       throw error
     })
     options.meter?.(() => heldBytes())
-    const mayReopen = lock !== undefined && lock.missesOtherHosts !== true
-    return new ReopeningBackend(path, own, mayReopen ? syncsMax : Infinity, level, lock)
+    return new ReopeningBackend(path, own, syncsMax, level, lock)
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
@@ -95,19 +100,14 @@ export class ReopeningBackend implements Backend {
   }
 
   write(rows: readonly BackendRow[]): Promise<void> {
-    return this.#call(() => this.#level.write(rows))
+    return this.#queue.run(() => this.#repeatIfFull(() => this.#level.write(rows)))
   }
 
-  async sync(): Promise<void> {
-    await this.#call(() => this.#level.sync())
-    if (++this.#syncs < this.#syncsMax || this.#uses > 0 || this.#waiting !== undefined) return
-    const waiting: (() => void)[] = (this.#waiting = [])
-    try {
-      await this.#reopen()
-    } finally {
-      this.#waiting = this.#meta = undefined
-      for (const begin of waiting) begin()
-    }
+  sync(): Promise<void> {
+    return this.#queue.run(async () => {
+      await this.#repeatIfFull(() => this.#level.sync())
+      if (++this.#syncs >= this.#syncsMax && this.#mayReopen()) await this.#shrinkFiles()
+    })
   }
 
   reclaim(): Promise<void> {
@@ -123,35 +123,76 @@ export class ReopeningBackend implements Backend {
     return (this.#closing ??= this.#begin(() => this.#level.close()).finally(() => this.#lock?.release()))
   }
 
-  async #reopen(): Promise<void> {
+  #mayReopen(): boolean {
+    return this.#uses === 0 && this.#lock !== undefined && this.#lock.missesOtherHosts !== true
+  }
+
+  /**
+   * Repeats `change` once, in a reopened LevelDB, if it has met a full disk. An opening writes the rows of LevelDB's log
+   * to a new table, so nothing depends on a file whose write or sync has failed.
+   */
+  async #repeatIfFull(change: () => Promise<void>): Promise<void> {
+    try {
+      return await change()
+    } catch (error) {
+      const { onDiskFull } = this.#options
+      if (onDiskFull === undefined || !isDiskFull(error) || !this.#mayReopen()) throw error
+      const checksum = await checksumOf(this.#level)
+      await onDiskFull(error)
+      await this.#reopen(false)
+      // If somebody has emptied LevelDB's log, batches are missing now, and writing on would hide that gap for good.
+      // A start repeats them from the WAL.
+      if ((await checksumOf(this.#level)) !== checksum) {
+        await this.#level.close()
+        throw error
+      }
+    }
+    await change()
+  }
+
+  /** Runs right after a sync. With all rows in tables, nothing is lost if LevelDB's log is deleted meanwhile. */
+  async #shrinkFiles(): Promise<void> {
     // Reset the count first, so that a failed check, which is costly, is not repeated at every sync.
     this.#syncs = 0
-    // Flush any write since the last sync. With all rows in tables, nothing is lost if LevelDB's log is deleted now.
-    await this.#level.sync()
     // Stay open unless the files are sound: a store that has lost a file still works, but could not be opened again. A
     // background compaction of LevelDB can fail this check too.
     const repairs = await checkStore(this.#path).catch(() => undefined)
-    if (repairs?.length !== 0) return
+    if (repairs?.length === 0) await this.#reopen(true)
+  }
+
+  async #reopen(mayLoseJournal: boolean): Promise<void> {
     const meta: BackendSlice[] = []
     for await (const slice of this.#level.scan('meta', EMPTY_BYTES, undefined)) meta.push(slice)
     this.#meta = meta.flat()
     await this.#level.close()
-    this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseJournal: true })
+    this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseJournal })
+    this.#meta = undefined
   }
 
   #call<T>(call: () => Promise<T>): Promise<T> {
     return this.#begin(call).finally(() => this.#uses--)
   }
 
-  /** Runs `use` now, or right after the reopening in progress. The caller must decrement `#uses` when it is done. */
+  /** Starts `use` in its turn, and lets the queue go on. The caller must decrement `#uses` when it is done. */
   #begin<T>(use: () => T | Promise<T>): Promise<T> {
-    this.#uses++
-    const [waiting, begin] = [this.#waiting, async (): Promise<T> => use()]
-    const begun = waiting === undefined ? begin() : new Promise<T>((resolve) => waiting.push(() => resolve(begin())))
+    const start = () => {
+      this.#uses++
+      return { result: use() }
+    }
+    const begun = this.#queue.run(start).then(({ result }) => result)
     // Avoid an unhandled rejection. The user of a view gets the error when it reads.
     begun.catch(() => undefined)
     return begun
   }
+}
+
+async function checksumOf(level: LevelBackend): Promise<number> {
+  let crc = 0
+  for (const bucket of BUCKETS) {
+    for await (const slice of level.scan(bucket, EMPTY_BYTES, undefined))
+      for (const { key, value } of slice) crc = crc32c(value, crc32c(key, crc))
+  }
+  return crc
 }
 
 function slicesOf(begun: Promise<AsyncIterable<BackendSlice>>, onEnd?: () => void): AsyncIterable<BackendSlice> {

@@ -17,7 +17,7 @@ import {
   type TakeBytes,
   neededFilesOf,
 } from '../../env/index.js'
-import type { LevelBackendOptions } from '../leveldb/index.js'
+import type { ReopeningOptions } from '../leveldb/index.js'
 import { UpkeepRoom } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
 import { HEAD_BYTES, type HintOf } from './file-format.js'
@@ -43,7 +43,7 @@ const CATALOGUE_FILE = /^\d+\.(?:ldb|sst|log)$/
  */
 export const valueFilesMaxOf = (quotaBytes: number): number => Math.ceil((8 * quotaBytes) / FILE_BYTES)
 
-export interface DiskStoreOptions extends LevelBackendOptions {
+export interface DiskStoreOptions extends ReopeningOptions {
   readonly fs: FileSystem
   readonly clock: Clock
   readonly logger: Logger
