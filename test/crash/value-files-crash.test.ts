@@ -15,6 +15,8 @@ import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 const SEEDS = 24
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
 const DIRECTORY = '/store'
 const FILE_BYTES = 6000
 const ALL_KEYS = Array.from({ length: 60 }, (_, key) => Buffer.of(0, key))
@@ -457,6 +459,66 @@ t.test('the check after a start leaves most of a slow disk to the log', async (t
   await machine.open()
   for (let i = 0; i < 200; i++) await clock.advance(10).then(() => clock.yieldTurn())
   t.ok(startsMs[1]! - startsMs[0]! >= 200, startsMs.join())
+})
+
+t.test('the check repeats each day, at an even pace', async (t) => {
+  const machine = new Machine(7)
+  const { fs, clock } = machine
+  const first = await machine.open()
+  for (const key of ALL_KEYS.slice(0, 24)) await first.write([{ bucket: 'key', key, value: Buffer.alloc(FILE_BYTES) }])
+  await first.close()
+  const hour = (): number => Math.floor(clock.monotonicMs() / HOUR_MS)
+  const [reads, ends]: [number[], number[]] = [[], []]
+  interceptReads(fs, (_, pass) => (reads.push(hour()), pass()))
+  const store = await machine.open({ onChecked: () => ends.push(hour()) })
+  await clock.advance(2 * DAY_MS + HOUR_MS / 2)
+  t.same(ends, [0, 24, 48])
+  t.same(
+    reads,
+    Array.from({ length: 72 }, (_, i) => Math.max(0, i - 23)),
+  )
+  await store.close()
+  t.equal(clock.timers, 0)
+})
+
+t.test('the daily check finds a corrupt value that was written after the start, and that nobody reads', async (t) => {
+  const machine = new Machine(7)
+  let rounds = 0
+  const store = await machine.open({ onChecked: () => rounds++ })
+  // Files are cut and removed under a round.
+  for (let i = 0; i < 12; i++) {
+    await machine.fill(store, 10)
+    await store.reclaim()
+    await machine.clock.advance(5 * HOUR_MS)
+  }
+  t.same([rounds > 1, machine.damages, machine.warnings], [true, [], []])
+  machine.flip((await machine.paths('.val')).at(-1)!)
+  for (let hours = 0; hours < 48 && machine.damages.length === 0; hours++) await machine.clock.advance(HOUR_MS)
+  const before = rounds
+  await machine.clock.advance(DAY_MS)
+  t.same([machine.damages.length, rounds], [1, before])
+  await store.close()
+  await t.rejects(machine.open(), StoreFileCorrupt)
+})
+
+t.test('the daily check takes longer rather than a fifth of a slow disk, and survives a failed read', async (t) => {
+  const machine = await new Machine(7).filled()
+  const { fs, clock } = machine
+  const startsMs: number[] = []
+  let rounds = 0
+  interceptReads(fs, (_, pass) => {
+    if (rounds === 0) return pass()
+    if (machine.warnings.length === 0) return Promise.reject(new Error('ENOMEM'))
+    startsMs.push(clock.monotonicMs())
+    return new Promise<void>((resolve) => clock.after(5 * HOUR_MS, resolve)).then(pass)
+  })
+  await machine.open({ onChecked: () => rounds++ })
+  await clock.advance(10 * DAY_MS)
+  t.same([rounds > 1, machine.warnings], [true, ['failed to check the value files']])
+  t.ok(
+    startsMs.every((ms, i) => i === 0 || Math.round(ms - startsMs[i - 1]!) >= 25 * HOUR_MS),
+    startsMs.join(),
+  )
 })
 
 t.test('a fetch reports a corrupt value as a blocking read does', async (t) => {

@@ -223,10 +223,15 @@ export class DiskDataDir implements DataDir {
   }
 
   async #openStore(path: string): Promise<Backend> {
-    const { clock, logger, memory, onFatal } = this.#env
+    const { clock, logger, memory, metrics, onFatal } = this.#env
+    const checked = metrics.gauge(
+      'quorate_disk_values_checked_timestamp_seconds',
+      'Unix time at which the check of all stored values last finished; 0 before the first.',
+    )
     const startedMs = clock.monotonicMs()
     const options = this.#storeOptions({
       onCorruption: onFatal,
+      onChecked: () => checked.set(Math.floor(clock.wallMs() / 1000)),
       freeBytes: () => this.space.data.spareBytes('upkeep'),
       meter: (heldBytes) => memory.meter('leveldb', heldBytes),
     })

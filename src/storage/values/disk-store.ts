@@ -53,6 +53,8 @@ export interface DiskStoreOptions extends ReopeningOptions {
    * With it, all values are checked in the background.
    */
   readonly onCorruption?: (error: StoreFileCorrupt) => void
+  /** Called whenever that check has found all values intact. */
+  readonly onChecked?: () => void
   /** Called while opening makes progress. */
   readonly onProgress?: (() => void) | undefined
   /** Opens a store of an earlier format for reading only, instead of upgrading it. */
@@ -121,7 +123,7 @@ export class DiskStore implements Backend {
       throw error
     }
     store.#stage = 'open'
-    if (options.onCorruption !== undefined) store.#upkeep.check()
+    if (options.onCorruption !== undefined) store.#upkeep.check(() => options.onChecked?.())
     return store
   }
 

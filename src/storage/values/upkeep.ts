@@ -1,4 +1,4 @@
-// Background work on value files: returns the space of dead records, and checks all values once after a start.
+// Background work on value files: returns the space of dead records, and checks all values after a start, then daily.
 //
 // Writers append a piece per turn of the event loop, and each batch of theirs delays the next step here. To keep up,
 // dead files are freed at once, all with one batch, and beside the moves that empty half-dead ones; moves grow with the
@@ -29,11 +29,16 @@ const CLEAN_DELAY_MS = 5000
 const RETRY_MS = 60_000
 /** Time for which cleaning waits for readers of dead records, when it needs their space. */
 const READERS_WAIT_MS = 10_000
-/** The check leaves the first second to clients, then reads 50 MiB a second at most. */
+/** The first check leaves the first second to clients, then reads 50 MiB a second at most. */
 const CHECK_DELAY_MS = 1000
 const CHECK_PAUSE_MS = { min: 20, max: 1000 }
 /** Pause as a multiple of the last read's time: on a slow disk the log's writes wait for each read. */
 const CHECK_PAUSE_FACTOR = 4
+/**
+ * Each later check is spread over this time. That pace protects the page cache: the kernel evicts pages that were read
+ * once before those in use. Rejected: POSIX_FADV_DONTNEED after each read, which would evict the used pages too.
+ */
+const CHECK_ROUND_MS = 24 * 60 * 60 * 1000
 /** Two rows of revisions: the caller's step may overshoot by one, and cleaning afterwards needs room to move one. */
 const STEP_SLACK_BYTES = 32 * 1024
 
@@ -71,25 +76,40 @@ export class Upkeep {
     this.#parts = parts
   }
 
-  /** Begins to read all live records of the present files. Corruption is reported as by any other read. */
-  check(): void {
+  /**
+   * Begins to read all live records, again and again: nothing else reads a value that no client asks for. Corruption is
+   * reported as by any other read. `onChecked` is called after each complete round.
+   */
+  check(onChecked: () => void): void {
+    const { clock, logger } = this.#parts
     const { files } = this.#log.locators
-    const pieces = piecesOf([...files.values()])
-    const step = async (): Promise<void> => {
-      const { done, value } = pieces.next()
-      if (done === true) return this.#parts.logger.info('checked all values of the store')
-      const { file } = value
-      const records = value.records.filter((record) => !file.isDead(record))
-      const startedMs = this.#parts.clock.monotonicMs()
-      if (files.has(file.number) && records.length > 0) await this.#reading(file, () => file.read(records))
-      const pauseMs = CHECK_PAUSE_FACTOR * (this.#parts.clock.monotonicMs() - startedMs)
-      later(Math.min(Math.max(pauseMs, CHECK_PAUSE_MS.min), CHECK_PAUSE_MS.max))
+    const round = (spreadMs: number, delayMs: number): void => {
+      const pieces = piecesOf([...files.values()])
+      const next = (pauseMs: number): void => {
+        const { done, value: piece } = pieces.next()
+        if (done !== true) return later(Math.max(pauseMs, spreadMs * piece.share), () => read(piece))
+        if (files.size > 0) logger.info('checked all values of the store')
+        onChecked()
+        const isEmpty = this.#filesWith(({ liveBytes }) => liveBytes > 0).length === 0
+        // An empty store has no pieces to take up the time. Half a round keeps the gap between two ends below two days.
+        later(isEmpty ? CHECK_ROUND_MS / 2 : pauseMs, async () => round(CHECK_ROUND_MS, 0))
+      }
+      const read = async ({ file, records }: Piece): Promise<void> => {
+        const live = records.filter((record) => !file.isDead(record))
+        const startedMs = clock.monotonicMs()
+        if (files.has(file.number) && live.length > 0) await this.#reading(file, () => file.read(live))
+        const pauseMs = Math.max(CHECK_PAUSE_FACTOR * (clock.monotonicMs() - startedMs), CHECK_PAUSE_MS.min)
+        next(Math.min(pauseMs, Math.max(spreadMs, CHECK_PAUSE_MS.max)))
+      }
+      next(delayMs)
     }
-    const later = (delayMs: number): void => {
-      if (!this.#isClosed)
-        this.#checkTimer = this.#parts.clock.after(delayMs, () => void this.#try('check', this.#jobs.run(step)))
+    const later = (delayMs: number, step: () => Promise<void>): void => {
+      if (this.#isClosed) return
+      this.#checkTimer = clock.after(delayMs, () => {
+        void this.#try('check', this.#jobs.run(step)).then((isDone) => isDone || later(RETRY_MS, step))
+      })
     }
-    if (files.size > 0) later(CHECK_DELAY_MS)
+    round(0, CHECK_DELAY_MS)
   }
 
   /** Frees dead files, and schedules the cleaning of those that are at least half dead. */
@@ -373,6 +393,23 @@ const allSettle = async (work: readonly Promise<void>[]): Promise<void> => {
   await Promise.all(work)
 }
 
-function* piecesOf(files: readonly ValueFile[]): Generator<{ file: ValueFile; records: number[] }, void> {
-  for (const file of files) for (const records of file.livePieces()) yield { file, records }
+/** Records that a check reads with one call. */
+interface Piece {
+  readonly file: ValueFile
+  readonly records: readonly number[]
+  /** Their part of all bytes of the round. */
+  readonly share: number
+}
+
+/** Leaves out records that are appended after the first piece, so that writers cannot prolong a round. */
+function* piecesOf(files: readonly ValueFile[]): Generator<Piece, void> {
+  const counts = files.map(({ count }) => count)
+  const totalBytes = files.reduce((sum, { liveBytes }) => sum + liveBytes, 0)
+  for (const [i, file] of files.entries()) {
+    for (const records of file.livePieces(0, counts[i])) {
+      // A record may have been cut off since the piece before.
+      const bytes = records.reduce((sum, record) => sum + (file.isDead(record) ? 0 : file.bytesOf(record)), 0)
+      yield { file, records, share: bytes / totalBytes }
+    }
+  }
 }

@@ -245,11 +245,10 @@ export class ValueFile {
     return from
   }
 
-  /** Yields the live records from `from` on, in groups for `read`. */
-  *livePieces(from = 0): Generator<number[], void> {
-    const { count } = this
+  /** Yields the live records of `[from, end)`, in groups for `read`. */
+  *livePieces(from = 0, end = this.count): Generator<number[], void> {
     let piece: number[] = []
-    for (let record = from; record < count; record++) {
+    for (let record = from; record < end; record++) {
       if (this.isDead(record)) continue
       if (piece.length > 0 && !this.continues(piece, record)) {
         yield piece
