@@ -25,13 +25,15 @@ export interface BackendRow {
   readonly key: Uint8Array
   /** New value of the row; undefined deletes it. */
   readonly value: Uint8Array | undefined
+  /** CRC-32C of `value`, if the writer has it anyway. A value file then derives its checksum from it. */
+  readonly valueCrc?: number | undefined
 }
 
 /**
  * Collects the changes of one batch; the last change of a row wins. Keys and values must not be modified afterwards.
  */
 export interface RowSink {
-  put(bucket: Bucket, key: Uint8Array, value: Uint8Array): void
+  put(bucket: Bucket, key: Uint8Array, value: Uint8Array, valueCrc?: number): void
   delete(bucket: Bucket, key: Uint8Array): void
 }
 

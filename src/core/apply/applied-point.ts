@@ -25,8 +25,8 @@ export class RowBuffer implements RowSink {
     return this.#bytes
   }
 
-  put(bucket: BackendRow['bucket'], key: Uint8Array, value: Uint8Array): void {
-    this.#rows.push({ bucket, key, value })
+  put(bucket: BackendRow['bucket'], key: Uint8Array, value: Uint8Array, valueCrc?: number): void {
+    this.#rows.push({ bucket, key, value, valueCrc })
     this.#bytes += key.length + value.length + ROW_OVERHEAD_BYTES
   }
 

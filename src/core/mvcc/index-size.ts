@@ -4,6 +4,7 @@
 // The estimate counts what is in use. A page goes back to the system when it is empty; later keys reuse the gaps of the
 // others. A deletion does not raise the estimate: each live key is charged for the chunks of its tombstone.
 
+import { CENSUS_BYTES } from './compaction/census.js'
 import { CHUNK_BYTES } from './log/chunk.js'
 import type { KeyIndex } from './keys/key-index.js'
 import type { RevisionLog } from './log/revision-log.js'
@@ -30,8 +31,8 @@ const GENERATIONS_BYTES = 52
 const BOXED_REVISIONS_BYTES = 2 * 16
 /** A tombstone in its chunk, besides its key: offset, revision, and the head of the key's field. */
 export const TOMBSTONE_BYTES = 4 + 18 + 3
-/** A chunk in the directory, and its row's locator in the backend. */
-const CHUNK_HEAP_BYTES = 190
+/** A chunk in the directory with its digest, and its row's locator in the backend. */
+const CHUNK_HEAP_BYTES = 182
 const LEASE_BYTES = 480
 const LEASED_KEY_BYTES = 120
 
@@ -40,13 +41,16 @@ export const deletionBytes = (records: KeyIndex['records']): number =>
   records.liveKeyBytes + records.liveCount * TOMBSTONE_BYTES
 
 export function indexSize({ records }: KeyIndex, log: Pick<RevisionLog, 'chunkCount'>, leases: LeaseCounts): IndexSize {
+  const chunks = log.chunkCount + deletionBytes(records) / CHUNK_BYTES
   const heapBytes =
     records.keyBytes +
     records.size * KEY_HEAP_BYTES +
     records.endedGenerations * (GENERATION_BYTES + (records.hasBoxedRevisions ? BOXED_REVISIONS_BYTES : 0)) +
     records.recreatedKeys * GENERATIONS_BYTES +
-    Math.ceil((log.chunkCount + deletionBytes(records) / CHUNK_BYTES) * CHUNK_HEAP_BYTES) +
+    Math.ceil(chunks * CHUNK_HEAP_BYTES) +
     leases.size * LEASE_BYTES +
     leases.attachedKeys * LEASED_KEY_BYTES
-  return { bytes: heapBytes + records.size * KEY_PAGE_BYTES + records.chains.usedBytes, heapBytes }
+  // The census is reserved, because a compaction must be able to run beside a full index.
+  const bufferBytes = records.size * KEY_PAGE_BYTES + records.chains.usedBytes + Math.ceil(chunks * CENSUS_BYTES)
+  return { bytes: heapBytes + bufferBytes, heapBytes }
 }

@@ -55,13 +55,16 @@ t.test('passes over many windows of rows reuse their memory, and see the same as
   }
   const hashes = []
   for (const backend of [disk, new MemoryBackend()]) {
-    const store = await openStore(backend, { cacheBytes: 0 })
+    let store = await openStore(backend, { cacheBytes: 0 })
     for (let i = 0; i < 4000; i++) {
       const txn = store.beginWrite()
       txn.put(key(`k${(i * 7919) % 3500}`), Buffer.alloc(5000, i), NO_LEASE)
       txn.end()
     }
     await commit(store, backend)
+    // Without digests, the hash reads every row.
+    await store.close()
+    store = await openStore(backend, { cacheBytes: 0 })
     buffers.clear()
     const before = await store.hashKv(0)
     t.ok(buffers.size <= 8, `${buffers.size} buffers for 20 MB`)

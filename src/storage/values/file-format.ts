@@ -20,6 +20,7 @@
 //           one bit for each record (bit i&7 of byte i>>3), set when it is deleted or replaced; missing bytes are zero
 
 import { crc32c } from '@node-rs/crc32'
+import { combineCrc } from '../../base/index.js'
 
 /** Bytes before the key, in a record and in an entry. */
 export const HEAD_BYTES = 10
@@ -30,6 +31,8 @@ const ROW_HEAD_BYTES = 16
 export interface Row {
   readonly key: Uint8Array
   readonly value: Uint8Array
+  /** As in `BackendRow`. */
+  readonly valueCrc?: number | undefined
 }
 
 /** Returns the part of a row that a start needs. The result is owned. */
@@ -66,18 +69,24 @@ const putKeyAndBody = (target: Buffer, at: number, key: Uint8Array, body: Uint8A
   return at + HEAD_BYTES + key.length + body.length
 }
 
+/** Continues a checksum over the value of a row. */
+const crcWithValue = (crc: number, { value, valueCrc }: Row): number =>
+  valueCrc === undefined ? crc32c(value, crc) : combineCrc(crc, valueCrc, value.length)
+
 /** Writes a record at `at` and returns its end. */
-export const putRecord = (target: Buffer, at: number, { key, value }: Row, seed: number): number => {
+export const putRecord = (target: Buffer, at: number, row: Row, seed: number): number => {
+  const { key, value } = row
   const end = putKeyAndBody(target, at, key, value)
-  target.writeUInt32BE(crc32c(target.subarray(at + KEY_SIZE_AT, end), seed), at)
+  target.writeUInt32BE(crcWithValue(crc32c(target.subarray(at + KEY_SIZE_AT, end - value.length), seed), row), at)
   return end
 }
 
 /** Writes a record up to its value at the start of `target`, and returns the end. */
-export const putRecordHead = (target: Buffer, { key, value }: Row, seed: number): number => {
+export const putRecordHead = (target: Buffer, row: Row, seed: number): number => {
+  const { key, value } = row
   const end = putKeyAndBody(target, 0, key, value.subarray(0, 0))
   target.writeUInt32BE(value.length, BODY_SIZE_AT)
-  target.writeUInt32BE(crc32c(value, crc32c(target.subarray(KEY_SIZE_AT, end), seed)), 0)
+  target.writeUInt32BE(crcWithValue(crc32c(target.subarray(KEY_SIZE_AT, end), seed), row), 0)
   return end
 }
 

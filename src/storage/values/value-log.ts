@@ -232,9 +232,9 @@ export class ValueLog {
     }
     const puts: Row[] = []
     const deleted: Key[] = []
-    for (const [name, { key, value }] of last) {
+    for (const [name, { key, value, valueCrc }] of last) {
       if (value === undefined) deleted.push(name)
-      else puts.push({ key, value })
+      else puts.push({ key, value, valueCrc })
       this.writtenBytes += value?.length ?? 0
     }
     if (!this.#hasVersion) others.push({ bucket: 'key', key: VERSION_KEY, value: Uint8Array.of(FORMAT_VERSION) })

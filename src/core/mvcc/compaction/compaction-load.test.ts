@@ -104,6 +104,14 @@ const history = async (rig: Rig): Promise<void> => {
   }
 }
 
+/** Returns a store after a start. It has no digests, so its first pass reads every row. */
+const restartedAfter = async (write: (rig: Rig) => unknown, options: Partial<StoreOptions> = {}): Promise<Rig> => {
+  const rig = await new Rig().open()
+  await write(rig)
+  await commit(rig.store, rig.rows)
+  return new Rig(rig.rows).open({ cacheBytes: 0, ...options })
+}
+
 const LOADS = [
   { name: 'large values', keys: 6, sizeBytes: 500_000, turnMs: 10 },
   { name: 'many small values', keys: 1500, sizeBytes: 10, turnMs: 4 },
@@ -176,9 +184,8 @@ t.test('waits for a commit when its own rows pile up', async (t) => {
 })
 
 t.test('compactions that queue up share one pass, as far as reads allow', async (t) => {
-  const rig = await new Rig().open({ cacheBytes: 0 })
+  const rig = await restartedAfter(history)
   const { store } = rig
-  await history(rig)
   for (const at of [100, 200, 300, 400]) store.compact(at)
   const resume = rig.stallScan()
   const hash = store.hashKv(0)
@@ -248,19 +255,28 @@ t.test('drops a fetched row whose chunk was extended meanwhile', async (t) => {
 })
 
 t.test('a missing cold row fails the pass and the hash', async (t) => {
-  const rig = await new Rig().open({ cacheBytes: 0 })
-  await history(rig)
+  const rig = await restartedAfter(history)
   await rig.rows.write([{ bucket: 'key', key: revisionKey(2, 0), value: undefined }])
   await rig.finish(t.rejects(rig.store.hashKv(0), /row of chunk 2.0 is missing/))
   await rig.finish(rig.store.compact(500).swept)
   matches(t, rig.failures, [{ name: 'CorruptStore' }])
 })
 
+t.test('a missing row among scattered ones fails the pass, and leaves no read in flight', async (t) => {
+  const rig = await new Rig().open({ cacheBytes: 0 })
+  rig.put(300, 3000)
+  for (const i of [0, 100, 200]) rig.put(1, 3000, i)
+  await commit(rig.store, rig.rows)
+  await rig.rows.write([{ bucket: 'key', key: revisionKey(2, 0), value: undefined }])
+  const { scans } = rig.disk
+  await rig.finish(rig.store.compact(rig.store.revision).swept)
+  matches(t, rig.failures, [{ name: 'CorruptStore' }])
+  t.same([rig.disk.scans, rig.disk.blockingReads, rig.disk.reading], [scans, 0, 0])
+})
+
 t.test('closing waits for the rows that a pass or a hash fetches ahead', async (t) => {
   for (const isHash of [false, true]) {
-    const rig = await new Rig().open({ cacheBytes: 0, compactionBatchLimit: 1 })
-    rig.put(8, MIB)
-    await commit(rig.store, rig.rows)
+    const rig = await restartedAfter((rig) => rig.put(8, MIB), { compactionBatchLimit: 1 })
     const resume = rig.stallScan(1)
     const { scans } = rig.disk
     void (isHash ? rig.store.hashKv(0) : rig.store.compact(rig.store.revision))

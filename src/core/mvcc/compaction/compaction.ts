@@ -14,7 +14,7 @@
 import { type Key, SerialQueue, formatMs, humanBytes } from '../../../base/index.js'
 import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'
 import type { Chunk } from '../log/chunk-directory.js'
-import { type CompactionHashes, compactionHashSteps, STEP_REVISIONS } from './hash.js'
+import { type CompactionHashes, compactionHashSteps, type HashRule, STEP_REVISIONS } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
 import { Postponement } from './postponement.js'
@@ -24,7 +24,7 @@ import { revisionKey } from '../revision-key.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import { awaitSteps, type Steps } from '../slices.js'
 import { Survivors, survivorSteps, WALK_STEP } from './survivors.js'
-import { type HashRule, type Rewriting, Sweep } from './sweep.js'
+import { type Rewriting, Sweep } from './sweep.js'
 
 export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
 export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
@@ -249,13 +249,14 @@ export class Compactor {
   /** Writes about `bytesMax` at most. Returns the position for the next pass; undefined at the end. */
   *#defragmentSteps(shared: Defragmentation, from: Position, bytesMax: number): Steps<Position | undefined> {
     const { index, log, backend } = this.#parts
-    if (shared.survivors?.at !== this.#finished) shared.survivors = yield* Survivors.collectSteps(index, this.#finished)
+    if (shared.survivors?.at !== this.#finished)
+      shared.survivors = yield* Survivors.collectSteps(index, log, this.#finished)
     const rows = new ReadAhead(log, backend, this.#finished)
     const pos = Math.max(0, log.placeOf(from.main, from.sub) - 1)
     const sweep = new Sweep(index, log, rows, shared.survivors, undefined, pos)
     try {
       while (!this.#stopped && sweep.changedBytes < bytesMax && sweep.visitedBytes < STRETCH_BYTES) {
-        const wait = sweep.prepare() ?? this.#roomInBatch()
+        const wait = sweep.prepare('any dead') ?? this.#roomInBatch()
         if (wait === undefined && this.#step(sweep, STEP_REVISIONS, 'any dead', bytesMax)) return undefined
         yield wait
       }
@@ -293,11 +294,11 @@ export class Compactor {
   *#steps(at: number, previous: number | undefined): Steps<void> {
     const { index, log, backend, hashes, logger, clock, observer } = this.#parts
     const begun = clock.monotonicMs()
-    const survivors = yield* Survivors.collectSteps(index, at)
+    const survivors = yield* Survivors.collectSteps(index, log, at)
     let rule: HashRule | undefined
     if (previous !== undefined) {
       const isFiltered = yield* survivorSteps(index, at, true)
-      rule = { previous, counted: isFiltered ? survivors : yield* Survivors.collectSteps(index, previous) }
+      rule = { previous, counted: isFiltered ? survivors : yield* Survivors.collectSteps(index, log, previous) }
     }
     const rows = new ReadAhead(log, backend, at)
     const sweep = new Sweep(index, log, rows, survivors, rule)
@@ -348,7 +349,7 @@ export class Compactor {
         changedBytesMax = sweep.changedBytes + (spareBytes > 0 ? spareBytes : STRETCH_BYTES)
         continue
       }
-      const wait = sweep.prepare() ?? this.#roomInBatch()
+      const wait = sweep.prepare(rewriting) ?? this.#roomInBatch()
       if (wait !== undefined) {
         yield wait
         continue

@@ -1,9 +1,14 @@
 // Hashes over revisions, equal to etcd's for the same history.
 
 import { crc32c } from '@node-rs/crc32'
+import { combineCrc } from '../../../base/index.js'
 import type { Backend } from '../../../env/index.js'
 import type { ChunkView } from '../log/chunk.js'
 import type { KeyIndex } from '../keys/key-index.js'
+import type { Chunk } from '../log/chunk-directory.js'
+import { type Digest, digestOfChunk, digestOfRow, EMPTY_DIGEST } from '../log/digest.js'
+import type { LostPuts } from '../keys/lost-puts.js'
+import { compareRevisions } from '../revision-key.js'
 import { ReadAhead } from '../log/read-ahead.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -29,45 +34,69 @@ export interface HashKvResult {
   readonly hashRevision: number
 }
 
-/**
- * CRC-32C over stored revisions of chunk rows; adjacent ones take one call. Rows are borrowed for a turn, which
- * `settle` ends.
- */
-export class RevisionHasher {
-  #crc = crc32c(KEY_BUCKET)
-  #bytes: Uint8Array | undefined
-  #start = 0
-  #end = 0
-
-  /** Adds revision key and KeyValue of revision `i` of `view`. */
-  add(view: ChunkView, i: number): void {
-    const start = view.start(i)
-    if (this.#bytes !== view.bytes || this.#end !== start) {
-      this.settle()
-      this.#bytes = view.bytes
-      this.#start = start
-    }
-    this.#end = view.end(i)
-  }
-
-  /** Returns the hash so far; more may follow. */
-  digest(): number {
-    this.settle()
-    return this.#crc
-  }
-
-  /** Hashes all borrowed rows, so that none is read after the turn. */
-  settle(): void {
-    if (this.#bytes !== undefined) this.#crc = crc32c(this.#bytes.subarray(this.#start, this.#end), this.#crc)
-    this.#bytes = undefined
-  }
+/** Decides which compacted revisions count in a hash. All later ones do. */
+export interface HashRule {
+  /** The compact revision; for the hash of a compaction, the one before it. */
+  readonly previous: number
+  /** The revisions up to `previous` that count (see `beginSteps`); undefined when the store was never compacted. */
+  readonly counted: Survivors | undefined
 }
 
-/** `whole` also counts lost puts; undefined without any. */
-export function digestsOf(hasher: RevisionHasher, whole?: RevisionHasher): Pick<HashKvResult, 'hash' | 'wholeHash'> {
-  const hash = hasher.digest()
-  const wholeHash = whole?.digest()
-  return { hash, wholeHash: wholeHash === hash ? undefined : wholeHash }
+/** The hash of the revisions up to `at`. It takes the chunks in order, each by its digest or by its row. */
+export class RevisionHasher {
+  readonly #lost: LostPuts
+  readonly #at: number
+  readonly #rule: HashRule
+  #hash = crc32c(KEY_BUCKET)
+  /** The same with lost puts. */
+  #wholeHash = this.#hash
+
+  constructor(lost: LostPuts, at: number, rule: HashRule) {
+    this.#lost = lost
+    this.#at = at
+    this.#rule = rule
+  }
+
+  /**
+   * Returns the part of `chunk` in the hash, if that is its whole digest or nothing. Undefined when its row is needed.
+   * `next` follows it in the directory, and so bounds its revisions.
+   */
+  partOf(chunk: Chunk, next: Chunk | undefined): Digest | undefined {
+    const { previous, counted } = this.#rule
+    if (chunk.digestCount === 0 || next === undefined || next.main > this.#at) return undefined
+    if (chunk.main > previous) return chunk.deadCount === 0 ? digestOfChunk(chunk) : undefined
+    if (next.main > previous || this.#lost.hasBetween(chunk.main, next.main)) return undefined
+    // No survivor is dead, so equal numbers mean the same revisions.
+    const count = counted?.census.countOf(chunk, next)
+    if (count === chunk.digestCount) return digestOfChunk(chunk)
+    return count === 0 ? EMPTY_DIGEST : undefined
+  }
+
+  /** `whole` also has the lost puts. */
+  add(part: Digest, whole = part): void {
+    const isSame = whole === part && this.#wholeHash === this.#hash
+    this.#hash = combineCrc(this.#hash, part.crc, part.bytes)
+    this.#wholeHash = isSame ? this.#hash : combineCrc(this.#wholeHash, whole.crc, whole.bytes)
+  }
+
+  /** Adds the revisions of a row that count, from position `from` on. Returns their digest, with lost puts. */
+  addRow(view: ChunkView, from = 0): Digest {
+    const { previous, counted } = this.#rule
+    const counts = (i: number): boolean => {
+      const main = view.main(i)
+      return i >= from && main <= this.#at && (main > previous || counted?.has(view, i, main, view.sub(i)) === true)
+    }
+    // The compaction that loses a put still hashes it.
+    const isLost = (i: number): boolean => view.main(i) <= previous && this.#lost.has(view.main(i), view.sub(i))
+    const whole = digestOfRow(view, counts)
+    this.add(this.#lost.isEmpty ? whole : digestOfRow(view, (i) => counts(i) && !isLost(i)), whole)
+    return whole
+  }
+
+  result(): HashKvResult {
+    const wholeHash = this.#wholeHash === this.#hash ? undefined : this.#wholeHash
+    return { hash: this.#hash, wholeHash, compactRevision: this.#rule.previous, hashRevision: this.#at }
+  }
 }
 
 export interface HashedState {
@@ -78,7 +107,7 @@ export interface HashedState {
 
 /** HashKV at `at`, with `compactRevision` in force. The caller keeps later compactions from starting. */
 export function* hashKvSteps(state: HashedState, at: number, compactRevision: number): Steps<HashKvResult> {
-  const hash = yield* beginSteps(state.index, at, compactRevision, false)
+  const hash = yield* beginSteps(state, at, compactRevision, false)
   yield* fillSteps(state, at, hash, () => false)
   return hash.result()
 }
@@ -90,7 +119,7 @@ export function* compactionHashSteps(
   previous: number,
   isStopped: () => boolean,
 ): Steps<HashKvResult | undefined> {
-  const hash = yield* beginSteps(state.index, at, previous, true)
+  const hash = yield* beginSteps(state, at, previous, true)
   yield* fillSteps(state, at, hash, isStopped)
   return isStopped() ? undefined : hash.result()
 }
@@ -99,19 +128,33 @@ export function* compactionHashSteps(
  * Of the compacted revisions, those count that survive `at`. When none does, etcd filters nothing: all count that the
  * last compaction leaves, whether or not its pass has run here. `tombstones` as in `survivorSteps`.
  */
-function* beginSteps(index: KeyIndex, at: number, compactRevision: number, tombstones: boolean): Steps<KvHash> {
-  if (compactRevision <= 0) return new KvHash(index, at, compactRevision, undefined)
-  const isFiltered = yield* survivorSteps(index, at, tombstones)
-  return new KvHash(index, at, compactRevision, yield* Survivors.collectSteps(index, isFiltered ? at : compactRevision))
+function* beginSteps(
+  { index, log }: HashedState,
+  at: number,
+  previous: number,
+  tombstones: boolean,
+): Steps<RevisionHasher> {
+  let counted: Survivors | undefined
+  if (previous > 0) {
+    const isFiltered = yield* survivorSteps(index, at, tombstones)
+    counted = yield* Survivors.collectSteps(index, log, isFiltered ? at : previous)
+  }
+  return new RevisionHasher(index.lost, at, { previous, counted })
 }
 
-function* fillSteps({ log, backend }: HashedState, at: number, hash: KvHash, isStopped: () => boolean): Steps<void> {
+function* fillSteps(
+  { log, backend }: HashedState,
+  at: number,
+  hash: RevisionHasher,
+  isStopped: () => boolean,
+): Steps<void> {
   const rows = new ReadAhead(log, backend, at)
+  const pass = new HashPass(log, rows, at, hash)
   log.pack()
   try {
     while (!isStopped()) {
-      const fetching = rows.prepare(hash.positionIn(log))
-      if (fetching === undefined && hash.step(log, rows)) return
+      const fetching = pass.prepare()
+      if (fetching === undefined && pass.step()) return
       yield fetching
     }
   } finally {
@@ -119,59 +162,62 @@ function* fillSteps({ log, backend }: HashedState, at: number, hash: KvHash, isS
   }
 }
 
-class KvHash {
-  readonly #index: KeyIndex
+/** A pass over the chunks that only hashes. */
+class HashPass {
+  readonly #log: RevisionLog
+  readonly #rows: ReadAhead
   readonly #at: number
-  readonly #compactRevision: number
-  /** The compacted revisions that count; undefined when there are none. */
-  readonly #survivors: Survivors | undefined
-  readonly #hasher = new RevisionHasher()
-  readonly #whole: RevisionHasher | undefined
+  readonly #hasher: RevisionHasher
   /** The revision to continue from. A compaction may move the chunks between two steps. */
   #main = 0
   #sub = 0
 
-  constructor(index: KeyIndex, at: number, compactRevision: number, survivors: Survivors | undefined) {
-    this.#index = index
+  constructor(log: RevisionLog, rows: ReadAhead, at: number, hasher: RevisionHasher) {
+    this.#log = log
+    this.#rows = rows
     this.#at = at
-    this.#compactRevision = compactRevision
-    this.#survivors = survivors
-    this.#whole = index.lost.isEmpty ? undefined : new RevisionHasher()
+    this.#hasher = hasher
   }
 
-  result(): HashKvResult {
-    return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#compactRevision, hashRevision: this.#at }
+  /** Returns a promise while the next row is being fetched. Call it again afterwards. */
+  prepare(): Promise<void> | undefined {
+    return this.#rows.prepare(this.#position(), (pos) => this.#partAt(pos) === undefined)
   }
 
-  positionIn(log: RevisionLog): number {
-    return Math.max(0, log.placeOf(this.#main, this.#sub) - 1)
-  }
-
-  /** Hashes further chunks, as far as `rows` has them; true after the last one. */
-  step(log: RevisionLog, rows: ReadAhead): boolean {
-    let pos = this.positionIn(log)
-    let chunk = log.chunkAt(pos)
-    for (let revisions = 0, bytes = 0; revisions < STEP_REVISIONS && bytes < STEP_BYTES;) {
-      const view = chunk !== undefined && chunk.main <= this.#at ? rows.view(chunk) : undefined
-      if (view === undefined) break
-      for (let i = view.seek(this.#main, this.#sub); i < view.count && view.main(i) <= this.#at; i++) this.#add(view, i)
-      revisions += view.count
-      bytes += view.bytes.length
-      chunk = log.chunkAt(++pos)
+  /** Hashes further chunks, as far as their digests or rows are there; true after the last one. */
+  step(): boolean {
+    let pos = this.#position()
+    let chunk = this.#log.chunkAt(pos)
+    for (let revisions = 0, bytes = 0; chunk !== undefined && chunk.main <= this.#at;) {
+      if (revisions >= STEP_REVISIONS || bytes >= STEP_BYTES) return false
+      const part = this.#partAt(pos)
+      if (part === undefined) {
+        const view = this.#rows.view(chunk)
+        if (view === undefined) return false
+        const digest = this.#hasher.addRow(view, view.seek(this.#main, this.#sub))
+        // No dead revision counts, so these are all the others.
+        if (digest.count === view.count - chunk.deadCount) chunk.setDigest(digest)
+        revisions += view.count
+      } else {
+        this.#hasher.add(part)
+        revisions++
+      }
+      bytes += chunk.rowBytes
+      chunk = this.#log.chunkAt(++pos)
       if (chunk !== undefined) [this.#main, this.#sub] = [chunk.main, chunk.sub]
     }
-    this.#hasher.settle()
-    this.#whole?.settle()
-    return chunk === undefined || chunk.main > this.#at
+    return true
   }
 
-  #add(view: ChunkView, i: number): void {
-    const main = view.main(i)
-    const sub = view.sub(i)
-    const isCompacted = main <= this.#compactRevision
-    if (isCompacted && this.#survivors?.has(view, i, main, sub) !== true) return
-    if (!isCompacted || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
-    this.#whole?.add(view, i)
+  #position(): number {
+    return Math.max(0, this.#log.placeOf(this.#main, this.#sub) - 1)
+  }
+
+  #partAt(pos: number): Digest | undefined {
+    const chunk = this.#log.chunkAt(pos)!
+    // A compaction may have merged hashed revisions with later ones.
+    if (compareRevisions(chunk.main, chunk.sub, this.#main, this.#sub) < 0) return undefined
+    return this.#hasher.partOf(chunk, this.#log.chunkAt(pos + 1))
   }
 }
 

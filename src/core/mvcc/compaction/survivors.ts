@@ -2,6 +2,8 @@
 
 import { type Key, TextMap } from '../../../base/index.js'
 import { KeyValueView } from '../../../proto/index.js'
+import { Census } from './census.js'
+import type { RevisionLog } from '../log/revision-log.js'
 import type { ChunkView } from '../log/chunk.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { type KeyRecord, KeyState } from '../keys/key-record.js'
@@ -25,6 +27,8 @@ const KEYS_PER_BLOCK = 64
  */
 export class Survivors {
   readonly at: number
+  /** Their number in each chunk. */
+  readonly census: Census
   readonly #index: KeyIndex
   readonly #blocksMax: number
   /** Offsets in `#bits`, by `blockOf`. A block that exists is complete: it was made for its first survivor. */
@@ -39,7 +43,8 @@ export class Survivors {
    */
   readonly #remembered = new TextMap<Key, KeyState>()
 
-  private constructor(index: KeyIndex, at: number, blocksMax: number) {
+  private constructor(index: KeyIndex, census: Census, at: number, blocksMax: number) {
+    this.census = census
     this.at = at
     this.#index = index
     this.#blocksMax = blocksMax
@@ -49,10 +54,11 @@ export class Survivors {
   /** The index must keep its state at `at` for as long as the result is used. */
   static *collectSteps(
     index: KeyIndex,
+    log: RevisionLog,
     at: number,
     blocksMax = Math.min(BLOCKS_MIN + Math.floor(index.size / KEYS_PER_BLOCK), BLOCKS_MAX),
   ): Steps<Survivors> {
-    const survivors = new Survivors(index, at, blocksMax)
+    const survivors = new Survivors(index, yield* Census.beginSteps(log), at, blocksMax)
     const state = new KeyState()
     const visit = (record: KeyRecord): void => {
       if (record.lookup(at, state)) survivors.#add(state.mod, state.sub)
@@ -76,6 +82,7 @@ export class Survivors {
   }
 
   #add(main: number, sub: number): void {
+    this.census.add(main, sub)
     if (sub >= BLOCK_BITS) return
     const blocks = this.#blocks
     let offset = blocks.get(blockOf(main, sub))

@@ -1,17 +1,19 @@
 // One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead
-// revisions.
+// revisions. It reads no chunk that has a digest (../log/digest.ts) and keeps all of its revisions, or none.
 
 import { Chunk } from '../log/chunk-directory.js'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
+  CHUNK_HEADER_BYTES,
   ChunkBuilder,
   type ChunkView,
   isDead,
   markDead,
   SMALL_CHUNK_BYTES,
 } from '../log/chunk.js'
-import { digestsOf, type HashKvResult, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
+import { digestOfRow } from '../log/digest.js'
+import { type HashKvResult, type HashRule, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import type { KeyIndex } from '../keys/key-index.js'
 import { RevisionSet } from '../keys/lost-puts.js'
 import type { ReadAhead } from '../log/read-ahead.js'
@@ -20,17 +22,6 @@ import type { Survivors } from './survivors.js'
 
 /** Cost of a changed chunk for the batch that commits it, besides its bytes. */
 const CHANGE_BYTES = 2048
-
-/** Inputs of a compaction's hash. */
-export interface HashRule {
-  /** The compact revision before this compaction. */
-  readonly previous: number
-  /**
-   * The revisions up to `previous` that count: those that survive the new compaction. If there are none, those that the
-   * one before leaves; its pass may have been postponed.
-   */
-  readonly counted: Survivors
-}
 
 /**
  * Chunks with live revisions that a step rewrites: none (a compaction on a tight disk), the half-dead and small ones (a
@@ -56,18 +47,15 @@ export class Sweep {
   readonly #at: number
   readonly #rows: ReadAhead
   readonly #survivors: Survivors
-  /** Rule of the hash; undefined when the pass makes none. */
-  readonly #rule: HashRule | undefined
-  readonly #hasher = new RevisionHasher()
-  /** Second hasher, which includes lost puts; undefined when there are none. */
-  readonly #whole: RevisionHasher | undefined
+  /** Undefined when the pass makes no hash. */
+  readonly #hasher: RevisionHasher | undefined
   /** Lost puts that stay. */
   readonly keptLost = new RevisionSet()
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
   #pos: number
   /** Number of revisions removed by the pass so far. */
   removed = 0
-  /** Number of revisions that the pass has looked at, and the size of their rows. */
+  /** Number of revisions that the pass has passed, and the size of their rows, read or not. */
   visited = 0
   visitedBytes = 0
   /** Cost of the row changes so far for the backend. */
@@ -88,14 +76,12 @@ export class Sweep {
     this.#rows = rows
     this.#at = survivors.at
     this.#survivors = survivors
-    this.#rule = rule
-    if (!index.lost.isEmpty) this.#whole = new RevisionHasher()
+    this.#hasher = rule && new RevisionHasher(index.lost, survivors.at, rule)
   }
 
   /** Returns etcd's hash of this compaction, if it makes one; valid when the pass is over. */
   hash(): HashKvResult | undefined {
-    if (this.#rule === undefined) return undefined
-    return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#rule.previous, hashRevision: this.#at }
+    return this.#hasher?.result()
   }
 
   /** The chunk that the next step begins with. */
@@ -104,8 +90,8 @@ export class Sweep {
   }
 
   /** Returns a promise while the next row is being fetched. Call it again afterwards. */
-  prepare(): Promise<void> | undefined {
-    return this.#rows.prepare(this.#pos)
+  prepare(rewriting: Rewriting): Promise<void> | undefined {
+    return this.#rows.prepare(this.#pos, (pos) => this.#needsRow(pos, rewriting))
   }
 
   /**
@@ -119,33 +105,83 @@ export class Sweep {
     const bytesMax = this.visitedBytes + STEP_BYTES
     let chunk = this.#log.chunkAt(this.#pos)
     while (chunk !== undefined && chunk.main <= this.#at && this.visited < visitedMax && this.visitedBytes < bytesMax) {
-      const view = this.#rows.view(chunk)
-      if (view === undefined || this.changedBytes + rewrite.changedBytes >= changedBytesMax) break
-      const verdict = this.#judge(view)
-      this.removed += verdict.deadCount - chunk.deadCount
-      if (this.#isWorthRewriting(chunk, view, verdict, rewriting)) {
-        rewrite.take(chunk, view, verdict)
-        this.#pos++
-      } else {
-        this.#pos = rewrite.finish(this.#pos) + 1
-        if (verdict.deadCount > chunk.deadCount) {
-          this.#log.setDead(chunk, verdict.deadCount, verdict.deadBytes, verdict.dead)
-          this.changedBytes += CHANGE_BYTES
-        }
-      }
-      this.visited += view.count
-      this.visitedBytes += view.bytes.length
+      if (this.changedBytes + rewrite.changedBytes >= changedBytesMax) break
+      if (this.#needsRow(this.#pos, rewriting)) {
+        const view = this.#rows.view(chunk)
+        if (view === undefined) break
+        this.#passByRow(chunk, view, rewrite, rewriting)
+      } else this.#passByDigest(chunk, rewrite)
+      this.visitedBytes += chunk.rowBytes
       chunk = this.#log.chunkAt(this.#pos)
     }
     // Finish the rewrite before each pause: the newest chunk may be extended meanwhile, and rows are borrowed only for
     // the turn.
     this.#pos = rewrite.finish(this.#pos)
     this.changedBytes += rewrite.changedBytes
-    this.#hasher.settle()
-    this.#whole?.settle()
     const isOver = chunk === undefined || chunk.main > this.#at
     if (isOver) this.#log.endReplacing()
     return isOver
+  }
+
+  /** Tells from the census how many of its revisions the chunk at `pos` keeps. Undefined when only its row can tell. */
+  #keeps(pos: number): 'all' | 'none' | undefined {
+    const chunk = this.#log.chunkAt(pos)!
+    const next = this.#log.chunkAt(pos + 1)
+    // The census counts neither the tombstones at the compact revision nor later revisions, and both stay.
+    if (chunk.digestCount === 0 || next === undefined || next.main >= this.#at) return undefined
+    if (this.#index.lost.hasBetween(chunk.main, next.main)) return undefined
+    const count = this.#survivors.census.countOf(chunk, next)
+    if (count === chunk.digestCount) return 'all'
+    return count === 0 ? 'none' : undefined
+  }
+
+  #needsRow(pos: number, rewriting: Rewriting): boolean {
+    const chunk = this.#log.chunkAt(pos)!
+    const keeps = this.#keeps(pos)
+    if (keeps === undefined) return true
+    if (this.#hasher !== undefined && this.#hasher.partOf(chunk, this.#log.chunkAt(pos + 1)) === undefined) return true
+    if (keeps === 'none' || rewriting === 'none') return false
+    if (isWasteful(chunk, chunk.deadBytes, rewriting)) return true
+    // A small chunk between two that stay has nothing to merge with, and every pass would read it in vain.
+    return isSmall(chunk) && (this.#mayMerge(pos - 1) || this.#mayMerge(pos + 1))
+  }
+
+  #mayMerge(pos: number): boolean {
+    return pos >= 0 && (isSmall(this.#log.chunkAt(pos)!) || this.#keeps(pos) !== 'all')
+  }
+
+  #passByDigest(chunk: Chunk, rewrite: Rewrite): void {
+    this.#hasher?.add(this.#hasher.partOf(chunk, this.#log.chunkAt(this.#pos + 1))!)
+    this.visited += chunk.digestCount + chunk.deadCount
+    if (this.#keeps(this.#pos) === 'none') {
+      this.removed += chunk.digestCount
+      rewrite.drop(chunk)
+      this.#pos++
+    } else this.#pos = rewrite.finish(this.#pos) + 1
+  }
+
+  #passByRow(chunk: Chunk, view: ChunkView, rewrite: Rewrite, rewriting: Rewriting): void {
+    const next = this.#log.chunkAt(this.#pos + 1)
+    // A chunk that is new since the last compaction counts as it was before this pass, an older one as it is after it.
+    let part = this.#hasher?.partOf(chunk, next)
+    const verdict = this.#judge(view)
+    this.visited += view.count
+    this.removed += verdict.deadCount - chunk.deadCount
+    if (this.#isWorthRewriting(chunk, view, verdict, rewriting)) {
+      rewrite.take(chunk, view, verdict)
+      this.#pos++
+    } else {
+      this.#pos = rewrite.finish(this.#pos) + 1
+      if (verdict.deadCount > chunk.deadCount) {
+        this.#log.setDead(chunk, verdict.deadCount, verdict.deadBytes, verdict.dead)
+        this.changedBytes += CHANGE_BYTES
+      }
+    }
+    if (chunk.digestCount === 0 && verdict.deadCount === chunk.deadCount)
+      chunk.setDigest(digestOfRow(view, (i) => !isDead(verdict.dead, i)))
+    part ??= this.#hasher?.partOf(chunk, next)
+    if (part === undefined) this.#hasher?.addRow(view)
+    else this.#hasher?.add(part)
   }
 
   #judge(view: ChunkView): Verdict {
@@ -157,7 +193,6 @@ export class Sweep {
       if (main > this.#at) break
       const sub = view.sub(i)
       const available = view.tombstone(i) ? main === this.#at : this.#survivors.has(view, i, main, sub)
-      if (this.#rule !== undefined) this.#hash(this.#rule, view, i, main, sub)
       if (available && this.#index.lost.has(main, sub)) this.keptLost.add(main, sub)
       if (available) continue
       markDead(dead, i)
@@ -167,21 +202,18 @@ export class Sweep {
     return { dead, deadCount, deadBytes }
   }
 
-  #hash({ previous, counted }: HashRule, view: ChunkView, i: number, main: number, sub: number): void {
-    if (main <= previous && !counted.has(view, i, main, sub)) return
-    // The compaction that loses a put still hashes it.
-    if (main > previous || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
-    this.#whole?.add(view, i)
-  }
-
   #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadCount, deadBytes }: Verdict, rewriting: Rewriting): boolean {
     if (rewriting === 'none') return deadCount === view.count
-    if (rewriting === 'any dead' && deadCount > 0) return true
-    if (deadBytes * 2 >= view.end(view.count - 1) - view.start(0) + CHUNK_ENTRY_BYTES * view.count) return true
+    if (isWasteful(chunk, deadBytes, rewriting)) return true
     // The newest chunk is still being extended.
-    return chunk.rowBytes < SMALL_CHUNK_BYTES && this.#log.chunkAt(this.#pos + 1) !== undefined
+    return isSmall(chunk) && this.#log.chunkAt(this.#pos + 1) !== undefined
   }
 }
+
+const isSmall = (chunk: Chunk): boolean => chunk.rowBytes < SMALL_CHUNK_BYTES
+
+const isWasteful = (chunk: Chunk, deadBytes: number, rewriting: Exclude<Rewriting, 'none'>): boolean =>
+  rewriting === 'any dead' ? deadBytes > 0 : 2 * deadBytes >= chunk.rowBytes - CHUNK_HEADER_BYTES
 
 /** Merges a run of adjacent chunks into fewer, fuller ones. */
 class Rewrite {
@@ -208,6 +240,12 @@ class Rewrite {
       this.#open ??= new Chunk(view.main(i), view.sub(i))
       this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
     }
+  }
+
+  /** Like `take`, for a chunk that has a digest and keeps no revision. */
+  drop(chunk: Chunk): void {
+    this.#sources.push(chunk)
+    this.#gone += chunk.digestCount
   }
 
   /** Ends the run before `pos`, inserts the new chunks and returns the position after them. */

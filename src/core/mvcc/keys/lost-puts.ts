@@ -38,6 +38,13 @@ export class LostPuts {
     return this.#lost.has(main, sub)
   }
 
+  /** Reports whether any has a main revision from `first` to `last`, both included. */
+  hasBetween(first: number, last: number): boolean {
+    if (this.isEmpty) return false
+    for (const main of this.#lost.byMain.keys()) if (first <= main && main <= last) return true
+    return false
+  }
+
   /** Notes a put of a key that its own transaction has deleted before. */
   expose(main: number, sub: number): void {
     this.#exposed.add(main, sub)

@@ -11,6 +11,11 @@ export interface TablePage {
   liveBytes: number
 }
 
+const USED = 1
+const AGED = 2
+const DROPPED = 4
+const FLAG_BITS = 3
+
 /** One chunk row. Owned by the directory; others may read it within one turn. */
 export class Chunk {
   /** Main revision of the chunk's first revision; part of the row key. */
@@ -31,18 +36,55 @@ export class Chunk {
   tableAt = 0
   /** Number of the batch that writes the row; 0 once the backend has it. Rows being written stay in memory. */
   batch = 0
-  /** Set by each read that is likely to be repeated, cleared by the cache. */
-  used = false
-  /** Whether the row was cached at the last `age`, and has had no second chance since. */
-  isAged = false
-  /** Whether the chunk has left the directory. */
-  dropped = false
+  /** CRC-32C of its digest (digest.ts). Signed, so that V8 needs no object for it. */
+  digestCrc = 0
+  /** The flags, and `digestCount` above them. A field for each would take 8 bytes of every chunk. */
+  #bits = 0
 
   constructor(main: number, sub: number) {
     this.main = main
     this.sub = sub
   }
+
+  /** Number of revisions in its digest, which are all that are not dead; 0 without a digest. */
+  get digestCount(): number {
+    return this.#bits >> FLAG_BITS
+  }
+
+  setDigest({ crc, count }: { readonly crc: number; readonly count: number }): void {
+    this.digestCrc = crc | 0
+    this.#bits = (count << FLAG_BITS) | (this.#bits & (USED | AGED | DROPPED))
+  }
+
+  /** Set by each read that is likely to be repeated, cleared by the cache. */
+  get used(): boolean {
+    return (this.#bits & USED) !== 0
+  }
+
+  set used(isSet: boolean) {
+    this.#bits = withFlag(this.#bits, USED, isSet)
+  }
+
+  /** Whether the row was cached at the last `age`, and has had no second chance since. */
+  get isAged(): boolean {
+    return (this.#bits & AGED) !== 0
+  }
+
+  set isAged(isSet: boolean) {
+    this.#bits = withFlag(this.#bits, AGED, isSet)
+  }
+
+  /** Whether the chunk has left the directory. */
+  get dropped(): boolean {
+    return (this.#bits & DROPPED) !== 0
+  }
+
+  set dropped(isSet: boolean) {
+    this.#bits = withFlag(this.#bits, DROPPED, isSet)
+  }
 }
+
+const withFlag = (bits: number, flag: number, isSet: boolean): number => (isSet ? bits | flag : bits & ~flag)
 
 /**
  * A gap buffer: a compaction replaces chunks from front to back, and the unused slots travel with it. Closing them up

@@ -233,4 +233,5 @@ export class ChunkRows {
   }
 }
 
-const missingRow = ({ main, sub }: Chunk): CorruptStore => new CorruptStore(`row of chunk ${main}.${sub} is missing`)
+export const missingRow = ({ main, sub }: Chunk): CorruptStore =>
+  new CorruptStore(`row of chunk ${main}.${sub} is missing`)

@@ -1,15 +1,16 @@
 // Rows for a pass over all chunks in order. Cold rows are fetched ahead of the pass and never with a blocking call.
 // They come from range scans, which read neighbouring rows with one call: a fetch for each row would need a turn of the
-// event loop for a few rows, or fill the thread pool that the raft log needs too.
+// event loop for a few rows, or fill the thread pool that the raft log needs too. Rows are fetched singly only where
+// the pass skips most chunks.
 //
 // The scans of a pass reuse their memory. New memory for each would cost a page fault for every 4 KiB, and a full
 // collection for every 64 MiB.
 
 import { EMPTY_BYTES, keyOf, poison } from '../../../base/index.js'
-import type { Backend } from '../../../env/index.js'
+import { type Backend, fetchRow } from '../../../env/index.js'
 import { ChunkView } from './chunk.js'
 import type { Chunk } from './chunk-directory.js'
-import { CorruptStore } from '../corrupt-store.js'
+import { missingRow } from './chunk-rows.js'
 import { revisionKey } from '../revision-key.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from '../slices.js'
@@ -49,14 +50,15 @@ export class ReadAhead {
 
   /**
    * Fetches the rows from the chunk at `pos` on. Returns a promise while that chunk's row is missing; after it the
-   * caller finds its position again and repeats the call.
+   * caller finds its position again and repeats the call. `isNeeded` tells by a chunk's position whether the pass reads it.
    * @throws CorruptStore, StoreFileCorrupt
    */
-  prepare(pos: number): Promise<void> | undefined {
+  prepare(pos: number, isNeeded: (pos: number) => boolean): Promise<void> | undefined {
     if (this.#failure !== undefined) throw this.#failure.error
-    if (this.#scan === undefined && this.#backend.fetch !== undefined) this.#maybeScan(pos)
+    if (this.#scan === undefined && this.#backend.fetch !== undefined) this.#maybeScan(pos, isNeeded)
     const chunk = this.#log.chunkAt(pos)
-    return chunk !== undefined && this.#isCold(chunk) && this.#fetched(chunk) === undefined ? this.#scan : undefined
+    const isMissing = chunk !== undefined && this.#isCold(chunk) && this.#fetched(chunk) === undefined
+    return isMissing && isNeeded(pos) ? this.#scan : undefined
   }
 
   /** Waits until the backend is no longer in use. */
@@ -73,9 +75,11 @@ export class ReadAhead {
     return view?.bytes.length === chunk.rowBytes ? view : undefined
   }
 
-  #maybeScan(pos: number): void {
+  #maybeScan(pos: number, isNeeded: (pos: number) => boolean): void {
     const kept = new Map<Chunk, ChunkView>()
     const wanted: Chunk[] = []
+    // Size of the wanted rows, and the part of the window that a scan of them would read.
+    let [wantedBytes, scanStart, scanEnd] = [0, 0, 0]
     for (let i = 0, bytes = 0; i < WINDOW_CHUNKS && bytes < WINDOW_BYTES; i++) {
       if (wanted.length === 0 && (2 * i >= WINDOW_CHUNKS || 2 * bytes >= WINDOW_BYTES)) return
       const chunk = this.#log.chunkAt(pos + i)
@@ -83,12 +87,17 @@ export class ReadAhead {
       bytes += chunk.rowBytes
       const view = this.#fetched(chunk)
       if (view !== undefined) kept.set(chunk, view)
-      else if (this.#isCold(chunk)) wanted.push(chunk)
+      else if (this.#isCold(chunk) && isNeeded(pos + i)) {
+        if (wanted.length === 0) scanStart = bytes - chunk.rowBytes
+        scanEnd = bytes
+        wantedBytes += chunk.rowBytes
+        wanted.push(chunk)
+      }
     }
     if (wanted.length === 0) return
     this.#rows = kept
     this.#freeUnneededSlabs()
-    this.#scan = this.#read(wanted)
+    this.#scan = (2 * wantedBytes < scanEnd - scanStart ? this.#fetchEach(wanted) : this.#read(wanted))
       .catch((error: unknown) => void (this.#failure = { error }))
       .finally(() => (this.#scan = undefined))
   }
@@ -113,6 +122,18 @@ export class ReadAhead {
     return bytes
   }
 
+  async #fetchEach(chunks: readonly Chunk[]): Promise<void> {
+    const fetches = chunks.map(async (chunk) => {
+      const { rowBytes } = chunk
+      const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), true)
+      if (row?.length !== rowBytes) throw missingRow(chunk)
+      this.#rows.set(chunk, new ChunkView(row))
+    })
+    // After a failure the backend may be closed, so no read may be left.
+    await Promise.allSettled(fetches)
+    await Promise.all(fetches)
+  }
+
   /** Reads the rows of ascending chunks, at least the first one. The backend has them: unwritten rows are not cold. */
   async #read(chunks: readonly Chunk[]): Promise<void> {
     const wanted = chunks.map((chunk) => ({ chunk, key: revisionKey(chunk.main, chunk.sub), bytes: chunk.rowBytes }))
@@ -132,6 +153,6 @@ export class ReadAhead {
       if (next > 0 && scannedBytes > 2 * WINDOW_BYTES) return
     }
     const missing = chunks[next]
-    if (missing !== undefined) throw new CorruptStore(`row of chunk ${missing.main}.${missing.sub} is missing`)
+    if (missing !== undefined) throw missingRow(missing)
   }
 }

@@ -17,6 +17,7 @@ import {
 import { Chunk, ChunkDirectory } from './chunk-directory.js'
 import { ChunkRows } from './chunk-rows.js'
 import { CorruptStore } from '../corrupt-store.js'
+import { digestNewRow, EMPTY_DIGEST } from './digest.js'
 import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
@@ -201,7 +202,7 @@ export class RevisionLog {
     this.rows.set(chunk, row)
     if (chunk.batch !== this.nextBatch) this.#queuedChunks.push(chunk)
     chunk.batch = this.nextBatch
-    this.queueRow('key', revisionKey(chunk.main, chunk.sub), row)
+    this.queueRow('key', revisionKey(chunk.main, chunk.sub), row, digestNewRow(chunk, chunk.view!))
   }
 
   /** Replaces `count` chunks from `pos` on by others that already have their rows, and deletes the old rows. */
@@ -224,14 +225,14 @@ export class RevisionLog {
   }
 
   /** Queues a row change; an undefined value deletes. The arguments become frozen. */
-  queueRow(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined): void {
+  queueRow(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined, valueCrc?: number): void {
     const id = bucket + keyOf(key)
     const before = this.#queued.get(id)
     if (before !== undefined) {
       this.#queuedBytes -= rowBytes(before)
       this.#queued.delete(id)
     }
-    const row = { bucket, key, value }
+    const row = { bucket, key, value, valueCrc }
     this.#queued.set(id, row)
     this.#queuedBytes += rowBytes(row)
   }
@@ -240,6 +241,7 @@ export class RevisionLog {
   setDead(chunk: Chunk, deadCount: number, deadBytes: number, bits: Uint8Array): void {
     const key = deadRowKey(chunk.main, chunk.sub)
     this.#countDead(chunk, deadCount, deadBytes, key.length + bits.length)
+    chunk.setDigest(EMPTY_DIGEST)
     this.queueRow('key', key, bits)
   }
 
@@ -256,9 +258,9 @@ export class RevisionLog {
     this.pack()
     if (this.#queued.size === 0) return this.#batch
     this.#batch++
-    for (const { bucket, key, value } of this.#queued.values()) {
+    for (const { bucket, key, value, valueCrc } of this.#queued.values()) {
       if (value === undefined) sink.delete(bucket, key)
-      else sink.put(bucket, key, value)
+      else sink.put(bucket, key, value, valueCrc)
     }
     this.#writing.push({ batch: this.#batch, chunks: this.#queuedChunks, bytes: this.#queuedBytes })
     this.#writingBytes += this.#queuedBytes

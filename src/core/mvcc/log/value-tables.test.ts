@@ -177,7 +177,8 @@ t.test('a pass over all rows reuses the memory of its scans', async (t) => {
   const ahead = new ReadAhead(log, rig.backend, Infinity)
   const buffers = new Set<ArrayBufferLike>()
   for (let pos = 0; pos < log.chunkCount; pos++) {
-    for (let scan = ahead.prepare(pos); scan !== undefined; scan = ahead.prepare(pos)) await scan
+    for (let scan = ahead.prepare(pos, () => true); scan !== undefined; scan = ahead.prepare(pos, () => true))
+      await scan
     buffers.add(ahead.view(log.chunkAt(pos)!)!.bytes.buffer)
   }
   const sizeBytes = [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)
@@ -226,7 +227,7 @@ const around = (name: Key, set: Partial<RangeQuery> = {}): RangeQuery =>
   Object.assign(new RangeQuery(name, name === LARGE ? key('m') : nameOf(505)), set)
 
 /** Every way in which a stored value leaves the store. */
-const PATHS: Record<string, (store: Store, name: Key) => unknown> = {
+const PATHS: Record<string, (store: Store, name: Key, backend: Backend) => unknown> = {
   get: (store, name) => store.tryGet(new RangeQuery(name, undefined)) ?? encode(store, new RangeQuery(name, undefined)),
   'small list': (store, name) => rangeOf(store, around(name)),
   'encoded list': (store, name) => encode(store, around(name)),
@@ -240,7 +241,7 @@ const PATHS: Record<string, (store: Store, name: Key) => unknown> = {
   history: (store) => {
     for (const reader = store.history(1, store.revision); reader.next(1000) !== undefined;);
   },
-  hash: (store) => store.hashKv(0),
+  'first hash after a start': async (_, __, backend) => (await openStore(backend)).hashKv(0),
 }
 
 for (const [kind, name, hasTables] of [
@@ -255,7 +256,7 @@ for (const [kind, name, hasTables] of [
       rig.read(500)
       t.equal(areValues(rig.read(500), 1), hasTables)
       rig.corrupt(name)
-      await t.rejects(async () => read(rig.store, name), StoreFileCorrupt, path)
+      await t.rejects(async () => read(rig.store, name, rig.backend), StoreFileCorrupt, path)
       rig.corrupt(name)
     }
     t.equal(rig.corruptions.length, 1)

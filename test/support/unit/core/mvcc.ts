@@ -98,8 +98,8 @@ const prefix = (bucket: Bucket): string => String.fromCharCode(BUCKETS.indexOf(b
 export class RowList implements RowSink {
   readonly rows: BackendRow[] = []
 
-  put(bucket: Bucket, key: Uint8Array, value: Uint8Array): void {
-    this.rows.push({ bucket, key, value })
+  put(bucket: Bucket, key: Uint8Array, value: Uint8Array, valueCrc?: number): void {
+    this.rows.push({ bucket, key, value, valueCrc })
   }
 
   delete(bucket: Bucket, key: Uint8Array): void {

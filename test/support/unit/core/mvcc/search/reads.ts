@@ -148,3 +148,11 @@ export function sameRange(run: Run, got: RangeOutcome, expected: RangeOutcome, w
   check(got.kvs.length === kvs.length, `${what}: ${got.kvs.length} keys, not ${kvs.length}`)
   for (const [i, kv] of kvs.entries()) run.sameBytes(got.kvs[i], kv, `${what}: key ${i}`)
 }
+
+/** Compares the hash of each finished compaction with that of the model, which reads all values and has no digests. */
+export function checkCompactionHashes(run: Run): void {
+  for (const { hash, wholeHash = hash, hashRevision } of run.store.compactionHashes()) {
+    const expected = run.compactionHashes.get(hashRevision)
+    check(hash === expected?.hash && wholeHash === expected.whole, `hash of the compaction at ${hashRevision}`)
+  }
+}

@@ -9,7 +9,7 @@ import { NoRoom } from '#src/storage/values/disk-room.js'
 import { type SeededRandom, seededRandom } from '../../../base.js'
 import { MemoryBackend, openStore, rangeOf, RowList } from '../../mvcc.js'
 import { check } from './check.js'
-import { allKeys, compare, gets, hash, history, list, range, sameRange } from './reads.js'
+import { allKeys, checkCompactionHashes, compare, gets, hash, history, list, range, sameRange } from './reads.js'
 import { revisionId } from './rows.js'
 import { Run, type SearchOptions } from './run.js'
 import { conditions, slowRange } from './views.js'
@@ -97,6 +97,7 @@ export async function searchStore(seeds: readonly number[], options: SearchOptio
         const name = random.weighted(weights)
         run.count(name)
         await STEPS[name]![1](run)
+        checkCompactionHashes(run)
       }
       if (run.draws.isCrowded) await thinOut(run)
       await end(run)

@@ -1,0 +1,70 @@
+// Counts the survivors in each chunk from the index alone. A pass need not read a chunk that keeps all of its
+// revisions, or none.
+//
+// A count belongs to the range of revisions from one chunk's start to the next one's, and not to a position in the
+// directory. So it stays true while a compaction replaces chunks beside a hash; a new range just has no count.
+
+import type { Chunk } from '../log/chunk-directory.js'
+import type { RevisionLog } from '../log/revision-log.js'
+import type { Steps } from '../slices.js'
+
+/** Memory of a census for each chunk. */
+export const CENSUS_BYTES = 8 + 4 + 2
+const STEP_CHUNKS = 8192
+
+export class Census {
+  /** First revisions of the ranges, ascending. */
+  readonly #mains: Float64Array
+  readonly #subs: Uint32Array
+  /** A chunk has fewer than 1000 revisions. The last range has no end, and its count is never used. */
+  readonly #counts: Uint16Array
+  #length = 0
+
+  private constructor(lengthMax: number) {
+    this.#mains = new Float64Array(lengthMax)
+    this.#subs = new Uint32Array(lengthMax)
+    this.#counts = new Uint16Array(lengthMax)
+  }
+
+  /** Returns a census with a count of 0 for each chunk of `log`. */
+  static *beginSteps(log: RevisionLog): Steps<Census> {
+    const census = new Census(log.chunkCount)
+    for (let pos = 0; census.#length < census.#mains.length && pos < log.chunkCount;) {
+      const { main, sub } = log.chunkAt(pos++)!
+      census.#mains[census.#length] = main
+      census.#subs[census.#length] = sub
+      if (++census.#length % STEP_CHUNKS !== 0) continue
+      yield
+      pos = log.placeOf(main, sub)
+    }
+    return census
+  }
+
+  add(main: number, sub: number): void {
+    const i = this.#locate(main, sub)
+    if (i >= 0) this.#counts[i]!++
+  }
+
+  /** Returns the count of `chunk`, which `next` follows in the directory; undefined if their range is new. */
+  countOf(chunk: Chunk, next: Chunk): number | undefined {
+    const i = this.#locate(chunk.main, chunk.sub)
+    return this.#startsAt(i, chunk) && this.#startsAt(i + 1, next) ? this.#counts[i] : undefined
+  }
+
+  #startsAt(i: number, { main, sub }: Chunk): boolean {
+    return i >= 0 && i < this.#length && this.#mains[i] === main && this.#subs[i] === sub
+  }
+
+  /** Returns the last range that starts at or before (main, sub), or -1. */
+  #locate(main: number, sub: number): number {
+    let lo = 0
+    let hi = this.#length
+    while (lo < hi) {
+      const mid = (lo + hi) >>> 1
+      const first = this.#mains[mid]!
+      if (first < main || (first === main && this.#subs[mid]! <= sub)) lo = mid + 1
+      else hi = mid
+    }
+    return lo - 1
+  }
+}
