@@ -150,11 +150,16 @@ t.test(
     for (let i = 0; i < 80; i++) await put(client, `k${i}`, i < 50 ? noise : Buffer.from('small'))
     client.close()
     const expected = await stateOf(server)
-    await server.kill()
 
     const log = join(server.options.dataDir, 'member/wal')
     const [first, ...others] = readdirSync(log).filter((name) => name.endsWith('.wal'))
     t.ok(others.length > 0, 'there are several segments')
+    // Until then, a start needs the first segment, and would fail for the lack of it.
+    const secondIndex = Number.parseInt(others[0]!.split('-')[1]!, 16)
+    await waitFor('a snapshot beyond the first segment', () =>
+      [...server.log.matchAll(/saved snapshot.*"snapshot-index":(\d+)/g)].some(([, at]) => Number(at) >= secondIndex),
+    )
+    await server.kill()
     rmSync(join(log, first!))
     const values = storeFile(server.options, '.val')
     flip(values, 1_000_000)
