@@ -35,7 +35,10 @@ const SYSTEM: SpaceSources = {
 
 export class FileSystemSpace {
   readonly #sources: SpaceSources
-  /** Caches the two corrections for each mount. The key is its device, type and block size. */
+  /**
+   * Caches each mount's real block size, and whether this process may use its reserved blocks. The key is the device,
+   * the type and the reported block size.
+   */
   readonly #facts = new Map<string, Promise<readonly [blockBytes: number, ownsKeptBlocks: boolean]>>()
 
   constructor(sources = SYSTEM) {

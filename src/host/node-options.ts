@@ -21,7 +21,10 @@ const REFUSED =
 /** Common options that are known to work, so no trial process has to test them. */
 const HARMLESS = /^--(?:max-(?:old|semi)-space-size=\d{2,7}|no-warnings|no-deprecation|enable-source-maps)$/
 
-/** Re-executes this program with the usable part of NODE_OPTIONS. Returns only if there is nothing (more) to apply. */
+/**
+ * Re-executes this program with the usable part of NODE_OPTIONS. Returns instead if no option is usable, the options
+ * are applied already, or an argument is invalid UTF-8.
+ */
 export function applyNodeOptions(): void {
   if (embeddedFiles() === undefined) return
   const { [GIVEN]: given, NODE_OPTIONS: applied, ...env } = process.env

@@ -29,7 +29,8 @@ function deniedPathOf(error: unknown): string | undefined {
 }
 
 /**
- * Finds the owner of `path`, or of its nearest visible ancestor. `isClosed` is true if this user may not enter that.
+ * Finds `path`, or its nearest ancestor that this user can see, and the owner. `isClosed` is true if this user may not
+ * enter that ancestor.
  */
 async function nearestVisible(
   path: string,

@@ -51,8 +51,8 @@ export const takePidLock = async (path: string, pause: Pause = sleep): Promise<(
   try {
     const text = `${self.pid} ${self.start}`.trim()
     await removeStale(path, lockPath, claim, inode, pause)
-    // Create `.lock-dir` before the lock file, and remove it afterwards. A copy of the directory that had only the lock
-    // file would appear to be locked.
+    // `.lock-dir` is created first and removed last, so the lock file never exists without it. A copy of the directory
+    // that had only the lock file would appear to be locked.
     await rm(`${lockPath}-dir`, { force: true })
     await create(`${lockPath}-dir`, `${self.pid} ${self.start} ${inode}`)
     if (!(await create(lockPath, text))) throw new FileLocked(path)

@@ -35,7 +35,10 @@ const LEVELS: Readonly<Record<LogLevel, number>> = {
 
 /** Maximum of frames in `stacktrace`, which lines of level error and above have. */
 const STACK_FRAMES = 10
-/** A message that repeats within this time reuses its `caller` field: a stack trace costs more than the whole line. */
+/**
+ * If a line has the same message as the previous one, its `caller` field is reused for up to this time. Finding the
+ * caller takes a stack trace, which costs more than the rest of the line.
+ */
 const SAME_CALLER_MS = 100
 
 type PinoLogger = pino.Logger<'dpanic' | 'panic'>

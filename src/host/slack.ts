@@ -6,7 +6,7 @@
 
 import type { Heap } from './v8-heap.js'
 
-/** Threshold for a full collection: memory has grown by this many bytes, and by `GROWTH_PART_MIN` of V8's heap. */
+/** A full collection is due once memory has grown by this many bytes, and also by `GROWTH_PART_MIN` of V8's heap. */
 const GROWTH_BYTES_MIN = 4 * 1024 * 1024
 const GROWTH_PART_MIN = 1 / 8
 /** Above this multiple of the growth threshold, a collection also shrinks V8's heap, which discards optimised code. */

@@ -17,7 +17,7 @@ export const keepYoungObjectsYoung = (): void => {
 const HAS_MAGLEV = 13
 
 /**
- * Number of calls after which TurboFan optimises a function, before dividing by the CPU limit. V8's default is 3,000.
+ * Under a CPU limit, TurboFan optimises a function after this many calls divided by the cores. V8's default is 3,000.
  */
 const LIMITED_CALLS = 12_000
 
@@ -38,7 +38,8 @@ export const optimiseLater = (cores: number): void => {
  */
 const SEMI_SPACE_BYTES = 8 * 1024 * 1024
 /**
- * The young generation may grow only while collections are less than this apart. By default, any load makes it grow.
+ * The young generation may grow only while collections follow each other within this time. By default, V8 would grow it
+ * sooner or later even under a light load.
  */
 const FREQUENT_MS = 200
 

@@ -32,7 +32,8 @@ const EXCHANGE_MS = 5000
 /** Maximum number of tracked archives. Beyond it, the archive with the oldest report is dropped. */
 const ARCHIVES_MAX = 8
 /**
- * A healthy report overrides later unhealthy ones for this long. So if an archive has two archivers, the healthy wins.
+ * A healthy report overrides later unhealthy ones for this long. So if two archivers report on one archive, and only
+ * one of them works, there is no warning.
  */
 const HEALTHY_LEAD_MS = 30_000
 const SILENT_MS = 5 * MINUTE_MS

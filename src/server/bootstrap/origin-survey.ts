@@ -47,7 +47,8 @@ interface Restored {
 }
 
 /**
- * Opening of a remedy. Copying a restored member over a data directory replaces etcd's files, but not the old store.
+ * First words of the advice for an operator who may have copied a restored member over the data directory. Such a copy
+ * replaces etcd's files, but leaves quorate's old store.
  */
 const IF_COPIED = 'If you have copied a restored member over this one'
 

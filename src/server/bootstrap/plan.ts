@@ -337,8 +337,9 @@ const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
   database.index <= store.index
 
 /**
- * Minimum time between two self-healings. A disk that corrupts data twice within a day will do it again, and needs an
- * operator. Joining with an empty disk does not count, since people may delete volumes at any rate.
+ * Time after a self-healing in which corrupt data is not healed again. A disk that corrupts data twice within a day
+ * will do it again, and needs an operator. Joining with an empty disk does not count, since people may delete volumes
+ * at any rate.
  */
 const REPEAT_MS = 24 * 60 * 60_000
 

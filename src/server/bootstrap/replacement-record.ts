@@ -20,7 +20,8 @@ const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] s
  * - `damaged`: the data is corrupt and cannot be opened.
  * - `different`: the data differs from that of the other members. It can be opened, but must not be used for long.
  * - `lost`: the log has lost acknowledged entries. It must not be used: its vote could elect a leader that lacks them.
- * - `empty`: a member without data joins a running cluster. It does not know its `oldId`.
+ * - `empty`: a member without data joins a running cluster. It does not know its `oldId`, unless it was removed and
+ *   first has to set its old data aside.
  */
 export type RebuildReason = 'damaged' | 'different' | 'lost' | 'empty'
 const REASONS: readonly unknown[] = ['damaged', 'different', 'lost', 'empty'] satisfies RebuildReason[]

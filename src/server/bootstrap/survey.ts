@@ -1,8 +1,8 @@
 // Inspects a data directory. From the result, the "survey", plan.ts chooses the next start-up step
 // (docs/internals/membership.md).
 //
-// It changes no data, except that LevelDB recovers its files when it is opened. So `verify --plan` opens a copy of
-// those.
+// It changes no data, except that LevelDB recovers its files when it is opened. `verify --plan` must change
+// nothing, so it opens a temporary copy of LevelDB's files.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, type Origin } from '../../base/index.js'

@@ -126,7 +126,8 @@ class Loading {
     const lines = this.#lines
     const logging = this.#logging!
     this.#logRunning()
-    // Warn of empty values, which switch a feature off: the member might restore more, or protect less, than intended.
+    // An empty value, as from an unset shell variable, counts as an absent flag. Warn of it, because the member might
+    // then restore more data than intended, or run without encryption or a password.
     for (const flag of FLAG_NAMES.filter((name) => isOwnText(name) && settings.isSet(name))) {
       if (settings.get(flag) === '') lines.push(line('warn', `--${flag} is empty, as from an unset variable`))
     }

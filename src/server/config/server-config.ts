@@ -120,9 +120,7 @@ interface TracingConfig {
 }
 
 export interface ServerConfig {
-  /**
-   * The raw value of each flag. Prefer the properties below where one exists: they include defaults and adjustments.
-   */
+  /** The value of each flag. Prefer a property below if there is one: it has the value that is actually in effect. */
   readonly flags: FlagValues
   readonly name: string
   readonly dataDir: string

@@ -31,12 +31,16 @@ const KIB = 1024
 const MIB = 1024 * KIB
 /** Size of one durable write to the reserve: it delays a write of the log by about a millisecond. */
 const PIECE_BYTES = 256 * KIB
-/** `isTight` turns on when the space for new data falls below `from` times `unitBytes`, and off at `until` times. */
+/**
+ * The disk becomes tight (`isTight`) with less than `from` units of space for new data, and stays so until it has
+ * `until` units again. A unit is `unitBytes`.
+ */
 const TIGHT_UNITS = { from: 4, until: 6 }
 /** Wait between two measurements that check whether another program is filling the disk. */
 const CONTEST_MS = 100
 /**
- * Another program is about to fill the disk if, at its current rate, it needs fewer periods of `CONTEST_MS` than this.
+ * The disk counts as about to fill if another program, at its current rate, would take all free space within this many
+ * periods of `CONTEST_MS`.
  */
 const FILLING_PERIODS = 16
 
@@ -198,8 +202,8 @@ export class Disk implements DiskSizes {
   }
 
   /**
-   * Frees `bytes` of the reserve for a failed write. Returns false if it cannot; the last part is only for small
-   * writes.
+   * Frees `bytes` of the reserve for a failed write, and returns false if nothing could be freed. The reserve's last
+   * `restBytesOf` bytes go only to writes that fit into them.
    */
   release(bytes: number, isForQuota = false): Promise<boolean> {
     return this.#queue.run(async () => {

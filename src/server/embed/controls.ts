@@ -17,7 +17,8 @@ const TIMEOUT_MS = 10_000
 const REVOCATIONS_MS_MAX = 4_000
 const REVOCATIONS_POLL_MS = 1
 /**
- * `advance` does not wait for revocations if the simulated disk is slower than this, or it would use up a test's time.
+ * If the simulated disk is slower than this, `advance` does not wait for expired leases to be revoked. A test that
+ * stalls the disk would otherwise spend its time in that wait.
  */
 const DISK_LATENCY_MS_MAX = 500
 

@@ -196,7 +196,10 @@ function pointIn({ snapshot, entries }: RecoveredLog, index: Index, path: string
   )
 }
 
-/** Runs the last steps of an import, once etcd's files are set aside: makes the store valid, and names their copy. */
+/**
+ * Runs the last steps of an import, once etcd's files are saved in etcd.tmp: makes the store valid, and gives that
+ * directory its final name.
+ */
 export async function finishImport(
   directory: EtcdDirectory,
   keepsDatabase: boolean,

@@ -1,4 +1,4 @@
-// After an import, the cluster version is held at etcd's, so that this etcd can return
+// After an import, the cluster version stays at that of the replaced etcd, so that the operator can still roll back
 // (member/cluster/held-version.ts). This file finds that version, and stores it in the data directory.
 
 import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'

@@ -33,7 +33,10 @@ export class DeletionLimit {
     this.#options = options
   }
 
-  /** Checks a client's write. Returns undefined to admit it at once, or else steps that end with any refusal. */
+  /**
+   * Checks a client's write. Returns undefined to admit it at once. Otherwise returns a generator whose result is the
+   * error for the client, or undefined to admit the write.
+   */
   check(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> | undefined {
     const { deleteRange, txn } = request
     if (deleteRange === undefined && txn === undefined) return undefined

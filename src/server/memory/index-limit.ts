@@ -17,7 +17,10 @@ export const INDEX_CHECK_MS = 200
 const ROOMY = 0
 const WARNING = 1
 const NO_KEYS = 2
-/** Reached although new keys are refused: by updates that are not compacted, or by keys that other members accept. */
+/**
+ * The last stage. New keys are already refused, but the index still grows through updates that are not compacted, and
+ * through keys that other members accept.
+ */
 const NO_PUTS = 3
 const STAGE_STARTS = [0, 0.8, 1, 1.05]
 /** A stage ends only below this fraction of its threshold, so that it does not flap. */
@@ -117,7 +120,10 @@ export class IndexLimit {
     else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
   }
 
-  /** Checks a client's write. Returns undefined to admit it at once, or else steps that end with any refusal. */
+  /**
+   * Checks a client's write. Returns undefined to admit it at once. Otherwise returns a generator whose result is the
+   * error for the client, or undefined to admit the write.
+   */
   readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
     this.#refusal === undefined ? undefined : this.#checkSteps(request);
 

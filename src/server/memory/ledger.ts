@@ -99,7 +99,10 @@ export class Ledger {
     return roomBytes
   }
 
-  /** Returns the limit minus the use or minimum of each account but `except`. Reservations count only above `rank`. */
+  /**
+   * Returns the memory that all accounts but `except` leave to an account of `rank`. Each counts with its use or its
+   * floor, whichever is more. Accounts of a higher rank count at least with their reservation.
+   */
   #leftBytes(rank: Rank, except?: Account): number {
     let leftBytes = this.#limitBytes()
     for (const account of this.#accounts) {

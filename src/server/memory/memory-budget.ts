@@ -431,8 +431,8 @@ function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) 
   const highestBytes = Math.max(limitBytes, earlierBytes)
   const unshrunkBytes = Math.min(Math.floor((highestBytes - limitBytes) * UNSHRUNK.part), UNSHRUNK.bytesMax)
   const shares = divide(limitBytes, NODE_BYTES + garbageBytes + unshrunkBytes, config)
-  // Embedded members get half of the process's memory in all, but may use its whole heap, whose room for garbage they
-  // share with the program. So the heap is divided only if there are several members.
+  // Embedded members together get half of the process's memory, hence the factor 2: a single one may plan with the
+  // whole heap, and several divide it. The rest of the heap, for garbage, is common to all.
   const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
   const twoIndexesMax = { bytes: shares.key_index + shares.snapshots, heapBytes }
   const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => shares[holder as Holder]))

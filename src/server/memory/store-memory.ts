@@ -14,8 +14,8 @@ const NO_INDEX: IndexSize = { bytes: 0, heapBytes: 0 }
 /** Part of its heap limit that V8 can fill without collecting all the time. */
 const HEAP_USABLE = 0.8
 /**
- * Closing the member frees its index for an incoming snapshot. That is not worth it below this fraction of both
- * indexes.
+ * If its own key index and that of an incoming snapshot do not both fit, the member closes to free its own. It does not
+ * if its own is at most this fraction of their sum, since that would gain little.
  */
 const OWN_PART_MIN = 1 / 16
 /** Temporary heap per key when an index is built the fast way: by collecting all keys, and then sorting them. */

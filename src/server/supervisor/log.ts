@@ -58,8 +58,8 @@ function adapterOf(logger: MemberOptions['logger']): Log {
   const isPino = typeof methods.bindings === 'function'
   return ({ level, message, fields }) => {
     const method = level === 'fatal' || level === 'panic' ? 'error' : level
-    // console and pino both read `%` as a placeholder if an argument follows the message. So only console needs it
-    // escaped.
+    // A logger reads `%` as a placeholder if an argument follows the message. For pino none follows, so only the other
+    // call escapes it.
     if (isPino) methods[method]?.(fields, message)
     else methods[method]?.(`quorate: ${message.replaceAll('%', '%%')}`, fields)
   }

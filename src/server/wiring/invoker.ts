@@ -26,8 +26,8 @@ import type { StartContext } from '../start-context.js'
  */
 const USUAL_VERSION = /^(?:3\.\d\d?|unknown)$/
 /**
- * Limits for other values of `client-api-version`, which any unauthenticated caller can choose. The rest count as
- * `other`.
+ * Limits the further values of `client-api-version` that get a metric series, because any caller can choose them
+ * without a login. Values beyond these limits are counted as `other`.
  */
 const UNUSUAL_VERSIONS = { countMax: 32, lengthMax: 64 }
 

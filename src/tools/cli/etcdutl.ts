@@ -27,7 +27,10 @@ const FLAGS = [
   durationFlag('timeout', '10s', 'time to wait for a running member to stop; 0 waits without end'),
 ]
 
-/** Advice for commands that need the real etcdutl. Copying that over our link would overwrite the server's binary. */
+/**
+ * Advice for commands that need etcd's own etcdutl. Our etcdutl is a link to the server, so copying etcd's over it
+ * would overwrite the server's binary.
+ */
 const OWN_ETCDUTL =
   "run etcd's own etcdutl from a directory of its own. Do not copy it over this etcdutl, which is a link to the server"
 

@@ -32,8 +32,8 @@ const PAUSE_MS = 250
 /** How long to retry after "unhealthy cluster". A server counts a peer as healthy five seconds after it connects. */
 const UNSETTLED_MS = 7_000
 /**
- * Interval between checks that the other voters have caught up. It is below those five seconds, so a member that
- * returns is checked before the server would allow the removal.
+ * Interval between checks that the other voters have caught up. The server counts a peer as healthy five seconds after
+ * it reconnects, so with this interval the peer is checked before the server would allow the removal.
  */
 const RECHECK_MS = 2_000
 

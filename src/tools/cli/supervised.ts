@@ -22,7 +22,8 @@ export async function serveParent(): Promise<void> {
     setTimeout(() => process.kill(process.pid, 'SIGKILL'), STOP_MS)
     stop()
   })
-  // A successful exit that the parent did not ask for means that the member was removed. Tell it by the exit code.
+  // A successful exit that the parent did not ask for means that the member was removed. Report that to the parent with
+  // a special exit code.
   process.on('exit', (code) => {
     if (code === 0 && process.connected) process.exitCode = REMOVED_CODE
   })

@@ -34,7 +34,9 @@ interface ClientCalls {
 export class Admission {
   readonly #clock: Clock
   readonly #clients = new Map<string, ClientCalls>()
-  /** Calls in flight that skipped the per-connection limit, as the first `PROXY_LIMITS.commonCalls` do. */
+  /**
+   * Number of calls in flight that were admitted without the per-connection limit; at most `PROXY_LIMITS.commonCalls`.
+   */
   #common = 0
   #waitingCalls = 0
   #waitingBytes = 0

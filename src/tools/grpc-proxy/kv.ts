@@ -36,7 +36,10 @@ export interface KvParts {
   readonly cache: RangeCache
   readonly metrics: Metrics
   readonly leasing: Leasing | undefined
-  /** `--experimental-serializable-ordering`: a read never returns an older revision than an earlier response did. */
+  /**
+   * `--experimental-serializable-ordering`: a read never returns an older revision than any response that arrived
+   * before the read began.
+   */
   readonly isOrdered: boolean
 }
 
@@ -291,7 +294,7 @@ function rangesOf(request: object): { touched: RequestedKeys[]; written: Request
   return { touched, written }
 }
 
-/** Returns a copy of a Range or Txn request in which the reads are linearizable. */
+/** Returns a copy of a Range or Txn request with `serializable` off. Nested transactions stay as they are. */
 function linearizable<T>(request: T): T {
   if (request instanceof RangeRequest) return Object.assign(new RangeRequest(), request, { serializable: false })
   if (!(request instanceof etcdserverpb.TxnRequest)) return request

@@ -1,5 +1,5 @@
-// The gRPC proxy: serves etcd's services from a cluster. KV, Watch, LeaseKeepAlive and MemberList have special
-// handlers; all other methods are forwarded.
+// The gRPC proxy: serves etcd's services from a cluster. KV, Watch and LeaseKeepAlive have special handlers, and so has
+// MemberList if the proxy has a `registration`. All other methods are forwarded.
 
 import { type MethodOf, type ServiceName, WITHHELD, hasPassword, shared } from '../../client/index.js'
 import {
@@ -77,7 +77,10 @@ export class GrpcProxy {
   #running: Promise<unknown> | undefined
   /** The given endpoints, or the members' URLs from the last sync, before those without TLS are filtered out. */
   #listed: readonly string[] = []
-  /** Whether any client has sent credentials. From then on `losesTls` URLs are unused, as clients share connections. */
+  /**
+   * Whether any client has sent a password or token. All clients share the connections to the members, so from then on
+   * the proxy avoids every URL that `losesTls`.
+   */
   #hasSecrets = false
 
   constructor(options: ProxyOptions) {

@@ -6,7 +6,8 @@ import { isAbsolute, join, resolve } from 'node:path'
 import { errorCode } from '../../base/index.js'
 
 /**
- * Older cache files are removed when a new one is written. Each installation and Node.js version leaves about 5 MiB.
+ * Cache files above this age are removed when a new one is written. Each installation and Node.js version leaves about
+ * 5 MiB.
  */
 const KEPT_MS = 30 * 24 * 3600 * 1000
 /** Write permission of the group and of others. */

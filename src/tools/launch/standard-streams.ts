@@ -16,8 +16,9 @@ const [STDIN, STDOUT, STDERR] = [0, 1, 2]
 const RETRY_MS = 2
 
 /**
- * Call it before anything uses a standard stream. At exit it redirects the streams to /dev/null, so an `exit` listener
- * that writes must be added with `prependListener`.
+ * Keeps Node.js from changing pipes and terminals that other programs share. Call it before anything uses a standard
+ * stream. At exit it redirects the streams to /dev/null, so an `exit` listener that writes must be added with
+ * `prependListener`.
  */
 export function shareStandardStreams(): void {
   // On Windows, Node.js changes neither the blocking mode nor the terminal's settings.

@@ -175,7 +175,10 @@ export class FirstState {
     return (await this.#env.archives!()).contentOf(this.#config.restoreFrom)
   }
 
-  /** Creates the store and the log of an initial member from the saved state. Neither counts until this resolves. */
+  /**
+   * Creates the store and the log of an initial member from the saved state. If that is interrupted before the log
+   * exists, the member still counts as empty.
+   */
   async restore(start: FirstStart & { readonly kind: 'new' }): Promise<void> {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts

@@ -170,8 +170,8 @@ export class KnownCluster implements ClusterFacts {
   }
 
   /**
-   * Tells whether an operator or `quorate leave` removed this member, by asking until some member knows the cause. If
-   * none does, returns true only if there are peers that record no causes: etcd members, or earlier releases.
+   * Tells whether an operator or `quorate leave` removed this member. Asks the peers for up to `CAUSE_LIMIT_MS`, until
+   * one knows the cause. If none does, returns true only if some peer records no causes: etcd, or an earlier release.
    */
   async isRemovedByOperator(member: RunningMember): Promise<boolean> {
     const { clock, signal } = this.#env

@@ -79,7 +79,10 @@ export class SelfReplacement {
     return true
   }
 
-  /** Asks a running cluster to add this member, which has no data. Returns false if the cluster stops responding. */
+  /**
+   * Asks a running cluster to add this member, which has no data, in place of its old entry if there is one. Returns
+   * false if the cluster stops responding.
+   */
   async join(existing: ExistingCluster): Promise<boolean> {
     await joinCluster(existing, await this.#read(), this.#config, this.#parts)
     return (await this.#read())?.stage === 'joining'

@@ -115,7 +115,7 @@ async function addMember(
 ): Promise<void> {
   const { authority, changes, report } = run
   const directory = join(run.path, name)
-  // etcd connects to its own client port with the server certificate, so that must allow client authentication too.
+  // The server certificate allows client authentication too, because etcd dials its own client port with it.
   const profile = { sides: ['server', 'client'], hosts: authority.withLocalHosts(hosts) } as const
   const issue = (role: string, commonName: string): Promise<Pair> =>
     authority.issue(join(directory, role), { ...profile, subject: { commonName } })
@@ -128,8 +128,8 @@ async function addMember(
 }
 
 /**
- * Reissues an existing member's certificates for the hosts in its argument, and returns whether it did. A subset of the
- * present hosts changes nothing, so that repeating an earlier command line is harmless. `hasHosts` is false if the
+ * Reissues an existing member's certificates for the hosts in its argument, and returns whether it did. Merely leaving
+ * out further hosts changes nothing, so that repeating an earlier command line is harmless. `hasHosts` is false if the
  * argument is only a name.
  */
 async function maybeChangeHosts(
@@ -181,7 +181,7 @@ async function maybeAddClient(run: Run, { name, isUser }: ClientArgument, holder
 }
 
 /**
- * Refuses two members or clients whose names are equal but for case. A name is both a user name and a file name, and
+ * Refuses two members or clients with the same name, ignoring case. A name is both a user name and a file name, and
  * some file systems ignore case.
  */
 function refuseTwins(

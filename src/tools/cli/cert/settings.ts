@@ -8,7 +8,8 @@ export const SETTINGS_FILE = 'etcd.env'
 
 /**
  * Common name of all peer certificates. The same CA signs client certificates, so the peer port admits only this name,
- * which `parseName` refuses for clients. Listing the members' names instead would need a restart for each new member.
+ * which no client or member can have (`parseName`). Listing the members' names instead would need a restart for each
+ * new member.
  */
 export const PEER_NAME = 'quorate:peer'
 

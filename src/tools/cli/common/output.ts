@@ -20,8 +20,7 @@ export const printing = (command: Subcommand): Subcommand => ({
       if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
       process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
     })
-    // Node.js replaces bytes that are not UTF-8. If they cannot be recovered, the command would use a wrong key or
-    // value.
+    // Node.js has replaced any bytes that are not UTF-8 by U+FFFD, so the command would use a wrong key or value.
     if (args.some(hasLostBytes)) throw badArguments('an argument is not UTF-8; put reads any value from standard input')
     return command.run(flags, args)
   },

@@ -8,7 +8,7 @@ export interface SizedFile {
   readonly sizeBytes: number
 }
 
-/** Estimate of how often a bbolt file is read: for its checksum, for its pages, and for its revisions. */
+/** Estimate of how often a bbolt file is read. Its checksum, its pages and its revisions can each take a pass. */
 const DATABASE_PASSES = 3
 
 /** Reports the fraction of `files` that was read, from 0 to 1. It never falls, and other files do not count. */

@@ -42,7 +42,10 @@ export const requestOf = <Req>(method: MethodOf<Req, unknown>, fields: NoInfer<P
 export const deadlineIn = (ms: number): AbortSignal =>
   AbortSignal.timeout(Math.ceil(Math.max(0, Math.min(ms, TIMER_MAX_MS))))
 
-/** Rethrows RESOURCE_EXHAUSTED, to end the retries of `follow`. They would hide the limit, and load it further. */
+/**
+ * Rethrows RESOURCE_EXHAUSTED, so that `Endpoints.follow` stops retrying. The user must learn of the server's limit,
+ * and each retry would only count against it again.
+ */
 export function endAtLimit(error: unknown): void {
   if (hasCode(error, 'RESOURCE_EXHAUSTED')) throw error
 }

@@ -109,7 +109,10 @@ class Watcher {
   readonly #program: readonly string[]
   /** The watch request. Its `startRevision` advances past each printed event, so that a reconnect resumes there. */
   readonly #create: pb.WatchCreateRequest
-  /** Whether Kubernetes objects are decoded: with `-w yaml`, or on a terminal. A pipe gets the raw bytes. */
+  /**
+   * Whether Kubernetes objects are decoded: with `-w yaml`, or in the simple format on a terminal. A program that reads
+   * the simple format gets the raw bytes.
+   */
   readonly #isForPeople: boolean
   #send: ((request: pb.WatchRequest) => void) | undefined
   #progressRequests = 0

@@ -137,7 +137,8 @@ class Poller {
     const name = plainText(ownName) || hexId(id)
     const { options, others } = this.#servers
     const given = this.#givenFor.get(id)
-    // Try the given endpoint first, then the member's advertised URLs: the former may be a proxy or a load balancer.
+    // Try the given endpoint first. If it is a proxy or a load balancer, it may not lead to this member, so fall back
+    // to the member's advertised URLs.
     const routes = [...(given === undefined ? [] : [[[given], options] as const]), [clientUrls, others] as const]
     const ask = (at: Endpoint) => at.unary(InspectService, InspectService.methods.activity, this.#request)
     let problem: string | undefined
