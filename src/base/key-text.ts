@@ -1,4 +1,4 @@
-// Encodes any key as printable ASCII that needs no escapes in JSON. Unprintable bytes, `"`, `\` and `%` become `%XX`.
+// Encodes any key as printable ASCII that needs no escapes in JSON. All other bytes, `"`, `\` and `%` become `%XX`.
 
 import { type Key, keyOf } from './bytes.js'
 

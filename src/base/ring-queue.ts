@@ -46,7 +46,7 @@ export class RingQueue<T> {
     return this.length === 0 ? undefined : this.#slots[this.#head]
   }
 
-  /** `pos` counts from the oldest, in 0..length-1. */
+  /** Returns the item at `pos`, in 0..length-1, where 0 is the oldest. */
   at(pos: number): T {
     return this.#slots[(this.#head + pos) & (this.#slots.length - 1)]!
   }

@@ -23,7 +23,7 @@ export interface ClientEnvironment {
   readonly random: Random
   /** Returns all addresses of a host. */
   readonly lookup: (host: string) => Promise<readonly string[]>
-  /** Makes the client return to the first endpoint whenever it can serve again. It must be an IP address. */
+  /** Makes the client return to the first endpoint, which must be an IP address, whenever that can serve again. */
   readonly prefersFirst?: boolean
   /** Ignores `HTTPS_PROXY`. */
   readonly isDirect?: boolean

@@ -39,7 +39,8 @@ export const NO_EDGE: Edge = {
 /** Status for the client. The exception's text is only logged, since it may quote another client's data. */
 const CONTAINED: Status = { code: Code.internal, message: 'internal error; the log of the server has the cause' }
 /**
- * Rate limit of the log lines, so that a retrying client cannot fill the disk with stack traces. The metric has none.
+ * Rate limit for logging contained exceptions, so that a retrying client cannot fill the disk with stack traces. The
+ * metric still counts every exception.
  */
 const LOGGED = { perSecond: 0.1, atOnce: 10 }
 

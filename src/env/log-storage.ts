@@ -67,8 +67,8 @@ export interface LogStorage extends FileOwner {
    */
   saveSnapshot(snapshot: LogSnapshot): Promise<void>
   /**
-   * Like `saveSnapshot`, but writes no record to the log. quorate's next start begins at this checkpoint, while etcd
-   * would ignore it, so the older log must not be released. Absent where etcd cannot read the log.
+   * Like `saveSnapshot`, but writes no record to the log. quorate's next start begins at this checkpoint. etcd ignores
+   * it and needs the older log to start, so that must not be released. Absent where etcd cannot read the log.
    */
   saveCheckpoint?(snapshot: LogSnapshot): Promise<void>
   /** Makes the commit index durable, which `append` may leave for a later write. */

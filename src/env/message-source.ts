@@ -60,7 +60,10 @@ export const sizeOfPart = (part: MessageParts[number]): number =>
 
 export const sizeOfParts = (parts: MessageParts): number => parts.reduce((size, part) => size + sizeOfPart(part), 0)
 
-/** Joins `parts` without copying, and closes their sources in the end. The array may be reused, its bytes may not. */
+/**
+ * Joins `parts` into one source without copying, and takes ownership of the sources among them. The caller may reuse
+ * the array, but must not modify the bytes.
+ */
 export function joinParts(parts: MessageParts, release?: () => void): MessageSource {
   const sources = parts.filter((part): part is MessageSource => !(part instanceof Uint8Array))
   const closeAll = (): void => {

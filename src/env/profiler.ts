@@ -15,6 +15,8 @@ export interface Profiler {
 export interface Recording {
   /** Blocks until the samples are collected. Resolves with the profile in pprof's format, compressed. */
   stop(): Promise<Uint8Array>
-  /** Releases the profiler, whether or not `stop` was called. Unlike `stop`, it does not block the thread. */
+  /**
+   * Releases the profiler, whether or not `stop` was called. It collects no samples, and so avoids the pause of `stop`.
+   */
   close(): void
 }

@@ -121,7 +121,7 @@ class Scheduler {
     return this.#nowMs
   }
 
-  /** What was left of the current slice at the last `hasTime`; negative when it is overrun. */
+  /** Time budget that was left at the last `hasTime`; negative after an overrun. */
   get leftMs(): number {
     return this.#leftMs
   }

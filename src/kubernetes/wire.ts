@@ -12,7 +12,7 @@ export type WireValue = bigint | Uint8Array
 const MAGIC = Buffer.from('k8s\0')
 const ENCRYPTED = Buffer.from('k8s:enc:')
 const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 }
-/** Most fields of one message. The largest objects, such as an Endpoints, have a few thousand. */
+/** Maximum number of fields of one message. The largest objects, such as an Endpoints, have a few thousand. */
 const FIELDS_MAX = 100_000
 
 export const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)

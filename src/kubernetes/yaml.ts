@@ -84,7 +84,8 @@ class YamlWriter {
   }
 
   /**
-   * Wraps a long scalar at single spaces. In double quotes it can also wrap at two: a backslash protects the second.
+   * Wraps a long scalar at single spaces. In double quotes it also wraps where two spaces follow each other, and
+   * escapes the second one with a backslash.
    */
   #folded(scalar: string, head: string, margin: string): void {
     const quotes = /^["']/.test(scalar) ? 1 : 0

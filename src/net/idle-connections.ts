@@ -6,7 +6,10 @@ import type { Socket } from 'node:net'
 /** Estimated memory of a connection. */
 const PLAIN_BYTES = 16 * 1024
 const TLS_BYTES = 64 * 1024
-/** The most recently used connections, up to this much memory, are never closed: that could fail their next request. */
+/**
+ * `closeOldest` spares the most recently used connections, up to this much memory. Closing a connection between two
+ * requests could fail the second.
+ */
 const KEPT_BYTES = 4 * 1024 * 1024
 
 export class IdleConnections {

@@ -10,7 +10,7 @@ import type { Clock } from '../env/index.js'
 import { systemResolver } from '../host/index.js'
 
 export const LOOKUP_LIMITS = {
-  /** Most host names that are cached or being looked up. */
+  /** Maximum number of host names that are cached or being looked up. */
   names: 256,
   /** Time that a caller waits for a lookup before it gets the previous result instead. */
   slowMs: 500,

@@ -26,7 +26,8 @@ export const HEADER_BYTES_MAX = 64 * 1024
 /** Maximum size of a chunk's first line, and of the trailer, bytes. */
 const CHUNK_LINE_MAX = 4096
 /**
- * Limit of a chunked body's framing overhead, in bytes. As in Go, each chunk gets 16 bytes plus twice its data free.
+ * Limit of a chunked body's framing overhead, in bytes. As in Go, each chunk may have 16 bytes of overhead plus twice
+ * the size of its data; only the excess counts.
  */
 const CHUNK_EXCESS_MAX = 16 * 1024
 /** Maximum number of line breaks ignored between a POST and the next request. */

@@ -22,7 +22,7 @@ export class SetUpQueue {
     this.#tasks = schedulerOf(clock).queue('request')
   }
 
-  /** Queues `setUp`. It is skipped if the connection has closed, or its client has given up, by its turn. */
+  /** Queues `setUp`. It is skipped if the connection closes, or its client gives up, while it waits. */
   add(socket: Readable, setUp: () => void): void {
     const lateMs = this.#clock.monotonicMs() + LONG_WAIT_MS
     const forget = (): void => void this.#steps.delete(step)

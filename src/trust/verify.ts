@@ -95,8 +95,8 @@ export class TrustedCas {
 
   #removeCycles(): string[] | undefined {
     const blocks = blocksIn(this.#pems.join('\n'))
-    // Drops the roots, and then repeatedly each CA whose issuer is not left. What remains is in a cycle or leads into
-    // one.
+    // Drops the roots, and then repeatedly each CA whose issuer is not among the remaining ones. The CAs that are left
+    // at the end are in a cycle, or lead into one.
     let open = blocks.flatMap((block) =>
       parsedBlock(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
     )

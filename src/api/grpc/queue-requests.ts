@@ -73,7 +73,7 @@ export const deletion = (key: Uint8Array): etcdserverpb.RequestOp =>
 export const operation = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp =>
   messageOf(RequestOp, fields)
 
-/** Watches `key` from the revision after that of `header`. */
+/** Returns a request to watch `key` for changes after the revision in `header`. */
 export const watchAfter = (
   header: etcdserverpb.ResponseHeader | undefined,
   key: Uint8Array,

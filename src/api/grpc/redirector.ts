@@ -64,7 +64,7 @@ interface OpenStream {
   readonly service: string
 }
 
-/** Redirects calls while the member is isolated. It tracks only open calls, so the transport's limits bound it. */
+/** Redirects calls while the member is isolated. It needs no memory limit, since it tracks only open calls. */
 export class Redirector implements CallRedirector {
   readonly #options: RedirectorOptions
   readonly #tasks: TaskQueue

@@ -66,7 +66,10 @@ export function checkTxn(request: etcdserverpb.TxnRequest, opsMax: number): Stat
   return opsConflict(request.success) || opsConflict(request.failure) ? errors.duplicateKey : undefined
 }
 
-/** `budget` is the number of operations allowed. Each nested transaction gets all that its parent has left over. */
+/**
+ * Checks a transaction with at most `budget` operations. Each nested transaction may use all that its parent has left
+ * of the budget: siblings do not share it.
+ */
 function checkTree(request: etcdserverpb.TxnRequest, budget: number): Status | undefined {
   const { compare, success, failure } = request
   const used = Math.max(compare.length, success.length, failure.length)

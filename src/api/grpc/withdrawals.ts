@@ -17,7 +17,10 @@ import { type Queue, createdAt, deletion, modifiedAt, onlyIf, operation } from '
 
 const { CompareResult, KVService } = etcdserverpb
 
-/** Most removals that are retried at a time. Beyond that, a key whose removal fails stays until its lease expires. */
+/**
+ * Maximum number of removals that are retried at a time. Beyond that, a key whose removal fails stays until its lease
+ * expires.
+ */
 const RETRIES_MAX = 10_000
 /** Time between a failed removal and the next attempt. */
 const RETRY_MS = 1000

@@ -19,8 +19,8 @@ export interface StreamIdentity {
 }
 
 /**
- * Most requests that may wait for their caller to be identified; one more ends the stream. It matters for transports
- * that cannot pause requests, such as the JSON gateway.
+ * Maximum number of requests that may wait for their caller to be identified; one more ends the stream. The limit
+ * matters for transports that cannot pause requests, such as the JSON gateway.
  */
 export const WAITING_REQUESTS_MAX = 1000
 

@@ -90,8 +90,8 @@ export interface InvokerOptions {
   readonly requests?: RequestWatcher | undefined
   readonly limiter?: CallLimiter | undefined
   /**
-   * Records the load per client. Unary calls are recorded only if `requests` is set, which makes them keep their
-   * request.
+   * Records the load per client. It gets unary calls only if `requests` is set too, because only then does a call keep
+   * its request.
    */
   readonly load?: LoadRecorder | undefined
   /**

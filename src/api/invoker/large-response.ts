@@ -15,7 +15,7 @@ import { type PullListener, SourceReader } from './source-reader.js'
 
 /** Takes a large response part by part, instead of the whole message. */
 export interface LargeReceiver extends PartReceiver {
-  /** Called after each slice but the last. */
+  /** Called each time that a portion of the response has been decoded, except after the last one. */
   onSliceEnd(): void
   /** Called after the last part; never for a response that failed or was abandoned. */
   onComplete(): void

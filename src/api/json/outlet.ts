@@ -6,7 +6,8 @@ export interface Outlet {
   /** Bytes that the client's socket has not taken. */
   readonly queuedBytes: number
   /**
-   * Sends a part of a large message; the last part goes to `respond` or `message`. Returns false if the client lags.
+   * Sends a part of a large message; the last part goes to `respond` or `message`. Returns false if the client has
+   * stopped reading. The owner is called back when it reads again.
    */
   part(json: string, isOfStream: boolean): boolean
   /** Sends the response of a unary call, and ends. */

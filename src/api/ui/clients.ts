@@ -39,7 +39,10 @@ export class ClientsReader {
     this.#gateway = gateway
   }
 
-  /** Sums the client load of the member that served the page and of `others`. Returns undefined if the former fails. */
+  /**
+   * Sums the load per client over the member that served the page and `others`, the other quorate members. Returns
+   * undefined if the member that served the page does not report its load.
+   */
   async read(others: readonly Listed[]): Promise<ClientLoads | undefined> {
     const { session } = this.#gateway
     if (session === this.#deniedSession) return undefined

@@ -36,7 +36,7 @@ export interface ShownHistory extends Findings {
   readonly id: string
   readonly build: Release['build']
   readonly links: readonly BrokenLink[]
-  /** The cluster version, while it is not raised so that etcd members can rejoin; otherwise empty. */
+  /** The cluster version, if it is being held back so that etcd members can rejoin; otherwise empty. */
   readonly heldVersion: string
   readonly steps: readonly HistoryStep[]
   readonly waits: readonly HistoryWait[]

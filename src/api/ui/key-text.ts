@@ -25,7 +25,7 @@ function escaped(bytes: string, unsafe: RegExp, mark: string): string {
   return bytes.replace(new RegExp(`${unsafe.source}|[\\x80-\\xff]`, 'gu'), (byte) => hexOf(byte, mark))
 }
 
-// `keyText` and `valueText` are duplicated in src/tools/cli/keys/text.ts. A test checks that they agree.
+// The next two functions are duplicated in src/base/terminal-text.ts, for the commands. A test checks that they agree.
 
 /** Returns a key in one line, with `%XX` for control characters, direction marks and bytes that are not UTF-8. */
 export const keyText = (key: string): string => escaped(key, KEY_UNSAFE, '%')

@@ -51,7 +51,9 @@ export class KeysView {
     part('keys-next').addEventListener('click', () => go({ from: this.#next }))
   }
 
-  /** Shows the address `at`. The list is reloaded only if it differs from that of `shown`, the previous address. */
+  /**
+   * Shows the address `at`. `shown` is the previous address; the key list is not reloaded if both select the same one.
+   */
   open(at: Address, shown: Address | undefined): void {
     this.#at = at
     input('keys-deleted').checked = at.deleted

@@ -66,6 +66,6 @@ function makeRow(): DomRow<Shown> {
 function healthOf(member: MemberView): 'ok' | 'unhealthy' | 'down' | 'unknown' {
   const { status, isLinked } = member
   if (status === undefined) return isDown(member) ? 'down' : isLinked === undefined ? 'unknown' : 'ok'
-  // Term 0 marks a status derived from metrics. There a follower never names its leader, which is no sign of trouble.
+  // A status with term 0 was derived from metrics. A follower's metrics never name the leader, so that is no failure.
   return status.term > 0 && status.leader === undefined ? 'unhealthy' : 'ok'
 }

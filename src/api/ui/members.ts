@@ -92,7 +92,7 @@ export function askMember(
   )
 }
 
-/** Like `askMember`, for its status. */
+/** Requests a member's status through `askMember`. */
 export async function askStatus(
   gateway: GatewayClient,
   urls: readonly string[],

@@ -95,7 +95,7 @@ export class Observer {
     // The status of newly listed members was not requested yet.
     const missing = listed.filter(({ id }) => !statuses.has(id))
     for (const [id, status] of refused === undefined ? await this.#askAll(missing) : []) statuses.set(id, status)
-    // Fall back to /health to learn of a stalled disk. Status may need a login, which is a write and so fails then.
+    // Ask /health whether the disk has stalled. Status may need a login, which is a write and fails on a stalled disk.
     const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
     const stall = isWriteOld && statuses.get(self) === undefined ? stallIn([await fetchIllness()]) : undefined
     const members = listed.map((member): MemberView => {

@@ -34,7 +34,10 @@ const QUIET_TICKS = 10
 const SILENT_TICKS = 20
 /** Maximum number of create requests in flight. Further watchers stay queued. */
 const CREATING_MAX = 4096
-/** Most progress responses that can be outstanding: etcd queues 128 responses per stream while it sends one more. */
+/**
+ * Maximum number of progress responses that can be outstanding: etcd queues 128 responses per stream while it sends one
+ * more.
+ */
 const UNANSWERED_MAX = 129
 /** An overdue progress request is repeated before a new watcher is created, but at most once in this time. */
 const AHEAD_MS = 5

@@ -14,7 +14,9 @@ import { type SessionChannel, WatchSession } from './watch-session.js'
 const HOLD_MS = 2_000
 /** Fraction of a connection's stream limit that may be used for streams dedicated to one watch. */
 const OWN_SHARE = 1 / 4
-/** With this many dedicated streams, a merely busy watch gets no further one. A watch with a slow reader still does. */
+/**
+ * Once this many dedicated streams exist, a watch gets one only if its reader is slow, not just for having many events.
+ */
 const BUSY_STREAMS_MAX = 16
 
 /** A watch that the server has not confirmed yet, or a write that waits for such a watch. */

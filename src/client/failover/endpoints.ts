@@ -244,8 +244,7 @@ export class Endpoints {
     const link = await untilAborted(
       signal,
       Promise.any([first, ...others]).catch(({ errors }: { errors: NotSent[] }) => {
-        // Prefers a permanent error: wrong settings affect all endpoints, and explain more than one endpoint that is
-        // down.
+        // Reports a permanent error first: wrong settings affect all endpoints, and are the more useful explanation.
         const lasting = errors.find(({ isLasting }) => isLasting)
         throw lasting?.reason ?? new EtcdError('UNAVAILABLE', errors.map(({ message }) => message).join('; '))
       }),

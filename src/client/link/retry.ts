@@ -20,7 +20,10 @@ const PAUSE_MS = 50
 const PAUSE_MS_MAX = 2000
 /** Request header that makes a member without a leader reject the call, so that another member can be tried. */
 export const REQUIRE_LEADER = { hasleader: 'true' }
-/** Headers of a client with several endpoints. A member that lags because of its disk answers them with `REDIRECT`. */
+/**
+ * Headers of a client with several endpoints. They let a member that lags because of its disk reject the call with
+ * `REDIRECT`.
+ */
 export const HAS_CHOICE = { ...REQUIRE_LEADER, 'quorate-has-choice': '1' }
 export const REDIRECT = 'there is no connection available'
 /** The server returns this error before it executes a request that demands a leader. */

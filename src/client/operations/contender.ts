@@ -242,7 +242,10 @@ class Contender {
     this.#over.abort(reason)
   }
 
-  /** Ends a claim whose lease, key or client is gone. If it was still waiting, `contend` withdraws the key instead. */
+  /**
+   * Ends a claim whose lease, key or client is gone. A holder's key is withdrawn here. For a claim that still waits,
+   * `take` fails, and `contend` then withdraws the key.
+   */
   #lose(reason: unknown): void {
     const wasHolding = this.#state === 'holding'
     this.#end(reason)
@@ -296,7 +299,10 @@ class Contender {
     return request
   }
 
-  /** Waits until this key is the oldest, and returns that read's position. Undefined if the claim does not wait. */
+  /**
+   * Waits until this key is the oldest, and returns the position of the read that showed it. Returns undefined if an
+   * older key exists and the claim does not wait.
+   */
   async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
     for (let isPatient = false; ; isPatient = true) {
       const { position, previous } = await this.#readQueue(joined, { signal, isPatient })

@@ -225,8 +225,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   }
 
   /**
-   * Accounts for a request that stays in memory during a long-lived call. Without memory, ends the call and returns
-   * false.
+   * Accounts for a request that stays in memory during a long-lived call. If there is no memory for it, ends the call
+   * and returns false.
    */
   protected keepRequest(sizeBytes: number): boolean {
     if (sizeBytes <= GRPC_LIMITS.largeRequestBytes) return true

@@ -14,7 +14,10 @@ export const GRPC_LIMITS = {
    * stream. Above it, a stricter check applies.
    */
   fewKeptBytes: 1024 * 1024,
-  /** Initial stream window on a server that limits large requests: the most that a client can send of a waiting one. */
+  /**
+   * Initial stream window on a server that limits large requests. While a request waits for memory, its client can send
+   * only this much of it.
+   */
   firstWindowBytes: 64 * 1024,
   /**
    * Connections get a larger initial window (raised-windows.ts) only until this fraction of the memory for incomplete
@@ -34,6 +37,6 @@ export const GRPC_LIMITS = {
   statusTextBytes: 8192,
   /** Precision of deadlines. */
   deadlineTickMs: 10,
-  /** Most deadlines that fire in one turn of the event loop; the rest follow in later turns. */
+  /** Maximum number of deadlines that fire in one turn of the event loop; the rest follow in later turns. */
   deadlinesPerTurn: 1024,
 } as const

@@ -3,8 +3,9 @@
 // (large-requests.ts). After one larger request, a connection gets a window that fits any request, if memory is free.
 //
 // The window is lowered again when a request has to wait. But credit cannot be taken back: until the client sees the
-// change, it may use the raised window for any number of calls. Only the connection-level window bounds those bytes. So
-// each raised connection counts as a full connection window of memory, until its client acknowledges the lowering.
+// change, it may use the raised window for any number of calls. Only the connection-level window bounds those bytes,
+// since its further credit reaches the client after the lowering. So each raised connection counts as a full connection
+// window of memory, until its client acknowledges the lowering.
 //
 // Rejected: counting only one request per connection. A burst would then exceed the limit and be refused, whereas with
 // a small window it only waits.

@@ -145,7 +145,8 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   }
 
   /**
-   * Reading pauses during decompression, on request of the service or invoker, or while the client reads no responses.
+   * Reading pauses while a request waits for decompression, while the service or the invoker holds requests back, or
+   * while the client of a bidirectional stream reads no responses.
    */
   #isPaused(): boolean {
     if (this.#isInflating || this.#isHeldByService || this.#isHeldForCaller) return true

@@ -6,7 +6,7 @@ import { DYNAMIC_START, staticFieldIndex, staticNameIndex } from './static-table
 
 /** Initial table size of both sides (RFC 9113, 6.5.2). */
 const INITIAL_TABLE_BYTES = 4096
-/** Most bytes that we add to the peer's dynamic table. Invariant: no entry is ever evicted. */
+/** Maximum number of bytes that we add to the peer's dynamic table. Invariant: no entry is ever evicted. */
 const KEPT_BYTES_MAX = 1024
 
 /** A pre-encoded field. Frozen and shared by all connections. */

@@ -295,8 +295,8 @@ export class Sender implements SourceWriter {
   }
 
   #mayPullAny(): boolean {
-    // At the server's limit, a connection with nothing buffered may still pull, so that stalled clients do not block
-    // it.
+    // Above `shareBytes` (output-total.ts), only a connection with no pulled bytes may pull, up to the server's limit.
+    // So clients that read nothing do not block the others.
     if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
   }

@@ -56,8 +56,8 @@ export class Http2Stream {
   readonly owner: StreamOwner
   reader: StreamReader | undefined = undefined
   /**
-   * Set for a call that waits to start while the connection has too much unsent output. That already limits its
-   * response, so its bytes do not count towards refusing new streams.
+   * Set for a unary call whose response may be large. Such a call does not start while the connection has too much
+   * unsent output, so its bytes need not count towards refusing new streams.
    */
   isAdmitted = false
   /**

@@ -89,7 +89,7 @@ export interface ClusterView {
   hasOtherIncarnation(id: quoratepeer.Hello['fromId'], incarnationId: bigint): boolean
 }
 
-/** Decides whether to accept a dialer. Checks that etcd also has run in etcd's order. */
+/** Decides whether to accept a dialer. Where etcd has the same checks, their order is etcd's. */
 export function checkHello(
   options: PeerNetworkOptions,
   hello: quoratepeer.Hello,

@@ -26,7 +26,10 @@ export const PEER_LIMITS = {
    * raised.
    */
   commonFrameBytes: 16 * MIB,
-  /** Largest handshake frame. It is small because anybody can send one, and decoding it blocks the event loop. */
+  /**
+   * Largest handshake frame. It is small because anybody can send one, and decoding it blocks the event loop. Beyond:
+   * the stream fails.
+   */
   helloBytes: 64 * KIB,
   /** Upper bound of the bytes that a frame adds to the data of a single entry. */
   frameOverheadBytes: KIB,
@@ -51,7 +54,7 @@ export const PEER_LIMITS = {
   proposalsPerTurn: 1024,
   /** Traced requests queued to be announced to one member. Beyond: dropped, and missing in their traces. */
   traced: 1024,
-  /** Most member IDs in one list of a link probe. A probe with more is ignored. */
+  /** Maximum number of member IDs in one list of a link probe. A probe with more is ignored. */
   probeMembers: 256,
   /** Interval of pings on a lane. */
   pingMs: 1600,
@@ -72,7 +75,9 @@ export const PEER_LIMITS = {
   refusedRedialMs: 1000,
   /** Interval at which a better route to a member is probed, while it does not respond at its listed URLs. */
   probeMs: 1000,
-  /** Most callback connections (callback.ts) that are open for one control lane. Beyond: the dial fails. */
+  /**
+   * Maximum number of callback connections (callback.ts) that are open for one control lane. Beyond: the dial fails.
+   */
   tunnels: 8,
   /** Unread bytes that a tunnel may buffer: twice the window of the HTTP/2 connection inside. Beyond: it is closed. */
   tunnelUnreadBytes: 32 * MIB,
@@ -91,18 +96,24 @@ export const PEER_LIMITS = {
   tunnelIdleMs: 60_000,
   /** Streams without a finished handshake. Beyond: refused with RESOURCE_EXHAUSTED. */
   nameless: 256,
-  /** Most senders that get responses although they are not in our member list. Beyond: refused as unknown. */
+  /** Maximum number of senders outside our member list that we respond to. Beyond: refused as unknown. */
   strangers: 16,
-  /** Most URLs that a sender outside the member list may give, and the longest URL. Beyond: refused as unknown. */
+  /**
+   * Maximum number of URLs that a sender outside the member list may give, and the longest URL. Beyond: refused as
+   * unknown.
+   */
   strangerUrls: 8,
   strangerUrlChars: 512,
-  /** Most members that get their own metric labels during the life of the process. Further ones share the label 0. */
+  /** Maximum number of members with their own metric labels since the process started. Further ones share the ID 0. */
   measuredMembers: 256,
-  /** Most pending queries to one member; below the 1,024 streams that it accepts. Beyond: `PeerUnavailable`. */
+  /**
+   * Maximum number of pending queries to one member; below the 1,024 streams that it accepts. Beyond:
+   * `PeerUnavailable`.
+   */
   queries: 1000,
   /** Size of replies on a lane, which are small. */
   replyBytes: 4 * MIB,
-  /** Most concurrent snapshot transfers in each direction. */
+  /** Maximum number of concurrent snapshot transfers in each direction. */
   snapshots: 4,
   /** Size of a snapshot's chunks. */
   snapshotChunkBytes: 256 * KIB,

@@ -17,7 +17,7 @@ import { Presence } from './presence.js'
 import { QueryLane } from './queries.js'
 import { Routes, type RoutesOwner } from './routes.js'
 
-/** Logged for a member that we reach, but that neither dials us nor asks for a callback, as older releases cannot. */
+/** Logged for a member that we reach, but that neither dials us nor asks for a callback, such as an older release. */
 const UNHEARD = 'the remote member does not reach this one: check --initial-advertise-peer-urls'
 
 /** Placeholder URL for the `:authority` of calls that run through a callback. It is never dialled. */
@@ -175,7 +175,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#probedMs = nowMs
     const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_AGAIN_MS
     const { failure } = this.#routes
-    // Prefer the route's failure to that of a gRPC dial behind a proxy: it names both that and the tunnel's error.
+    // If a proxy may have dropped the gRPC dial, log the route's failure, which has both that error and the tunnel's.
     const last = (this.#control.wasUncarried && failure) || this.#control.failure
     if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, last)
     else if (failure !== '') this.#health.reportUnhealthy(this.urls, failure)
@@ -249,8 +249,8 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#routes.onResponded(route)
     const nowMs = this.#context.nowMs()
     this.#duplicateSinceMs = ack.code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
-    // After a restart we look like a duplicate until our old streams time out. If it lasts longer, a second process
-    // runs.
+    // After a restart we look like a duplicate until our old streams time out. A longer refusal means that a second
+    // process is running with our member ID.
     if (nowMs - (this.#duplicateSinceMs ?? nowMs) > 2 * this.#context.readTimeoutMs) this.#hooks.onCopy()
   }
 

@@ -242,8 +242,7 @@ export async function queryPeer<Req, Res>(
       // etcd 3.7 has neither gRPC nor our tunnel on its peer port. Report UNIMPLEMENTED, as earlier etcd versions do.
       if (lacksTunnel(error.message)) throw new PeerUnavailable(error.message, { cause: { code: Code.unimplemented } })
       if (!lane.wasUncarried) throw error
-      // Repeat the query only if the tunnel reaches the member and gRPC does not, so that the first one cannot have
-      // arrived.
+      // Repeat the query only if the tunnel reaches the member and gRPC does not.
       const isAt = async (route: Route) => typeof (await identifyOn(context, route)).identity !== 'string'
       const tunneled = { ...routes[0]!, tunnelCause: noGrpc(error.message) }
       if (!(await isAt(tunneled)) || (await isAt(routes[0]!))) throw error

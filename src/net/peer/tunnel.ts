@@ -8,7 +8,7 @@ import { PEER_LIMITS } from './limits.js'
 
 /** The stream that carries a tunnel. */
 export interface Carrier {
-  /** Most bytes in one `send`. Default: any number. */
+  /** Maximum number of bytes in one `send`. Default: any number. */
   readonly sendBytesMax?: number
   /** Sends `data`, which is valid only during the call. False pauses sending until `Tunnel.onWritable` is called. */
   send(data: Uint8Array): boolean

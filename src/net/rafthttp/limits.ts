@@ -10,7 +10,7 @@ export const ETCD_LINK_LIMITS = {
   snapshotMessageBytes: 64 * MIB,
   /** Messages that wait to be posted to one member, while it has no stream. Beyond: the newest is dropped. */
   posts: 64,
-  /** Most concurrent POSTs to one member. */
+  /** Maximum number of concurrent POSTs to one member. */
   postsAtOnce: 4,
   /** Largest response body that is read into memory. It does not apply to streams. */
   responseBytes: 64 * 1024,

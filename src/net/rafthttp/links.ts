@@ -79,8 +79,8 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
 
   /** Sends one message to an etcd member. */
   send(message: raftpb.Message): void {
-    // Drop a proposal that is valid in one term only (core/raft/dialect.ts). It was meant for a quorate leader that now
-    // runs etcd. etcd would forward it to a leader of any term, while its proposer also repeats it: it could apply
+    // Drop a proposal that is valid in one term only (core/raft/dialect.ts), meant for a quorate leader that now runs
+    // etcd. Its proposer will repeat it, and etcd would forward it to a leader of any term, so it could be applied
     // twice.
     const isBound = isProposal(message.type) && message.logTerm !== NO_TERM
     if (isBound || !isForLanes(message.type)) return

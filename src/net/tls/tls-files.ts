@@ -56,7 +56,8 @@ export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() 
     const cas = file.blocks.filter(isCertificate).map((block) => parseCertificate(block, path).certificate.toString())
     if (cas.length > 0) return cas
     const error = new Error(`the file holds no certificate${pemCause(file)}`)
-    // On a reload, keep the old CAs if the file is empty, as it may be half written. Commented-out CAs show intent.
+    // On a reload, a file without certificates may be half written, so the old CAs stay. But if its CAs are commented
+    // out, the operator wants them gone.
     if (isReload && !file.skipped.some((cause) => cause.endsWith(COMMENTED_OUT))) throw error
     logger.warn('the CA file trusts nobody', { file: path, error })
     return cas

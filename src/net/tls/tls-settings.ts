@@ -33,7 +33,8 @@ export interface TlsSettings extends AllowedNames {
 }
 
 /**
- * Runs the synchronous checks of a client's certificate, chain and allowed names. Returns why it is refused, if it is.
+ * Checks a client certificate's chain and names, which needs no waiting. Returns the reason for refusing the client, or
+ * undefined to accept it.
  */
 export const refusalOf = (
   socket: TLSSocket,

@@ -102,7 +102,10 @@ function readTxn(r: Reader, end: number, holds: (position: number) => boolean) {
   return { all: all.txn, chosen: chosen.txn }
 }
 
-/** Collects operations in two levels. Nested ones stay nested, since etcd versions differ in how they treat those. */
+/**
+ * Collects operations in two levels. Nested operations must stay nested, because applying treats them differently: for
+ * example, etcd before 3.6 overlooks nested puts during a NOSPACE alarm.
+ */
 class TwoLevels {
   readonly txn = new TxnRequest()
   #nested: etcdserverpb.TxnRequest | undefined

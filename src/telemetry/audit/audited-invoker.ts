@@ -60,8 +60,8 @@ export class AuditedInvoker extends Invoker {
   override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
     const { info, watch } = endpoint
     if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
-      // Does not retain a plain put, since pending requests lengthen garbage collections. If it fails, it is decoded
-      // again.
+      // The request of a plain put is not retained, since pending requests lengthen garbage collections. If the call
+      // fails, the request is decoded again.
       call.trail = newTrail('write', undefined, true)
     } else if (info.service !== HEALTH) {
       call.trail = newTrail(kindOf(info, request), request, false)

@@ -40,7 +40,9 @@ const MS_POS = '{"time":"2026-01-31T18:00:00.'.length
 const NEWLINE = 0x0a
 
 export class LineQueue {
-  /** Estimated size of lines that are still to be formatted. It keeps the backlog metric above zero until they are. */
+  /**
+   * Estimated size of lines that are not formatted yet. It keeps the backlog metric above zero until all are written.
+   */
   unformattedBytes = 0
   /** Size of all lines since the start. */
   totalBytes = 0

@@ -39,7 +39,7 @@ export async function* readLogs(paths: readonly string[], options: ReadOptions):
   const files = new Map<string, LogFile>()
   const heads: { line: AuditLine; readonly rest: Lines }[] = []
   try {
-    // Skips paths that are rotated files of another path, as a shell glob yields: `openLog` finds those itself.
+    // A shell glob also names the rotated files. Those are skipped here, because `openLog` finds them itself.
     for (const path of all) if (!all.some((log) => isRotatedFrom(log, path))) await openLog(path, files, options.onLoss)
     const parts = await partsOf(files.values())
     while (heads.length > 0 || parts.length > 0) {

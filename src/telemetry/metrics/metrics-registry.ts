@@ -72,8 +72,8 @@ export class MetricsRegistry implements LabelledMetrics {
   }
 
   /**
-   * Adds series that come and go: at each scrape, `read` returns their label values and values. It may be called
-   * several times with the same `name`.
+   * Adds series that come and go: at each scrape, `read` returns the labels and the value of each. Several `read`
+   * functions may be registered under one `name`.
    */
   seriesFrom(
     name: string,
