@@ -3,7 +3,7 @@
 // cluster cannot, so any other member disarms it.
 //
 // The write that exceeds the quota may raise the alarm of only one member, although the others are just as full. They
-// stay full until they defragment, since the quota counts the most bytes that a store has held since then. So they
+// stay full until they defragment, as the quota counts a store's peak size since its last defragmentation. So they
 // raise their own alarms too, and the cluster takes writes again when the last member has space. Otherwise the next
 // write would bring the alarm back.
 

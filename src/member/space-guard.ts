@@ -142,7 +142,10 @@ export class SpaceGuard implements Throttle {
     return this.#headroomUnits() >= DISARM_UNITS
   }
 
-  /** Whether a running compaction must hurry: the headroom is small, or less than the writes since it began took. */
+  /**
+   * Whether a running compaction must hurry. That is so if little disk space is left for new data, or if the writes
+   * made during this compaction would not fit a second time.
+   */
   get isShort(): boolean {
     return (
       !this.hasHeadroom || this.#headroomBytes() < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting

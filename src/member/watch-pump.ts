@@ -1,5 +1,5 @@
 // Connects the watch hub (core/mvcc/watch) to the running member. The hub matches events to watchers, but has no timer
-// and knows nothing of users. This file gives it each new revision of the store, the ticks for progress notifications,
+// and knows nothing of roles. This file gives it each new revision of the store, the ticks for progress notifications,
 // and the checks of permissions. Watches do not go through Raft: each member serves them from what it has applied.
 //
 //   applied write -> store -> WatchPump -> hub -> WatchSink -> client

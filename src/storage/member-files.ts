@@ -33,7 +33,7 @@ export const movedLogName = (number: number): string => (number === 1 ? 'wal.mov
 /** Name of the directory `member` while a restore writes it. */
 export const UNFINISHED_RESTORE = 'member.part'
 
-/** Empty file in `member/` that exists while a member that replaces itself moves its old WAL and snapshots aside. */
+/** Empty marker file in `member/`. It exists while the old WAL and snapshots are being moved to `damagedPlaces`. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
 /**
  * Empty file in `member/` that blocks starts, because the member began empty while its cluster was restored

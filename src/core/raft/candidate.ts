@@ -112,8 +112,8 @@ const proceed = (raft: Raft, result: VoteResult): void => {
 }
 
 /**
- * Handles a message as candidate or pre-candidate. Messages from this term's leader never arrive here: step.ts makes
- * the node a follower first.
+ * Handles a message as candidate or pre-candidate. Appends, heartbeats and snapshots never arrive here: step.ts makes
+ * the node a follower of their sender first.
  */
 export const stepCandidate = (raft: Raft, message: Message): void => {
   const awaited = raft.role === 'preCandidate' ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp

@@ -224,9 +224,8 @@ const onAcknowledged = (raft: Raft, from: MemberId, peer: Progress, acked: Index
   if (peer.state === 'probe') {
     peer.becomeReplicate()
   } else if (peer.state === 'snapshot') {
-    // The follower has caught up with the log in memory, by this snapshot or another, so do not wait for the
-    // transport's report. The state passes through probe, as on every exit from a snapshot. No probe is sent, because
-    // this acknowledgement has already shown where the logs agree.
+    // The follower can continue from the log in memory, thanks to this snapshot or another, so do not wait for the
+    // transport's report. No probe is sent, because this acknowledgement has already shown where the logs agree.
     if (peer.match + 1 >= raft.log.firstIndex) {
       peer.becomeProbe()
       peer.becomeReplicate()

@@ -124,8 +124,7 @@ export class RawNode {
   constructor(config: RaftConfig, state: RaftState) {
     this.raft = new Raft(config, state)
     this.#lastSoftState = this.#softState()
-    // Start from the hard state on disk. If `Raft` took a later term from the entries, the first `ready` then writes
-    // it.
+    // Start from the hard state on disk, so that the first `ready` writes a later term found only in the entries.
     this.#lastHardState = Object.assign(new HardState(), state.hardState)
   }
 
@@ -238,7 +237,10 @@ export class RawNode {
     return sent as Index
   }
 
-  /** Throttles appends to `id`, but only if it was not yet sent all committed entries: the others commit without it. */
+  /**
+   * Throttles appends to `id` if it has not been sent all committed entries yet. The others are then committing without
+   * it, so the throttling delays no write.
+   */
   slowDown(id: MemberId): void {
     const peer = this.raft.peers.get(id)
     if (peer?.state === 'replicate' && peer.next <= this.raft.log.committed) peer.inflights.narrow()

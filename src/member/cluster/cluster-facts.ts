@@ -32,7 +32,8 @@ export interface ClusterFacts {
 
 /**
  * Value of `ConfChange.context` that marks a removal as automatic. A removal by --force-new-cluster has a `LogEnd`
- * there instead. The field is free for this use: neither etcd nor quorate reads it when it applies a removal.
+ * there instead. The field is free for this use: a removal's context has no effect on the replicated state, in etcd or
+ * in quorate.
  */
 export const AUTOMATIC_REMOVAL = '{"automatic":true}'
 

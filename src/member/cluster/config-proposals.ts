@@ -28,7 +28,10 @@ interface PendingChange {
   isUnsent: boolean
   /** Time at which the change is proposed again, unless it was applied by then; Infinity for never. */
   repeatAtMs: number
-  /** Term to which the proposal is bound, or NO_TERM. If a later term begins before it is applied, it is lost. */
+  /**
+   * The only term in which the proposal can enter the log, or NO_TERM if unknown. The proposal is lost if an entry of a
+   * later term is applied before it.
+   */
   boundTo: Term
   /** Result of applying the change, and whether consensus knows that it is applied. */
   decided?: { readonly outcome: ConfChangeOutcome; isAdvanced: boolean }
@@ -108,7 +111,10 @@ export class ConfigProposals {
     }
   }
 
-  /** Called at the first entry of `term`. Changes bound to an earlier term are lost, and will be proposed again. */
+  /**
+   * Called when the first entry of `term` is applied. Changes of earlier terms that are still unapplied are lost, and
+   * will be proposed again.
+   */
   onTermStart(term: Term): void {
     for (const pending of this.#pending.values()) {
       if (pending.boundTo !== NO_TERM && pending.boundTo < term) {

@@ -72,7 +72,7 @@ export class LeaderTransfer {
   }
 
   /**
-   * If `id`, which is about to be removed, is the leader: transfers its leadership and returns true.
+   * If `id`, which is about to be removed, is the leader: tries to transfer its leadership, and returns true.
    *
    * After the removal it would be too late. The others drop a removed member's messages, and would wait for their
    * election timeout. If only one voter remains and misses the removal's commit, it would even wait forever for the

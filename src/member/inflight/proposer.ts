@@ -19,6 +19,8 @@
 //   3. A is applied, and answered.
 //   4. The first entry of term 5 is applied (`onTermStart`). No entry of term 4 can follow, so B is proposed again.
 //
+// An etcd leader does not bind proposals to a term, so those sent to it are never repeated.
+//
 // pending-proposals.ts has the stages of a proposal, and the guarantees about their order.
 
 import type { ApplyOutcome } from '../../core/apply/index.js'

@@ -1,5 +1,5 @@
 // The minimum wait between two automatic leadership transfers. It applies to the whole cluster: members pass it on in
-// their link probes.
+// their link probes. A transfer for priority does not start it, and one for a hanging disk need not wait for it.
 //
 // A new leader restarts every lease, so frequent transfers over flapping links would keep leases from ever expiring.
 // The cooldown therefore doubles with each transfer, and is reset only after `LONGEST_COOLDOWN` without one. Every

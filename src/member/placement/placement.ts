@@ -62,7 +62,8 @@ export class Placement {
   #voters: readonly MemberId[] = []
   #ticks = 0
   /**
-   * Consecutive ticks in which the policy advised a transfer. One for links or priority must be advised for a while.
+   * Consecutive ticks in which the policy has advised a transfer. Unless the disk is the cause, the transfer starts
+   * only after `GaugeTicks.stall` of them.
    */
   #betterTicks = 0
   /** The last two samples of the commit index, older first. One is taken every `2 * GaugeTicks.down` ticks. */

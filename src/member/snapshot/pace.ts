@@ -26,7 +26,8 @@ const DROP = 2 / 3
 const CHECK_MS = 10
 const PERIOD_MS = 100
 /**
- * Clients count as delayed if the event loop is late by more than this, or commits exceed twice their usual time by it.
+ * Clients count as delayed if the event loop is more than this late, or if commits take longer than twice their usual
+ * time plus this.
  */
 const TOLERATED_MS = 5
 /**

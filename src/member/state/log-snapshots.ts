@@ -135,7 +135,8 @@ export class LogSnapshots {
     // Do not risk a full disk: after a commit or a sync has failed on one, LevelDB takes no more writes.
     const contested = isSpaceContested?.()
     if (contested !== undefined && (await contested)) return 'another program takes all free disk space'
-    // The snapshot lets the log drop older entries, so their effects must be safely in the backend first.
+    // The snapshot lets the log drop older entries. Commit and sync their effects first, so that neither a restart nor
+    // a repair of the backend needs them.
     await committer.commit()
     try {
       await backend.sync()

@@ -1,4 +1,5 @@
-// Reads bbolt pages by ID. Checks that each page carries its own ID, lies within the file, and is reached only once.
+// Reads bbolt pages by ID. Checks that each page carries its own ID, lies within the file, and occurs only once in its
+// bucket's tree.
 
 import { compareBytes } from '../../base/index.js'
 import { type ByteSource, ByteReadAhead } from './byte-source.js'

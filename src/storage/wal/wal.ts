@@ -12,9 +12,9 @@
 // whatever arrived during the previous sync:
 //
 //   event                     queued   being written     resolved
-//   append(entry 7)                    7
-//   append(entry 8)           8        7
-//   append(entry 9)           8 9      7
+//   append(entry 7)                    M 7
+//   append(entry 8)           8        M 7
+//   append(entry 9)           8 9      M 7
 //   the sync ends                      M 8 9             7
 //   the sync ends                                        8 9
 //   append(commit index 9)                               at once: it is only buffered

@@ -93,7 +93,8 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       metrics.health.set('no_snapshot', isRestorable ? undefined : NO_SNAPSHOT)
       const newestMs = newestMsOf(fulls, clock.wallMs())
       if (isRestorable) metrics.fullTime.set(Math.floor(newestMs / 1000))
-      // Even an outdated snapshot is replaced only after the time in its name, or both could get the same name.
+      // Always wait until after the time in the newest snapshot's name. Otherwise a new snapshot of the same revision
+      // would get the same name.
       dueMs = newestMs === 0 ? 0 : newestMs + (isOutdated ? 1 : options.everyMs)
       if (!isDue(options, dueMs)) {
         metrics.health.set('snapshot_failed', undefined)

@@ -205,8 +205,8 @@ export class LogWriter {
 
   /** Takes the pending records for one append. The batch ends where a new log file may have to begin. */
   #nextBatch(): Pending[] {
-    // The log ends inside a revision, which the start record of a new watch discards. Write that record alone: only
-    // after it can the log, which may be too old by now, be replaced before further events are written.
+    // The log ends inside a revision, so it cannot be closed, however old it is. The start record of a new watch
+    // discards that revision. Write this record alone, so that a new log can begin before further events.
     if (!this.#isWrittenWhole && this.#pending[0]!.start !== undefined) return this.#pending.splice(0, 1)
     const timeline = this.#pending[0]!.start?.timeline ?? this.#log?.start.timeline
     const end = this.#pending.findIndex(({ start }, i) => i > 0 && start !== undefined && start.timeline !== timeline)

@@ -11,7 +11,10 @@ import {
 } from '@aws-sdk/client-s3'
 import { hasStatus } from './errors.js'
 
-/** Ends an endless listing. Empty pages are no sign of one: a versioned bucket has one per 1,000 deleted objects. */
+/**
+ * A listing with more pages fails, in case the store never ends it. Stopping at empty pages would be wrong: a versioned
+ * bucket returns one for every 1,000 deleted objects.
+ */
 const PAGES_MAX = 100_000
 
 interface Place {
