@@ -1,11 +1,12 @@
-// Counts the bytes that wait for watch clients: unsent responses, collected events, and encoded large revisions.
+// Limits the memory that waits for watch clients: unsent responses, collected events, and encoded large revisions.
 //
-// At `bytesMax` nothing is dropped and no client waits for another. Every stream and response becomes small instead, and
-// the events wait in the history. One event cannot be made smaller, so large ones borrow memory. When that is used up
-// too, their streams wait in order of arrival, and those whose clients read nothing are ended.
+// At `bytesMax`, no event is lost and no client waits for another. Instead, responses and stream buffers shrink to
+// `SMALL_BYTES`, and further events are read from the history later. A single event cannot shrink, so a large one
+// borrows memory. When none is left to borrow, streams queue for it, and those whose clients read nothing are ended.
 //
-// A stream that keeps up passes that queue with one event at a time. All such events share a reserve of
-// `outputFloorBytes` beyond the limit. Rejected: one event for every empty stream. Thousands may stall at once.
+// A stream whose client keeps up may bypass that queue, with one event at a time. All such events share a reservation
+// of `outputFloorBytes` beyond the limit. Rejected: allowing one event for every empty stream, since thousands of them
+// may stall at once.
 
 /** Size of a response, and of a stream's unsent responses, while the backlog is at its limit. */
 export const SMALL_BYTES = 32 * 1024
@@ -14,13 +15,14 @@ export const SMALL_BYTES = 32 * 1024
 export interface WatchMemory {
   /** Lowest value that `outputBytesMax` can return. Needed only if that may be below `Backlog.bytesMax`. */
   readonly outputFloorBytes?: number
-  /** Returns the most bytes that the backlog may hold now, including the memory that it can borrow from the ledger. */
+  /** Returns the current limit on bytes that wait for watch clients, including memory that can be borrowed. */
   outputBytesMax(): number
   hasRoomFor(kind: 'watcher'): boolean
 }
 
+/** A stream that may have to wait for memory before it sends a large event. */
 export interface Claimant {
-  /** Whether it has all its events. The reserve may have served it while it waited. */
+  /** Whether all its watchers are up to date. It then needs no memory: it may have bypassed the queue meanwhile. */
   readonly isSynced: boolean
   /** Called when a stream that `Backlog.claim` has refused may try again. */
   onTurn(): void
@@ -29,7 +31,7 @@ export interface Claimant {
 export class Backlog {
   readonly bytesMax: number
   bytes = 0
-  /** Size of the events that use the reserve. They count in `bytes` too. */
+  /** Bytes of the events that have bypassed the queue for memory. They count in `bytes` too. */
   passingBytes = 0
   readonly #memory: WatchMemory | undefined
   /** Streams that wait for memory, oldest first, with the size of their event. */
@@ -55,7 +57,7 @@ export class Backlog {
     return this.bytes < this.#roomBytes()
   }
 
-  /** Unused part of the reserve. */
+  /** Bytes that are still available for events that bypass the queue for memory. */
   get reserveBytes(): number {
     return (this.#memory?.outputFloorBytes ?? 0) - this.passingBytes
   }
@@ -79,7 +81,7 @@ export class Backlog {
     return false
   }
 
-  /** Serves the oldest waiting streams, as far as their events fit. */
+  /** Wakes the streams that wait for memory, oldest first, until their events would use up the free memory. */
   callWaiting(): void {
     if (this.#waiting.size === 0) return
     let roomBytes = this.#roomBytes()

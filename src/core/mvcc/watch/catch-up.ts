@@ -1,21 +1,36 @@
-// Sends events from history to watchers that are behind; many of them share one reading.
+// Sends past events to watchers that are behind, which etcd calls unsynced. Such a watcher either asked for an old
+// start revision, or could not be given a live event (fan-out.ts). registry.ts queues it here, and calls `step` until
+// no work is left. New watchers reach the queue through resuming.ts.
 //
-// A *pass* takes up to 512 queued watchers that are near each other, reads the history from the lowest revision any of
-// them needs, and offers every change to all of them. A watcher leaves the pass at its end, or earlier when its batch
-// is full, always between two revisions. Its batch then goes to its stream. If it has everything up to the newest
-// revision it becomes synced; otherwise it queues again. The work runs in slices, and the state may change between
-// them:
+// The history is ordered by revision, not by key, so even a watcher of one key needs a scan of all changes. Watchers
+// therefore share a scan, called a *pass*. It takes up to 512 queued watchers with nearby revisions, starts at the
+// lowest of those, and collects a batch of events for each watcher. Only one pass runs at a time.
 //
-//   new revisions    the pass continues with them, so that it ends in step with the store
-//   stream full      its watchers leave the pass and keep only their next revision, and a hold on it
+// A watcher leaves when the pass ends or its batch is full, and is sent the batch as one response. If it then has
+// everything, it becomes synced; otherwise it queues again. Suppose that the store is at revision 9, and a batch holds
+// two revisions. A watches the key a from revision 5, and B watches b from 7:
+//
+//   change read   A                                            B
+//   5: put a      collects 5
+//   6: put b                                                   skips it: before its start
+//   7: put a      collects 7
+//   8: put a      batch is full: is sent 5 and 7, and queues
+//   9: put b                                                   collects 9
+//   the end                                                    is sent 9, and becomes synced
+//
+// A second pass then serves A from revision 8. A batch always ends between two revisions, because a client resumes
+// after the revision of its last event, and would miss the rest of a divided transaction.
+//
+// A pass runs in slices, and has to handle these cases on its way:
+//
+//   new revisions    it reads them too, so that its watchers can become synced under steady writes
+//   stream full      the stream's watchers drop their batches, and are parked until the client has read more
 //   no memory        a watcher is parked before its large event (backlog.ts)
-//   compaction       beyond the pass's position: complete revisions are delivered, then watchers
-//                    that still need more are cancelled
-//   cold rows        the pass waits for them
-//   large revision   the watcher leaves before it, and receives it from large-revisions.ts
-//   cancel, close    the watcher leaves
-//
-// New watchers reach the queue through resuming.ts.
+//   compaction       if it removes unread revisions, the pass delivers the complete ones and ends; watchers that
+//                    need the removed ones are then cancelled
+//   rows on disk     it waits until they are fetched
+//   large revision   the watcher leaves before that revision, and receives it from large-revisions.ts
+//   cancel, close    the watcher leaves, and its batch is dropped
 
 import type { Steps } from '../../../env/index.js'
 import { EventBatch, receives, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
@@ -27,7 +42,7 @@ import type { Host } from './host.js'
 import type { Change } from './source.js'
 
 export interface CatchUpLimits {
-  /** Maximum of watchers in one pass. */
+  /** Maximum number of watchers that share one scan of the history (a pass). */
   readonly passWatchers: number
   /**
    * Maximum of revisions in one pass before its watchers queue again, so that a long history does not starve others.
@@ -38,11 +53,11 @@ export interface CatchUpLimits {
    * so that they can share a pass (resuming.ts).
    */
   readonly arrivalUnits: number
-  /** Distinct revisions in one response. */
+  /** Maximum number of distinct revisions in one response. */
   readonly batchRevisions: number
   /**
-   * Revisions are joined into one response up to this size, when its pass has few watchers. gRPC clients accept 4 MiB
-   * by default. Differs: etcd joins a thousand revisions of any size.
+   * Size up to which revisions are combined into one response; `passBytes` may lower it. It stays below the 4 MiB that
+   * gRPC clients accept by default. Differs: etcd combines a thousand revisions of any size.
    */
   readonly batchBytes: number
   /** Maximum of bytes in all batches of one pass; each gets an equal share, but at least `batchBytesMin`. */
@@ -70,7 +85,7 @@ export const DEFAULT_CATCH_UP_LIMITS: CatchUpLimits = {
 
 export interface CatchUpHost extends Host {
   readonly limits: CatchUpLimits
-  /** Takes watchers whose next revision is a large one. */
+  /** Takes over a watcher whose next revision has too many events, or bytes, to be collected here. */
   readonly large: { add(watcher: Watcher): void }
   /** Makes a watcher wait until its stream can take events again. The caller has removed it from the queue or pass. */
   park(watcher: Watcher): void
@@ -81,20 +96,20 @@ export interface CatchUpHost extends Host {
 
 /** A pass starts up to this many revisions before its first watcher, to include others. */
 const PASS_SLACK_REVISIONS = 1000
-/** Queued watchers that are looked at for one pass. */
+/** Maximum number of queued watchers that are examined when those for the next pass are chosen. */
 const PASS_CANDIDATES = 2048
 /** A response is cut at the first revision boundary at or past this number of events. */
 const BATCH_EVENTS = 4096
 
 class Pass {
   readonly members = new Set<Watcher>()
-  /** No watcher joins a pass that has begun, so a value that none wants now is never needed. */
+  /** The scan may skip the values of unwatched keys, because no watcher joins a pass that has begun. */
   readonly skipsUnwatched = true
   /** Set if this is the first pass of one of its watchers. Its work then counts against `limits.arrivalUnits`. */
   arrivals: ResumingWatchers | undefined = undefined
   readonly steps: Steps<void>
   readonly #host: CatchUpHost
-  /** Members that still collect events. The others are in `#outbox`, with a complete batch. */
+  /** The watchers that still collect events. Those whose batch is ready to send are in `#outbox` instead. */
   readonly #group = new WatcherGroup()
   readonly #outbox = new Set<Watcher>()
   readonly #scan: HistoryScan<Watcher>
@@ -158,7 +173,7 @@ class Pass {
     return units + sizeBytes * UNITS_PER_BYTE
   }
 
-  /** Adds an event to the watcher's batch, or makes the watcher leave before its revision. */
+  /** Adds an event to the watcher's batch. If it does not fit, the watcher leaves the pass before revision `main`. */
   #add(watcher: Watcher, event: Uint8Array, main: number): void {
     const { backlog, limits } = this.#host
     const { stream } = watcher
@@ -185,13 +200,13 @@ class Pass {
     const isLarge =
       count > limits.revisionEvents || sizeBytes - batch.earlierBytes > backlog.allow(limits.revisionBytes)
     if (!isLarge && (batch.revisions === 1 || sizeBytes <= this.#batchBytes)) return
-    // Earlier revisions are delivered first; the watcher's next pass then begins with this one.
+    // This revision does not fit. Deliver the earlier ones first; the watcher's next pass then begins with it.
     if (batch.revisions > 1) return this.#leave(watcher)
     this.delete(watcher)
     this.#host.large.add(watcher)
   }
 
-  /** Removes a watcher, moves it to the position of the pass, and drops its batch. */
+  /** Removes a watcher from the pass, drops its batch, and advances its `nextRevision` to the scan's position. */
   delete(watcher: Watcher): void {
     if (!this.members.delete(watcher)) return
     if (!this.#outbox.delete(watcher)) this.#group.delete(watcher)
@@ -243,7 +258,7 @@ export class CatchUp {
   readonly #queue = new Set<Watcher>()
   readonly #resuming: ResumingWatchers
   #pass: Pass | undefined = undefined
-  /** Whether the pass fetches rows. */
+  /** Whether the running pass is waiting for a read from the disk. */
   #isWaiting = false
 
   constructor(host: CatchUpHost) {
@@ -251,7 +266,7 @@ export class CatchUp {
     this.#resuming = new ResumingWatchers(host.limits.passWatchers, host.limits.arrivalUnits)
   }
 
-  /** Number of watchers queued or passing. */
+  /** Number of watchers that wait for a pass, or are in the running one. */
   get size(): number {
     return this.#resuming.waiting.size + this.#queue.size + (this.#pass?.members.size ?? 0)
   }
@@ -260,7 +275,7 @@ export class CatchUp {
     return this.#pass === undefined ? this.#queue.size > 0 || this.#resuming.isDue : !this.#isWaiting
   }
 
-  /** Whether a watcher that arrives now may have to wait for a tick. */
+  /** Whether a new watcher may be delayed until a later tick, to share its pass with others (resuming.ts). */
   get isGathering(): boolean {
     return this.#resuming.isSpent || this.#pass?.arrivals !== undefined
   }
@@ -295,7 +310,7 @@ export class CatchUp {
     this.#pass?.delete(watcher)
   }
 
-  /** Works for one step (cost.ts). */
+  /** Advances the catch-up by one short step (cost.ts), and starts a new pass if none is running. */
   step(): void {
     while (this.hasWork) {
       if (this.#pass === undefined && this.#host.cost.add(this.#begin())) return

@@ -1,5 +1,5 @@
-// Cuts the hub's work into steps. Its pieces are too small to read the clock after each, so they are counted in units.
-// One unit takes about 1.5 us: reading one change, or sending one response.
+// Tells the watch code when to yield to the scheduler. Reading the clock after each small operation would cost too
+// much, so work is estimated in units. One unit takes about 1.5 us: reading one change, or sending one response.
 
 /** Cost of collecting one event for one watcher, or of looking at a watcher. */
 export const UNITS_PER_EVENT = 0.1
@@ -13,7 +13,7 @@ export class StepCost {
     this.#stepUnits = stepUnits
   }
 
-  /** Counts a piece of work. True when it ends a step: the caller yields. */
+  /** Counts `units` of work. Returns true if that completes a step, after which the caller should yield. */
   add(units: number): boolean {
     if ((this.#units += units) < this.#stepUnits) return false
     this.#units = 0

@@ -1,4 +1,4 @@
-// Checks of a create request, in etcd's order, as far as they do not depend on the stream.
+// Validates a WatchCreateRequest, in the same order as etcd. Checks that need the stream's state are in stream.ts.
 
 import { Code, type Status } from '../../../env/index.js'
 import { keyOf } from '../../../base/index.js'
@@ -16,12 +16,12 @@ export const CANCEL_REASON = {
 } as const
 
 /**
- * Returns why the caller of this stream may not watch the range; undefined allows it. Both arguments are borrowed and
- * as sent, except that an empty key is already the key 0x00.
+ * Returns the error that forbids the caller to watch a range, or undefined if it is allowed. The arguments are those of
+ * the request, except that an empty key has become 0x00. They must not be retained.
  */
 export type WatchPermission = (key: Uint8Array, rangeEnd: Uint8Array) => Status | undefined
 
-/** Returns why a user may no longer watch a range; undefined while the user may. */
+/** Checks an existing watcher after permissions have changed. Returns an error if `user` has lost access to `range`. */
 export type WatchRecheck = (user: string, range: WatchRange) => Status | undefined
 
 const ZERO_KEY = new Uint8Array([0])

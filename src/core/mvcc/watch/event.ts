@@ -15,8 +15,9 @@ const TAG_KV = 0x12
 const TAG_PREV_KV = 0x1a
 
 /**
- * Encodes an mvccpb.Event from encoded KeyValues; owned. Small events share a slab of `Buffer`'s pool. One that
- * `isKept` for long gets its own memory, because it would keep the whole slab alive, uncounted.
+ * Builds an encoded mvccpb.Event from encoded KeyValues. Small events are allocated from Node.js's Buffer pool. Set
+ * `isKept` for an event that may live long: it then gets its own memory, because it would otherwise keep a whole slab
+ * of the pool alive, which no limit counts.
  */
 export const encodeEvent = (
   kind: 'put' | 'delete',
@@ -62,7 +63,10 @@ export class SharedEvent {
     return this.#withPrev === undefined
   }
 
-  /** Looks up the previous value; false when it is cold. A compacted one is left out, as in etcd. */
+  /**
+   * Loads the key's previous value for `prev_kv`. Returns false if it must be fetched from the disk first. If it was
+   * compacted, the event has none, as in etcd.
+   */
   loadPrevious(history: RetainedHistory): boolean {
     if (this.#withPrev !== undefined) return true
     const { change } = this
@@ -78,14 +82,14 @@ export class SharedEvent {
       previous === undefined || this.#isCreation() ? this.#encodePlain() : encodeEvent(kind, kv, previous, this.#isKept)
   }
 
-  /** Returns the encoded event; frozen. With `prevKv`, the previous value must be loaded or set. */
+  /** Returns the encoded event, which must not be modified. With `prevKv`, load or set the previous value first. */
   bytes(prevKv: boolean): Uint8Array {
     if (!prevKv) return this.#encodePlain()
     invariant(this.#withPrev !== undefined, 'the previous value is loaded')
     return this.#withPrev
   }
 
-  /** Returns a list with only this event, frozen, so that watchers of one change share the list as well. */
+  /** Returns an array with only this event. All its watchers share that array, so it must not be modified. */
   list(prevKv: boolean): Uint8Array[] {
     if (prevKv) return (this.#withPrevList ??= [this.bytes(true)])
     return (this.#plainList ??= [this.bytes(false)])
@@ -95,7 +99,10 @@ export class SharedEvent {
     return (this.#plain ??= encodeEvent(this.change.kind, this.change.kv, undefined, this.#isKept))
   }
 
-  /** A key created in this revision has no previous state, even if an earlier generation ended in the same revision. */
+  /**
+   * Reports whether this revision created the key. Its event then has no `prev_kv`, even if the same transaction
+   * deleted the key before.
+   */
   #isCreation(): boolean {
     const { kind, main, kv } = this.change
     return kind === 'put' && createRevisionOf(kv) === main

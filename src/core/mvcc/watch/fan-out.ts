@@ -1,16 +1,16 @@
-// Sends new revisions to the synced watchers.
+// Sends new revisions to the synced watchers, those that are not catching up from the history.
 //
-// A small revision with few watchers is sent within `publish`. At the scheduler's deadline, the fan-out lags
+// A small revision with few watchers is sent within `WatchHub.publish`. If the scheduler's time runs out, sending lags
 // behind the store and continues in *rounds*. A round reads some revisions, collects their events once for each watched
 // range, and then sends each watcher one response. Watchers that would delay the others leave the synced group:
 //
-//   stream full, previous value cold, response too large    to the catch-up (catch-up.ts)
-//   very many events in one revision                        to large-revisions.ts
+//   stream full, previous value on disk, response too large    to the catch-up (catch-up.ts)
+//   very many events in one revision                           to large-revisions.ts
 //
 // Invariant: a synced watcher has received all its events up to `registry.sentRevision` and below its `nextRevision`
 // (hub-property.test.ts).
 //
-// Rejected: moving all synced watchers to the catch-up for a huge revision. Every 512 of them would read it again.
+// Rejected: moving all synced watchers to the catch-up for a huge revision. It would be read once per 512 watchers.
 
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
@@ -28,12 +28,12 @@ const ENTRY_BYTES = 8
 /** A round takes no further revision when it has collected this much. */
 const ROUND_BYTES = 256 * 1024
 
-/** Collects the events of some revisions for each range, and may end before `to`. */
+/** Collects the events of the revisions `from` to `to` for each watched range. Ends earlier if they are too many. */
 class Round {
   readonly encodesLater = true
   readonly from: number
   readonly scan: HistoryScan<Watcher>
-  /** Events by the watchers of one range; null when they are too many. */
+  /** The collected events of each watched range, keyed by its set of watchers; null if one revision has too many. */
   readonly events = new Map<Set<Watcher>, SharedEvent[] | null>()
   /** Estimated memory of the collected events. It counts in `Backlog.bytes` until the round ends. */
   sizeBytes = 0
@@ -63,7 +63,7 @@ class Round {
     else if (events.length < limits.revisionEvents && (this.sizeBytes < ROUND_BYTES || !backlog.isFull))
       events.push(event)
     else {
-      // A large revision gets a round of its own.
+      // Too many events: end the round before this revision. If it is the round's first, large-revisions.ts sends it.
       this.scan.to = Math.max(this.from, event.change.main - 1)
       if (event.change.main === this.from) this.events.set(watchers, null)
       return UNITS_PER_EVENT
@@ -85,7 +85,7 @@ class Round {
 interface Selection {
   readonly firstRevision: number
   readonly sizeBytes: number
-  /** Encoded events; undefined when a previous value is cold, or the response too large. */
+  /** The encoded events; undefined if a previous value must be fetched from disk, or the response is too large. */
   readonly events: Uint8Array[] | undefined
 }
 
@@ -121,7 +121,7 @@ export class FanOut {
     if (registry.sentRevision < registry.revision) this.#moveHold()
   }
 
-  /** Continues after a snapshot, which has ended all holds. */
+  /** Sends the revisions that a snapshot has added. The snapshot ended `#hold`, so running rounds need a new one. */
   restored(): void {
     if (this.#isInRounds) this.#moveHold()
     else this.advance(undefined)
@@ -265,7 +265,7 @@ export class FanOut {
     return events.length === 1 || sizeBytes <= backlog.allow(limits.revisionBytes)
   }
 
-  /** Gives up a round that a compaction has overtaken. The synced watchers that lack revisions move to the catch-up. */
+  /** Gives up a round whose revisions were compacted. Synced watchers that lack revisions move to the catch-up. */
   *#abandon(round: Round): Steps<void> {
     const registry = this.#registry
     round.scan.to = registry.revision

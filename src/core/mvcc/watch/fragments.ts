@@ -6,7 +6,7 @@
 import { varintSize } from '../../../base/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 
-/** Size of `fragment = true`. */
+/** Encoded size of the field `fragment = true`. */
 export const FRAGMENT_FLAG_BYTES = 2
 
 /** Returns the encoded size of a WatchResponse without its events: header and watch id. */
@@ -21,8 +21,8 @@ export const frameSize = (header: etcdserverpb.ResponseHeader, watchId: bigint):
 export const eventSize = (event: Uint8Array): number => 1 + varintSize(event.length) + event.length
 
 /**
- * Cuts `events` into fragments, in order: one while the whole stays below `thresholdBytes` or holds a single event;
- * otherwise as many events per fragment as stay below it, and at least one.
+ * Splits `events` into fragments, in order. Each takes as many events as keep its response below `thresholdBytes`, but
+ * at least one. `frameBytes` is the size of a response without events.
  */
 export const splitEvents = (events: Uint8Array[], frameBytes: number, thresholdBytes: number): Uint8Array[][] => {
   let total = frameBytes

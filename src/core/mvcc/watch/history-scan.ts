@@ -1,5 +1,6 @@
-// The one loop over the history: it reads changes, waits for cold rows and previous values, notices a compaction, finds
-// the receivers of each change, and counts its work. It reads on when a snapshot replaces the store.
+// Scans the store's history, and offers each change to the watchers of its key. The fan-out, the catch-up and large
+// revisions all use this loop. It waits for rows and previous values that are on the disk, stops if a compaction
+// removes what it needs, and continues in the new store if a snapshot replaces the old one.
 
 import type { Key } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
@@ -9,7 +10,7 @@ import type { Host } from './host.js'
 import type { Change, HistoryReader } from './source.js'
 import { type Receiver, receives, type WatcherGroup } from './watcher.js'
 
-/** Changes read from the history at once. */
+/** Maximum number of changes that are read from the history at once. */
 const SLICE_CHANGES = 256
 
 /**
@@ -23,7 +24,7 @@ interface Collector<R> {
   takeRange?(receivers: Set<R>, event: SharedEvent): number
   /** Called after each change, with the cost of reading it and of `takeRange`. */
   onOffered?(change: Change, units: number): void
-  /** Ends the run between two changes; the next run continues there. */
+  /** Returns true to end `run` before the next change. A later `run` continues there. */
   hasEnough?(): boolean
   /**
    * Reports whether a compaction has removed history that the collector needs. By default, the scan checks only the
@@ -35,7 +36,7 @@ interface Collector<R> {
    * not wait for a previous value on the disk, which would delay all receivers.
    */
   readonly encodesLater?: boolean
-  /** Set if the collector soon copies the encoded events and drops them. They may then share a slab (`encodeEvent`). */
+  /** Set if the collector copies the encoded events and soon drops them, so that they can use the Buffer pool. */
   readonly copiesEvents?: boolean
   /** Limits the changes that are read at once, with their previous values. */
   readonly sliceChanges?: number
@@ -47,18 +48,18 @@ interface Collector<R> {
 }
 
 export class HistoryScan<R extends Receiver> {
-  /** All revisions below it were offered completely. */
+  /** Revision that the scan has reached. All changes of earlier revisions were offered to the collector. */
   position: number
-  /** Last revision to offer. It may fall during a run, or rise after one that has reached it. */
+  /** Last revision to scan. The caller may lower it during a run, or raise it after a run has reached it. */
   to: number
   readonly #host: Host
   readonly #group: WatcherGroup<R>
-  /** Position of the first change that is not in `#slice`. */
+  /** Main and sub revision of the next change to read from the store. */
   #main: number
   #sub: number
   #reader: HistoryReader | undefined
   #epoch = -1
-  /** Events that were read and not offered yet, last one first. */
+  /** Events that were read but not offered yet, in reverse order, so that `pop` returns the next one. */
   #slice: SharedEvent[] = []
 
   /** Begins at change `sub` of revision `from`. */
@@ -71,8 +72,9 @@ export class HistoryScan<R extends Receiver> {
   }
 
   /**
-   * Offers the changes until the group is empty. False when a compaction has removed some. `given` are all changes of
-   * the scan, if the caller has them.
+   * Offers changes to `collector` until revision `to` is done, the collector has enough, or no receiver is left.
+   * Returns false if a compaction has removed needed changes. A caller that already has all changes passes them as
+   * `given`, and the history is not read.
    */
   *run(collector: Collector<R>, given?: readonly Change[]): Steps<boolean> {
     const { history, cost } = this.#host

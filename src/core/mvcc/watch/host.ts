@@ -1,4 +1,4 @@
-// The registry (registry.ts), as the parts that it owns see it.
+// The interface through which streams, scans and the catch-up use the watcher registry (registry.ts) that owns them.
 
 import type { TaskQueue } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
@@ -18,7 +18,7 @@ export interface Host {
   /** Runs the work that grows with the number of watchers or events. */
   readonly tasks: TaskQueue
   readonly cost: StepCost
-  /** Returns the header with this revision; frozen. */
+  /** Returns a response header with this revision. It may be shared, and must not be modified. */
   headerAt(revision: number): etcdserverpb.ResponseHeader
   /**
    * Makes a watcher synced if it has all revisions, and otherwise passes it to the catch-up. The caller has removed it

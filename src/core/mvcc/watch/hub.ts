@@ -1,8 +1,32 @@
-// The watch hub: takes every committed transaction from apply and sends each watcher its events, live or from history.
+// The watch hub sends each watcher the events of its keys: in order of revision, each once, and without gaps. It is the
+// counterpart of etcd's watchableStore. Its owner (member/watch-pump.ts) calls `openStream` for each Watch call,
+// `publish` for each new revision, and `tick` for all that depends on time. This class is only the entry point:
 //
-// It never blocks and owns no timer. Its owner calls `publish` for each new revision, and `tick` for
-// all that depends on time.
-// No call does work that grows with the number of watchers or the size of a revision: the scheduler runs the rest.
+//   stream.ts            handles the requests of one Watch call, and sends its responses
+//   registry.ts          holds all watchers, and moves them between their states
+//   fan-out.ts           sends new revisions to the watchers that are up to date (synced)
+//   catch-up.ts          sends past revisions to the watchers that are behind
+//   large-revisions.ts   sends a revision that is too large for those two
+//
+// A slow client must neither delay writes nor fill the memory. So once its stream is full, the hub queues no further
+// events for it. The store's history has them anyway, and each watcher only remembers the next revision that it needs.
+// Here a client stops reading for a while, and every revision changes the watched key:
+//
+//   event                          sent to the client            watcher's state   nextRevision
+//   create, at revision 10         created                       synced            11
+//   publish(11)                    11, which fills the stream    synced            12
+//   publish(12)                                                  parked            12
+//   publish(13)                                                  parked            12
+//   the client reads: `drained`                                  queued            12
+//   the catch-up reads history     12 and 13                     synced            14
+//   publish(14)                    14                            synced            15
+//
+// The test that a watcher has everything and its return to the synced group happen in one call, so no revision can fall
+// between catch-up and fan-out. A compaction at 13 would spare the parked watcher's revisions for a limited time
+// (retained-history.ts). After that the watcher would be cancelled as compacted; it never skips events silently.
+//
+// The hub never blocks and owns no timer. No call does work that grows with the number of watchers or the size of a
+// revision: the scheduler runs the rest in later turns.
 
 import { type Key, invariant } from '../../../base/index.js'
 import type { Random, Steps } from '../../../env/index.js'
@@ -24,17 +48,17 @@ export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
 
 export interface WatchHubOptions extends RegistryOptions {
   readonly random: Random
-  /** Period of progress notices; at least 100 ms. Each stream adds less than a tenth at random. */
+  /** Interval of progress notifications; at least 100 ms. Each stream lengthens it at random by up to a tenth. */
   readonly progressIntervalMs: number
   /** Overrides of `DEFAULT_WATCH_LIMITS`. */
   readonly limits?: Partial<WatchHubLimits>
 }
 
-/** The watchers of one stream. */
+/** Reports how many watchers one stream has, and how far the slowest is behind. */
 export interface StreamLag {
   readonly sink: WatchSink
   readonly watchers: number
-  /** Start of the range of the watcher that lags most, and the revisions that it has not been sent. */
+  /** First key of the slowest watcher's range. `lag` is the number of revisions by which that watcher is behind. */
   readonly key: Key
   readonly lag: number
 }
@@ -42,7 +66,7 @@ export interface StreamLag {
 const LAG_STEP = 512
 const MIN_PROGRESS_INTERVAL_MS = 100
 const JITTER_STEPS = 1 << 20
-/** Cost of the first check of a user, which unites the permissions of the user's roles. */
+/** Estimated work (cost.ts) of a user's first permission check, which merges the permissions of all their roles. */
 const UNITS_PER_USER = 20
 
 export class WatchHub {
@@ -96,7 +120,7 @@ export class WatchHub {
     return this.#registry.backlog.bytes
   }
 
-  /** Visits the streams that have a watcher, with pauses. */
+  /** Calls `visit` with the lag of each stream that has watchers. Yields regularly, so that other work can run. */
   *lagSteps(visit: (stream: StreamLag) => void): Generator<undefined, void, undefined> {
     let visited = 0
     for (const stream of this.#registry.streams) {
@@ -122,9 +146,11 @@ export class WatchHub {
   }
 
   /**
-   * Sends the changes of one committed transaction to their watchers, now or in later turns: all of revision
-   * `revision`, ordered by sub revision, at least one. They become frozen; undefined has them read from history. Call
-   * it in the turn that ended the transaction, for every revision in order, when the source already shows it.
+   * Sends the events of a new revision to their watchers, now or in later turns. Call it for every revision in order,
+   * in the turn in which its transaction ended, once the store can read it.
+   *
+   * `changes` are all changes of the revision (at least one), ordered by sub revision, and must not be modified
+   * afterwards. If undefined, they are read from the history.
    */
   publish(revision: number, changes: readonly Change[] | undefined): void {
     const registry = this.#registry
@@ -134,7 +160,10 @@ export class WatchHub {
     this.#fanOut.advance(changes)
   }
 
-  /** Sends the progress notices that are due, recounts the backlog and releases gathered watchers. Call it every 100 ms. */
+  /**
+   * Does the periodic work: sends due progress notifications, recounts the unsent bytes of each stream, and lets
+   * delayed new watchers catch up. Call it every 100 ms.
+   */
   tick(nowMs: number): void {
     this.#registry.tick()
     if (this.#isTicking) return
@@ -156,7 +185,8 @@ export class WatchHub {
   }
 
   /**
-   * Cancels the watchers whose permission is gone: in later turns, or in place of their next event if that comes first.
+   * Checks all watchers again in the background, and cancels those that have lost their permission. A watcher whose
+   * next event comes first is checked before that event is sent.
    */
   permissionsChanged(): void {
     this.#registry.permissionEpoch++
@@ -165,7 +195,7 @@ export class WatchHub {
     this.#registry.tasks.add(this.#confirmWatchers())
   }
 
-  /** Frees everything; the owner ends the calls. */
+  /** Closes all streams and frees their watchers. The caller must end the Watch calls themselves. */
   close(): void {
     this.#registry.history.close()
     for (const stream of this.#registry.streams) stream.close()

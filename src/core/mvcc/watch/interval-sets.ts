@@ -4,7 +4,9 @@
 // end before the key and costs O(log n) per range found. Equal ranges share one node, because many watchers watch the
 // same few prefixes.
 //
-//        [c, m)  max m              stab('k'): the root holds it; left: max d <= k, skipped; right: lo k <= k, held
+// Here `stab('k')` finds the root and its right child. It skips the left subtree, whose greatest end is d:
+//
+//        [c, m)  max m
 //       /             \
 //   [a, d) max d     [k, l) max l
 
@@ -62,8 +64,8 @@ export class IntervalSets<T> {
   }
 
   /**
-   * Appends the member sets of all ranges that contain `key` to `into`, by ascending (lo, hi). The sets are live:
-   * borrowed.
+   * Appends the member sets of all ranges that contain `key` to `into`, by ascending (lo, hi). The sets are not copied,
+   * so later calls of `add` and `delete` change them.
    */
   stab(key: Key, into: Set<T>[]): void {
     stab(this.#root, key, into)

@@ -9,16 +9,16 @@ import type { Host } from './host.js'
 import type { Hold } from './retained-history.js'
 import { type Receiver, type Watcher, WatcherGroup } from './watcher.js'
 
-/** Size of the events of one block. */
+/** A large response is produced in blocks of about this many bytes. */
 const BLOCK_BYTES = 128 * 1024
 /**
  * Average size of events from which a block is sent as separate pieces, instead of being copied into one buffer. Each
  * such copy brings V8's next full garbage collection closer.
  */
 const PIECE_BYTES_MIN = 4096
-/** Estimated memory of a reader: its changes, rows and previous values. */
+/** Estimated memory of an open scan of the history: its changes, rows and previous values. */
 const READER_BYTES = 1024 * 1024
-/** Clients watch again after this code, and then learn of the compaction. */
+/** Ends a stream whose response cannot be completed. After UNAVAILABLE, clients watch again and see the compaction. */
 const OVERTAKEN: Status = { code: Code.unavailable, message: 'quorate: revision was compacted while it was sent' }
 
 /** A response whose events are produced by `source` while it is sent. Its field `events` is empty. */
@@ -31,13 +31,13 @@ export class LargeWatchResponse extends etcdserverpb.WatchResponse {
   }
 }
 
-/** The events of one response. */
+/** The events of a large revision that go into one response: all of them, or one fragment. */
 export class Part {
   /** Sub revision of the first event. */
   readonly sub: number
   count = 0
   sizeBytes = 0
-  /** The encoded events, while they are kept. */
+  /** The encoded events; empty if they did not fit into memory, and must be read from the history again. */
   blocks: Uint8Array[] = []
 
   constructor(sub: number) {
@@ -57,16 +57,17 @@ export class LargeEvents {
   readonly #partBytes: number
   readonly #hadPrevious: boolean
   /**
-   * Set once the events have proved too large to keep in memory. It holds the history, from which responses read them.
+   * Set if the events do not fit into memory. Responses then read them from the history, which this protects from
+   * compaction.
    */
   #hold: Hold | undefined
   #keptBytes = 0
-  /** Events that are in no block yet. */
+  /** Encoded events that `end` has not yet joined into a block. */
   #loose: Uint8Array[] = []
   #looseBytes = 0
   #users = 1
 
-  /** The events of a part stay below `partBytes`, unless it has only one. */
+  /** `partBytes` limits the size of the events in one fragment. Only a single event may exceed it. */
   constructor(host: Host, model: Receiver, partBytes: number) {
     this.host = host
     this.model = model
@@ -99,7 +100,7 @@ export class LargeEvents {
     part.sizeBytes += sizeBytes
     if (!this.isKept) return
     const { backlog, history } = this.host
-    // Half of the limit stays for other responses.
+    // Keep the events in memory only up to half of the backlog's limit, to leave room for other responses.
     if (backlog.bytes + sizeBytes > backlog.bytesMax / 2) {
       this.#hold = history.hold(this.revision - 1, 'client')
       return this.#drop()
@@ -138,7 +139,10 @@ export class LargeEvents {
   }
 }
 
-/** Returns the response with one part of `events`. It must be sent: the transport closes its source. */
+/**
+ * Returns the response with one part of `events`. The caller must send it, because `events` is released only when the
+ * transport closes the response's source.
+ */
 export function largeResponse(
   header: etcdserverpb.ResponseHeader,
   watcher: Watcher,
@@ -153,7 +157,7 @@ export function largeResponse(
   return Object.assign(new LargeWatchResponse(source), fields)
 }
 
-/** Produces one response: from the kept blocks of its part, or else from the history. */
+/** Produces the bytes of one response: from the encoded events in memory, or else by reading the history again. */
 class PartReader {
   readonly #watcher: Watcher
   readonly #events: LargeEvents
@@ -171,7 +175,7 @@ class PartReader {
     this.#sub = part.sub
   }
 
-  /** `head` has the fields before the events. */
+  /** Returns the source from which the transport pulls the response. `head` encodes the fields before the events. */
   source(head: Uint8Array): MessageSource {
     const { stream } = this.#watcher
     this.#leftBytes = head.length + this.#part.sizeBytes
@@ -202,7 +206,7 @@ class PartReader {
       while (results.length === 0) yield wakeup.wait()
       const result = results.pop()!
       if (!Array.isArray(result)) return result
-      // No variable holds a piece: it would stay in memory, uncounted, from its sending until the next pull.
+      // Do not put a buffer into a variable. That would keep it alive after it is sent, and no limit would count it.
       while (result.length > 0) yield this.#counted(result.shift()!)
     }
     return undefined
@@ -214,7 +218,7 @@ class PartReader {
     return block
   }
 
-  /** Reads the pieces of the next block from the history. While memory is short, each block has a scan of its own. */
+  /** Reads the next block of events from the history. While memory is short, the scan is closed after each block. */
   *#read(done: (result: Uint8Array[] | Status) => void): Steps<void> {
     const readsAhead = this.#scan !== undefined || this.#events.host.backlog.allowsReadAhead
     const events: Uint8Array[] = []
@@ -235,7 +239,8 @@ class PartReader {
     if (!readsAhead) this.#endScan()
     if (this.#closed) return
     if (!hasEnough() || sizeBytes > this.#leftBytes) return done(OVERTAKEN)
-    // Pieces that wait here count as part of `READER_BYTES`. A joined block goes to the transport at once.
+    // Separate buffers wait here until they are pulled, so they need the `READER_BYTES` that an open scan has counted.
+    // A joined block goes to the transport at once.
     if (readsAhead && sizeBytes > events.length * PIECE_BYTES_MIN) return done(eventPieces(events))
     const block: LentBytes = frameEvents(events)
     if (!readsAhead) block.countsWhole = true

@@ -16,7 +16,7 @@ import type { Host } from './host.js'
 import type { Change } from './source.js'
 import { type Receiver, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 
-/** Large responses of a full stream beyond which its other watchers wait. */
+/** Maximum number of large responses that are queued on a full stream. Further watchers wait until it drains. */
 const QUEUED_RESPONSES_MAX = 4096
 
 interface Cohort extends Receiver {
@@ -45,7 +45,7 @@ export class LargeRevisions {
     return this.#size
   }
 
-  /** Takes a watcher until it has received its next revision. */
+  /** Takes over a watcher whose next revision is large. It returns to the registry once that revision is handled. */
   add(watcher: Watcher): void {
     watcher.state = WatcherState.large
     this.#size++
@@ -55,11 +55,11 @@ export class LargeRevisions {
     this.resume()
   }
 
-  /** Called when the fan-out has advanced. */
+  /** Starts sending, if watchers wait for a revision that the fan-out has passed. Called whenever it advances. */
   resume(): void {
     if (this.#isRunning || this.#nextDue() === undefined) return
     this.#isRunning = true
-    // Not at once: more watchers of this revision may follow in this turn.
+    // Start later, so that further watchers of this revision that arrive in this turn share the scan.
     this.#host.tasks.add(this.#run())
   }
 
@@ -75,8 +75,8 @@ export class LargeRevisions {
     const { history } = this.#host
     for (let revision = this.#nextDue(); revision !== undefined; revision = this.#nextDue()) {
       const hold = history.hold(revision - 1)
-      // A client that resumes after a newer revision would skip the events between. All fragments share this header,
-      // because etcd's Go client keeps the first one's.
+      // The header names this revision, not the store's: a client that resumed after a newer one would skip events. All
+      // fragments share the header, because etcd's Go client keeps that of the first.
       const header = this.#host.headerAt(revision)
       const group = new WatcherGroup<Cohort>()
       const cohorts = yield* this.#group(revision, header, group)
@@ -93,7 +93,7 @@ export class LargeRevisions {
     return undefined
   }
 
-  /** Returns the cohorts of a revision, and adds them to `group`. */
+  /** Groups the watchers that wait for `revision` by range and options. Adds these cohorts to `group`. */
   *#group(revision: number, header: etcdserverpb.ResponseHeader, group: WatcherGroup<Cohort>): Steps<Cohort[]> {
     const cohorts: Cohort[] = []
     const byName = new TextMap<string, Cohort>()
@@ -118,7 +118,10 @@ export class LargeRevisions {
     return cohorts
   }
 
-  /** Sends the responses of a cohort, unless `header` is undefined, and gives its watchers back. */
+  /**
+   * Sends a cohort's responses, and returns its watchers to the registry. `header` is undefined if the revision was
+   * compacted during the scan; nothing is sent then.
+   */
   *#send({ watchers, events }: Cohort, header: etcdserverpb.ResponseHeader | undefined): Steps<void> {
     if (this.#host.cost.add(events.end() * UNITS_PER_BYTE)) yield
     const { parts } = events

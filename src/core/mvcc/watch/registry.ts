@@ -1,17 +1,22 @@
-// All watchers of a hub. Each is in the collection that its state names; the transitions are:
+// Holds all watchers of a hub, and moves them between their states (`WatcherState`). Each state has its own collection,
+// and a watcher is in at most one.
 //
-//            register                  full stream, cold previous value
-//   closed ------------> synced  ------------------------------------------> queued or parked
-//      |                   ^ end of pass, nothing missing                       |
-//      | register          |                      turn comes                    |
-//      +----> queued <-> passing <----------------------------------------------+
-//                |         |         stream full: parked; stream drained: queued
-//                +---------+-------> compacted, when history was removed before it was read
+//   from                     to          when
+//   closed (new)             synced      it starts after the newest revision
+//   closed (new)             queued      it starts in the past
+//   synced                   queued      the fan-out cannot send it an event at once
+//   queued                   passing     a scan of the history takes it (catch-up.ts)
+//   synced, passing          large       its next revision is very large (large-revisions.ts)
+//   passing, large           synced      it has received everything
+//   passing, large           queued      it still lacks revisions
+//   queued, passing          parked      its stream is full, or there is no memory for its next event
+//   parked                   queued      its stream has drained, or memory is free
+//   queued                   compacted   a compaction has removed revisions that it needs
 //
-// A synced or passing watcher whose next revision is a large one waits in state `large`, and is then placed again.
+// A watcher that would be queued while its stream is full is parked directly.
 //
-// A watcher that begins in compacted history is queued only at the next tick, as in etcd: some clients answer the
-// cancellation with the same request, without end.
+// A watcher that starts in compacted history is cancelled only after the next tick, as in etcd. Some clients answer the
+// cancellation with the same request, and would otherwise spin in a tight loop.
 
 import { invariant } from '../../../base/index.js'
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
@@ -27,10 +32,10 @@ import type { HubStream, StreamHost } from './stream.js'
 import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 
 export interface RegistryOptions {
-  /** Returns the response header of this member with the given revision. The result is frozen. */
+  /** Returns this member's response header with the given revision. The hub never modifies it. */
   readonly header: (revision: number) => etcdserverpb.ResponseHeader
   readonly scheduler: Scheduler
-  /** Called for the watchers of users after `permissionsChanged`. */
+  /** Checks a watcher's permission again after `WatchHub.permissionsChanged`. */
   readonly recheck?: WatchRecheck
   /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
   readonly fragmentBytes: number
@@ -42,9 +47,9 @@ export interface WatchHubLimits extends CatchUpLimits {
   readonly watchersMax: number
   /** Maximum of queued answers to requests on a stream whose client reads nothing; beyond it the stream is ended. */
   readonly controlWhileFullMax: number
-  /** Limit of the backlog (backlog.ts). */
+  /** Bytes that may wait for all watch clients together, before responses are made smaller (backlog.ts). */
   readonly backlogBytes: number
-  /** Work (cost.ts) of one step. */
+  /** Work after which the hub yields to the scheduler, in the units of cost.ts. */
   readonly stepUnits: number
 }
 
@@ -113,20 +118,20 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     }
     this.catchUp.addNew(watcher)
     if (watcher.state !== WatcherState.queued) return
-    // The watcher may have to wait for others (resuming.ts), and must not lose events to a compaction meanwhile. All
-    // such watchers hold the compact revision, so that they share one hold wherever they begin.
+    // The watcher may have to wait for others (resuming.ts), so protect its history from compaction meanwhile. Using
+    // the compact revision lets all such watchers share one `Hold`, wherever they start.
     if (this.catchUp.isGathering) watcher.hold = this.history.hold(Math.max(1, compactRevision))
     if (this.catchUp.hasWork) this.#continueCatchUp()
   }
 
-  /** Lets the gathered new watchers catch up. */
+  /** Continues the new watchers that wait for a tick: those in `tooOld`, and those that resuming.ts has delayed. */
   tick(): void {
     if (this.tooOld.size > 0) this.tasks.run(this.#placeTooOld(++this.#ticks))
     this.catchUp.tick()
     if (this.catchUp.hasWork) this.#continueCatchUp()
   }
 
-  /** A watcher that was never registered is left alone. */
+  /** Removes a watcher, whatever its state. Does nothing if it is not registered. */
   unregister(watcher: Watcher): void {
     if (watcher.state === WatcherState.closed) return
     this.watcherCount--
@@ -188,8 +193,8 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   }
 
   /**
-   * Makes a watcher wait until its stream can take events again. Until it is synced, its hold has the cause `client`,
-   * for which a compaction does not delay its response.
+   * Makes a watcher wait until its stream can take events again. Its history is protected with the cause `client` until
+   * it is synced, so a compaction spares those revisions for a while, but responds without waiting.
    */
   park(watcher: Watcher): void {
     watcher.state = WatcherState.parked
@@ -197,7 +202,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.#setHold(watcher, this.history.has(watcher.nextRevision, watcher.hold) ? 'client' : undefined)
   }
 
-  /** Cancels a watcher that is in no collection. */
+  /** Cancels a watcher whose next revision was compacted. The caller has removed it from the queue. */
   cancelCompacted(watcher: Watcher): void {
     watcher.state = WatcherState.compacted
     this.#setHold(watcher, undefined)
@@ -222,8 +227,8 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   }
 
   /**
-   * Has `Backlog.callWaiting` called when the catch-up is out of work. By then, the streams that it woke earlier have
-   * taken their memory.
+   * Wakes the streams that wait for memory, once the catch-up is idle. By then, those woken earlier have taken their
+   * memory, so the same free bytes are not offered twice.
    */
   callWaiting(): void {
     if (this.backlog.hasWaiting) this.#continueCatchUp()

@@ -1,28 +1,28 @@
-// Gathers new watchers that begin in the past, so that they share a pass over the history (catch-up.ts).
+// Delays new watchers that start in the past, so that they share a pass over the history (catch-up.ts).
 //
-// A client that reconnects creates its watchers one after the other, each when the last one is confirmed. Served at
-// once, nearly each would read the whole backlog alone. So passes for new watchers have an allowance for each tick of
-// the hub. Once it is spent, further ones wait until they fill a pass, until a tick passes without a new one, or until
-// later ticks have paid for the reading. A lone watcher never waits.
+// A client that reconnects creates its watchers one by one, each after the last is confirmed. If they were served at
+// once, nearly each would scan the same history alone. So passes for new watchers get an allowance of work per tick of
+// the hub. Once it is spent, new watchers wait until they fill a pass, until a tick goes by without another one, or
+// until the allowances of later ticks cover the excess. A lone watcher never waits.
 //
-// Rejected: a delay for every new watcher, as in etcd. Each list that is followed by a watch would pay it.
+// Rejected: delaying every new watcher, as etcd does. That would slow every client that lists and then watches.
 
 import type { Watcher } from './watcher.js'
 
 /**
- * Most work that is carried over to later ticks, in allowances of one tick. So it is also the most ticks that a watcher
- * waits while others keep arriving.
+ * Work beyond the allowance is charged to at most this many ticks. That bounds a watcher's wait while others keep
+ * arriving.
  */
 const DEBT_TICKS_MAX = 10
 
 export class ResumingWatchers {
-  /** Oldest first. */
+  /** The new watchers that have not entered the catch-up's queue yet, oldest first. */
   readonly waiting = new Set<Watcher>()
   readonly #passWatchers: number
   readonly #allowedUnits: number
   #spentUnits = 0
   #hasArrived = false
-  /** Number of watchers that were due together with earlier ones, and did not fit into their pass. */
+  /** Number of watchers whose wait was over, but that did not fit into the last pass. They do not wait again. */
   #dueCount = 0
 
   constructor(passWatchers: number, allowedUnits: number) {
@@ -34,7 +34,7 @@ export class ResumingWatchers {
     return this.#spentUnits >= this.#allowedUnits
   }
 
-  /** Whether waiting watchers may go on. */
+  /** Whether waiting watchers may start a pass now. While the allowance is spent, they must be enough to fill one. */
   get isDue(): boolean {
     return this.waiting.size >= (this.isSpent && this.#dueCount === 0 ? this.#passWatchers : 1)
   }

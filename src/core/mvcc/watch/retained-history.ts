@@ -1,16 +1,17 @@
-// The history as the hub may read it. A watcher that is behind must not lose events to a compaction, so holds keep the
-// compaction from removing anything. Holds with the same cause share one pin, and end when it expires.
+// Protects the history that lagging watchers still need from compaction. A reader takes a `Hold` on its revision. For
+// each `HoldCause`, the lowest held revision is pinned in the store. If a compaction has waited too long for that pin,
+// the holds in its way expire.
 
 import type { ExpiryCause, PinHolder } from '../read/read-pins.js'
 import type { WatchSource } from './source.js'
 
 /**
- * Cause of a watcher's delay. For `hub`, a compaction waits. For `client`, it responds at once, and removes the
- * revisions later (../compaction/postponement.ts).
+ * Says who has delayed a watcher: this member (`hub`), or a slow `client`. A compaction waits for the first kind. For
+ * the second, it responds at once, and removes the revisions later (../compaction/postponement.ts).
  */
 export type HoldCause = 'hub' | 'client'
 
-/** Distinct revisions that are held for one cause. Beyond it, holders share a hold on an earlier revision. */
+/** Maximum number of distinct revisions held for one cause. Further readers share a hold on an earlier revision. */
 export const HOLDS_MAX = 1024
 
 /** Keeps the state at `revision` and all later changes readable while `count` is positive. */
@@ -28,7 +29,7 @@ export class Hold {
 
 export class RetainedHistory {
   source: WatchSource
-  /** Changes when `source` shows another store. */
+  /** Rises when a snapshot replaces the store, so that running scans know to reopen their readers. */
   epoch = 0
   readonly #holds = { hub: new Holds(this, 'hub'), client: new Holds(this, 'client') }
   #closed = false
@@ -45,12 +46,17 @@ export class RetainedHistory {
     return this.#closed ? Infinity : Math.min(this.source.compactRevision, hub.lowest, client.lowest)
   }
 
-  /** Reports whether a reader with `hold` may go on at `revision`. The holds of others do not count. */
+  /**
+   * Reports whether a reader may continue at `revision`. Below the compact revision it needs an unexpired `hold` of its
+   * own, even if the holds of others have preserved that history.
+   */
   has(revision: number, hold: Hold | undefined): boolean {
     return revision >= (hold !== undefined && hold.count > 0 ? this.floor : this.source.compactRevision)
   }
 
-  /** Holds `revision`, or the floor if that is higher. */
+  /**
+   * Protects the history from `revision` on against compaction, as far as it is still readable. Undo with `release`.
+   */
   hold(revision: number, cause: HoldCause = 'hub'): Hold {
     const at = Math.max(revision, this.floor)
     return this.#closed ? new Hold(cause, at) : this.#holds[cause].add(at)
@@ -60,7 +66,7 @@ export class RetainedHistory {
     if (hold !== undefined && hold.count > 0 && --hold.count === 0) this.#holds[hold.cause].delete(hold)
   }
 
-  /** Continues on a store from a snapshot, in which nothing is held. */
+  /** Switches to the store of an installed snapshot. All holds expire, since they pinned the old store. */
   replace(source: WatchSource): void {
     this.#expireAll()
     this.source = source
@@ -78,7 +84,7 @@ export class RetainedHistory {
   }
 }
 
-/** The holds with one cause. */
+/** All holds of one `HoldCause`. They share a single pin in the store. */
 class Holds implements PinHolder {
   readonly postpones: boolean
   /** Revision of the lowest hold, which is pinned in the store. */
@@ -132,7 +138,7 @@ class Holds implements PinHolder {
     if (revision === this.lowest) return
     const unpin = this.#unpin
     this.lowest = revision
-    // The new pin comes first: without any, a waiting compaction would start.
+    // Take the new pin before releasing the old one. In a gap between them, a waiting compaction would start.
     this.#unpin = revision === Infinity ? undefined : this.#history.source.pinHistory(revision, this)
     unpin?.()
   }

@@ -12,7 +12,7 @@ const PLACE_BITS = Math.log2(PLACES)
 /** Returns the cache slot for responses to this watch id. */
 export const placeOf = (watchId: bigint): number => Number(BigInt.asUintN(PLACE_BITS, watchId))
 
-/** A cache: when two ids share a slot, the later one replaces the other. */
+/** Caches the responses for one header by watch id. If two ids map to the same slot, the later replaces the earlier. */
 export class SharedResponses {
   readonly #header: etcdserverpb.ResponseHeader
   readonly #byPlace: (SharedWatchResponse | undefined)[] = []
@@ -22,8 +22,8 @@ export class SharedResponses {
   }
 
   /**
-   * Returns the response for `events`, a frozen list that is shared by all watchers with the same events. `place` is
-   * `placeOf(id)`.
+   * Returns the response with `events` for a watcher. A cached one is reused only for the very same array, which must
+   * not be modified. `place` is `placeOf(id)`.
    */
   get({ id, place }: { readonly id: bigint; readonly place: number }, events: Uint8Array[]): SharedWatchResponse {
     const known = this.#byPlace[place]

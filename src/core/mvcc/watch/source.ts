@@ -3,7 +3,7 @@
 import type { Key } from '../../../base/index.js'
 import type { PinHolder } from '../read/read-pins.js'
 
-/** One change of one key. The record and its bytes are frozen: many watchers share them. */
+/** One change of one key. Many watchers share the object and its bytes, so neither may be modified. */
 export interface Change {
   readonly key: Key
   readonly kind: 'put' | 'delete'
@@ -23,8 +23,8 @@ export type KeyFilter = (key: Key) => boolean
 export const COLD = Symbol('cold')
 
 /**
- * Reads are valid from the compact revision on, or from the lowest pinned revision if that is lower. The caller checks
- * this; a read that has begun is not affected by a compaction.
+ * The store, as the watch hub reads it. The caller must read only from the compact revision on, or from the lowest
+ * pinned revision if that is lower. A read that has begun is not affected by a compaction.
  */
 export interface WatchSource {
   /** Newest revision; at least 1. `history` can read everything up to it that is not compacted. */
@@ -32,13 +32,13 @@ export interface WatchSource {
   /** Revision of the last compaction; 0 or negative when there was none. Never above `revision`. */
   readonly compactRevision: number
   /**
-   * Returns the encoded mvccpb.KeyValue of the key before the change's revision, valid until the next read; undefined
-   * without one.
+   * Returns the key's encoded mvccpb.KeyValue from before the change's revision, valid until the next read. Returns
+   * undefined if the key did not exist, and `COLD` if `fetchPrevious` is needed.
    */
   tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD
   /**
-   * Like `tryPrevious`, but reads from the disk. Returns results for the beginning of `changes`: for at least one, and
-   * for as many as may be fetched together. The results are frozen.
+   * Like `tryPrevious`, but waits for the disk. It may return results for only the first few `changes`, but at least
+   * for one. They stay valid, and must not be modified.
    */
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]>
   /**
@@ -48,8 +48,8 @@ export interface WatchSource {
    */
   history(from: number, to: number, sub?: number, isWanted?: KeyFilter): HistoryReader
   /**
-   * Makes compactions above `revision`, which is valid for reads, wait until the returned function is called. `holder`
-   * learns when one has waited too long.
+   * Makes compactions above `revision` wait until the returned function is called. `revision` must still be readable.
+   * `holder` is told when a compaction has waited too long.
    */
   pinHistory(revision: number, holder: PinHolder): () => void
 }
@@ -57,8 +57,8 @@ export interface WatchSource {
 /** A cursor over the history. It needs no closing: the hub drops it when it has read enough. */
 export interface HistoryReader {
   /**
-   * Returns the next changes, `limit` at most; may be empty, may end inside a revision. Undefined after the last. A
-   * promise when rows must be fetched: call again when it has resolved. The array is owned by the caller.
+   * Returns up to `limit` further changes in a new array, which may be empty or end inside a revision. Returns
+   * undefined at the end. Returns a promise if rows must be fetched first: call again when it has resolved.
    */
   next(limit: number): readonly Change[] | Promise<void> | undefined
 }

@@ -1,4 +1,5 @@
-// One Watch call: its watchers, their ids, and its responses.
+// The server's side of one Watch call: creates and cancels its watchers, sends their responses, and tracks whether the
+// client keeps up.
 
 import { invariant } from '../../../base/index.js'
 import type { Caller, ServerCall, Steps } from '../../../env/index.js'
@@ -12,12 +13,12 @@ import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */
 export interface WatchSink {
-  /** The call and its latest caller, for reports. */
+  /** The Watch call and its latest user, by which reports on lagging watchers name the client. */
   readonly owner?: { readonly call: ServerCall; readonly caller: Caller }
   /**
-   * Queues one response, in order; never loses one while the stream is open. The record is frozen, since streams may
-   * share it. False: the response is accepted, but the client is behind; `HubStream.drained` is called when it has
-   * caught up.
+   * Queues a response, in order, and never drops it while the stream is open. It must not be modified, since streams
+   * may share it. Returns false if the client is behind: the response is still queued, and the sink must call
+   * `HubStream.drained` once the client has caught up.
    */
   send(response: etcdserverpb.WatchResponse): boolean
   /** Size of the responses that the client has not taken yet. */
@@ -60,11 +61,17 @@ const THROTTLED_TURNS = 3
  * net/http2/limits.ts, so that HTTP/2 acts first: it sees more exactly what a connection takes.
  */
 export const STALLED_MS = 30_000
-/** Ticks within which a client that keeps up takes an event. */
+/** A client counts as keeping up while it reads an event in fewer than this many ticks. */
 const KEEPS_UP_TICKS = 10
-/** Largest event that may use the backlog's reserve. Above 256 KiB, it could wait for memory in the transport too. */
+/**
+ * Largest event that may bypass the queue for memory (backlog.ts). Above 256 KiB, it could have to wait for memory in
+ * the transport too.
+ */
 const PASSING_BYTES_MAX = 250 * 1024
-/** Most watchers of a stream that may be behind if it uses the reserve. Each event that passes makes all read again. */
+/**
+ * A stream with more unsynced watchers than this may not bypass the queue for memory: for each event that does, all of
+ * them read the history again.
+ */
 const PASSING_WATCHERS_MAX = 16
 
 export class HubStream implements Claimant, EventStream {
@@ -76,30 +83,35 @@ export class HubStream implements Claimant, EventStream {
   readonly #host: StreamHost
   readonly #progressPeriodMs: number
   readonly #watchers = new Map<bigint, Watcher>()
-  /** Watchers whose start was in the future when it was last checked. */
+  /**
+   * Watchers whose start revision was still in the future at the last check. They prevent answers to progress requests.
+   */
   #early: Set<Watcher> | undefined
   #nextId = 0n
   #nextProgressMs: number
   /** Number of progress requests that are neither answered nor dropped yet. */
   #progressRequests = 0
-  /** Highest revision of a header that was sent. Clients resume from a progress notice, so none may be lower. */
+  /**
+   * Lowest revision that a progress notification may name. Clients resume from it, so it must not be below a header
+   * that was already sent, nor below the store's revision at the last progress request.
+   */
   #headerRevision = 0
   /** Bytes in the sink's buffer that this stream has added to `Backlog.bytes`. */
   #heldBytes = 0
   /** Time since which `#heldBytes` has not changed; undefined until the next tick after a change. */
   #unchangedSinceMs: number | undefined
-  /** Ticks that have found unsent bytes since the last event. */
+  /** Number of ticks since the last event at which the sink still had unsent bytes. */
   #heldTicks = 0
-  /** The event that uses the backlog's reserve, until the client has taken all of it. */
+  /** The event that has bypassed the queue for memory (backlog.ts). Set until the client has read all of it. */
   #passing: { readonly watcher: Watcher; readonly sizeBytes: number } | undefined
-  /** Size of the smallest event that was refused since the last turn. */
+  /** Size of the smallest event for which `claim` found no memory since the last `onTurn`. */
   #refusedBytes: number | undefined
   #isThrottled = false
   /** Remaining turns in which `#lookAgain` checks whether the throttling can end. */
   #throttledTurns = 0
   #full = false
   #closed = false
-  /** Number of control responses queued since the stream became full. */
+  /** Number of responses to create and cancel requests that were queued since the stream became full. */
   #controlWhileFull = 0
 
   /** Called by `WatchHub.openStream`. */
@@ -147,8 +159,8 @@ export class HubStream implements Claimant, EventStream {
   }
 
   /**
-   * Answers with a created response, which also carries a refusal. Its header has the revision of the registration:
-   * with `start_revision` 0 the first event has a higher one, and none is missed.
+   * Creates a watcher, and sends a `created` response; after a refusal, that is also marked `canceled`. Its header has
+   * the current revision. With `start_revision` 0, the watcher gets exactly the events after that revision.
    */
   create(request: etcdserverpb.WatchCreateRequest, user?: string, permission?: WatchPermission): void {
     if (this.#closed) return
@@ -184,14 +196,15 @@ export class HubStream implements Claimant, EventStream {
     if (!this.#closed) this.#host.register(watcher)
   }
 
-  /** Answers only if the id is known; afterwards no response carries the id until it is used again. */
+  /** Cancels a watcher and confirms that, as its last response. An unknown id gets no response. */
   cancel(watchId: bigint): void {
     const watcher = this.#watchers.get(watchId)
     if (watcher !== undefined && !this.#closed) this.#sendControl(this.#remove(watcher, ''))
   }
 
   /**
-   * Cancels a watcher whose permission is gone, and returns false for it. Checks once for each change of permissions.
+   * Returns whether the watcher may still receive events, and cancels it if its user has lost the permission. The check
+   * runs only once after each change of permissions.
    */
   confirm(watcher: Watcher): boolean {
     const host = this.#host
@@ -200,7 +213,7 @@ export class HubStream implements Claimant, EventStream {
     if (watcher.user === undefined || watcher.state === WatcherState.compacted) return true
     const denied = host.recheck?.(watcher.user, watcher.range)
     if (denied === undefined) return true
-    // The limit of control responses does not apply: there is at most one of these for each watcher.
+    // `#sendControl` and its limit are not needed: each watcher is cancelled at most once.
     this.#send(this.#remove(watcher, goErrorText(denied)))
     return false
   }
@@ -217,8 +230,8 @@ export class HubStream implements Claimant, EventStream {
   }
 
   /**
-   * Answers for the whole stream (id -1) if every watcher has received everything up to now; otherwise there is no
-   * answer at all.
+   * Handles a progress request. The response has the watch id -1, and says that all watchers of the stream are up to
+   * date. If one is not, the request gets no response.
    */
   requestProgress(): void {
     // The answer must cover every write that the client may know of.
@@ -277,7 +290,7 @@ export class HubStream implements Claimant, EventStream {
         this.#refusedBytes = Math.min(sizeBytes, this.#refusedBytes ?? sizeBytes)
         return false
       }
-      // The stream keeps its place in the queue, since its other watchers may wait there.
+      // The event bypasses the queue for memory. The stream stays in that queue, since its other watchers may wait.
       this.#passing = { watcher, sizeBytes }
       backlog.passingBytes += sizeBytes
     }
@@ -285,9 +298,12 @@ export class HubStream implements Claimant, EventStream {
     return true
   }
 
-  /** Called at each tick. Retries a refused event that may pass within `reserveBytes`, and returns its size or 0. */
+  /**
+   * Called at each tick. If an event waits for memory but may now bypass the queue within `reserveBytes`, wakes the
+   * stream's watchers and returns the event's size. Otherwise returns 0.
+   */
   offerReserve(reserveBytes: number): number {
-    // A pass may have dropped the event without sending it.
+    // Recount, to free the memory of a bypassing event that the catch-up has dropped without sending it.
     if (this.#passing !== undefined) this.#countHeld()
     if (this.#heldBytes > 0) this.#heldTicks++
     const sizeBytes = this.#refusedBytes
@@ -325,7 +341,7 @@ export class HubStream implements Claimant, EventStream {
     this.#host.tasks.run(this.#unregisterAll())
   }
 
-  /** Reports whether periodic notices are due, and if so sets the time of the next ones. */
+  /** Reports whether periodic progress notifications are due, and if so schedules the next ones. */
   takeDue(nowMs: number): boolean {
     if (nowMs < this.#nextProgressMs) return false
     const missed = Math.floor((nowMs - this.#nextProgressMs) / this.#progressPeriodMs)
@@ -344,7 +360,7 @@ export class HubStream implements Claimant, EventStream {
     }
   }
 
-  /** Sends one response, for the hub and its catch-up; `events` become frozen. */
+  /** Sends `events` to a watcher, in fragments if it asked for that. They must not be modified afterwards. */
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void {
     invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
     if (!this.confirm(watcher)) return
@@ -438,7 +454,7 @@ export class HubStream implements Claimant, EventStream {
     this.#host.callWaiting()
   }
 
-  /** Updates the stream's share of the backlog; true when it must not grow. */
+  /** Updates `Backlog.bytes` with this stream's unsent bytes. Returns true if the stream must be throttled. */
   #countHeld(): boolean {
     const { backlog } = this.#host
     const heldBytes = this.#closed ? 0 : Math.max(0, this.sink.bufferedBytes - this.unpulledBytes)

@@ -7,20 +7,20 @@ import type { Hold } from './retained-history.js'
 import { placeOf } from './shared-responses.js'
 import type { Change } from './source.js'
 
-/** Source of a watcher's next event. Each state names the one collection that holds the watcher. */
+/** Says how a watcher gets its next event, and so which collection it is in. registry.ts lists the transitions. */
 export const WatcherState = {
-  /** Receives events from the fan-out. Held by the hub's group of synced watchers. */
+  /** Up to date, and receives new events from the fan-out. It is in `WatcherRegistry.synced`. */
   synced: 0,
-  /** Reads history; waits in the queue of the catch-up, among its arrivals, or for a tick (registry.ts). */
+  /** Behind, and waits for a scan of the history: in the catch-up's queue, in resuming.ts, or in `tooOld`. */
   queued: 1,
-  /** Reads history; the running pass of the catch-up collects its events. */
+  /** Behind, and part of the running scan of the history (a pass of catch-up.ts). */
   passing: 2,
-  /** Reads history once its stream drains, or has memory. Held by the stream. */
+  /** Behind, and waits until its client reads more or memory is free. It is in its stream's `parked`. */
   parked: 3,
   /** Cancelled: a compaction removed events that it still needed. Only its id remains in use. */
   compacted: 4,
   closed: 5,
-  /** Waits for the response with its next revision. Held by large-revisions.ts. */
+  /** Waits until large-revisions.ts sends its next revision, which is too large for the usual paths. */
   large: 6,
 } as const
 export type WatcherState = (typeof WatcherState)[keyof typeof WatcherState]
@@ -34,11 +34,14 @@ export interface EventStream {
   readonly parked: Set<Watcher>
   /** Number of its watchers in state `synced`. */
   syncedCount: number
-  /** Part of the sink's buffered bytes that large responses have not produced yet. */
+  /**
+   * Bytes of queued large responses that are not generated yet. The sink counts them in `bufferedBytes`, but they take
+   * no memory, so they are left out of the backlog.
+   */
   unpulledBytes: number
   /** Number of its large responses that are not sent completely. */
   largeCount: number
-  /** Reports whether there is memory for an event. Otherwise the stream's parked watchers continue when there is. */
+  /** Reports whether there is memory for an event. If not, the stream's parked watchers are woken once there is. */
   claim(watcher: Watcher, sizeBytes: number): boolean
   /** Cancels a watcher whose permission is gone, and returns false for it. */
   confirm(watcher: Watcher): boolean
@@ -54,7 +57,7 @@ export class EventBatch {
   lastRevision: number
   /** Position in `events` of the first event of `lastRevision`. */
   lastRevisionAt = 0
-  /** Size of the events before that position. */
+  /** Total size of the events before `lastRevisionAt`. */
   earlierBytes = 0
   revisions = 1
   sizeBytes = 0
@@ -88,15 +91,15 @@ export class Watcher {
   readonly progressNotify: boolean
   state: WatcherState = WatcherState.closed
   /**
-   * No event below this revision will be sent any more. Everything below it was sent; a synced watcher may have
-   * received more (fan-out.ts).
+   * Lowest revision that the watcher may still be sent; it has all earlier events. While it is synced, this advances
+   * only with its own events, so it may be far below the store's revision.
    */
   nextRevision: number
-  /** Set by events, cleared by a tick of the progress timer, which then skips one progress notice. */
+  /** Whether events were sent in the current progress interval. If so, its progress notification is skipped. */
   gotEvents = false
   /** Set for a watcher that begins in the past, until its first pass (resuming.ts). */
   isNew = false
-  /** Keeps the history of a watcher that was delayed or parked, until it is synced again. */
+  /** Protects the revisions that this watcher still needs from compaction, while it is delayed or parked. */
   hold: Hold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
   batch: EventBatch | undefined = undefined
@@ -125,13 +128,13 @@ export class Watcher {
     this.nextRevision = nextRevision
   }
 
-  /** A number below 8 that is equal for watchers that receive the same events from the same changes. */
+  /** `prevKv` and the two filters as three bits. Watchers with equal bits get the same event for a change. */
   get eventOptions(): number {
     return (this.prevKv ? 1 : 0) + (this.noPut ? 2 : 0) + (this.noDelete ? 4 : 0)
   }
 }
 
-/** A watcher, or several with equal events. */
+/** The fields that decide which events are wanted, by one watcher or by a group of equal ones. */
 export type Receiver = Pick<Watcher, 'range' | 'prevKv' | 'noPut' | 'noDelete' | 'nextRevision'>
 
 /** Reports whether a change within the range of `receiver` is an event for it. */
@@ -173,7 +176,10 @@ export class WatcherGroup<R extends Receiver = Watcher> {
     return deleted
   }
 
-  /** Returns the sets of watchers of `key`, in `into`. They are live: watchers may be deleted during the iteration. */
+  /**
+   * Fills `into` with the sets of watchers whose key or range matches `key`. The sets are not copies, but watchers may
+   * be deleted while they are iterated.
+   */
   matching(key: Key, into: Set<R>[] = []): Set<R>[] {
     while (into.length > 0) into.pop()
     const watchers = this.#keys.get(key)
