@@ -530,7 +530,7 @@ t.test('a compaction waits for a client that keeps reading, but not for one that
   t.same([steady.status, stopping.status], [undefined, errors.responseOutlivedCompaction])
 })
 
-t.test('a compaction does not wait for a client that keeps reading once space is short', async (t) => {
+t.test('when space is short, a compaction ends a large read even if its client is still reading', async (t) => {
   const world = await (await new World(1).open(100_000_000)).fill(200, 10_000)
   const { clock, store } = world
   const steady = await world.stalled()

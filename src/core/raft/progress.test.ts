@@ -13,7 +13,7 @@ const progress = (state: ProgressState, match: number, next: number, pending = 0
   return p
 }
 
-t.test('an acknowledgement raises match, and next when it lags', async (t) => {
+t.test('acknowledging a new index raises the match index, and keeps the next index above it', async (t) => {
   for (const [acked, news, match, next] of [
     [2, false, 3, 5],
     [3, false, 3, 5],

@@ -42,7 +42,7 @@ function setUp() {
   return { storedLog, disk, kept, period }
 }
 
-t.test('keeps the entries that a member misses, until it has been back for as long as it was away', async (t) => {
+t.test('keeps the entries that a member missed in 20 minutes away for 20 minutes after its return', async (t) => {
   const { period } = setUp()
   t.strictSame([period(), period(2n), period(2n), period(), period()], [undefined, 20, 20, 20, undefined])
 })

@@ -187,7 +187,7 @@ for (const [name, fields] of Object.entries({
   transaction: { txn: messageOf(etcdserverpb.TxnRequest, { success }) },
   revocation: revocation(),
 })) {
-  t.test(`a ${name} keeps its place among the puts of its connection, and passes those of others`, async (t) => {
+  t.test(`a ${name} waits for earlier puts of its own connection, but overtakes those of others`, async (t) => {
     const follower = new Follower()
     await follower.send(put(), 5000)
     await follower.send(fields)

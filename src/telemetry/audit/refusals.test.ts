@@ -86,7 +86,7 @@ t.test('unauthenticated callers do not use up the lines of users, and time bring
   matches(t, (await rig.lines()).slice(-3), [{ user: 'ann' }, { call: REFUSALS }, { error: errors.authFailed.message }])
 })
 
-t.test('a failed write that may take effect always has its line, unless its caller is unauthenticated', async (t) => {
+t.test('timed-out writes of a logged-in user are all logged; anonymous ones may be omitted', async (t) => {
   const rig = setUp()
   for (let i = 0; i < 2000; i++) rig.call(i % 2 === 0 ? 'ann' : '-', errors.timeout)
   const lines = await rig.lines()

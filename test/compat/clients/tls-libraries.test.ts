@@ -31,7 +31,7 @@ const REFUSED: Record<string, (site: Site) => NonNullable<GrpcClientOptions['tls
 }
 
 for (const mode of MODES) {
-  t.test(`npm etcd3, ${mode}`, { skip: missingOpenssl }, async (t) => {
+  t.test(`npm's etcd3 can use keys, watches and leases: ${mode}`, { skip: missingOpenssl }, async (t) => {
     const site = new Site(t)
     const { url } = await site.start(mode)
     const pems = site.pems(mode)

@@ -96,7 +96,7 @@ t.test('a log in place of the file is refused before it is parsed to its end', a
   t.match(errorOf({ file: '{"level":"info","msg":"started"}\n'.repeat(30_000) }), /larger than 10000 tokens/)
 })
 
-t.test('a warning names an empty flag or key that etcd does not have', async (t) => {
+t.test('warns about an empty --quorate- setting, but not about an empty flag of etcd', async (t) => {
   const flag = 'quorate-restore-to-time'
   for (const given of [{ argv: [`--${flag}=`, '--wal-dir='] }, { file: `${flag}: ""` }, { file: `${flag}:` }]) {
     const warnings = mustRun(given).lines.filter(({ message }) => message.includes('is empty'))

@@ -204,7 +204,7 @@ t.test('users and roles', async (t) => {
   matches(t, await quorate('auth disable --user=root:secret'), { code: 0 })
 })
 
-t.test('maintenance, and a member that is lost and replaced', async (t) => {
+t.test('commands check and defragment a cluster, move its leader, and replace a killed member', async (t) => {
   const [first, second] = cluster.members
   const one = { ...env, ETCDCTL_ENDPOINTS: second!.endpoint }
   matches(t, await quorate('endpoint health --cluster', '', one), {

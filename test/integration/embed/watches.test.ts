@@ -46,7 +46,7 @@ for (const kind of ['quorate', 'reference'] as const) {
       await reportNextWrite(t, (await open(t)).client, 2000)
     })
 
-    t.test("so do watches through the server's proxy", async (t) => {
+    t.test("new watches through the server's gRPC proxy report their client's next write", async (t) => {
       const proxy = await startProxy(new Workbench(t), endpoint, [], kind)
       const { client, clock } = await open(t, proxy.endpoint)
       await whileTicking(clock, reportNextWrite(t, client, 2))
