@@ -1,5 +1,5 @@
 // Doubles a crowd of Go clients until etcd 3.7 and quorate fail. Prints a Markdown table, and each
-// step on stderr; docs/bench.md has the method. Needs Go:
+// step on stderr. Needs Go:
 //
 //   npm run bench -- cliffs [--only sessions,connections,watchers,readers,writers,waiters,logins]
 //                           [--at follower,proxy] [--rtt 0,60,200] [--when steady,restart]
@@ -13,6 +13,27 @@
 // --together runs the step of both contenders at the same time, so that the noise of a machine hits them alike.
 // It needs spare cores: without them, etcd's threads get more time than quorate's one.
 // --logs prints the servers' warnings after a step that failed.
+//
+// Each size gets three fresh members, with a heartbeat of 200 ms and an election timeout of 2 s. A relay delays their
+// traffic. The clients use one follower, or the server's own proxy, which is another round trip away from that
+// follower. A process that takes more than 1 GiB fails the size.
+//
+// The clients arrive over 5 s, and each sends one request a second. Successes are counted for 10 s, or for 20 s with
+// sessions. A size is served if no request fails or takes 5 s, no session ends, and no event is missed or repeated.
+//
+//   Clients       Connections, at most   A success
+//   sessions      1,000                  a renewal of a lease of 10 s
+//   connections   one each               a linearizable read of a small key
+//   watchers      1,000                  an event; each has its own range, with one change a second
+//   readers       100                    a linearizable range of 84 kB
+//   writers       100                    a put of 256 bytes
+//   waiters       100                    any of them takes one `concurrency.Mutex`
+//   logins        100                    an `Authenticate`
+//
+// With `--when restart`, the follower is killed and started before the count, and all clients return at once. Only
+// requests that began before that may fail. Recovery is the time from the clients' departure until a new one can
+// connect, write and read within 1 s and 12 round trips. In the output, `<` marks a search that served no size, and `≥`
+// one without a failure.
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { sized } from './support/brief.mjs'
 import { CrowdStep, FAULTS } from './support/crowd-step.mjs'

@@ -1,11 +1,14 @@
 // Measures the effect on other clients while one sends a huge request: three members of real etcd and of quorate in
-// turn, a fresh cluster for each row. docs/bench.md has the method. Run on a
-// quiet machine:
+// turn, a fresh cluster for each row. Run on a quiet machine:
 //
 //   npm run bench -- noisy-neighbour [--only txn,read-txn,delete,lease,cold,lists] [--contender etcd|quorate]
 //                                    [--quorate-flags='--a=1 --b'] [--scale 0.1]
 //
-// This process is the heavy client. The clients that are measured run in another one (support/neighbour-probe.mjs).
+// This process sends one huge request to the leader of three fresh members. A second process
+// (support/neighbour-probe.mjs) renews a lease there every 10 ms, and makes 200 small puts a second. It measures until
+// half a second after every member has applied the request. Writes are applied in order, so puts wait for a large
+// deletion. The column `probe late` is the delay of the measuring process itself, by which the other times can be
+// wrong.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'

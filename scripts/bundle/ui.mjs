@@ -48,7 +48,7 @@ const FORMER_NAMES = {
 }
 
 /** Released names of pages that are now sections of another. Each serves a link, since a copy would be large. */
-const MERGED_NAMES = {"storage": ["0003-log-and-store", "0006-store-format", "0021-encryption-at-rest", "0025-full-disk"], "consensus": ["0026-own-writes", "0028-failover"], "membership": ["0018-member-replacement", "0020-automatic-bootstrap", "0023-start-up"], "snapshots-and-import": ["0010-snapshot-transfer-and-import", "0013-bbolt-files", "0017-continuous-backup", "0019-mixed-cluster-version", "0024-etcd-database-file"], "transport": ["0002-generated-codecs", "0008-http2-server", "0009-links-between-members"], "packaging": ["0015-one-bundled-program", "0027-one-executable"], "runtime": ["0014-memory-and-collections", "0022-bounded-work", "0029-cost-follows-work"]}
+const MERGED_NAMES = {"limits": ["corner-cases"], "archive": ["0017-continuous-backup"], "storage": ["0003-log-and-store", "0006-store-format", "0021-encryption-at-rest", "0025-full-disk"], "consensus": ["0026-own-writes", "0028-failover"], "membership": ["0018-member-replacement", "0020-automatic-bootstrap", "0023-start-up"], "snapshots-and-import": ["0010-snapshot-transfer-and-import", "0013-bbolt-files", "0019-mixed-cluster-version", "0024-etcd-database-file"], "transport": ["0002-generated-codecs", "0008-http2-server", "0009-links-between-members"], "packaging": ["0015-one-bundled-program", "0027-one-executable"], "runtime": ["0014-memory-and-collections", "0022-bounded-work", "0029-cost-follows-work"]}
 
 /** Returns the name under which a page is served. Names are flat, and a README has that of its directory. */
 function pageName(path) {

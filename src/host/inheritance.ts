@@ -38,7 +38,10 @@ export function keepIgnoredSignals(infersInterrupt = false): void {
   if (infersInterrupt && ignored.includes('SIGQUIT') && process.listenerCount('SIGINT') === 0) ignoreSignal('SIGINT')
 }
 
-/** Tells whether Node.js may have put U+FFFD into the argument `text` for bytes that are not UTF-8. */
+/**
+ * Tells whether Node.js may have put U+FFFD into the argument `text` for bytes that are not UTF-8.
+ * Differs: without /proc the original bytes are unknown, so commands also refuse a U+FFFD that the user meant.
+ */
 export function hasLostBytes(text: string): boolean {
   // Windows passes characters, not bytes.
   if (!text.includes('\uFFFD') || process.platform === 'win32') return false

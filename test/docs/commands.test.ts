@@ -1,10 +1,13 @@
 // Checks docs/reference/commands.md against the program's help. The page leaves etcd's own flags to that help.
-import { readFileSync } from 'node:fs'
+// The table of the commands that work with etcd is also checked against real etcd.
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { SUBCOMMANDS } from '#src/tools/cli/index.js'
 import { ProgramThread } from '../support/own-etcdctl.js'
+import { missingReference } from '../support/reference-etcd.js'
 import { repositoryRoot } from '../support/repository.js'
+import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 
 /** Default and description by flag, such as `-w, --write-out`. */
@@ -66,4 +69,78 @@ t.test("each row agrees with the help, and only etcd's flags with their usual de
     const expected = flags.filter(([flag, [initial]]) => flag in rows || etcdFlags[flag]?.[0] !== initial)
     t.strictSame(rows, Object.fromEntries(expected), command)
   }
+})
+
+/** The column "With etcd" by command. */
+const withEtcd = new Map(
+  sections
+    .get('Which commands work with etcd')!
+    .split('\n')
+    .flatMap((row) => {
+      const [, commands = '', answer = ''] = row.split('|')
+      return namesIn(commands, /`(.*?)`/g).map((command) => [command, answer.trim()] as const)
+    }),
+)
+
+t.test("the table and the help agree on whether each of quorate's own commands works with etcd", async (t) => {
+  const phrases = { yes: 'It works with etcd too', partly: 'With etcd, it works only', no: 'It needs quorate' }
+  const inHelp = (command: string): string =>
+    Object.entries(phrases).find(([, phrase]) => helps.get(command)!.includes(phrase))?.[0] ?? 'needs no server'
+  const own = described.filter((command) => !etcdCommands.includes(command))
+  t.strictSame(Object.fromEntries(withEtcd), Object.fromEntries(own.map((command) => [command, inHelp(command)])))
+})
+
+t.test('with real etcd, commands work or fail as the table says', { skip: missingReference('3.7') }, async (t) => {
+  const bench = new Workbench(t)
+  const cluster = await bench.startCluster({
+    kind: 'reference',
+    version: '3.7',
+    size: 2,
+    flags: ['--unsafe-no-fsync', '--strict-reconfig-check=false'],
+  })
+  const etcd = await cluster.leader()
+  const at = `--endpoints=${etcd.clientUrl}`
+  const [archive, files] = [bench.directory(), bench.directory()]
+  const snapshot = join(files, 'snapshot.db')
+  const found = new Map<string, string>()
+  const run = async (command: string, ...args: string[]): Promise<void> => {
+    const { code, stderr } = await program.run({ args: [...command.split(' '), ...args] })
+    if (code !== 0) t.match(stderr, /a member of quorate/, `${command} fails only because it needs quorate`)
+    const answer = code === 0 ? 'yes' : 'no'
+    found.set(command, (found.get(command) ?? answer) === answer ? answer : 'partly')
+  }
+
+  await run('put', 'k', 'v', at)
+  await run('snapshot save', snapshot, at)
+  const archiver = bench.spawn(process.execPath, [
+    join(repositoryRoot, 'bin/quorate.js'),
+    'backup',
+    'run',
+    '--to',
+    archive,
+    at,
+  ])
+  await waitFor('a full snapshot', () => readdirSync(archive).some((name) => /^full-.*\.db$/.test(name)))
+  found.set('backup run', 'yes')
+  await archiver.terminate()
+  for (const command of ['backup list', 'backup verify']) await run(command, '--from', archive)
+  await run('backup restore', '--from', archive, '--output', join(files, 'restored.db'))
+  await run('backup dismiss', '0123abcd', at)
+  for (const command of ['status', 'health', 'du']) await run(command, at)
+  await run('top', '--once', at)
+  await run('history', 'k', at)
+  await run('history', 'k', '--snapshot', snapshot)
+  for (const source of [['--to-revision=2'], ['--snapshot', snapshot], ['--from', archive, '--to-revision=2']]) {
+    await run('del', 'k', at)
+    await run('undelete', 'k', '--apply', ...source, at)
+    t.equal(found.get('undelete'), 'yes', source[0]!)
+  }
+  await run('undelete', 'k', at)
+  await run('leave', `--endpoints=${cluster.members.find((member) => member !== etcd)!.clientUrl}`)
+  await etcd.terminate()
+  await run('verify', '--data-dir', etcd.dataDir)
+
+  // etcd has no files on which `audit show` and `decrypt` could be tried.
+  for (const [command, answer] of withEtcd)
+    if (!/^(audit|decrypt|cert)/.test(command)) t.equal(found.get(command), answer, command)
 })

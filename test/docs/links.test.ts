@@ -13,7 +13,7 @@ const CREATED = /^deploy\/certificates(\/|$)/
 /** Names below /ui/manual/ that releases have served. */
 const RELEASED_NAMES = `architecture audit autopilot backup bench chaos client compatibility containers embedding
 encryption from-etcd3 kubernetes limits lost-majority migration monitoring operating proxy replicas snapshots
-0002-generated-codecs 0029-cost-follows-work`
+corner-cases 0002-generated-codecs 0029-cost-follows-work`
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const exists = (path: string): boolean => existsSync(join(repositoryRoot, path))

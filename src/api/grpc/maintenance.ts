@@ -97,6 +97,7 @@ function hashStore(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>
   whenDone(call, member.hash(), (hash) => call.respond(messageOf(HashResponse, { header: member.header(), hash })))
 }
 
+/** Differs: for a `revision` beyond ±(2^53 - 1), `hash_revision` shows that limit instead of the requested number. */
 function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
   whenDone(call, member.hashKv(revision), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)

@@ -15,7 +15,7 @@ const VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
 const show: Subcommand = {
   usage: '[<file> ...] [flags]',
   summary: 'Searches audit logs, including their rotated files',
-  details: `Without a file, it reads the one that ${VARIABLE} names.`,
+  details: `Without a file, it reads the one that ${VARIABLE} names.\nIt needs quorate: etcd writes no audit log.`,
   flags: [
     textFlag('key', '', 'only calls that concern this key, also as part of a range or a lease'),
     textFlag('prefix', '', 'only calls that concern a key with this prefix'),

@@ -12,6 +12,7 @@ import type { Command } from './command.js'
 const command: Subcommand = {
   usage: `<file or directory> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
   summary: "Decrypts an archive's full snapshot, or files that an encrypted member set aside, such as member/etcd",
+  details: 'It needs quorate: etcd writes no encrypted files.',
   flags: [KEYS_FLAG, textFlag('data-dir', '', 'data directory of the member that set the files aside')],
   run: async (flags, args) => {
     const [from, to] = args.map((path) => resolve(path))

@@ -46,6 +46,7 @@ Without <url> and --endpoints, it checks the server that ETCD_LISTEN_METRICS_URL
 ETCD_LISTEN_CLIENT_URLS configures; else ETCDCTL_ENDPOINTS; else http://127.0.0.1:2379.
 Endpoints are checked with the TLS flags and ETCDCTL_ variables of "quorate status". For <url> and the local server,
 those variables are ignored, and the server's certificate is verified only with --cacert.
+It works with etcd too.
 Exit code 0: all are healthy; 1: one is not, or does not respond; 2: wrong arguments.`,
   flags: FLAGS.map((flag) =>
     UNUSED.includes(flag.name) ? { ...flag, help: 'no effect; accepted as in status' } : flag,

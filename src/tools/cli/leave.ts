@@ -46,6 +46,7 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   summary: 'Removes one member from its cluster gracefully',
   details:
     'A leader transfers its leadership first. The server process then exits with code 0.\n' +
+    'It works with etcd too, except for a learner.\n' +
     'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.',
   environment: 'ETCDCTL',
   hasAllVariables: true,

@@ -26,6 +26,7 @@ const command: Subcommand = {
   summary: 'Shows the members of a cluster, their health and their automatic actions',
   details:
     'It also shows alarms, broken links, and whether each member can be stopped now.\n' +
+    'It works with etcd too, which reports no links, backups or automatic actions.\n' +
     'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.\n' +
     'Exit code 0: the cluster and all its members are healthy; 1: they are not.',
   environment: 'ETCDCTL',

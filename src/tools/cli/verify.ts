@@ -20,7 +20,8 @@ const command: Subcommand = {
   summary: 'Checks the log, the store and the snapshot files in the data directory of a stopped member',
   details:
     'Given several directories, it names the one to keep when a majority of the members is lost.\n' +
-    "With --plan and a member's flags, it prints the steps of that member's next start instead.",
+    "With --plan and a member's flags, it prints the steps of that member's next start instead.\n" +
+    "It works with etcd too: it also checks etcd's data directories.",
   flags: [
     textFlag('data-dir', 'default.etcd', 'data directory; may be repeated'),
     textFlag('wal-dir', '', 'WAL directory, if it is separate; one for each --data-dir, in the same order'),

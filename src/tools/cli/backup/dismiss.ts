@@ -22,7 +22,9 @@ const { ClusterService, MemberListRequest } = etcdserverpb
 export const dismiss: Subcommand = {
   usage: '{archive ID} [flags]',
   summary: 'Ends the warning about an archiver that is retired',
-  details: 'The warning names the ID. The files of the archive stay, and an archiver that starts again counts again.',
+  details:
+    'The warning names the ID. The files of the archive stay, and an archiver that starts again counts again.\n' +
+    'It needs quorate: etcd does not track archivers.',
   environment: 'ETCDCTL',
   flags: CLUSTER_FLAGS,
   run: async (flags, args) => {

@@ -18,6 +18,7 @@ const SHOWN_MAX = 2
 export const list: Subcommand = {
   usage: '--from {archive} [flags]',
   summary: 'Lists the revisions and times to which an archive can be restored',
+  details: 'It works with etcd too: it reads only the archive.',
   flags: [FROM_FLAG, KEYS_FLAG, FORMAT_FLAG],
   run: async (flags, args) => {
     refuseArguments('backup list', args)

@@ -30,6 +30,7 @@ import { warnAbout, warnIfReused, warnOfCorruption } from './restore-warnings.js
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
   summary: 'Restores a point in time, by default the newest, to a snapshot file or a data directory',
+  details: 'It works with etcd too: it reads only the archive.',
   flags: [
     FROM_FLAG,
     revisionFlag('to-revision', 'restore as of this revision'),

@@ -29,6 +29,7 @@ const KEYS_VARIABLE = 'QUORATE_ENCRYPTION_KEYS'
 export const run: Subcommand = {
   usage: '--endpoints {members} --to {archive} [flags]',
   summary: 'Archives a cluster: a full snapshot, then every change as it happens',
+  details: 'It works with etcd too.',
   environment: 'ETCDCTL',
   hasAllVariables: true,
   flags: [

@@ -22,6 +22,7 @@ const DEAD_BYTES_MAX = 16 * 1024 * 1024
 export const verify: Subcommand = {
   usage: '--from {archive} [flags]',
   summary: 'Reads every byte of an archive and reports corrupt or missing parts',
+  details: 'It works with etcd too: it reads only the archive.',
   flags: [
     FROM_FLAG,
     boolFlag('replay', 'also try the restores: of the newest state, and of each snapshot from the one before'),

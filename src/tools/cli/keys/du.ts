@@ -53,7 +53,9 @@ const FIGURES = ['keys', 'liveBytes', 'leasedKeys', 'historyBytes', 'revisions']
 export const du = keyCommand('du', {
   usage: '[prefix] [flags]',
   summary: 'Shows the space that prefixes and keys take, and what a compaction would free',
-  details: 'A quorate member answers from its key index. From etcd, all keys and values are read, at a slow pace.',
+  details:
+    'A quorate member answers from its key index.\n' +
+    'It works with etcd too, but then reads all keys and values, at a slow pace.',
   hasAllVariables: true,
   flags: [
     uintFlag('depth', '2', 'levels of prefixes to show'),

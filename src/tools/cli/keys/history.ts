@@ -34,7 +34,8 @@ export const history = keyCommand('history', {
   usage: '<key> [flags]',
   summary: 'Shows the revisions of a key since the last compaction, with their changes and who made them',
   details: `Kubernetes objects are shown as YAML, with the field manager of each change.
-Authors come from audit logs: those of --audit, else the file that ${AUDIT_VARIABLE} names.`,
+Authors come from audit logs: those of --audit, else the file that ${AUDIT_VARIABLE} names.
+With etcd, it works only with --snapshot.`,
   hasAllVariables: true,
   flags: [
     boolFlag('prefix', 'show one line for each change of a key with this prefix'),

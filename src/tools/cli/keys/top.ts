@@ -29,7 +29,9 @@ const CTRL_Z = '\x1a'
 export const top = keyCommand('top', {
   usage: '[flags]',
   summary: 'Shows the busiest clients, prefixes and keys, slow calls, watchers and memory of all members',
-  details: 'Rates are those of the last ten seconds. With authentication it needs root. The key q quits.',
+  details:
+    'Rates are those of the last ten seconds. With authentication it needs root. The key q quits.\n' +
+    'It needs quorate: etcd does not report these figures.',
   hasAllVariables: true,
   flags: [
     textFlag('sort', 'calls', 'order of clients, prefixes and keys: calls, bytes or time'),

@@ -51,7 +51,8 @@ export const undelete = keyCommand('undelete', {
   details:
     'Without --apply it only shows what it would do. It never overwrites a key that exists.\n' +
     'By default, deleted keys get their last value. With --to-revision, --to-time or --snapshot, the keys that existed\n' +
-    'then get the value that they had. Kubernetes objects come back as they were before their deletion began.',
+    'then get the value that they had. Kubernetes objects come back as they were before their deletion began.\n' +
+    'With etcd, it works only with --to-revision, --snapshot or --from.',
   hasAllVariables: true,
   flags: [
     boolFlag('prefix', 'all keys with this prefix'),
