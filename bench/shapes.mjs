@@ -6,7 +6,8 @@
 //
 // A contender is etcd, quorate for this build, or the path of an executable. --cold empties the page cache of the data
 // directory before each row. That does not reach the pages that etcd has mapped.
-// --sizes also takes million, and gigabytes: 4 GB, too much for `list-at-once`, which --only must leave out.
+// --sizes also takes many-large, four times the keys of large; million; and gigabytes: 4 GB, too much for
+// `list-at-once`, which --only must leave out.
 // --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -21,6 +22,7 @@ import { compare, textOf } from './support/rounds.mjs'
 const SIZES = {
   small: { keys: sized(500_000, 1000), bytes: 300 },
   large: { keys: sized(50_000, 1000), bytes: 5000 },
+  'many-large': { keys: sized(200_000, 1000), bytes: 5000 },
   million: { keys: sized(1_000_000, 1000), bytes: 256 },
   gigabytes: { keys: sized(400_000, 1000), bytes: 10_240 },
 }

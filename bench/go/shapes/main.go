@@ -28,6 +28,9 @@ const (
 	folderKeys = 100
 	txnPuts    = 10
 	pageKeys   = 10_000
+	fewUpdates = 2500
+	// After this time both servers have committed earlier writes, which then add nothing to the next figure.
+	commitMs = 3000
 	// /proc counts CPU time in ticks of this length.
 	tickMs      = 10
 	sampleEvery = 100 * time.Millisecond
@@ -133,10 +136,21 @@ func change(client *clientv3.Client, loaded int64) {
 }
 
 func maintain(client *clientv3.Client) {
-	shape("compact", 1, 1, func(int) { must(client.Compact(ctx, revision(client), clientv3.WithCompactPhysical())) })
+	compact := func(int) { must(client.Compact(ctx, revision(client), clientv3.WithCompactPhysical())) }
+	shape("compact", 1, 1, compact)
 	shape("hash", 2, 1, func(int) { must(client.HashKV(ctx, *endpoint, 0)) })
 	shape("snapshot", 2, 1, func(int) { must(io.Copy(io.Discard, must(client.Snapshot(ctx)))) })
 	shape("defragment", 1, 1, func(int) { must(client.Defragment(ctx, *endpoint)) })
+	if name := "compact-after-few-updates"; isChosen(name) {
+		// The first tenth of the keys may be deleted.
+		update := func(int) { must(client.Put(ctx, key(*keys-1-rand.IntN(*keys/10*9)), value(*size))) }
+		// A compaction comes first, so that the measured one finds only these updates, whichever rows have run.
+		update(0)
+		compact(0)
+		<-start(scaled(fewUpdates), 100, update)
+		time.Sleep(time.Duration(scaled(commitMs)) * time.Millisecond)
+		shape(name, 1, 1, compact)
+	}
 }
 
 // coordinate runs the work that does not depend on the keys of the store.
@@ -174,9 +188,11 @@ func coordinate(client *clientv3.Client) {
 	})
 }
 
+func isChosen(name string) bool { return must(regexp.MatchString(*only, name)) }
+
 // shape is like measure, unless -only leaves the name out.
 func shape(name string, count, workers int, work func(i int)) {
-	if !must(regexp.MatchString(*only, name)) {
+	if !isChosen(name) {
 		return
 	}
 	if *evict != "" {
@@ -187,9 +203,8 @@ func shape(name string, count, workers int, work func(i int)) {
 	measure(name, count, workers, work)
 }
 
-// measure runs work(0) to work(count-1) on so many workers, and prints the figures.
-func measure(name string, count, workers int, work func(i int)) {
-	began, cpuBefore, peakMiB := time.Now(), cpuMs(), 0
+// start runs work(0) to work(count-1) on so many workers. The channel closes when all have ended.
+func start(count, workers int, work func(i int)) <-chan struct{} {
 	var next atomic.Int64
 	var group sync.WaitGroup
 	for range workers {
@@ -204,6 +219,13 @@ func measure(name string, count, workers int, work func(i int)) {
 		group.Wait()
 		close(done)
 	}()
+	return done
+}
+
+// measure is like start, but waits, and prints the figures.
+func measure(name string, count, workers int, work func(i int)) {
+	began, cpuBefore, peakMiB := time.Now(), cpuMs(), 0
+	done := start(count, workers, work)
 	for isRunning := true; isRunning; peakMiB = max(peakMiB, anonymousMiB()) {
 		select {
 		case <-done:
