@@ -1,7 +1,6 @@
 // Responses of the KV service whose pairs are not in memory. A source of pairs is attached to the message in place of
 // `kvs`, `prevKvs` or `prevKv`, at any depth of a transaction. The generated codecs do not see it: `lazyCodec` does.
 
-import { EMPTY_BYTES, putVarint, varintSize } from '../base/index.js'
 import {
   closeSource,
   type Codec,
@@ -12,6 +11,7 @@ import {
   sizeOfParts,
 } from '../env/index.js'
 import * as pb from './generated/etcdserverpb.js'
+import { scratch } from './writer.js'
 
 /** Whole pairs of one field, each with its tag and length. */
 export interface PairSource extends MessageSource {
@@ -81,35 +81,82 @@ export const encodedSize = (response: KvResponse): number => sizeOfParts(partsOf
 
 /** Encodes all of a response but its lazy pairs. */
 function partsOf(response: KvResponse): MessageParts {
-  if (response instanceof pb.RangeStreamResponse)
-    return response.rangeResponse === undefined ? [] : field(FIELD_1, partsOf(response.rangeResponse))
-  if (response instanceof pb.TxnResponse) {
-    const { header, succeeded, responses } = response
-    const head = pb.TxnResponseCodec.encode(Object.assign(new pb.TxnResponse(), { header, succeeded }))
-    const parts: MessageParts[number][] = [head]
-    for (const op of responses) for (const part of field(FIELD_3, opParts(op))) parts.push(part)
+  scratch.clear()
+  const writer = new PartWriter()
+  writer.write(response)
+  return writer.take()
+}
+
+/** Writes a response into `scratch`, backwards as the generated codecs do, and notes where its lazy pairs belong. */
+class PartWriter {
+  /** Last first, each with the number of written bytes that follow it. */
+  readonly #gaps: { readonly pairs: PairSource; readonly behindBytes: number }[] = []
+  #lazyBytes = 0
+
+  write(response: KvResponse): void {
+    if (response instanceof pb.RangeResponse) {
+      // The pairs lie between the header and these two fields.
+      const [head, tail] = [new pb.RangeResponse(), new pb.RangeResponse()]
+      head.header = response.header
+      head.kvs = response.kvs
+      tail.more = response.more
+      tail.count = response.count
+      pb.writeRangeResponse(scratch, tail)
+      this.#leaveGap(response)
+      pb.writeRangeResponse(scratch, head)
+    } else if (response instanceof pb.TxnResponse) {
+      const { header, succeeded, responses } = response
+      for (const op of responses.toReversed()) this.#writeOp(op)
+      pb.writeTxnResponse(scratch, Object.assign(new pb.TxnResponse(), { header, succeeded }))
+    } else if (response instanceof pb.RangeStreamResponse) this.#writeField(FIELD_1, response.rangeResponse)
+    else {
+      this.#leaveGap(response)
+      if (response instanceof pb.PutResponse) pb.writePutResponse(scratch, response)
+      else pb.writeDeleteRangeResponse(scratch, response)
+    }
+  }
+
+  take(): MessageParts {
+    const { buffer, byteOffset, length } = scratch.take()
+    const parts: MessageParts[number][] = []
+    let pos = 0
+    for (const { pairs, behindBytes } of this.#gaps.reverse()) {
+      parts.push(new Uint8Array(buffer, byteOffset + pos, length - behindBytes - pos), pairs)
+      pos = length - behindBytes
+    }
+    parts.push(new Uint8Array(buffer, byteOffset + pos, length - pos))
     return parts
   }
-  const pairs = lazyPairsOf(response) ?? EMPTY_BYTES
-  if (response instanceof pb.PutResponse) return [pb.PutResponseCodec.encode(response), pairs]
-  if (response instanceof pb.DeleteRangeResponse) return [pb.DeleteRangeResponseCodec.encode(response), pairs]
-  const { header, kvs, more, count } = response
-  const encode = (fields: Partial<pb.RangeResponse>): Uint8Array =>
-    pb.RangeResponseCodec.encode(Object.assign(new pb.RangeResponse(), fields))
-  return [encode({ header, kvs }), pairs, encode({ more, count })]
-}
 
-function opParts(op: pb.ResponseOp): MessageParts {
-  if (op.responseRange !== undefined) return field(FIELD_1, partsOf(op.responseRange))
-  if (op.responsePut !== undefined) return field(FIELD_2, partsOf(op.responsePut))
-  if (op.responseDeleteRange !== undefined) return field(FIELD_3, partsOf(op.responseDeleteRange))
-  return op.responseTxn === undefined ? [] : field(FIELD_4, partsOf(op.responseTxn))
-}
+  #writeOp(op: pb.ResponseOp): void {
+    const sizeBefore = this.#size()
+    this.#writeField(FIELD_4, op.responseTxn)
+    this.#writeField(FIELD_3, op.responseDeleteRange)
+    this.#writeField(FIELD_2, op.responsePut)
+    this.#writeField(FIELD_1, op.responseRange)
+    this.#writeHead(FIELD_3, sizeBefore)
+  }
 
-function field(tag: number, parts: MessageParts): MessageParts {
-  const sizeBytes = sizeOfParts(parts)
-  const head = Buffer.allocUnsafe(1 + varintSize(sizeBytes))
-  head[0] = tag
-  putVarint(head, 1, sizeBytes)
-  return [head, ...parts]
+  #writeField(tag: number, response: KvResponse | undefined): void {
+    if (response === undefined) return
+    const sizeBefore = this.#size()
+    this.write(response)
+    this.#writeHead(tag, sizeBefore)
+  }
+
+  #writeHead(tag: number, sizeBefore: number): void {
+    scratch.int53(this.#size() - sizeBefore)
+    scratch.varint32(tag)
+  }
+
+  #leaveGap(response: PairResponse): void {
+    const pairs = lazyPairsOf(response)
+    if (pairs === undefined) return
+    this.#gaps.push({ pairs, behindBytes: scratch.size() })
+    this.#lazyBytes += pairs.sizeBytes
+  }
+
+  #size(): number {
+    return scratch.size() + this.#lazyBytes
+  }
 }
