@@ -6,12 +6,23 @@ import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#sup
 import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
 import { HandClock } from '#support/env.js'
 import { finish, RangeQuery, Restore, type Store } from '../core/mvcc/index.js'
+import { KeyIndex } from '../core/mvcc/keys/key-index.js'
+import { PairWindow } from '../core/mvcc/read/pair-window.js'
 import { GRACE_MS } from '../core/mvcc/read/read-pins.js'
 import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { Model } from '#support/core/mvcc/model.js'
-import { encodedSize, errors, etcdserverpb as pb, type KvResponse, lazyCodec } from '../proto/index.js'
+import {
+  closeResponse,
+  encodedSize,
+  errors,
+  etcdserverpb as pb,
+  keyOfKeyValue,
+  type KvResponse,
+  lazyCodec,
+} from '../proto/index.js'
 import { SourceReader } from '../api/invoker/index.js'
 import { RangeStream } from '../api/grpc/range-stream.js'
+import { readResponseText } from '../telemetry/request-log/response-text.js'
 import { Puller } from '#support/api/invoker.js'
 import { bytes, FakeMember, make, StreamProbe } from '#support/api/grpc.js'
 import { READ_QUEUE } from './read-budget.js'
@@ -88,6 +99,7 @@ const codecOf = (response: KvResponse): Codec<KvResponse> =>
 const headerAt = (revision: number): pb.ResponseHeader => make(pb.ResponseHeader, { revision })
 const all = (fields: Partial<pb.RangeRequest> = {}): pb.RangeRequest =>
   make(pb.RangeRequest, { key: bytes('\0'), rangeEnd: bytes('\0'), ...fields })
+const get = (i: number): pb.RangeRequest => make(pb.RangeRequest, { key: bytes(`k${i}`) })
 
 class World {
   readonly clock = new HandClock()
@@ -153,6 +165,20 @@ class World {
     const client = this.client()
     this.reads.range(request, ANONYMOUS, client)
     return client
+  }
+
+  /** Gets the first `count` keys of `fill` in one transaction. */
+  gets(count: number): Client {
+    const client = this.client()
+    const success = Array.from({ length: count }, (_, i) => make(pb.RequestOp, { requestRange: get(i) }))
+    this.reads.txn(make(pb.TxnRequest, { success }), ANONYMOUS, client)
+    return client
+  }
+
+  /** Returns the bytes of a response. */
+  async received(client: Client): Promise<Buffer> {
+    await this.until(() => client.isOver)
+    return Buffer.concat(client.pieces)
   }
 
   /** One turn, in which `percent` of the fetches settle and of the clients read. */
@@ -230,6 +256,10 @@ class History extends World {
 
   read(): void {
     const requests = Array.from({ length: 1 + this.random.below(3) }, () => this.request())
+    for (let gets = this.random.pick([0, 0, 5, 60]); gets > 0; gets--) {
+      const request = Object.assign(this.request(), { key: bytes(this.name()), rangeEnd: bytes('') })
+      requests.splice(this.random.below(requests.length + 1), 0, request)
+    }
     const answers = requests.map((request) => this.answer(rangeQuery(request)))
     if (requests.length === 1)
       return void this.expected.set(this.range(requests[0]!), pb.RangeResponseCodec.encode(answers[0]!))
@@ -450,6 +480,135 @@ t.test('a crowd of gets or compares fetches only the values that have memory, an
     t.ok(fetches > 0 && fetches <= 4, `${kind}: ${fetches} fetches at once`)
     await world.until(() => clients.every(({ isOver }) => isOver))
     t.same([clients.filter(({ status }) => status !== undefined).length, world.reads.budget.wholeBytes], [0, 0])
+  }
+})
+
+t.test('a list visits each key once for its size, and about once for its pairs', async (t) => {
+  const world = await (await new World(1).open(500_000)).fill(1000, 5000)
+  const { walk } = KeyIndex.prototype
+  let visits = 0
+  t.capture(
+    KeyIndex.prototype,
+    'walk',
+    function (this: KeyIndex, ...[lo, hi, max, visit, at]: Parameters<typeof walk>) {
+      const counted: typeof visit = (record) => {
+        visits++
+        visit(record)
+      }
+      return walk.call(this, lo, hi, max, counted, at)
+    },
+  )
+  await world.received(world.range(all()))
+  t.ok(visits >= 2000 && visits < 2200, `${visits} visits`)
+})
+
+t.test('a list of long keys is encoded in steps, across blocks, and reads only the keys with a lease', async (t) => {
+  const history = await new History(1).open(1)
+  const { store, backend, model } = history
+  for (let i = 0; i < 100; i++) {
+    const txn = store.beginWrite()
+    const [name, lease] = [key(`${i}`.padEnd(30_000, 'k')), i % 10 === 0 ? leaseId(2n ** 40n + BigInt(i)) : NO_LEASE]
+    model.put(model.revision + 1, 0, name, bytes('v'), lease)
+    txn.put(name, bytes('v'), lease)
+    model.revision = txn.end()
+  }
+  await commit(store, backend)
+  const added = t.capture(PairWindow.prototype, 'add', PairWindow.prototype.add)
+  const view = store.pin(store.revision, { canceled: false, onRevoked: () => undefined })
+  for (const sortOrder of [0, 2]) {
+    const query = rangeQuery(all({ keysOnly: true, sortOrder }))
+    const [read, before] = [view.range(query), backend.reads]
+    finish(read.countSteps())
+    const encoder = view.encoder(read, 0x12)
+    const most = Math.max(...Array.from(encoder.fillSteps(Infinity), () => added().length), added().length)
+    t.ok(most <= 10 && backend.reads - before <= 10, `${most} keys in a step, ${backend.reads - before} reads`)
+    const { kvs } = history.answer(query)
+    t.ok(Buffer.concat(encoder.takeAll()).equals(pb.RangeResponseCodec.encode(make(pb.RangeResponse, { kvs }))))
+  }
+  view.release()
+})
+
+t.test('gets are read a block at a time, or one by one when the budget has nothing to spare', async (t) => {
+  const responses: Buffer[] = []
+  for (const hasSpare of [true, false]) {
+    const world = await (await new World(1).open(hasSpare ? 10_000_000 : 20_000)).fill(100, 5000)
+    const { budget } = world.reads
+    const windows = t.capture(PairWindow.prototype, 'readSteps', PairWindow.prototype.readSteps)
+    const client = world.gets(100)
+    await world.until(() => client.pieces.length > 0)
+    t.ok(hasSpare ? budget.heldBytes > 2 * BLOCK_BYTES : budget.heldBytes < 10_000, `${budget.heldBytes} bytes held`)
+    t.ok(windows.calls.length <= (hasSpare ? 1 : 14), 'no more is read than the client takes')
+    responses.push(await world.received(client))
+    t.same([windows().length, budget.heldBytes], [hasSpare ? 4 : 100, 0])
+    windows.restore()
+  }
+  t.ok(responses[0]!.equals(responses[1]!))
+})
+
+t.test('cold transactions fetch their gets together, but one after another, and stop when canceled', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(500, 5000)
+  const { backend, reads } = world
+  const before = backend.reads
+  const clients = Array.from({ length: 8 }, (_, i) => world.gets(100 + i))
+  let most = 0
+  await world.until(() => {
+    most = Math.max(most, backend.held.length)
+    return clients.every(({ pieces }) => pieces.length > 2)
+  })
+  t.ok(most > 8 && most <= 32, `${most} fetches at once`)
+  t.ok(backend.reads - before < 20, `${backend.reads - before} blocking reads`)
+  for (const client of clients) client.cancel()
+  const { fetches } = backend
+  for (let i = 0; i < 5; i++) await world.turn()
+  t.same([backend.fetches, reads.budget.heldBytes], [fetches, 0])
+})
+
+t.test('a transaction of very many gets takes many turns', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(3000, 20)
+  world.clock.lookMs = 20
+  const lookups = t.capture(KeyIndex.prototype, 'get', KeyIndex.prototype.get)
+  const added = t.capture(PairWindow.prototype, 'add', PairWindow.prototype.add)
+  const client = world.gets(3000)
+  let most = 0
+  await world.until(() => {
+    most = Math.max(most, lookups().length, added().length)
+    return client.isOver
+  })
+  t.ok(client.status === undefined && most <= 512, `${most} keys in a turn`)
+})
+
+t.test('the request log has the counts and the size of gets and lists, before and after they are sent', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(40, 5000)
+  for (const [request, counts] of [
+    [() => world.gets(41), `responses:<${'range_response_count:1 '.repeat(40)}range_response_count:0>`],
+    [() => world.range(all()), 'range_response_count:40'],
+  ] as const) {
+    const client = request()
+    await world.until(() => client.source !== undefined)
+    const before = readResponseText(client.response!)
+    const wanted = `${counts} size:${(await world.received(client)).length}`
+    t.same([before, readResponseText(client.response!)], [wanted, wanted])
+  }
+})
+
+t.test('the gets of one branch are sent when those of the other are closed', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(40, 5000)
+  for (const first of [0, 20]) {
+    const parts = Array.from({ length: 40 }, (_, i) => ({ query: rangeQuery(get(i)), into: new pb.RangeResponse() }))
+    const chosen = parts.slice(first, first + 20)
+    const responses = chosen.map(({ into }) => make(pb.ResponseOp, { responseRange: into }))
+    const client = world.client()
+    const onResult = (response: pb.TxnResponse): void => {
+      for (const part of parts) if (!chosen.includes(part)) closeResponse(part.into)
+      client.onResult(response)
+    }
+    world.reads.prepare(make(pb.TxnResponse, { responses }), parts, { onResult, onFailed: () => t.fail('refused') })
+    const sent = pb.TxnResponseCodec.decode(await world.received(client)).responses
+    t.same(
+      sent.map(({ responseRange }) => keyOfKeyValue(responseRange!.kvs[0]!)),
+      chosen.map(({ query }) => query.key),
+    )
+    t.equal(world.reads.budget.heldBytes, 0)
   }
 })
 

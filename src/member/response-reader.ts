@@ -43,6 +43,10 @@ export const SMALL_PAIR_BYTES = 256 * 1024
 const KEPT_RANKING_BYTES = 4 * 1024
 /** Estimated memory of one range of a waiting read. */
 const RANGE_BYTES = 1024
+/** Most single keys that one step looks up, or that are read as one batch. */
+const BATCH_KEYS = 128
+/** Memory of a batch of lazy gets: its block, its lists, and the block that is being sent. */
+const GET_BATCH_BYTES = 2.5 * BLOCK_BYTES
 
 /** Statuses of reads that end before their result. */
 export const READ_FAILURES: Record<RevokeCause | 'refused' | 'stalled', Status> = {
@@ -90,10 +94,10 @@ export class ResponseReader implements ViewHolder, LargeRead {
   readonly #wakeup = new Wakeup()
   #isWaiting = false
   /**
-   * The fields whose pairs are not closed. Their generators hold nothing else of a read, so that a response whose client
-   * has stalled frees all memory when it fails.
+   * The fields whose pairs are not closed, numbered in their order. Their generators hold nothing else of a read, so
+   * that a response whose client has stalled frees all memory when it fails.
    */
-  #open: Map<number, { readonly read: RangeRead; readonly encoder: PairEncoder }> | undefined
+  #open: Map<number, PairEncoder> | undefined
 
   /** Pins the revisions from `oldest` on. Only failures go to `waiter`. */
   constructor(
@@ -139,7 +143,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
   *fillSteps(parts: readonly ResponseRead[], pairBytesMax = Infinity): Steps<undefined> {
     const reads = parts.map(({ query }) => this.view.range(query))
     for (const [i, read] of reads.entries()) {
-      if (i > 0) yield
+      if (i > 0 && (i % BATCH_KEYS === 0 || parts[i - 1]!.query.end !== undefined)) yield
       yield* read.countSteps()
       setCount(parts[i]!.into, read)
       this.#rankingBytes = Math.max(this.#rankingBytes, read.rankingBytes)
@@ -165,7 +169,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     // A get or a small read holds nothing while it waits, so it is never refused.
     if (smallBytes !== undefined || (reads.length === 1 && reads[0]!.length === 1)) this.isRefusable = false
     if (this.#reservedBytes === 0) yield this.#reserve(reads)
-    for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(i, parts[i]!.into, read)
+    for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(parts[i]!.into, read)
   }
 
   onAdmitted(): void {
@@ -188,10 +192,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
     return this.#waited()
   }
 
-  #attach(field: number, into: ResponseRead['into'], read: RangeRead): void {
+  #attach(into: ResponseRead['into'], read: RangeRead): void {
     const { length: count, sizeBytes, lastKey } = read
     this.#open ??= new Map()
-    this.#open.set(field, { read, encoder: this.view.encoder(read, pairTagOf(into)) })
+    const field = this.#open.size
+    this.#open.set(field, this.view.encoder(read, pairTagOf(into)))
     attachPairs(into, this.#source(field, count, sizeBytes, lastKey === undefined ? undefined : bytesOfKey(lastKey)))
   }
 
@@ -234,12 +239,15 @@ export class ResponseReader implements ViewHolder, LargeRead {
    */
   #prepare(field: number, bytesMax?: number): boolean {
     if (this.#failure !== undefined) return true
-    const { read, encoder } = this.#open!.get(field)!
+    const encoder = this.#open!.get(field)!
     if (!encoder.hasBlocks && !this.#isWaiting) {
       this.#isWaiting = true
       this.idleSinceMs = undefined
-      const windowBytes = Math.min(this.#windowBytes(read, bytesMax ?? encoder.wantedBytes), bytesMax ?? Infinity)
-      this.view.runLong(encoder.fillSteps(windowBytes), () => {
+      const windowBytes = Math.min(
+        this.#windowBytes(encoder.read, bytesMax ?? encoder.wantedBytes),
+        bytesMax ?? Infinity,
+      )
+      this.view.runLong(encoder.fillSteps(windowBytes, this.#getsAfter(field)), () => {
         this.idleSinceMs = this.#parts.clock.monotonicMs()
         this.#wake()
       })
@@ -247,9 +255,24 @@ export class ResponseReader implements ViewHolder, LargeRead {
     return !this.#isWaiting
   }
 
+  /**
+   * Returns the gets that share the window of `field`, and reserves their memory. They take only what the budget can
+   * spare, so that a transaction never waits for more than its largest range needs.
+   */
+  #getsAfter(field: number): PairEncoder[] {
+    const { read, tag } = this.#open!.get(field)!
+    const gets: PairEncoder[] = []
+    for (let { sizeBytes } = read; read.isGet && gets.length + 1 < BATCH_KEYS;) {
+      const next = this.#open!.get(field + gets.length + 1)
+      if (next?.tag !== tag || !next.read.isGet || (sizeBytes += next.read.sizeBytes) > BLOCK_BYTES) break
+      gets.push(next)
+    }
+    return gets.length > 0 && this.#parts.budget.resize(this, this.#reservedBytes + GET_BATCH_BYTES) ? gets : []
+  }
+
   #take<T>(field: number, take: (encoder: PairEncoder) => T): T {
     this.idleSinceMs = this.#parts.clock.monotonicMs()
-    return take(this.#open!.get(field)!.encoder)
+    return take(this.#open!.get(field)!)
   }
 
   #waited(): Promise<void> | undefined {

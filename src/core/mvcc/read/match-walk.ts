@@ -39,8 +39,11 @@ export class MatchWalk {
     return this.from === undefined || this.matches >= this.#matchesMax
   }
 
-  /** Returns false when `onMatch` left a match. */
-  step(onMatch: OnMatch): boolean {
+  /**
+   * Returns false when `onMatch` left a match. The step still visits its other records, so a caller that will stop
+   * early passes the number of matches that it `expects` of the whole walk.
+   */
+  step(onMatch: OnMatch, expects = this.#matchesMax): boolean {
     const query = this.#query
     const state = this.#state
     const { filters, subLimit } = query
@@ -54,7 +57,7 @@ export class MatchWalk {
       this.keys++
     }
     // Few matches are usually near; among many deleted keys the steps grow.
-    const records = Math.min(WALK_STEP, Math.max(this.#matchesMax - this.matches, this.#visited))
+    const records = Math.min(WALK_STEP, Math.max(expects - this.matches, this.#visited))
     this.#visited += records
     // A read within a transaction must see the keys that its later operations delete.
     const liveAt = subLimit === Infinity ? this.#at : undefined

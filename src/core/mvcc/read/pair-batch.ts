@@ -15,10 +15,12 @@ import type { Steps } from '../slices.js'
 export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) => void
 
 /** Returns the final memory of pair `i`, if it has any in one piece. A pair that is read into it skips `OnPair`. */
-export type PlaceOf = (i: number, sizeBytes: number) => Buffer | undefined
+export type PlaceOf = (i: number, sizeBytes: number) => Uint8Array | undefined
 
 /** From this many values on, reading their whole row is cheaper than reading each. */
 export const ROW_VALUES_MIN = 6
+/** A batch has at most one pair for this many of its bytes, so that its lists take half as much memory as its pairs. */
+export const BYTES_PER_PAIR = 80
 
 /**
  * Work between two chances to pause, in bytes copied. A lookup counts as `PAIR_COST`, a read from the backend as
@@ -63,7 +65,12 @@ export class PairBatch {
     return this.offsets[this.mains.length]!
   }
 
-  /** Adds the pair of a revision; `sizeBytes` is its size in the response, without tag and length. */
+  /** Least size that the batch counts as, however small its pairs are. */
+  get listedBytes(): number {
+    return this.mains.length * BYTES_PER_PAIR
+  }
+
+  /** Adds the pair of a revision; `sizeBytes` is its stored size, without tag and length. */
   add(main: number, sub: number, sizeBytes: number): void {
     this.offsets.push(this.sizeBytes + fieldBytes(sizeBytes))
     this.mains.push(main)

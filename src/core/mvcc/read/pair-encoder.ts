@@ -1,9 +1,9 @@
 // Encodes the pairs of a range as a repeated field, one window of the response at a time.
 
-import { BLOCK_BYTES, type BlockPool, type LentBytes, putVarint } from '../../../base/index.js'
+import { BLOCK_BYTES, type BlockPool, type LentBytes } from '../../../base/index.js'
 import { CHUNK_BYTES } from '../log/chunk.js'
 import { SHARING_PAIR_BYTES_MAX } from '../log/page-list.js'
-import type { OnPair } from './pair-batch.js'
+import { fieldBytes } from './pair-batch.js'
 import type { RangeRead } from './range-read.js'
 import type { Steps } from '../slices.js'
 
@@ -12,7 +12,6 @@ const WINDOW_BYTES_MAX = 16 * 1024 * 1024
 const WINDOW_GROWTH = 8
 /** Smaller blocks have memory of their own. */
 const POOLED_BYTES_MIN = BLOCK_BYTES / 4
-const HEAD_BYTES_MAX = 6
 
 /**
  * Returns the memory that encoding a read takes with a window of this size: the window, the lists of its batch, and the
@@ -26,18 +25,20 @@ export class PairEncoder {
   wantedBytes = BLOCK_BYTES
   /** Number of pairs in the last window. */
   windowPairs = 0
-  readonly #read: RangeRead
-  readonly #tag: number
+  readonly read: RangeRead
+  readonly tag: number
   readonly #pool: BlockPool
-  readonly #head = new Uint8Array(HEAD_BYTES_MAX)
+  /** Size of the pairs that are not encoded yet. */
+  #leftBytes: number
   /** The rest of the window. All blocks but the last one have `BLOCK_BYTES`. */
   #blocks: LentBytes[] = []
 
   /** `read` is counted and selected. */
   constructor(read: RangeRead, tag: number, pool: BlockPool) {
-    this.#read = read
-    this.#tag = tag
+    this.read = read
+    this.tag = tag
     this.#pool = pool
+    this.#leftBytes = read.sizeBytes
   }
 
   /** Reports whether a block is left; otherwise `fillSteps` has to encode the next window first. */
@@ -56,69 +57,56 @@ export class PairEncoder {
   }
 
   /**
-   * Encodes pairs of up to `windowBytes`, at least one.
+   * Encodes pairs of up to `windowBytes`, at least one. A get also fills the encoders of later `gets`, if all have one
+   * tag and fit into one block. They share that block, so their bytes must be sent in order.
    * @throws CorruptStore
    */
-  *fillSteps(windowBytes: number): Steps<void> {
-    const batch = yield* this.#read.batchSteps(windowBytes)
-    const { offsets, sizeBytes } = batch
-    const blocks: LentBytes[] = []
-    for (let at = 0; at < sizeBytes; at += BLOCK_BYTES) blocks.push(this.#block(Math.min(BLOCK_BYTES, sizeBytes - at)))
-    const placeOf = (i: number, pairBytes: number): Buffer | undefined => {
-      const start = batch.startOf(i, pairBytes)
-      const index = Math.floor(offsets[i]! / BLOCK_BYTES)
-      const pos = start - index * BLOCK_BYTES
-      if (pos + pairBytes > BLOCK_BYTES) return undefined
-      const block = blocks[index]!
-      const headPos = offsets[i]! % BLOCK_BYTES
-      block[headPos] = this.#tag
-      putVarint(block, headPos + 1, pairBytes)
-      return block.subarray(pos, pos + pairBytes) as Buffer
-    }
-    const onPair: OnPair = (i, bytes, start, end) => {
-      batch.startOf(i, end - start)
-      this.#write(blocks, offsets[i]!, bytes, start, end)
-    }
-    yield* this.#read.readSteps(batch, true, onPair, placeOf)
-    this.#blocks = blocks
-    this.windowPairs = batch.length
-    const wastesRows = batch.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < batch.length * SHARING_PAIR_BYTES_MAX
-    if (wastesRows || (batch.valuesRead > 0 && this.#read.sharesRows(WINDOW_BYTES_MAX)))
-      this.wantedBytes = WINDOW_BYTES_MAX
-    else if (batch.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
-    else this.wantedBytes = batch.rowsRead > 0 ? windowBytes : BLOCK_BYTES
-  }
-
-  #block(sizeBytes: number): LentBytes {
+  *fillSteps(windowBytes: number, gets: readonly PairEncoder[] = []): Steps<void> {
+    const { read, tag } = this
+    const reads = gets.map((get) => get.read)
+    const getBytes = reads.reduce((sum, get) => sum + get.sizeBytes, 0)
+    // Only the walk finds the size of the window, so its blocks are made for this upper bound.
+    const roomBytes = Math.min(this.#leftBytes + getBytes, Math.max(windowBytes, fieldBytes(read.largestBytes)))
     // A small response may wait among thousands, each counted by its size.
-    const isOwn = sizeBytes < POOLED_BYTES_MIN || this.#read.sizeBytes <= BLOCK_BYTES / 2
-    return isOwn ? Buffer.allocUnsafe(sizeBytes) : this.#pool.lend(sizeBytes)
+    const isSmall = read.sizeBytes + getBytes <= BLOCK_BYTES / 2
+    const allocate = (offset: number): LentBytes => {
+      const sizeBytes = Math.min(BLOCK_BYTES, Math.ceil(roomBytes) - offset)
+      return isSmall || sizeBytes < POOLED_BYTES_MIN ? Buffer.allocUnsafe(sizeBytes) : this.#pool.lend(sizeBytes)
+    }
+    const shape = { tag, bytesMax: windowBytes, blockBytes: BLOCK_BYTES, allocate }
+    const { blocks, length, sizeBytes, stored } = yield* read.windowSteps(shape, true, reads)
+    if (gets.length > 0) return PairEncoder.#divide(blocks[0]!, [this, ...gets])
+    const last = blocks.length - 1
+    blocks[last] = shortened(blocks[last]!, sizeBytes - last * BLOCK_BYTES)
+    this.#blocks = blocks
+    this.#leftBytes -= sizeBytes
+    this.windowPairs = length
+    const wastesRows = stored.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < length * SHARING_PAIR_BYTES_MAX
+    if (wastesRows || (stored.valuesRead > 0 && this.read.sharesRows(WINDOW_BYTES_MAX)))
+      this.wantedBytes = WINDOW_BYTES_MAX
+    else if (stored.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
+    else this.wantedBytes = stored.rowsRead > 0 ? windowBytes : BLOCK_BYTES
   }
 
-  #write(blocks: readonly Uint8Array[], offset: number, bytes: Uint8Array, start: number, end: number): void {
-    const block = blocks[Math.floor(offset / BLOCK_BYTES)]!
-    const pos = offset % BLOCK_BYTES
-    if (pos + HEAD_BYTES_MAX + end - start <= BLOCK_BYTES) {
-      block[pos] = this.#tag
-      block.set(
-        end - start === bytes.length ? bytes : bytes.subarray(start, end),
-        putVarint(block, pos + 1, end - start),
-      )
-      return
+  /** Gives each of `gets` its part of `block`. The last part releases it. */
+  static #divide(block: LentBytes, gets: readonly PairEncoder[]): void {
+    const { buffer } = block
+    let pos = block.byteOffset
+    for (const get of gets) {
+      get.#blocks = [new Uint8Array(buffer, pos, get.read.sizeBytes)]
+      pos += get.read.sizeBytes
     }
-    this.#head[0] = this.#tag
-    const headBytes = putVarint(this.#head, 1, end - start)
-    spread(blocks, offset, this.#head.subarray(0, headBytes))
-    spread(blocks, offset + headBytes, bytes.subarray(start, end))
+    gets.at(-1)!.#blocks[0]!.release = () => block.release?.()
   }
 }
 
-/** Copies `bytes` to `offset` of the window, across the ends of blocks. */
-function spread(blocks: readonly Uint8Array[], offset: number, bytes: Uint8Array): void {
-  for (let done = 0; done < bytes.length;) {
-    const pos = (offset + done) % BLOCK_BYTES
-    const part = bytes.subarray(done, done + BLOCK_BYTES - pos)
-    blocks[Math.floor((offset + done) / BLOCK_BYTES)]!.set(part, pos)
-    done += part.length
-  }
+/** Returns the first `sizeBytes` of `block`, which is given away. Few bytes are copied, to free the block. */
+function shortened(block: LentBytes, sizeBytes: number): LentBytes {
+  if (sizeBytes === block.length) return block
+  const bytes: LentBytes = block.subarray(0, sizeBytes)
+  bytes.release = () => block.release?.()
+  if (sizeBytes >= POOLED_BYTES_MIN) return bytes
+  const copy = Buffer.from(bytes)
+  bytes.release()
+  return copy
 }

@@ -2,26 +2,29 @@
 //
 //   count     walks the index: count, more, and in key order the size of the pairs, from the sizes in the index
 //   select    only in other orders: ranks the matches (ranking.ts), where the size depends on which ones are chosen
-//   batches   walks the index again, or the ranking, and reads the values of a few pairs at a time
+//   windows   walks the index again, or the ranking, and encodes a few pairs at a time (pair-window.ts)
+//
+// A *get* is the read of a single key with its value. Consecutive gets of a response can share one window.
 //
 // Rejected: one walk that lists all matches. It is a little faster, but the list of a million keys takes 40 MB for
 // every client.
 
 import { invariant, type Key } from '../../../base/index.js'
+import { etcdserverpb, pairTagOf } from '../../../proto/index.js'
 import { CHUNK_BYTES } from '../log/chunk.js'
-import { KeyBatch, keyOnlyBytes } from './key-batch.js'
 import type { KeyIndex } from '../keys/key-index.js'
 import { KeyRecord, KeyState } from '../keys/key-record.js'
 import { MatchWalk, WALK_STEP } from './match-walk.js'
 import { PageList } from '../log/page-list.js'
-import { fieldBytes, type OnPair, PairBatch, type PlaceOf, type ReadStyle, ROW_VALUES_MIN } from './pair-batch.js'
+import { BYTES_PER_PAIR, fieldBytes, type OnPair, PairBatch, type ReadStyle, ROW_VALUES_MIN } from './pair-batch.js'
+import { keyOnlyBytes, type Named, PairWindow, type WindowShape } from './pair-window.js'
 import { type RangeQuery, tryPair } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
-/** A batch has at most one pair for this many of its bytes, so that its lists take half as much memory as its pairs. */
-const BYTES_PER_PAIR = 80
+/** Bytes of keys that are encoded between two chances to pause. */
+const STEP_BYTES = 256 * 1024
 /** Values that sorting reads as one batch. */
 const SORTED_BATCH = 4096
 /** Estimated row bytes per byte of large pairs. Smaller pairs than `SMALL_PAIR_BYTES` may each bring a whole row. */
@@ -30,7 +33,7 @@ const SMALL_PAIR_BYTES = 1024
 /** Reading ahead pays off when the pages of a list read at least one row per this many keys from the backend. */
 const KEYS_PER_ROW_READ = 8
 
-type Named = Pick<KeyRecord, 'key'>
+const KVS_TAG = pairTagOf(new etcdserverpb.RangeResponse())
 
 export class RangeRead {
   // Set by `countSteps`.
@@ -56,7 +59,7 @@ export class RangeRead {
   #one: KeyState | undefined
   /** The pairs in their order, unless that is key order. */
   #ids: Uint32Array | undefined
-  /** Position of the next batch: the number of pairs before it, and in key order its first key. */
+  /** Position of the next window: the number of pairs before it, and in key order its first key. */
   #done = 0
   #from: Key
   /** The list that this read continues. */
@@ -72,9 +75,14 @@ export class RangeRead {
     this.#from = query.key
   }
 
-  /** Memory that `selectSteps` and the batches need for the order. Known after `countSteps`. */
+  /** Memory that `selectSteps` and the windows need for the order. Known after `countSteps`. */
   get rankingBytes(): number {
     return this.#query.isInKeyOrder ? 0 : rankingBytes(this.#query, this.#matches, this.length)
+  }
+
+  /** Whether this is a get that has found its key. Known after `countSteps`. */
+  get isGet(): boolean {
+    return this.#one !== undefined && !this.#query.keysOnly
   }
 
   /** Reports whether a batch of this size has so many pairs that it is cheaper to read them by rows. */
@@ -120,7 +128,7 @@ export class RangeRead {
     this.#addSize(this.#sizeOf(record, state))
   }
 
-  /** Makes `sizeBytes` exact. Unless it `keepsRanking`, the first batch ranks the matches again. */
+  /** Makes `sizeBytes` exact. Unless it `keepsRanking`, the first window ranks the matches again. */
   *selectSteps(keepsRanking: boolean): Steps<void> {
     if (this.#query.isInKeyOrder || !this.more) return
     const ids = yield* this.#rankSteps()
@@ -135,57 +143,64 @@ export class RangeRead {
     if (!keepsRanking) this.#ids = undefined
   }
 
-  /** Returns all KeyValues, frozen, instead of batches. Only for few bytes. */
+  /** Returns all KeyValues, frozen, instead of windows. Only for few bytes. */
   *pairSteps(): Steps<Uint8Array[]> {
     if (this.length === 0) return []
-    const kv = this.#one === undefined || this.#query.keysOnly ? undefined : tryPair(this.#log, this.#one)
+    const kv = this.isGet ? tryPair(this.#log, this.#one!) : undefined
     if (kv !== undefined) return [kv]
-    const batch = yield* this.batchSteps(Infinity)
-    const kvs = new Array<Uint8Array>(this.length)
-    const all = Buffer.allocUnsafe(batch.sizeBytes)
-    const placeOf = (i: number, sizeBytes: number): Buffer =>
-      (kvs[i] = all.subarray(batch.startOf(i, sizeBytes), batch.offsets[i + 1]))
-    const onPair: OnPair = (i, bytes, start, end) => placeOf(i, end - start).set(bytes.subarray(start, end))
-    yield* this.readSteps(batch, false, onPair, placeOf)
-    return kvs
+    const all = Buffer.allocUnsafe(this.sizeBytes)
+    const shape = { tag: KVS_TAG, bytesMax: Infinity, blockBytes: all.length, allocate: () => all }
+    const { sizeBytes } = yield* this.windowSteps(shape, false)
+    return etcdserverpb.RangeResponseCodec.decode(all, 0, sizeBytes).kvs
   }
 
-  /** Returns the next pairs: at least one, else up to `bytesMax`. Pass them to `readSteps` before the next call. */
-  *batchSteps(bytesMax: number): Steps<PairBatch> {
+  /**
+   * Encodes the next pairs, at least one. A get appends those of other `gets`, which must fit.
+   * `isLong` as in `ReadStyle`.
+   * @throws CorruptStore
+   */
+  *windowSteps(shape: WindowShape, isLong: boolean, gets: readonly RangeRead[] = []): Steps<PairWindow> {
     invariant(this.#done < this.length, 'a pair is left')
     if (this.#done === 0 && this.#readsAhead()) yield* this.#continueListSteps()
-    const batch: PairBatch = this.#query.keysOnly ? new KeyBatch() : new PairBatch()
-    const add = (record: Named, state: KeyState): boolean => {
-      const sizeBytes = this.#sizeOf(record, state)
-      if (!hasRoom(batch, sizeBytes, bytesMax)) return false
-      if (batch instanceof KeyBatch) batch.addKey(record.key, state, sizeBytes)
-      else batch.add(state.mod, state.sub, sizeBytes)
-      this.#done++
-      return true
+    const window = new PairWindow(shape, this.#query.keysOnly)
+    if (this.#one !== undefined) window.add(this.#query, this.#one)
+    else if (this.#query.isInKeyOrder) yield* this.#addWalkedSteps(window, shape.bytesMax)
+    else yield* this.#addRankedSteps(window)
+    this.#done += window.length
+    for (const get of gets) window.add(get.#query, get.#one!)
+    invariant(gets.length === 0 || !window.isFull, 'gets fit into their window')
+    yield* window.readSteps(this.#log, this.#style(isLong))
+    this.#rowsRead += window.stored.rowsRead
+    if (this.#done === this.length && this.#readsAhead()) this.#notePage()
+    return window
+  }
+
+  *#addWalkedSteps(window: PairWindow, bytesMax: number): Steps<void> {
+    const left = this.length - this.#done
+    const walk = this.#walk(left, this.#from)
+    const fitting = Math.min(left, Math.ceil((bytesMax * this.length) / this.sizeBytes) + 1)
+    let pauseAt = STEP_BYTES
+    const add = (record: KeyRecord, state: KeyState): boolean =>
+      window.writtenBytes < pauseAt && window.add(record, state)
+    for (;;) {
+      walk.step(add, fitting)
+      if (window.isFull || walk.isDone) break
+      pauseAt = window.writtenBytes + STEP_BYTES
+      yield
     }
-    if (this.#one !== undefined) {
-      add(this.#query, this.#one)
-      return batch
-    }
-    if (this.#query.isInKeyOrder) {
-      const walk = this.#walk(this.length - this.#done, this.#from)
-      while (walk.step(add) && !walk.isDone) yield
-      this.#from = walk.from ?? walk.end
-      return batch
-    }
+    this.#from = walk.from ?? walk.end
+  }
+
+  *#addRankedSteps(window: PairWindow): Steps<void> {
     const ids = this.#ids ?? (yield* this.#rankSteps())
     const record = new KeyRecord(this.#index.records)
     const state = new KeyState()
-    while (this.#done < ids.length && add(this.#load(ids[this.#done]!, record, state), state))
-      if (this.#done % WALK_STEP === 0) yield
-    return batch
-  }
-
-  /** Passes each pair of `batch` on once, in any order. `isLong` as in `ReadStyle`. */
-  *readSteps(batch: PairBatch, isLong: boolean, onPair: OnPair, placeOf: PlaceOf): Steps<void> {
-    yield* batch.readSteps(this.#log, this.#style(isLong), onPair, placeOf)
-    this.#rowsRead += batch.rowsRead
-    if (this.#done === this.length && this.#readsAhead()) this.#notePage()
+    let pauseAt = STEP_BYTES
+    for (let n = this.#done; n < ids.length && window.add(this.#load(ids[n]!, record, state), state); n++) {
+      if (window.length % WALK_STEP > 0 && window.writtenBytes < pauseAt) continue
+      pauseAt = window.writtenBytes + STEP_BYTES
+      yield
+    }
   }
 
   #walk(matchesMax: number, from?: Key): MatchWalk {
@@ -289,7 +304,5 @@ export class RangeRead {
 }
 
 function hasRoom(batch: PairBatch, sizeBytes: number, bytesMax: number): boolean {
-  // A batch of keys has about twice as many lists.
-  const listedBytes = batch.length * BYTES_PER_PAIR * (batch instanceof KeyBatch ? 2 : 1)
-  return batch.length === 0 || Math.max(batch.sizeBytes + fieldBytes(sizeBytes), listedBytes) <= bytesMax
+  return batch.length === 0 || Math.max(batch.sizeBytes + fieldBytes(sizeBytes), batch.listedBytes) <= bytesMax
 }
