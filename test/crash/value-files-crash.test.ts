@@ -10,7 +10,7 @@ import { HandClock } from '#support/env.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { matches, rejects, throws } from '#support/match.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
-import { PIECE_BYTES } from '#src/storage/values/value-file.js'
+import { PIECE_BYTES, ValueFile } from '#src/storage/values/value-file.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -479,6 +479,19 @@ t.test('the check repeats each day, at an even pace', async (t) => {
   )
   await store.close()
   t.equal(clock.timers, 0)
+})
+
+t.test('the daily check does not walk the files that were removed during its round', async (t) => {
+  const machine = await new Machine(7).filled()
+  let rounds = 0
+  const store = await machine.open({ onChecked: () => rounds++ })
+  await machine.pass(10)
+  await store.write(ALL_KEYS.map((key) => ({ bucket: 'key', key, value: undefined })))
+  await store.reclaim()
+  const walks = t.capture(ValueFile.prototype, 'livePieces', ValueFile.prototype.livePieces)
+  await machine.clock.advance(DAY_MS)
+  t.same([rounds > 1, walks().length], [true, 0])
+  await store.close()
 })
 
 t.test('the daily check finds a corrupt value that was written after the start, and that nobody reads', async (t) => {

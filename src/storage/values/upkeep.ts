@@ -84,7 +84,7 @@ export class Upkeep {
     const { clock, logger } = this.#parts
     const { files } = this.#log.locators
     const round = (spreadMs: number, delayMs: number): void => {
-      const pieces = piecesOf([...files.values()])
+      const pieces = piecesOf(files)
       const next = (pauseMs: number): void => {
         const { done, value: piece } = pieces.next()
         if (done !== true) return later(Math.max(pauseMs, spreadMs * piece.share), () => read(piece))
@@ -401,12 +401,21 @@ interface Piece {
   readonly share: number
 }
 
-/** Leaves out records that are appended after the first piece, so that writers cannot prolong a round. */
-function* piecesOf(files: readonly ValueFile[]): Generator<Piece, void> {
-  const counts = files.map(({ count }) => count)
-  const totalBytes = files.reduce((sum, { liveBytes }) => sum + liveBytes, 0)
-  for (const [i, file] of files.entries()) {
-    for (const records of file.livePieces(0, counts[i])) {
+/**
+ * Leaves out records that are appended after the first piece, so that writers cannot prolong a round. Keeps only the
+ * numbers of the files: many are removed within a day, and would stay in memory and be walked in one turn.
+ */
+function* piecesOf(files: ReadonlyMap<number, ValueFile>): Generator<Piece, void> {
+  const counts = new Map<number, number>()
+  let totalBytes = 0
+  for (const { number, count, liveBytes } of files.values()) {
+    counts.set(number, count)
+    totalBytes += liveBytes
+  }
+  for (const [number, count] of counts) {
+    const file = files.get(number)
+    if (file === undefined) continue
+    for (const records of file.livePieces(0, count)) {
       // A record may have been cut off since the piece before.
       const bytes = records.reduce((sum, record) => sum + (file.isDead(record) ? 0 : file.bytesOf(record)), 0)
       yield { file, records, share: bytes / totalBytes }
