@@ -61,13 +61,17 @@ export interface BackendView extends RowSource {
 export type TakeBytes = (sizeBytes: number) => Uint8Array
 
 export interface Backend extends RowSource, FileOwner {
-  /** Like `RowSource.scan`. It may allocate rows with `take`, and does not write to them after the scan has ended. */
+  /**
+   * Like `RowSource.scan`. It may allocate rows with `take`, and does not write to them after the scan has ended.
+   * `wanted` lists some ascending keys of the range, about a thousand at most. The scan may leave out all other rows.
+   */
   scan(
     bucket: Bucket,
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes?: number,
     take?: TakeBytes,
+    wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice>
   /**
    * Reads one row synchronously, as of the last completed write. The caller owns the result, except that it may point

@@ -168,10 +168,11 @@ export class DiskStore implements Backend {
     hi: Uint8Array | undefined,
     sliceBytes = SLICE_BYTES,
     take?: TakeBytes,
+    wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice> {
     if (bucket !== 'key') return this.#catalogue.scan(bucket, lo, hi, sliceBytes)
     const view = this.#valueView()
-    return closing(view, view.scan(lo, hi, sliceBytes, take))
+    return closing(view, view.scan(lo, hi, sliceBytes, take, wanted))
   }
 
   hints(): AsyncIterable<readonly Uint8Array[]> {

@@ -103,8 +103,13 @@ export class ValueView {
     hi: Uint8Array | undefined,
     sliceBytes: number,
     take?: TakeBytes,
+    wanted?: readonly Uint8Array[],
   ): AsyncGenerator<BackendSlice> {
-    const pieces = this.#pieces(keyOf(lo), hi === undefined ? END : keyOf(hi))
+    const pieces = this.#pieces(
+      wanted === undefined
+        ? this.#locators.between(keyOf(lo), hi === undefined ? END : keyOf(hi))
+        : [wanted.flatMap((key) => this.#locators.get(keyOf(key)) ?? [])],
+    )
     const ahead: Promise<Row[]>[] = []
     let slice: Row[] = []
     let bytes = 0
@@ -165,10 +170,10 @@ export class ValueView {
    * Yields the runs that hold the next rows, about `PIECE_BYTES` at a time. After a compaction, neighbouring rows
    * alternate between an old file and a new one, and each of the two still needs only one read.
    */
-  *#pieces(lo: Key, hi: Key): Generator<Run[], void> {
+  *#pieces(steps: Iterable<readonly Locator[]>): Generator<Run[], void> {
     let runs: Run[] = []
     let [rows, bytes] = [0, 0]
-    for (const locators of this.#locators.between(lo, hi)) {
+    for (const locators of steps) {
       for (const { file, record } of locators) {
         let run = runs.findLast((each) => each.file === file)
         if (run !== undefined && !file.continues(run.records, record)) run = undefined

@@ -24,6 +24,7 @@ import {
   type RowSource,
   type Sealer,
   StoreFileCorrupt,
+  type TakeBytes,
   fetchRow,
   schedulerOf,
 } from '../../env/index.js'
@@ -76,8 +77,16 @@ export class SealedRows implements Backend {
     return value && this.#openRow('key', { key, value }).value
   }
 
-  scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice> {
-    return this.#scan(this.#store, bucket, lo, hi, sliceBytes)
+  scan(
+    bucket: Bucket,
+    lo: Uint8Array,
+    hi: Uint8Array | undefined,
+    sliceBytes?: number,
+    _take?: TakeBytes,
+    wanted?: readonly Uint8Array[],
+  ): AsyncIterable<BackendSlice> {
+    if (hasNames(bucket)) return this.#scan(this.#store, bucket, lo, hi, sliceBytes)
+    return this.#openSlices(bucket, this.#store.scan(bucket, lo, hi, sliceBytes, undefined, wanted))
   }
 
   hints(): AsyncIterable<readonly Uint8Array[]> {

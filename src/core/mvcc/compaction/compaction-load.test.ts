@@ -268,10 +268,9 @@ t.test('a missing row among scattered ones fails the pass, and leaves no read in
   for (const i of [0, 100, 200]) rig.put(1, 3000, i)
   await commit(rig.store, rig.rows)
   await rig.rows.write([{ bucket: 'key', key: revisionKey(2, 0), value: undefined }])
-  const { scans } = rig.disk
   await rig.finish(rig.store.compact(rig.store.revision).swept)
   matches(t, rig.failures, [{ name: 'CorruptStore' }])
-  t.same([rig.disk.scans, rig.disk.blockingReads, rig.disk.reading], [scans, 0, 0])
+  t.same([rig.disk.blockingReads, rig.disk.reading], [0, 0])
 })
 
 t.test('closing waits for the rows that a pass or a hash fetches ahead', async (t) => {

@@ -3,13 +3,16 @@ import t, { type Test } from 'tap'
 import { NO_LEASE } from '../../../base/index.js'
 import { type Backend, type FileSystem, silentLogger } from '../../../env/index.js'
 import { nodeFileSystem } from '../../../host/index.js'
+import { Cipher, sealedFileSystem } from '../../../storage/encryption/index.js'
 import { openDiskStore } from '../../../storage/index.js'
+import { FetchQueue } from '../../../storage/values/fetch-queue.js'
 import type { Store } from '../store.js'
 import { CHUNK_BYTES } from './chunk.js'
 import { hintOf } from './hint.js'
 import { commit, key, openStore, sweep } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
+import { testKey } from '#support/storage/encryption.js'
 
 const KEYS = 3000
 const UPDATES = 10
@@ -19,21 +22,31 @@ const EDGE_CHUNKS = 6
 /** A store without a cache. The clock of its files stands still, so nothing else reads them. */
 class Rig {
   store!: Store
+  /** The memory of each asynchronous read that has ended. */
+  readonly buffers: ArrayBufferLike[] = []
   #backend!: Backend
   #readBytes = 0
 
-  static async create(t: Test, sizeOf = (_: number) => 3000): Promise<Rig> {
+  static async create(t: Test, sizeOf = (_: number) => 3000, isSealed = false): Promise<Rig> {
     const rig = new Rig()
     const real = nodeFileSystem()
     const open: FileSystem['open'] = async (path, how) => {
       const file = await real.open(path, how)
       const [read, readNow] = [file.read.bind(file), file.readNow.bind(file)]
-      file.read = (position, length, scratch) => ((rig.#readBytes += length), read(position, length, scratch))
+      file.read = async (position, length, scratch) => {
+        rig.#readBytes += length
+        const bytes = await read(position, length, scratch)
+        rig.buffers.push(bytes.buffer)
+        return bytes
+      }
       file.readNow = (target, position) => ((rig.#readBytes += target.length), readNow(target, position))
       return file
     }
     const clock = new HandClock({ turns: 'process' })
-    const options = { fs: { ...real, open }, clock, logger: silentLogger, hintOf, syncWrites: false }
+    const fs = isSealed
+      ? sealedFileSystem({ ...real, open }, new Cipher([testKey('the-data-key-0')]))
+      : { ...real, open }
+    const options = { fs, clock, logger: silentLogger, hintOf, syncWrites: false }
     rig.#backend = await openDiskStore(temporaryDirectory(t), options)
     rig.store = await openStore(rig.#backend, { cacheBytes: 0 })
     t.teardown(() => rig.store.close().then(() => rig.#backend.close()))
@@ -88,6 +101,23 @@ for (const [name, stride, chunks] of [
     t.same(await rig.store.hashKv(0), byDigests)
   })
 }
+
+t.test('a compaction of an encrypted store reads only the changed chunks', async (t) => {
+  const rig = await Rig.create(t, undefined, true)
+  for (let i = 0; i < KEYS; i += KEYS / UPDATES) rig.put(i)
+  readsAtMost(t, await rig.compact(), UPDATES + EDGE_CHUNKS)
+})
+
+t.test('a compaction of scattered chunks reuses its memory, and stays out of the queue of fetches', async (t) => {
+  const rig = await Rig.create(t)
+  for (let i = 0; i < KEYS; i += 60) rig.put(i)
+  const fetches = t.capture(FetchQueue.prototype, 'fetch', FetchQueue.prototype.fetch)
+  rig.buffers.length = 0
+  await rig.compact()
+  const { size } = new Set(rig.buffers)
+  t.ok(size <= 4, `${size} buffers for ${rig.buffers.length} reads`)
+  t.equal(fetches().length, 0, 'the cold reads of clients would wait behind them')
+})
 
 t.test('a compaction reads no chunk that is wholly dead, old or new', async (t) => {
   const rig = await Rig.create(t)

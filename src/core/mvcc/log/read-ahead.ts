@@ -1,13 +1,13 @@
 // Rows for a pass over all chunks in order. Cold rows are fetched ahead of the pass and never with a blocking call.
 // They come from range scans, which read neighbouring rows with one call: a fetch for each row would need a turn of the
-// event loop for a few rows, or fill the thread pool that the raft log needs too. Rows are fetched singly only where
-// the pass skips most chunks.
+// event loop for a few rows, or fill the thread pool that the raft log needs too. The fetches of clients would
+// also wait behind them.
 //
 // The scans of a pass reuse their memory. New memory for each would cost a page fault for every 4 KiB, and a full
 // collection for every 64 MiB.
 
 import { EMPTY_BYTES, keyOf, poison } from '../../../base/index.js'
-import { type Backend, fetchRow } from '../../../env/index.js'
+import type { Backend } from '../../../env/index.js'
 import { ChunkView } from './chunk.js'
 import type { Chunk } from './chunk-directory.js'
 import { missingRow } from './chunk-rows.js'
@@ -78,8 +78,6 @@ export class ReadAhead {
   #maybeScan(pos: number, isNeeded: (pos: number) => boolean): void {
     const kept = new Map<Chunk, ChunkView>()
     const wanted: Chunk[] = []
-    // Size of the wanted rows, and the part of the window that a scan of them would read.
-    let [wantedBytes, scanStart, scanEnd] = [0, 0, 0]
     for (let i = 0, bytes = 0; i < WINDOW_CHUNKS && bytes < WINDOW_BYTES; i++) {
       if (wanted.length === 0 && (2 * i >= WINDOW_CHUNKS || 2 * bytes >= WINDOW_BYTES)) return
       const chunk = this.#log.chunkAt(pos + i)
@@ -87,17 +85,12 @@ export class ReadAhead {
       bytes += chunk.rowBytes
       const view = this.#fetched(chunk)
       if (view !== undefined) kept.set(chunk, view)
-      else if (this.#isCold(chunk) && isNeeded(pos + i)) {
-        if (wanted.length === 0) scanStart = bytes - chunk.rowBytes
-        scanEnd = bytes
-        wantedBytes += chunk.rowBytes
-        wanted.push(chunk)
-      }
+      else if (this.#isCold(chunk) && isNeeded(pos + i)) wanted.push(chunk)
     }
     if (wanted.length === 0) return
     this.#rows = kept
     this.#freeUnneededSlabs()
-    this.#scan = (2 * wantedBytes < scanEnd - scanStart ? this.#fetchEach(wanted) : this.#read(wanted))
+    this.#scan = this.#read(wanted)
       .catch((error: unknown) => void (this.#failure = { error }))
       .finally(() => (this.#scan = undefined))
   }
@@ -122,18 +115,6 @@ export class ReadAhead {
     return bytes
   }
 
-  async #fetchEach(chunks: readonly Chunk[]): Promise<void> {
-    const fetches = chunks.map(async (chunk) => {
-      const { rowBytes } = chunk
-      const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), true)
-      if (row?.length !== rowBytes) throw missingRow(chunk)
-      this.#rows.set(chunk, new ChunkView(row))
-    })
-    // After a failure the backend may be closed, so no read may be left.
-    await Promise.allSettled(fetches)
-    await Promise.all(fetches)
-  }
-
   /** Reads the rows of ascending chunks, at least the first one. The backend has them: unwritten rows are not cold. */
   async #read(chunks: readonly Chunk[]): Promise<void> {
     const wanted = chunks.map((chunk) => ({ chunk, key: revisionKey(chunk.main, chunk.sub), bytes: chunk.rowBytes }))
@@ -141,7 +122,8 @@ export class ReadAhead {
     let next = 0
     let scannedBytes = 0
     const end = revisionKey(last.main, last.sub + 1)
-    for await (const slice of this.#backend.scan('key', wanted[0]!.key, end, undefined, this.#take)) {
+    const keys = wanted.map(({ key }) => key)
+    for await (const slice of this.#backend.scan('key', keys[0]!, end, undefined, this.#take, keys)) {
       for (const { key, value } of slice) {
         scannedBytes += value.length
         const row = wanted[next]
