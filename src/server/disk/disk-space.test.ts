@@ -2,6 +2,7 @@
 
 import { renameSync, statSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { SerialQueue } from '../../base/index.js'
 import { type Backend, type Clock, type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
 import { nodeDirectories, nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
@@ -158,6 +159,28 @@ t.test("on a tight disk, a sync does not leave LevelDB's log without a block", a
   free.bytes = MIB
   await catalogue.sync()
   t.same(calls, ['sync', 'sync', 'write'])
+})
+
+t.test('calls that wait for a failed sync of LevelDB do not keep it from the reserve', async (t) => {
+  const { space, reserveBytes } = await spaceWith(t, () => undefined)
+  const queue = new SerialQueue()
+  const catalogue = await space.openCatalogue(async (onDiskFull) => {
+    const sync = () => queue.run(() => onDiskFull(new Error('ENOSPC')))
+    return { sync, write: () => queue.idle(), reclaim: () => queue.idle() } as unknown as Backend
+  })
+  await Promise.all([catalogue.sync(), catalogue.reclaim(), catalogue.write([]), catalogue.sync()])
+  t.ok(reserveBytes() < MIB)
+})
+
+t.test('writes go on while LevelDB rewrites its tables', async (t) => {
+  const { space } = await spaceWith(t, () => undefined)
+  let fail: (error: Error) => void
+  const level = {
+    reclaim: () => new Promise((_, reject) => (fail = reject)),
+    write: async () => fail(new Error('EIO')),
+  }
+  const catalogue = await space.openCatalogue(async () => level as unknown as Backend)
+  await Promise.all([rejects(t, catalogue.reclaim(), /EIO/), catalogue.write([])])
 })
 
 t.test('a stalled disk holds three threads at most, and the log gets the first free one', async (t) => {

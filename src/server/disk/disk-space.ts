@@ -2,7 +2,7 @@
 // disk's reserve file and retries (disk.ts). Some sizes are in "units": 1/32 of the disk, and at most 64 MiB.
 
 import { NoRoomForCopy, snapDirIn } from '../../storage/index.js'
-import { EMPTY_BYTES, errorCode, errorText } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue, errorCode, errorText } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
   type Backend,
@@ -50,6 +50,11 @@ export class DiskSpace implements DiskRoom {
   readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
   readonly #slots = new WriteSlots()
+  /**
+   * Makes changes of LevelDB wait for each other before they take a write slot. One that meets a full disk needs a
+   * second slot to shrink the reserve, and would never get it from a change that waits behind it.
+   */
+  readonly #catalogueQueue = new SerialQueue()
   readonly #held: HeldDirectories
   #log: Disk
   #isOpen = false
@@ -173,8 +178,8 @@ export class DiskSpace implements DiskRoom {
   }
 
   /**
-   * Opens the LevelDB database of a store, and wraps it to free disk space before each write. Retrying after ENOSPC is
-   * not possible: LevelDB bypasses `fs`, and refuses all writes once one has failed.
+   * Opens the LevelDB database of a store, and wraps it to free disk space before each write. LevelDB bypasses `fs`,
+   * and a retry after ENOSPC needs a reopening, which is not always possible.
    */
   async openCatalogue(openWith: (onDiskFull: (error: unknown) => Promise<void>) => Promise<Backend>): Promise<Backend> {
     const { data } = this
@@ -221,7 +226,11 @@ export class DiskSpace implements DiskRoom {
         (await neededFilesOf(catalogue)).map((file) => (file.renew ? { ...file, renew: sync } : file)),
       reclaim: async () => {
         await ensureFree(tableBytesMax)
-        await this.#changeCatalogue(() => catalogue.reclaim())
+        // Leave the queue once it has begun: it can take long, and is never repeated.
+        await this.#changeCatalogue((leaveQueue) => {
+          leaveQueue()
+          return catalogue.reclaim()
+        })
       },
       close: () => catalogue.close(),
     }
@@ -231,14 +240,18 @@ export class DiskSpace implements DiskRoom {
    * Runs a change of LevelDB, unless an operator has put another store in the place of this one. LevelDB creates and
    * removes files by path, so it would destroy that store.
    */
-  #changeCatalogue(change: () => Promise<void>): Promise<void> {
-    return this.#slots.run('other', async () => {
+  async #changeCatalogue(change: (leaveQueue: () => void) => Promise<void>): Promise<void> {
+    const leaveQueue = await new Promise<() => void>((enter) => {
+      void this.#catalogueQueue.run(() => new Promise<void>((leave) => enter(leave)))
+    })
+    const changed = this.#slots.run('other', async () => {
       for (const name of (await this.#held.isReplaced()) ? STORE_DIRECTORIES : []) {
         const path = `${this.#config.memberDir}/${name}`
         if (await this.fs.exists(path)) throw this.#held.refusal(path)
       }
-      await change()
+      await change(leaveQueue)
     })
+    await changed.finally(leaveQueue)
   }
 
   #isOfLog(path: string): boolean {

@@ -18,7 +18,7 @@ export class WriteSlots {
   readonly #waiting: Record<Kind, (() => void)[]> = { log: [], other: [] }
   readonly #onEnd = { log: () => this.#end('log'), other: () => this.#end('other') }
 
-  /** Runs `call` once a slot is free. `call` must not wait for a second slot, which could deadlock. */
+  /** Runs `call` once a slot is free. Only one call at a time may wait for a second slot, or they deadlock. */
   run<T>(kind: Kind, call: () => Promise<T>): Promise<T> {
     if (!this.#isFree(kind))
       return new Promise((resolve) => this.#waiting[kind].push(() => resolve(this.run(kind, async () => call()))))
