@@ -1,5 +1,6 @@
 import { readdirSync, rmSync, symlinkSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
 import { EMPTY_BYTES } from '../../base/index.js'
@@ -157,6 +158,13 @@ t.test('a sync that meets a full disk is repeated, before the calls that follow 
   const next = await LevelBackend.open(path)
   t.equal(next.get('meta', KEY)?.[0], 2)
   await next.close()
+})
+
+t.test('a slow listing of the needed files does not prevent that repetition', onLinux, async (t) => {
+  const { backend } = await openOnFullDisk()
+  t.capture(LevelBackend.prototype, 'neededFiles', () => sleep(300, []))
+  await t.resolves(Promise.all([backend.neededFiles(), backend.sync()]))
+  await backend.close()
 })
 
 t.test('a crash during that repetition loses no row', onLinux, async (t) => {

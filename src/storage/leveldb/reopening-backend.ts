@@ -111,11 +111,11 @@ export class ReopeningBackend implements Backend {
   }
 
   reclaim(): Promise<void> {
-    return this.#call(() => this.#level.reclaim())
+    return this.#begin(() => this.#level.reclaim()).finally(() => this.#uses--)
   }
 
   neededFiles(): Promise<readonly NeededFile[]> {
-    return this.#call(() => this.#level.neededFiles())
+    return this.#queue.run(() => this.#level.neededFiles())
   }
 
   /** Closes LevelDB. `#uses` is never decremented for this call, so nothing reopens a closed store. */
@@ -167,10 +167,6 @@ export class ReopeningBackend implements Backend {
     await this.#level.close()
     this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseJournal })
     this.#meta = undefined
-  }
-
-  #call<T>(call: () => Promise<T>): Promise<T> {
-    return this.#begin(call).finally(() => this.#uses--)
   }
 
   /** Starts `use` in its turn, and lets the queue go on. The caller must decrement `#uses` when it is done. */
