@@ -352,3 +352,16 @@ t.test('/metrics counts itself, and is compressed on request', async (t) => {
   t.match(gunzipSync(packed.bytes).toString(), /^promhttp_metric_handler_requests_total\{code="200"\} 1$/m)
   t.equal((await ask('GET', '/metrics', { 'Accept-Encoding': 'gzip;q=0' })).headers['content-encoding'], undefined)
 })
+
+t.test('responds with 500 if the status page cannot be loaded', async (t) => {
+  const statusPage = {
+    logger: silentLogger,
+    clientUrls: () => [],
+    // Loading reads this option, so it fails whether or not the page's files are built.
+    get recentFigures(): never {
+      throw new Error('no page')
+    },
+  }
+  const ask = await serve(t, createClientHandler(depsWith(new FakeHealth(), { statusPage })))
+  t.equal((await ask('GET', '/ui')).status, 500)
+})

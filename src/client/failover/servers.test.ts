@@ -206,6 +206,14 @@ t.test('only a client that prefers its first member returns to it, once that can
   }
 })
 
+t.test('a change of member after the close starts no probes of the preferred one', async (t) => {
+  const { members, client, channel, clock } = fakeCluster(3, undefined, true)
+  await client.close()
+  channel.servers.prefer(members[1])
+  await clock.advance(60_000)
+  t.strictSame(members[0].calls, [])
+})
+
 t.test('a preferred member that is slow for calls gets none for 10 s, and none after the close', async (t) => {
   const { members, client, channel, clock, timed } = fakeCluster(3, undefined, true)
   members[0].delayMs = (method) => (method === 'Range' ? Infinity : 1)

@@ -107,6 +107,15 @@ t.test('returns credit for decoded batches, a quarter at a time', async (t) => {
   await network.close()
 })
 
+t.test('a sender may exceed its credit by one large frame, and still send urgent messages', async (t) => {
+  const { network, lane } = setup()
+  const { call, send } = lane('Append')
+  const large = append(PEER_LIMITS.appendCreditBytes * 0.75)
+  for (const frame of [large, large, append(1), append(1)]) send(frame)
+  t.equal(call.end_, 'open')
+  await network.close()
+})
+
 t.test('disconnects a sender that exceeds its credit by more than a frame', async (t) => {
   const { network, receiver, lane } = setup()
   const { call, send } = lane('Append')

@@ -351,6 +351,28 @@ t.test('a large batch yields between its pieces, and becomes visible whole or no
   await backend.close()
 })
 
+t.test('one turn copies only a part of a batch, whether its rows are large or many', async (t) => {
+  const backend = await LevelBackend.open(directory())
+  for (const [count, valueBytes] of [
+    [16, 128 * 1024],
+    [2000, 0],
+  ] as const) {
+    let copied = 0
+    const row: BackendRow = {
+      bucket: 'key',
+      key: bytes('k'),
+      get value() {
+        copied++
+        return new Uint8Array(valueBytes)
+      },
+    }
+    const inFirstTurn = new Promise<number>((resolve) => setImmediate(() => resolve(copied)))
+    await backend.write(Array.from({ length: count }, () => row))
+    t.ok((await inFirstTurn) <= count / 4, `${count} rows`)
+  }
+  await backend.close()
+})
+
 /** Puts directories in the place of the files that LevelDB may create next. Returns a function that removes them. */
 const block = (path: string, ending: string, from = 1): (() => void) => {
   const paths = Array.from({ length: 40 }, (_, i) => join(path, `${String(from + i).padStart(6, '0')}.${ending}`))
