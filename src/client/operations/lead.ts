@@ -92,12 +92,14 @@ export class Leading {
       new Promise((resolve) => onAbort([signal()], resolve)).finally(this.#channel.stayAwake())
     // If the work itself resigns, the signal aborts too. Mistaking that for a lost leadership would repeat finished
     // work forever.
-    let hasResigned = false
-    const resign = (): Promise<void> => {
-      hasResigned ||= !signal().aborted
-      return leadership.resign()
+    let resignation: { readonly wasDeposed: Promise<boolean> } | undefined
+    const resign = async (): Promise<void> => {
+      // Work that resigns in a `finally` may be failing because it was deposed. Afterwards the key is gone either way.
+      if (!signal().aborted) resignation ??= { wasDeposed: this.#isDeposed(leadership) }
+      if (resignation !== undefined) await this.#waitFor(resignation.wasDeposed, RESIGN_MS)
+      await leadership.resign()
     }
-    const isCutShort = (): boolean => signal().aborted && !hasResigned
+    const isCutShort = (): boolean => signal().aborted && resignation === undefined
     const handle = { ...leadership, ended, resign, [Symbol.asyncDispose]: resign }
     this.#won = won
     try {
@@ -106,7 +108,10 @@ export class Leading {
       return isCutShort() ? undefined : { result }
     } catch (error) {
       if (isCutShort() || isTransient(error)) return undefined
-      if (!hasResigned && (await this.#isDeposed(leadership, error))) return undefined
+      // A write with `{ if: leadership }` can fail before the watch reports the loss. Any other failed condition gives
+      // the same error, so the leader's key decides.
+      const isUnmet = [notMet().message, NOT_LEADER].includes(messageIn(error))
+      if (isUnmet && (await (resignation?.wasDeposed ?? this.#isDeposed(leadership)))) return undefined
       throw error
     } finally {
       this.#won = undefined
@@ -116,12 +121,8 @@ export class Leading {
     }
   }
 
-  /**
-   * Tells whether `error` is due to a lost leadership. A write with `{ if: leadership }` can fail before the watch
-   * reports the loss. Any other failed condition gives the same error, so this reads the leader's key to decide.
-   */
-  async #isDeposed({ key, revision }: Leadership, error: unknown): Promise<boolean> {
-    if (![notMet().message, NOT_LEADER].includes(messageIn(error))) return false
+  /** Reads whether the leader's key is gone. An outage counts as a loss. */
+  #isDeposed({ key, revision }: Leadership): Promise<boolean> {
     return this.#client.get(key).then((found) => found?.createRevision !== revision, isTransient)
   }
 

@@ -42,6 +42,18 @@ export const leading = (t: Test, { client }: Subject): void => {
     await rejects(t, own.lead('job', failing, { ttl }), { code: 'FAILED_PRECONDITION' })
   })
 
+  t.test('deposed work that resigns on its way out runs again', async (t) => {
+    const own = program()
+    // Only a read shows the loss, as when the watch is late.
+    t.capture(own, 'get', async () => undefined)
+    let runs = 0
+    const work = async (leadership: Leadership) => {
+      if (++runs === 1) await own.put('a', '', { if: { key: 'a', exists: true } }).finally(() => leadership.resign())
+      return runs
+    }
+    t.equal(await own.lead('job', work, { ttl }), 2)
+  })
+
   t.test('a client that is closing takes no new work, whose lease it would revoke', async (t) => {
     const own = program()
     let end: (() => void) | undefined
