@@ -150,6 +150,8 @@ t.test('a connection is closed if a pipelined request hides whether its client i
     ['a large body', quiet + large, true],
     ['a websocket', quiet + websocket, true],
     ['CONNECT', `${quiet}CONNECT h:1 HTTP/1.1\n\n`, true],
+    ['a broken body, then FIN', `${quiet}POST /wait HTTP/1.1\nHost: h\nTransfer-Encoding: chunked\n\nx\n`, true],
+    ['an unknown method, then FIN', `${quiet}ODD /wait HTTP/1.1\nHost: h\n\n`, true],
     ['a small request', quiet + quiet, false],
     ['a large body alone', large, false],
     ['a websocket alone', websocket, false],
@@ -159,6 +161,10 @@ t.test('a connection is closed if a pipelined request hides whether its client i
     client.write(sent)
     await until(() => [...accepted][0]?.bytesRead === sent.length)
     const socket = [...accepted][0]!
+    if (name.endsWith('FIN')) {
+      client.end()
+      await once(socket, 'end')
+    }
     clock.tick(30_000)
     t.notOk(socket.destroyed, `${name} may wait`)
     clock.tick(30_000)

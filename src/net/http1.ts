@@ -1,7 +1,8 @@
 // Serves HTTP/1.1 on a port: passes accepted sockets to Node's server.
 
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { invariant } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
 import { createAnyMethodServer } from './any-method.js'
@@ -75,9 +76,10 @@ export class HttpServer {
       this.#sockets.get(request.socket)?.onRequest(response)
       this.#options.listener(request, response)
     })
-    // These two reach the listener only after the responses before them.
-    const watch = ({ socket }: IncomingMessage): void => this.#sockets.get(socket)?.watchPipeline()
-    return server.prependListener('upgrade', watch).prependListener('connect', watch)
+    // These requests reach the listener only after the responses before them, if at all.
+    const watch = (_: unknown, socket: Duplex): void => this.#sockets.get(socket as Socket)?.watchPipeline()
+    for (const event of ['upgrade', 'connect', 'clientError']) server.prependListener(event, watch)
+    return server
   }
 
   /** Replaces the 'data' listener of Node's parser, so that all input passes `PacedReader` and `RequestText` first. */
@@ -182,8 +184,8 @@ class Activity {
 
   /**
    * Called for each new request. Node.js stops reading when a pipelined one fills its buffers, or asks for another
-   * protocol. If the call before it writes nothing either, like a quiet watch, nothing would ever show that the client
-   * has left. Such a connection is closed.
+   * protocol. After a malformed one, the end of the input no longer closes the connection. If the call before it writes
+   * nothing either, like a quiet watch, it would outlive its client for good. Such a connection is closed.
    */
   watchPipeline(): void {
     if (this.#openResponses === 0) return
@@ -191,7 +193,8 @@ class Activity {
     let seenBytes = 0
     this.#blockedCheck ??= this.#options.clock.every(BLOCKED_MS, () => {
       const bytes = socket.bytesRead + socket.bytesWritten
-      if (bytes === seenBytes && socket.readableFlowing !== true && socket.writableLength === 0) socket.destroy()
+      const isUnread = socket.readableFlowing !== true || socket.readableEnded
+      if (isUnread && bytes === seenBytes && socket.writableLength === 0) socket.destroy()
       seenBytes = bytes
     })
   }
