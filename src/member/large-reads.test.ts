@@ -7,6 +7,7 @@ import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, typ
 import { HandClock } from '#support/env.js'
 import { finish, RangeQuery, Restore, type Store } from '../core/mvcc/index.js'
 import { KeyIndex } from '../core/mvcc/keys/key-index.js'
+import { BYTES_PER_PAIR } from '../core/mvcc/read/pair-batch.js'
 import { PairWindow } from '../core/mvcc/read/pair-window.js'
 import { GRACE_MS } from '../core/mvcc/read/read-pins.js'
 import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.js'
@@ -610,6 +611,54 @@ t.test('the gets of one branch are sent when those of the other are closed', asy
     )
     t.equal(world.reads.budget.heldBytes, 0)
   }
+})
+
+t.test('the previous pair of a delete keeps its own field between gets', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(3, 30_000)
+  const responses = [
+    make(pb.ResponseOp, { responseRange: new pb.RangeResponse() }),
+    make(pb.ResponseOp, { responseDeleteRange: new pb.DeleteRangeResponse() }),
+    make(pb.ResponseOp, { responsePut: new pb.PutResponse() }),
+  ]
+  const parts = responses.map((op, i) => ({
+    query: rangeQuery(get(i)),
+    into: op.responseRange ?? op.responseDeleteRange ?? op.responsePut!,
+  }))
+  const client = world.client()
+  world.reads.complete<pb.TxnResponse>(make(pb.TxnResponse, { responses }), parts, client)
+  const [got, deleted, put] = pb.TxnResponseCodec.decode(await world.received(client)).responses
+  const kvs = [...got!.responseRange!.kvs, ...deleted!.responseDeleteRange!.prevKvs, put!.responsePut!.prevKv!]
+  t.same(
+    kvs.map((kv) => keyOfKeyValue(kv)),
+    ['k0', 'k1', 'k2'],
+  )
+})
+
+t.test('a transaction of many short lists counts them in many turns', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(300, 20)
+  world.clock.lookMs = 20
+  const walks = t.capture(KeyIndex.prototype, 'walk', KeyIndex.prototype.walk)
+  const success = Array.from({ length: 100 }, () => make(pb.RequestOp, { requestRange: all() }))
+  const client = world.client()
+  world.reads.txn(make(pb.TxnRequest, { success }), ANONYMOUS, client)
+  let most = 0
+  await world.until(() => {
+    most = Math.max(most, walks().length)
+    return client.source !== undefined
+  })
+  client.cancel()
+  t.ok(most <= 10, `${most} walks in a turn`)
+})
+
+t.test('a window of tiny pairs is limited by the memory of its lists', async (t) => {
+  const { store } = await (await new World(1).open(10_000_000)).fill(300, 1)
+  const view = store.pin(store.revision, { canceled: false, onRevoked: () => undefined })
+  const read = view.range(rangeQuery(all()))
+  finish(read.countSteps())
+  const encoder = view.encoder(read, 0x12)
+  finish(encoder.fillSteps(100 * BYTES_PER_PAIR))
+  t.ok(encoder.windowPairs <= 101, `${encoder.windowPairs} pairs`)
+  view.release()
 })
 
 t.test('a canceled call stops before its response has a size', async (t) => {
