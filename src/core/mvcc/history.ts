@@ -39,7 +39,7 @@ export class LogReader implements HistoryReader {
   readonly #kv = new KeyValueView()
   #main: number
   #sub: number
-  /** Consecutive rows from the position on, which were fetched. */
+  /** Fetched rows that are not consumed yet, in order, starting at the reader's position. */
   #fetched: Row[] = []
 
   /** Fetches go through `runner`, for which the store waits before its backend closes. */
@@ -85,7 +85,7 @@ export class LogReader implements HistoryReader {
       this.#fetched.shift()
     }
     if (from >= end) return 0
-    // Changes outlive the turn and rows do not, so the changes of one row share a copy.
+    // The row's memory may be reused after this turn, so copy it, once for all of its changes.
     const [first, last] = [view.start(from), view.end(end - 1)]
     let copy: Uint8Array | undefined
     for (let i = from; i < end; i++) {
@@ -116,7 +116,7 @@ export class LogReader implements HistoryReader {
   }
 }
 
-/** Reads the KeyValues that the keys of the first `changes`, at least one, had before their revisions. */
+/** Reads the previous KeyValue of each change. Stops early at `PREVIOUS_BYTES`, but handles at least one change. */
 export function* previousSteps(
   index: KeyIndex,
   log: RevisionLog,

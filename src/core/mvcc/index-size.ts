@@ -24,14 +24,14 @@ export interface LeaseCounts {
 const KEY_HEAP_BYTES = 34
 /** The key's record, and its place in a leaf that is partly full. */
 const KEY_PAGE_BYTES = 70
-/** The object of a generation before a key's newest one, and the list of them. */
+/** Sizes of one `EndedGeneration` (keys/key-record.ts), and of a key's array of them. */
 const GENERATION_BYTES = 76
 const GENERATIONS_BYTES = 52
-/** The two revisions of such a generation, where each is an object of its own. */
+/** Extra size of an `EndedGeneration` once its two revisions exceed V8's small integers and become heap objects. */
 const BOXED_REVISIONS_BYTES = 2 * 16
-/** A tombstone in its chunk, besides its key: offset, revision, and the head of the key's field. */
+/** Size of a tombstone in a chunk, without its key: offset entry, revision key, and the key's tag and length. */
 export const TOMBSTONE_BYTES = 4 + 18 + 3
-/** A chunk in the directory with its digest, and its row's locator in the backend. */
+/** Heap per chunk: its directory entry with the digest, and the backend's locator of its row. */
 const CHUNK_HEAP_BYTES = 182
 const LEASE_BYTES = 480
 const LEASED_KEY_BYTES = 120
@@ -50,7 +50,7 @@ export function indexSize({ records }: KeyIndex, log: Pick<RevisionLog, 'chunkCo
     Math.ceil(chunks * CHUNK_HEAP_BYTES) +
     leases.size * LEASE_BYTES +
     leases.attachedKeys * LEASED_KEY_BYTES
-  // The census is reserved, because a compaction must be able to run beside a full index.
+  // Always include the memory of a compaction's `Census`, so that it can run when the index is at its limit.
   const bufferBytes = records.size * KEY_PAGE_BYTES + records.chains.usedBytes + Math.ceil(chunks * CENSUS_BYTES)
   return { bytes: heapBytes + bufferBytes, heapBytes }
 }

@@ -40,7 +40,7 @@ const CACHE_BYTES = 96 * 1024 * 1024
 export class Restore {
   /** Complete once `fillSteps` has ended. */
   readonly index = new KeyIndex()
-  /** Reads from the backend that has the rows, or will have them. */
+  /** The rebuilt revision log. It reads values from the backend, which may still be receiving the rows. */
   readonly log: RevisionLog
   readonly #backend: Backend
   readonly #logger: Logger
@@ -77,7 +77,7 @@ export class Restore {
   }
 
   /**
-   * Reads all hints of the backend. `onAdded` may end that by throwing.
+   * Reads all hints of the backend. `onAdded` is called after each slice, and may throw to abort the scan.
    * @throws CorruptStore
    */
   async scan(onAdded?: (hints: readonly Uint8Array[]) => void): Promise<void> {
@@ -130,7 +130,7 @@ export class Restore {
     if (id === undefined) this.#enter(key, (id = this.index.records.add(key, createRevision, version, main, sub)))
     else this.index.putAgain(this.#record.moveTo(id), main, sub)
     const record = this.#record.moveTo(id)
-    // A compaction may have removed puts between a tombstone and this one.
+    // Trust the stored version over the counted one: a compaction may have removed earlier puts of this generation.
     if (record.version !== version) record.set(createRevision, version, main, sub)
     record.setSizes(valueBytes, leaseBytesOf(lease))
     if (lease !== NO_LEASE) this.#leases.set(key, lease)

@@ -1,12 +1,12 @@
-// Helpers for steps (env/scheduler.ts). Steps must read a fixed state (a revision), since writes happen between their
-// slices.
+// Helpers for `Steps`: generators that yield wherever a long task may pause (env/scheduler.ts). Writes happen during
+// the pauses, so such a task must read at a fixed revision.
 
 import { invariant } from '../../base/index.js'
 import type { Steps } from '../../env/index.js'
 
 export type { Steps }
 
-/** Runs `steps` that never wait to the end, without a pause. */
+/** Runs `steps` to completion synchronously. They must not yield a promise. */
 export const finish = <T>(steps: Steps<T>): T => {
   for (;;) {
     const { done, value } = steps.next()

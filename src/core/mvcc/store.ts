@@ -1,5 +1,19 @@
-// The store: index, revisions and their rows in the backend. Writes are synchronous and in memory; their rows reach the
-// backend when the owner commits (`collectRows`, Backend.write, `flushed`).
+// The multi-version key-value store, the counterpart of etcd's `mvcc.store`. Applied entries write to it,
+// member/reads.ts reads from it, and the watch hub listens to its transactions. It has two main parts:
+//
+//   key index (keys/)     maps each key to its revisions; always in memory, and rebuilt at each start (restore.ts)
+//   revision log (log/)   maps each revision to its KeyValue; packed into chunks, which are rows of the backend
+//
+// A write changes only memory. The store's owner later commits the rows of many writes in one batch:
+//
+//   beginWrite, put, end   the new revision becomes readable, and listeners are called
+//   collectRows            hands out the changed rows; reads still find them in memory
+//   Backend.write          the owner writes the batch, while further transactions fill the next one
+//   flushed                the rows may now be evicted, because reads can get them from the backend
+//
+// Reads take no lock, since a write only adds revisions above the one being read. But a compaction or a snapshot from
+// the leader removes revisions. So a read that spans several event-loop turns *pins* its revision, which delays that
+// removal (read/read-pins.ts).
 
 import { invariant, type Key } from '../../base/index.js'
 import { type Backend, type Clock, type RowSink, type TaskQueue, schedulerOf } from '../../env/index.js'
@@ -35,11 +49,11 @@ export interface StoreOptions extends StoreLoadOptions {
   readonly clock: Clock
   /** Revisions between two pauses of a compaction that keeps up with the writers. Default 1000. */
   readonly compactionBatchLimit?: number
-  /** Length of such a pause. Default 10. */
+  /** Length of the pause after each `compactionBatchLimit` revisions. Default 10. */
   readonly compactionSleepMs?: number
   /** Called for each live key with a lease during `open`. */
   readonly onLeasedKey?: OnLeasedKey
-  /** Called when rows of background work wait to be committed. */
+  /** Called when a compaction or defragmentation has changed rows, so that the owner schedules a commit. */
   readonly onRows?: () => void
   readonly compactions?: CompactionObserver
   /** Called when background work failed: the rows contradict each other, or there is a bug. The process must stop. */
@@ -107,9 +121,9 @@ interface StoreState {
 
 export class Store implements WatchSource {
   #state: StoreState
-  /** Runs HashKV, which holds back later compactions. */
+  /** Runs HashKV. It gets priority during a compaction, which may be waiting for the hash to release its pin. */
   readonly #hashing: TaskQueue
-  /** Pins of the states that snapshots have replaced, until they are released. */
+  /** Pins on states that a snapshot has replaced. Tracked until they are released, so that `close` can expire them. */
   readonly #replacedPins = new Set<ReadPins>()
   readonly #found = new KeyState()
   readonly #meters = new PrefixMeters()
@@ -121,10 +135,13 @@ export class Store implements WatchSource {
   #txn: WriteTxn | undefined
   /** Highest size of all rows since space was last reclaimed. */
   #rowBytesMax: number
-  /** Highest `liveTombstoneBytes` since the last `collectRows`, and before it while that batch is written. */
+  /**
+   * Peaks of `#liveTombstoneBytes` during the batch being filled and the batch being written. They keep
+   * `tombstoneBytes` from falling before the tombstones of a deletion are on disk.
+   */
   #tombstonePeaks = { pending: 0, writing: 0 }
   #closed = false
-  /** Revisions removed by the compactors of replaced states. */
+  /** Number of revisions that compactions removed before the last `adopt`, so that the counter survives a snapshot. */
   #removedBefore = 0
 
   private constructor(state: StoreState, revision: number, compactRevision: number, options: StoreOptions) {
@@ -150,7 +167,8 @@ export class Store implements WatchSource {
     const finished = compactionRow(backend, FINISHED_COMPACT_KEY)
     const scheduled = compactionRow(backend, SCHEDULED_COMPACT_KEY)
     index.lost.load(backend.get('meta', LOST_PUTS_KEY))
-    // Earlier releases did not note what their last compaction lost.
+    // A store written by an earlier release has no row of lost puts (keys/lost-puts.ts). Derive those of its last
+    // compaction.
     if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
     await runner.runAsync(restore.forgetSteps(finished))
@@ -194,7 +212,7 @@ export class Store implements WatchSource {
     return { ...this.#counts, compactedRevisions: this.#removedBefore + this.#state.compactor.removed }
   }
 
-  /** Counts reads for responses. */
+  /** Adds `count` range reads to the metrics. */
   noteRanges(count: number): void {
     this.#counts.ranges += count
   }
@@ -251,7 +269,10 @@ export class Store implements WatchSource {
     return this.#state.runner.runAsync(previousSteps(this.#state.index, this.#state.log, changes))
   }
 
-  /** Without `holder` the pin never expires. */
+  /**
+   * Delays the removal of the history from `revision` on, until the returned function is called. Without `holder` the
+   * pin never expires.
+   */
   pinHistory(revision: number, holder?: PinHolder): () => void {
     const { pins } = this.#state
     const pin = pins.pin(revision, holder)
@@ -268,7 +289,7 @@ export class Store implements WatchSource {
     return new RevisionView(this.#state.index, this.#state.log, this.#revision, this.#counts)
   }
 
-  /** Returns the key index as of the newest revision, for this turn. */
+  /** Returns a reader of the key index at the newest revision. It pins nothing, so use it only within this turn. */
   index(): IndexReader {
     return new IndexReader(this.#state.index, this.#revision)
   }
@@ -279,7 +300,7 @@ export class Store implements WatchSource {
     return this.stateOf(key)
   }
 
-  /** Counts a `stateOf` as a read after all. */
+  /** Counts one read in the metrics, for a caller that has used `stateOf` instead of `lookup`. */
   countRead(): void {
     this.#counts.ranges++
   }
@@ -290,7 +311,10 @@ export class Store implements WatchSource {
     return this.#state.index.lookup(key, this.#revision, state) ? state : undefined
   }
 
-  /** Reads a single key at a readable revision. Undefined for other queries, and when the value is cold: use `pin`. */
+  /**
+   * Fast path for a single key at a readable revision. Returns undefined for other queries, and when the value must be
+   * fetched from disk. The caller then reads through `pin`.
+   */
   tryGet(query: RangeQuery): RangeResult | undefined {
     invariant(!this.#closed, 'the store is open')
     return tryGet(this.#state.index, this.#state.log, query, query.revision > 0 ? query.revision : this.#revision)
@@ -356,7 +380,7 @@ export class Store implements WatchSource {
     return this.#state.compactor.finished(this.#compactRevision)
   }
 
-  /** Returns etcd's HashKV at a revision, 0 for the newest. Sliced. */
+  /** Returns etcd's HashKV at a revision, 0 for the newest. The hash is computed in the background. */
   async hashKv(revision: number): Promise<HashKvOutcome> {
     const state = this.#state
     const known = revision === 0 ? undefined : this.#state.hashes.find(revision)
@@ -366,7 +390,8 @@ export class Store implements WatchSource {
     const currentRevision = this.#revision
     const compactRevision = this.#compactRevision
     const at = revision === 0 ? currentRevision : revision
-    // Make later compactions wait: with this compact revision, every row above it counts.
+    // The hash covers the revisions above the current compact revision. Pin it, or a later compaction could remove some
+    // of them before they are hashed.
     const pin = state.pins.pin(compactRevision)
     try {
       const steps = hashKvSteps(state, at, compactRevision)
@@ -433,7 +458,7 @@ export class Store implements WatchSource {
     return EMPTY_IN_USE_BYTES + wholePages(this.#state.log.rowBytes - this.#state.log.deadBytes)
   }
 
-  /** `inUseBytes` with the removed revisions that chunks still hold. */
+  /** `inUseBytes` plus the size of compacted revisions whose chunks have not been rewritten yet. */
   get storedBytes(): number {
     return EMPTY_IN_USE_BYTES + wholePages(this.#state.log.rowBytes)
   }
@@ -462,7 +487,7 @@ export class Store implements WatchSource {
     return deletionBytes(this.#state.index.records)
   }
 
-  /** Keeps totals of these prefixes from now on, and of no others. New ones are counted in the background. */
+  /** Sets the prefixes whose key counts and sizes are tracked. New prefixes are counted in the background. */
   meterPrefixes(prefixes: readonly Key[]): ReadonlyMap<Key, PrefixMeter> {
     const meters = this.#meters.choose(prefixes)
     this.#countMeters()

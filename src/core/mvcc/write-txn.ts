@@ -1,4 +1,17 @@
-// One write transaction: all changes of one applied entry, under one main revision.
+// One write transaction of the store (store.ts): all changes of one applied entry. They share one main revision, and
+// are numbered by sub revisions from 0.
+//
+// There is no write buffer. Each change goes straight into the key index and the revision log, under a revision that
+// the store has not published yet. So a large deletion can pause between steps, and other readers still see all of it
+// or nothing. For example, in a store at revision 7 with the keys b and c:
+//
+//   call            adds                  this transaction reads at   others read at
+//   beginWrite                            7                           7
+//   put a           put 8.0               8                           7
+//   delete [b, d)   tombstones 8.1, 8.2   8                           7
+//   end                                                               8
+//
+// A transaction that changes nothing creates no revision.
 
 import { invariant, type Key, type LeaseId } from '../../base/index.js'
 import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.js'
@@ -9,19 +22,15 @@ import type { PrefixMeters } from './keys/prefix-meters.js'
 import type { RevisionLog } from './log/revision-log.js'
 import type { Steps } from './slices.js'
 
-/** Shared, never written to. */
+/** Initial list of changes, shared by all transactions to save an allocation. Never modified. */
 const NO_CHANGES: StoredChange[] = []
-/** Listeners read a revision with more changes than this from the history. */
+/** Most changes that are collected for the listeners. They read a larger transaction from the history instead. */
 const KEPT_CHANGES_MAX = 1024
 /** A step of a deletion ends after this many index records, or after keys of this size. */
 const DELETE_STEP = 128
 const DELETE_STEP_BYTES = 64 * 1024
 
-/**
- * A write transaction is never undone: the caller has checked everything before the first change. It may stay open
- * across turns. Its changes are in the index and the log at once, but under a revision that no reader is given before
- * `end`.
- */
+/** A write transaction cannot be rolled back, so the caller must check everything before the first change. */
 export class WriteTxn {
   /** The store's revision when the transaction began. */
   readonly beginRevision: number
@@ -38,7 +47,7 @@ export class WriteTxn {
   reads = 0
   #ended = false
 
-  /** Called by the store, which `onEnd` reports to. */
+  /** Only for `Store.beginWrite`. `onEnd` publishes the revision when the transaction ends. */
   constructor(
     index: KeyIndex,
     log: RevisionLog,
@@ -151,7 +160,10 @@ export class WriteTxn {
     return this.#changes !== undefined
   }
 
-  /** Most transactions have a single change, and an array that grows allocates room for seventeen. */
+  /**
+   * Collects a change for the listeners. The first one gets an array of length 1: most transactions have no more, and
+   * `push` on an empty array would allocate 17 slots.
+   */
   #note(change: StoredChange): void {
     if (this.#changes === NO_CHANGES) this.#changes = [change]
     else this.#changes?.push(change)

@@ -9,7 +9,7 @@ import { scanRevisions } from '../log/revision-rows.js'
 
 /** Rows of `meta` whose values may differ between members, or that etcd does not have. */
 const IGNORED = new Set(['consistent_index', 'term', 'storageVersion', LOST_PUTS_KEY.toString()])
-/** Small, since a slice of chunks becomes an object for each revision. */
+/** Bytes scanned at a time. Small, because the scan creates an object for each revision in them. */
 const SLICE_BYTES = 64 * 1024
 
 /**

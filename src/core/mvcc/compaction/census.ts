@@ -1,8 +1,9 @@
-// Counts the survivors in each chunk from the index alone. A pass need not read a chunk that keeps all of its
-// revisions, or none.
+// Counts, from the key index alone, how many revisions of each chunk survive a compaction. A compaction or hash then
+// need not read a chunk that keeps all of its revisions, or none.
 //
-// A count belongs to the range of revisions from one chunk's start to the next one's, and not to a position in the
-// directory. So it stays true while a compaction replaces chunks beside a hash; a new range just has no count.
+// A compaction may replace chunks while a hash uses these counts, which shifts positions in the chunk directory. So a
+// count is stored for a range of revisions, from one chunk's start to the next one's. A chunk with a new range has no
+// count.
 
 import type { Chunk } from '../log/chunk-directory.js'
 import type { RevisionLog } from '../log/revision-log.js'
@@ -16,7 +17,10 @@ export class Census {
   /** First revisions of the ranges, ascending. */
   readonly #mains: Float64Array
   readonly #subs: Uint32Array
-  /** A chunk has fewer than 1000 revisions. The last range has no end, and its count is never used. */
+  /**
+   * Survivors per range; 16 bits suffice for a chunk's fewer than 1000 revisions. The last range is open-ended, and its
+   * count is never used.
+   */
   readonly #counts: Uint16Array
   #length = 0
 
@@ -45,7 +49,7 @@ export class Census {
     if (i >= 0) this.#counts[i]!++
   }
 
-  /** Returns the count of `chunk`, which `next` follows in the directory; undefined if their range is new. */
+  /** Returns the number of survivors in `chunk`, whose successor is `next`; undefined if its bounds have changed. */
   countOf(chunk: Chunk, next: Chunk): number | undefined {
     const i = this.#locate(chunk.main, chunk.sub)
     return this.#startsAt(i, chunk) && this.#startsAt(i + 1, next) ? this.#counts[i] : undefined

@@ -8,8 +8,9 @@
 // - It waits for the backend only because of its own rows, which may fill half of each commit.
 // - Compactions that were requested while another one ran share one pass. As in etcd they store no hash.
 //
-// A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It is a
-// series of short passes, each within the room that the backend grants, so a compaction waits for one of them at most.
+// A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It runs as
+// a series of short passes, each limited to the disk space that the backend grants. A new compaction so waits for one
+// short pass at most.
 
 import { type Key, SerialQueue, formatMs, humanBytes } from '../../../base/index.js'
 import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'
@@ -29,13 +30,13 @@ import { type Rewriting, Sweep } from './sweep.js'
 export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
 export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
 
-/** The pass pauses while more of its own bytes wait to be written than this, and than bytes of the writers. */
+/** A pass waits for a commit while its uncommitted changes exceed both this size and half of all uncommitted bytes. */
 const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
-/** Bytes that a pass visits for each byte written meanwhile. The store then grows by half at most during a pass. */
+/** A pass must visit this many bytes per byte that clients write, so the store grows by half at most during it. */
 const LEAD = 2
 /**
- * Row bytes that one pass of a defragmentation visits, and that a compaction on a tight disk changes before it asks
- * again.
+ * Most row bytes that one pass of a defragmentation visits. Also the bytes that a compaction on a nearly full disk
+ * changes before it checks the free space again.
  */
 const STRETCH_BYTES = 64 * 1024 * 1024
 
@@ -55,9 +56,9 @@ export interface CompactorParts {
   readonly backend: Backend
   readonly clock: Clock
   readonly logger: Logger
-  /** Revisions between two pauses of a pass that is not behind. */
+  /** Revisions that a pass visits between two pauses, as long as it keeps up with the writers. */
   readonly batchLimit: number
-  /** Length of such a pause. */
+  /** Length of the pause after each `batchLimit` revisions. */
   readonly sleepMs: number
   /** Called when rows wait to be committed. */
   readonly onRows: () => void
@@ -87,7 +88,7 @@ export class Compactor {
   readonly #defragmentRunner: TaskQueue
   readonly #postponement: Postponement
   readonly #defragmentations = new SerialQueue()
-  /** Resolves when all passes requested so far are over, written or not. */
+  /** Resolves when all passes requested so far have ended in memory; their rows may not be committed yet. */
   #passes: Promise<void> = Promise.resolve()
   #written: Promise<void> = Promise.resolve()
   #flushWaiters: Waiter[] = []
@@ -95,11 +96,11 @@ export class Compactor {
   #writtenBatch = 0
   #scheduled: number
   #finished: number
-  /** The batch with the row that records the end of the newest compaction, or its beginning if it is postponed. */
+  /** Number of the commit batch that records the end of the newest compaction, or its start if it is postponed. */
   #finishedBatch = 0
-  /** The newest compaction that waits for no read. */
+  /** Revision of the newest compaction that no longer waits for reads of older revisions. */
   #unblocked = -1
-  /** Cost of the passes' row changes that the backend does not have yet, by batch, oldest first. */
+  /** Uncommitted changes of the passes, as in `Sweep.changedBytes`, by batch number, oldest first. */
   readonly #unwritten = new Map<number, number>()
   /** Size that the log would have now without the writes since the current compaction began. */
   #baseBytes = 0
@@ -145,7 +146,7 @@ export class Compactor {
     return Math.max(this.#finished, this.#postponement.revision)
   }
 
-  /** Has the current compaction count as behind until its end. */
+  /** Makes the current compaction run without pauses, and shortens its wait for slow clients. */
   hurry(): void {
     this.#isHurried = this.isBusy
     this.#postponement.shorten(this.#scheduled)
@@ -162,7 +163,7 @@ export class Compactor {
     if (this.#scheduled === this.#finished) this.#beginCounting()
     this.#scheduled = at
     const { index, log, pins } = this.#parts
-    // No new read starts below the compact revision.
+    // Wait for running reads below `at`. New ones are refused already, since the compact revision has moved.
     const released = pins.releasedBelow(at, 'compaction', () => !this.#isHurried)
     const unblocked = released.then(() => (this.#unblocked = Math.max(this.#unblocked, at)))
     log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(at, 0))
@@ -174,7 +175,7 @@ export class Compactor {
     })
   }
 
-  /** Runs the steps of `begin` after `ready` and the earlier passes. Resolves when they are written. */
+  /** Queues the pass that `begin` returns, after `ready` and all earlier passes. Resolves when it is committed. */
   #enqueue(ready: Promise<unknown> | undefined, begin: () => Steps<void> | undefined): Promise<void> {
     // A failed pass leaves everything readable and is resumed at the next start.
     const pass = Promise.all([this.#passes, ready])
@@ -246,7 +247,10 @@ export class Compactor {
     if (this.#stopped) throw new Error('defragmentation was interrupted: the store was closed or replaced')
   }
 
-  /** Writes about `bytesMax` at most. Returns the position for the next pass; undefined at the end. */
+  /**
+   * Runs one pass of a defragmentation, which writes about `bytesMax` at most. Returns the position for the next pass;
+   * undefined at the end.
+   */
   *#defragmentSteps(shared: Defragmentation, from: Position, bytesMax: number): Steps<Position | undefined> {
     const { index, log, backend } = this.#parts
     if (shared.survivors?.at !== this.#finished)
@@ -274,7 +278,10 @@ export class Compactor {
     this.#isHurried = false
   }
 
-  /** Does all of the compaction at `at` that removes nothing. `previous` as in `#steps`. */
+  /**
+   * Postpones the removal of revisions for slow watchers. Stores the compaction's hash now if `previous`, the compact
+   * revision before, is given.
+   */
   *#postponeSteps(at: number, previous: number | undefined): Steps<void> {
     const { log, hashes, logger, onRows } = this.#parts
     if (previous !== undefined) {
@@ -282,7 +289,7 @@ export class Compactor {
       if (hash === undefined) return
       hashes.store(hash)
     }
-    // The row is queued again, since only a batch with rows is written.
+    // The caller waits for the next batch, and an empty batch is never written. So queue this row again.
     log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(this.#scheduled, 0))
     this.#finishedBatch = log.nextBatch
     onRows()
@@ -317,7 +324,7 @@ export class Compactor {
     this.#finishWaiters = release(this.#finishWaiters, at)
     log.queueRow('meta', Buffer.from(FINISHED_COMPACT_KEY), revisionKey(at, 0))
     if (index.lost.forget(at, sweep.keptLost)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
-    // Read before the owner hears of the row, since it may begin that batch at once.
+    // Take the batch number before `onRows`, which may start a commit and so advance `nextBatch`.
     this.#finishedBatch = log.nextBatch
     this.#parts.onRows()
     const hash = sweep.hash()

@@ -25,8 +25,8 @@ export interface HashKvResult {
   /** CRC-32C, u32. */
   readonly hash: number
   /**
-   * The same with lost puts (lost-puts.ts); undefined when there are none. Members compare this one, because those of
-   * earlier releases count such puts.
+   * The hash including the puts that etcd loses (keys/lost-puts.ts); undefined when there are none. Members compare
+   * this hash, because members of earlier releases include such puts.
    */
   readonly wholeHash?: number | undefined
   /** -1 when the store was never compacted. */
@@ -34,21 +34,21 @@ export interface HashKvResult {
   readonly hashRevision: number
 }
 
-/** Decides which compacted revisions count in a hash. All later ones do. */
+/** Selects the revisions up to the compact revision that a hash includes. Later revisions are always included. */
 export interface HashRule {
   /** The compact revision; for the hash of a compaction, the one before it. */
   readonly previous: number
-  /** The revisions up to `previous` that count (see `beginSteps`); undefined when the store was never compacted. */
+  /** The revisions up to `previous` that are hashed (see `beginSteps`); undefined if the store was never compacted. */
   readonly counted: Survivors | undefined
 }
 
-/** The hash of the revisions up to `at`. It takes the chunks in order, each by its digest or by its row. */
+/** Computes the hash of the revisions up to `at`. Add the chunks in order, by their digests or by their rows. */
 export class RevisionHasher {
   readonly #lost: LostPuts
   readonly #at: number
   readonly #rule: HashRule
   #hash = crc32c(KEY_BUCKET)
-  /** The same with lost puts. */
+  /** Like `#hash`, but including the puts that etcd loses (keys/lost-puts.ts). */
   #wholeHash = this.#hash
 
   constructor(lost: LostPuts, at: number, rule: HashRule) {
@@ -58,35 +58,39 @@ export class RevisionHasher {
   }
 
   /**
-   * Returns the part of `chunk` in the hash, if that is its whole digest or nothing. Undefined when its row is needed.
-   * `next` follows it in the directory, and so bounds its revisions.
+   * Returns what `chunk` adds to the hash, if that is known without its row: its whole digest, or an empty one.
+   * Otherwise returns undefined. `next` is the following chunk, whose start bounds the revisions of `chunk`.
    */
   partOf(chunk: Chunk, next: Chunk | undefined): Digest | undefined {
     const { previous, counted } = this.#rule
     if (chunk.digestCount === 0 || next === undefined || next.main > this.#at) return undefined
     if (chunk.main > previous) return chunk.deadCount === 0 ? digestOfChunk(chunk) : undefined
     if (next.main > previous || this.#lost.hasBetween(chunk.main, next.main)) return undefined
-    // No survivor is dead, so equal numbers mean the same revisions.
+    // The digest covers all revisions that are not dead, and the survivors are a subset of those. So if the counts are
+    // equal, the digest covers exactly the survivors.
     const count = counted?.census.countOf(chunk, next)
     if (count === chunk.digestCount) return digestOfChunk(chunk)
     return count === 0 ? EMPTY_DIGEST : undefined
   }
 
-  /** `whole` also has the lost puts. */
+  /** Appends a digest to the hash. `whole` is the same digest including lost puts. */
   add(part: Digest, whole = part): void {
     const isSame = whole === part && this.#wholeHash === this.#hash
     this.#hash = combineCrc(this.#hash, part.crc, part.bytes)
     this.#wholeHash = isSame ? this.#hash : combineCrc(this.#wholeHash, whole.crc, whole.bytes)
   }
 
-  /** Adds the revisions of a row that count, from position `from` on. Returns their digest, with lost puts. */
+  /**
+   * Hashes the revisions of a row that the rule selects, from position `from` on. Returns their digest, including lost
+   * puts.
+   */
   addRow(view: ChunkView, from = 0): Digest {
     const { previous, counted } = this.#rule
     const counts = (i: number): boolean => {
       const main = view.main(i)
       return i >= from && main <= this.#at && (main > previous || counted?.has(view, i, main, view.sub(i)) === true)
     }
-    // The compaction that loses a put still hashes it.
+    // A lost put is still part of the hash of the compaction that loses it. Only later hashes omit it.
     const isLost = (i: number): boolean => view.main(i) <= previous && this.#lost.has(view.main(i), view.sub(i))
     const whole = digestOfRow(view, counts)
     this.add(this.#lost.isEmpty ? whole : digestOfRow(view, (i) => counts(i) && !isLost(i)), whole)
@@ -112,7 +116,7 @@ export function* hashKvSteps(state: HashedState, at: number, compactRevision: nu
   return hash.result()
 }
 
-/** Returns the hash that the pass of a compaction at `at` makes, without that pass; undefined once `isStopped`. */
+/** Computes the hash of a compaction at `at` without removing anything. Returns undefined if it was stopped. */
 export function* compactionHashSteps(
   state: HashedState,
   at: number,
@@ -125,8 +129,9 @@ export function* compactionHashSteps(
 }
 
 /**
- * Of the compacted revisions, those count that survive `at`. When none does, etcd filters nothing: all count that the
- * last compaction leaves, whether or not its pass has run here. `tombstones` as in `survivorSteps`.
+ * Creates a hasher with etcd's rule: a revision up to `previous` is hashed only if a compaction at `at` would keep it.
+ * If that compaction would keep nothing, etcd applies no filter. The hash then includes all that the compaction at
+ * `previous` keeps, even if it has not finished here. For `tombstones`, see `survivorSteps`.
  */
 function* beginSteps(
   { index, log }: HashedState,
@@ -195,7 +200,7 @@ class HashPass {
         const view = this.#rows.view(chunk)
         if (view === undefined) return false
         const digest = this.#hasher.addRow(view, view.seek(this.#main, this.#sub))
-        // No dead revision counts, so these are all the others.
+        // Dead revisions are never hashed. If all others were, save the digest, so that later passes can skip the row.
         if (digest.count === view.count - chunk.deadCount) chunk.setDigest(digest)
         revisions += view.count
       } else {
@@ -215,7 +220,7 @@ class HashPass {
 
   #partAt(pos: number): Digest | undefined {
     const chunk = this.#log.chunkAt(pos)!
-    // A compaction may have merged hashed revisions with later ones.
+    // A compaction may have merged already hashed revisions into this chunk. Its digest would hash them twice.
     if (compareRevisions(chunk.main, chunk.sub, this.#main, this.#sub) < 0) return undefined
     return this.#hasher.partOf(chunk, this.#log.chunkAt(pos + 1))
   }

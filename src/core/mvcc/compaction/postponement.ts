@@ -1,8 +1,8 @@
 // Postpones the pass of a compaction while watchers whose clients are behind still need its history. The compaction is
 // over for everybody else: reads below it are refused, its hash is stored, and its caller has the response.
 //
-// One wait runs at a time, so that the number of compactions costs nothing. Those that come meanwhile share the next
-// wait, which counts from the last of them. So a watcher has between one and two `POSTPONED_MS.roomy`.
+// Only one wait runs at a time, however many compactions are postponed. Compactions that arrive during a wait share the
+// next one, which is timed from the last of them. So a watcher gets one to two times `POSTPONED_MS.roomy` to catch up.
 //
 // Rejected: queueing the events instead, as etcd does. The history already has them, once for all watchers and on disk.
 
@@ -10,8 +10,8 @@ import type { Clock, Timer } from '../../../env/index.js'
 import type { ReadPins } from '../read/read-pins.js'
 
 /**
- * Length of one wait, and of one whose space is needed. The short one lets a client that reads finish a burst, and ends
- * before waiting writes or `etcdctl defrag` time out.
+ * Time that a compaction waits for slow watchers: `roomy` normally, `short` when its space is needed. The short wait
+ * lets a reading client finish a burst of events, but ends before blocked writes or `etcdctl defrag` time out.
  */
 export const POSTPONED_MS = { roomy: 300_000, short: 2000 } as const
 
@@ -21,7 +21,7 @@ export class Postponement {
   readonly #pins: ReadPins
   readonly #clock: Clock
   readonly #onOver: (revision: number) => void
-  /** The newest compaction whose space is needed. */
+  /** Compactions up to this revision get the short wait, because the space that they free is needed. */
   #needed = -1
   /** Time at which `revision` was postponed. */
   #addedMs = 0

@@ -12,10 +12,13 @@ import type { Steps } from '../slices.js'
 /** Keys visited between two chances to pause. */
 export const WALK_STEP = 1024
 const REMEMBERED_KEYS_MAX = 16_384
-/** A block has a bit for each of this many main revisions, all with the same sub revision below this number. */
+/**
+ * Bits in one block of the survivor bitmap. A block covers this many consecutive main revisions for one sub revision.
+ * Sub revisions from this number on are not in the bitmap.
+ */
 const BLOCK_BITS = 1024
 const BLOCK_BYTES = BLOCK_BITS / 8
-/** Limits of the blocks: about 3 bytes for each key, which a compaction can afford beside a full index. */
+/** Size limits of the bitmap: about 3 bytes per key, so that a compaction can run when the index is at its limit. */
 const BLOCKS_MIN = 1024
 const BLOCKS_MAX = 128 * 1024
 const KEYS_PER_BLOCK = 64
@@ -27,19 +30,19 @@ const KEYS_PER_BLOCK = 64
  */
 export class Survivors {
   readonly at: number
-  /** Their number in each chunk. */
+  /** Number of survivors in each chunk. */
   readonly census: Census
   readonly #index: KeyIndex
   readonly #blocksMax: number
-  /** Offsets in `#bits`, by `blockOf`. A block that exists is complete: it was made for its first survivor. */
+  /** Offset of each block in `#bits`, keyed by `blockOf`. A block that exists has the bits of all its survivors. */
   readonly #blocks = new Map<number, number>()
   readonly #bits: Uint8Array
   #isComplete = true
   readonly #kv = new KeyValueView()
   readonly #state = new KeyState()
   /**
-   * State at `at` of searched keys that have changed since; its `mod` is 0 when the key did not exist. A history takes
-   * the longer to search the longer it is, and a pass asks once for each of its revisions.
+   * Caches the state at `at` of keys that have changed since; `mod` is 0 if the key did not exist. Otherwise a pass
+   * would search a key's long history again for each revision in it.
    */
   readonly #remembered = new TextMap<Key, KeyState>()
 
@@ -51,7 +54,7 @@ export class Survivors {
     this.#bits = new Uint8Array(blocksMax * BLOCK_BYTES)
   }
 
-  /** The index must keep its state at `at` for as long as the result is used. */
+  /** Finds the survivors in one walk of the index. Revision `at` must stay readable while the result is used. */
   static *collectSteps(
     index: KeyIndex,
     log: RevisionLog,
@@ -70,7 +73,7 @@ export class Survivors {
     return survivors
   }
 
-  /** Reports whether revision `i` of `view`, which is (main, sub), is such a put. */
+  /** Reports whether entry `i` of `view`, with revision (main, sub), is a put that survives. */
   has(view: ChunkView, i: number, main: number, sub: number): boolean {
     const offset = sub < BLOCK_BITS ? this.#blocks.get(blockOf(main, sub)) : undefined
     const bit = main % BLOCK_BITS

@@ -20,16 +20,18 @@ import type { ReadAhead } from '../log/read-ahead.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Survivors } from './survivors.js'
 
-/** Cost of a changed chunk for the batch that commits it, besides its bytes. */
+/** Fixed cost added to `changedBytes` for each changed chunk, for the work that its commit takes. */
 const CHANGE_BYTES = 2048
 
 /**
- * Chunks with live revisions that a step rewrites: none (a compaction on a tight disk), the half-dead and small ones (a
- * compaction), or also those with any dead revision (a defragmentation).
+ * Policy for rewriting chunks that still have live revisions:
+ * - 'none': rewrite none (a compaction on a nearly full disk).
+ * - 'half dead': rewrite those that are small or at least half dead (a normal compaction).
+ * - 'any dead': also rewrite those with any dead revision (a defragmentation).
  */
 export type Rewriting = 'none' | 'half dead' | 'any dead'
 
-/** Result of the pass for one chunk. */
+/** The revisions of one chunk that the compaction removes; `dead` has a bit for each revision. */
 interface Verdict {
   readonly dead: Uint8Array
   readonly deadCount: number
@@ -38,8 +40,9 @@ interface Verdict {
 }
 
 /**
- * Processes the rows up to the revision of its survivors. The index is pruned only after the pass, since it tells which revisions the
- * compaction keeps. The pass goes upwards, so that after a crash no put is visible whose tombstone was removed.
+ * Removes dead revisions from the chunks up to the compact revision. It goes in ascending order: if a tombstone were
+ * removed before the puts of its key, a crash in between would bring the key back. The index is pruned only after the
+ * pass, which needs it to tell the survivors.
  */
 export class Sweep {
   readonly #index: KeyIndex
@@ -49,16 +52,16 @@ export class Sweep {
   readonly #survivors: Survivors
   /** Undefined when the pass makes no hash. */
   readonly #hasher: RevisionHasher | undefined
-  /** Lost puts that stay. */
+  /** Lost puts (keys/lost-puts.ts) that survive this compaction, and so must still be tracked. */
   readonly keptLost = new RevisionSet()
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
   #pos: number
   /** Number of revisions removed by the pass so far. */
   removed = 0
-  /** Number of revisions that the pass has passed, and the size of their rows, read or not. */
+  /** Number of revisions visited so far, and the size of their rows, including rows that were skipped unread. */
   visited = 0
   visitedBytes = 0
-  /** Cost of the row changes so far for the backend. */
+  /** Estimated cost of committing the changes so far: the new rows, plus `CHANGE_BYTES` per changed chunk. */
   changedBytes = 0
 
   /** `pos`: position of the first chunk. */
@@ -127,7 +130,8 @@ export class Sweep {
   #keeps(pos: number): 'all' | 'none' | undefined {
     const chunk = this.#log.chunkAt(pos)!
     const next = this.#log.chunkAt(pos + 1)
-    // The census counts neither the tombstones at the compact revision nor later revisions, and both stay.
+    // The census is incomplete for a chunk that reaches the compact revision: tombstones at that revision and all later
+    // revisions survive, but are not counted.
     if (chunk.digestCount === 0 || next === undefined || next.main >= this.#at) return undefined
     if (this.#index.lost.hasBetween(chunk.main, next.main)) return undefined
     const count = this.#survivors.census.countOf(chunk, next)
@@ -142,7 +146,7 @@ export class Sweep {
     if (this.#hasher !== undefined && this.#hasher.partOf(chunk, this.#log.chunkAt(pos + 1)) === undefined) return true
     if (keeps === 'none' || rewriting === 'none') return false
     if (isWasteful(chunk, chunk.deadBytes, rewriting)) return true
-    // A small chunk between two that stay has nothing to merge with, and every pass would read it in vain.
+    // Read a small chunk only if a neighbour may merge with it. Otherwise every pass would read it in vain.
     return isSmall(chunk) && (this.#mayMerge(pos - 1) || this.#mayMerge(pos + 1))
   }
 
@@ -162,7 +166,8 @@ export class Sweep {
 
   #passByRow(chunk: Chunk, view: ChunkView, rewrite: Rewrite, rewriting: Rewriting): void {
     const next = this.#log.chunkAt(this.#pos + 1)
-    // A chunk that is new since the last compaction counts as it was before this pass, an older one as it is after it.
+    // Try the digest both before and after removing revisions. A chunk written since the last compaction is hashed with
+    // all its revisions, an older chunk only with its survivors.
     let part = this.#hasher?.partOf(chunk, next)
     const verdict = this.#judge(view)
     this.visited += view.count
@@ -205,7 +210,7 @@ export class Sweep {
   #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadCount, deadBytes }: Verdict, rewriting: Rewriting): boolean {
     if (rewriting === 'none') return deadCount === view.count
     if (isWasteful(chunk, deadBytes, rewriting)) return true
-    // The newest chunk is still being extended.
+    // Small chunks are merged, except the newest one, which writes still extend.
     return isSmall(chunk) && this.#log.chunkAt(this.#pos + 1) !== undefined
   }
 }
@@ -229,7 +234,7 @@ class Rewrite {
     this.#log = log
   }
 
-  /** Adds the chunk right after the previous one. */
+  /** Adds the live revisions of `chunk` to the run. It must directly follow the chunk added before. */
   take(chunk: Chunk, view: ChunkView, { dead, deadCount }: Verdict): void {
     this.#sources.push(chunk)
     this.#gone += deadCount

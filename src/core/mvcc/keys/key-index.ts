@@ -110,7 +110,7 @@ export class KeyIndex {
       if (this.#visited.moveTo(id).lookup(at, state, subLimit)) counted.keys++
     }
     for (;;) {
-      // The counts of the leaves know whole revisions only.
+      // The leaves cache counts only for whole revisions, so a read within a transaction must visit each key.
       const last: Key | undefined =
         subLimit === Infinity
           ? this.#tree.count(from, hi, at, COUNT_STEP, counted)

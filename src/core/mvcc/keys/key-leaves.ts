@@ -35,7 +35,7 @@ const NEXT = 2
 const LIVE = 3
 const SINCE = 4
 const HEAD_WORDS = 6
-/** 64 bytes. */
+/** Words in a cache line of 64 bytes. */
 const LINE_WORDS = 16
 
 const PAGE_BITS = 7
@@ -45,7 +45,7 @@ export class Leaves {
   readonly #names: KeyNames
   readonly #keysMax: number
   readonly #leafWords: number
-  // Two views of each page.
+  // Each page is accessed both as 32-bit words and as doubles.
   readonly #words: Int32Array[] = []
   readonly #numbers: Float64Array[] = []
   #count = 0
@@ -259,7 +259,7 @@ export class Leaves {
 
   /** Narrows the range of `leaf` to [low, high). */
   setFences(leaf: number, low: Key | undefined, high: Key | undefined): void {
-    // Ordinals that tell all keys apart are good enough; new ones would require reading every key.
+    // Recomputing the ordinals reads every key, so skip it while the old ones still tell all keys apart.
     if (this.count(leaf) === 0 || this.#hasTies(leaf)) this.#share(leaf, sharedLength(low, high))
   }
 
@@ -317,12 +317,12 @@ export class Leaves {
     return (leaf % PAGE_LEAVES) * this.#leafWords
   }
 
-  /** Offset of its ordinals in the numbers of its page. */
+  /** Returns the index of the leaf's first ordinal in its page, counted in doubles. */
   #ordinalsAt(leaf: number): number {
     return (this.#at(leaf) + HEAD_WORDS) >> 1
   }
 
-  /** Offset of its ids in the words of its page. */
+  /** Returns the index of the leaf's first id in its page, counted in words. */
   #idsAt(leaf: number): number {
     return this.#at(leaf) + HEAD_WORDS + 2 * this.#keysMax
   }

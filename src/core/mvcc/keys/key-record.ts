@@ -56,7 +56,7 @@ export class KeyState {
   mod = 0
   sub = 0
   version = 0
-  /** See `sizesAt`. */
+  /** `sizeBytes` and `leaseBytes`, packed into one number (see `sizesAt`). */
   sizes = 0
 
   /** Size of the stored KeyValue. */
@@ -64,7 +64,7 @@ export class KeyState {
     return Math.floor(this.sizes / LEASE_BYTES_END)
   }
 
-  /** Size of its lease's field; 0 without a lease. */
+  /** Encoded size of the KeyValue's lease field; 0 without a lease. */
   get leaseBytes(): number {
     return this.sizes % LEASE_BYTES_END
   }
@@ -74,7 +74,7 @@ export class KeyState {
 const CREATE = 0
 const VERSION = 1
 const MAIN = 2
-/** The number after MAIN is two words of 32 bits. */
+/** Offset, in 32-bit words, of the two words after MAIN that hold the sub revision and the sizes. */
 const SUB_WORD = 6
 /** Main revision of the tombstone; 0 while the key is live. */
 const DELETED = 4
@@ -90,15 +90,13 @@ const NONE: readonly EndedGeneration[] = []
 
 class Page {
   readonly numbers: Float64Array
-  /** The same memory: number i is the words 2i and 2i + 1. */
+  /** View of `numbers` as 32-bit words: number i is the words 2i and 2i + 1. */
   readonly words: Uint32Array
   /** For each slot the sub revision of the tombstone. */
   readonly deletedSubs: Uint32Array
   /** Keys by slot, with holes for unused records. */
   readonly keys: Key[]
-  /**
-   * For each slot the chain of puts of the newest generation before the last one. Allocated with the first such chain.
-   */
+  /** For each slot, the chain of the newest generation's puts, except its last put. Allocated on first use. */
   chains: Uint32Array | undefined
   /** For each slot the earlier generations, oldest first. Allocated with the first one. */
   ended: (EndedGeneration[] | undefined)[] | undefined
@@ -125,7 +123,10 @@ export class KeyRecords implements KeyNames {
   /** Number of `EndedGeneration` objects, and of the keys that have any. Only `KeyRecord` changes them. */
   endedGenerations = 0
   recreatedKeys = 0
-  /** Set once such an object has a revision beyond V8's small integers. V8 then boxes the revisions of all of them. */
+  /**
+   * Set once an `EndedGeneration` has a revision beyond V8's small integers. V8 then stores the revisions of all
+   * instances as heap objects, which the memory estimate must count.
+   */
   hasBoxedRevisions = false
   readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
   readonly #pages = this.#table.pages
@@ -137,7 +138,7 @@ export class KeyRecords implements KeyNames {
   #size = 0
   #liveCount = 0
   readonly #cursor = new KeyRecord(this)
-  /** Receives the lookups whose result is used at once. */
+  /** Reusable target for lookups whose result is not retained. */
   readonly scratch = new KeyState()
 
   /** Adds a record whose first known revision is a put. */
@@ -288,7 +289,7 @@ export class KeyRecord {
     return this.#page.deletedSubs[this.#slot]!
   }
 
-  /** Chain of puts of the newest generation before the last one. */
+  /** Returns the chain of the newest generation's puts, except its last put. */
   #older(): number {
     const { chains } = this.#page
     return chains === undefined ? NO_CHAIN : chains[this.#slot]!
@@ -315,7 +316,7 @@ export class KeyRecord {
     this.#records.endedGenerations++
     if (generation.main > SMALL_INTEGER_MAX) this.#records.hasBoxedRevisions = true
     if (before === undefined) this.#records.recreatedKeys++
-    // `push` leaves room for 16 more, which is too much for a short list.
+    // `push` allocates 16 spare slots, which wastes memory on a short list. `concat` allocates none.
     if (before !== undefined && before.length >= 16) before.push(generation)
     else ended[this.#slot] = (before ?? NONE).concat(generation)
   }
@@ -327,7 +328,7 @@ export class KeyRecord {
     this.#setOlder(NO_CHAIN)
   }
 
-  /** Starts a generation with a put. Only `KeyRecords` calls this and the next method from outside. */
+  /** Starts a generation with a put. Public only for `KeyRecords`, as is `clear`. */
   begin(create: number, version: number, main: number, sub: number): void {
     this.set(create, version, main, sub)
     this.#page.numbers[this.#at + DELETED] = 0

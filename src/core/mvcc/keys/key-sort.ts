@@ -5,7 +5,7 @@
 import type { Key } from '../../../base/index.js'
 import type { Steps } from '../slices.js'
 
-/** Positions take the low 28 bits of a number, three digits the 25 above. */
+/** A packed number has the key's position in its low 28 bits, and three digits of the key in the 25 bits above. */
 const POSITIONS = 2 ** 28
 const DIGITS = 3
 /** A digit is a byte plus one, or 0 behind the end of the key. */

@@ -173,7 +173,7 @@ export class KeyTree {
     let left = max
     for (; leaf !== NO_LEAF; leaf = leaves.next(leaf), pos = 0) {
       const end = leaves.endIn(leaf, hi)
-      // One live key, or the end of the range, saves counting the leaf.
+      // Counting a leaf's live keys is costly. Skip that if its next key is live, or the range ends within it.
       const mayBeDead =
         liveAt !== undefined && pos < end && end === leaves.count(leaf) && !this.#names.isLive(leaves.idAt(leaf, pos))
       if (mayBeDead) {
@@ -254,7 +254,7 @@ export class KeyTree {
     const { leaf, pos } = path
     const leaves = this.#leaves
     const count = leaves.count(leaf)
-    // Ascending insertions leave full leaves behind.
+    // A key beyond the leaf's last one starts an empty leaf, so that ascending insertions fill leaves completely.
     const kept = pos === count ? count : count >> 1
     const right = leaves.split(leaf, kept)
     const separator = kept === count ? key : leaves.keyAt(right, 0)
@@ -327,7 +327,7 @@ export class KeyTree {
     return true
   }
 
-  /** Merges inner nodes at `level` in the same way. */
+  /** Like `#mergeLeaves`, for the inner nodes at `level`. */
   #mergeNodes(path: Path, level: number, at: number): boolean {
     const parent = path.nodes[level - 1]!
     if (at < 0 || at >= parent.count) return false
@@ -347,7 +347,7 @@ export class KeyTree {
 const lowOf = (path: Path, level: number, at: number): Key | undefined =>
   at > 0 ? path.nodes[level]!.keys[at - 1] : lowFence(path, level)
 
-/** Returns the separator after that child. */
+/** Returns the separator after child `at` of the path's node at `level`; undefined when there is none. */
 const highOf = (path: Path, level: number, at: number): Key | undefined => {
   const node = path.nodes[level]!
   return at < node.count ? node.keys[at] : highFence(path, level)
@@ -357,7 +357,7 @@ const highOf = (path: Path, level: number, at: number): Key | undefined => {
 const lowFence = (path: Path, level: number): Key | undefined =>
   level === 0 ? undefined : lowOf(path, level - 1, path.positions[level - 1]!)
 
-/** Returns its upper bound. */
+/** Returns the upper bound of the path's node at `level`. */
 const highFence = (path: Path, level: number): Key | undefined =>
   level === 0 ? undefined : highOf(path, level - 1, path.positions[level - 1]!)
 

@@ -26,7 +26,9 @@ export class RevisionSet {
 }
 
 export class LostPuts {
-  /** Puts behind a tombstone of the same transaction, which no compaction has reached. */
+  /**
+   * Puts whose transaction first deleted the same key. They become lost if a compaction hits exactly their revision.
+   */
   readonly #exposed = new RevisionSet()
   readonly #lost = new RevisionSet()
 
@@ -38,7 +40,7 @@ export class LostPuts {
     return this.#lost.has(main, sub)
   }
 
-  /** Reports whether any has a main revision from `first` to `last`, both included. */
+  /** Reports whether any lost put has a main revision from `first` to `last`, both included. */
   hasBetween(first: number, last: number): boolean {
     if (this.isEmpty) return false
     for (const main of this.#lost.byMain.keys()) if (first <= main && main <= last) return true
@@ -50,7 +52,7 @@ export class LostPuts {
     this.#exposed.add(main, sub)
   }
 
-  /** A compaction at `at` begins. Returns true when it loses a put. */
+  /** Marks the puts that etcd loses in a compaction at `at`. Returns true if there are new ones. */
   compact(at: number): boolean {
     const exposed = this.#exposed.byMain
     const subs = [...(exposed.get(at) ?? [])].filter((sub) => !this.has(at, sub))
@@ -59,7 +61,7 @@ export class LostPuts {
     return subs.length > 0
   }
 
-  /** Forgets those at or below `at` that are not in `stored`. Returns true when there were any. */
+  /** Forgets the lost puts up to `at` that a compaction has removed: all not in `stored`. True if there were any. */
   forget(at: number, stored: RevisionSet): boolean {
     let hasForgotten = false
     for (const [main, subs] of this.#lost.byMain) {
@@ -70,7 +72,7 @@ export class LostPuts {
     return hasForgotten
   }
 
-  /** Returns the value of the row; undefined when it must not exist. */
+  /** Encodes the value of the row `LOST_PUTS_KEY`. Without lost puts it returns undefined, which deletes the row. */
   encode(): Uint8Array | undefined {
     const keys = [...this.#lost.byMain].flatMap(([main, subs]) => [...subs].map((sub) => revisionKey(main, sub)))
     return keys.length === 0 ? undefined : concatBytes(keys)

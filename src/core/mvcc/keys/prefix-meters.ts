@@ -19,7 +19,7 @@ export class PrefixMeter {
   bytes = 0
   /** First key that is not counted yet. Until it is `end`, the totals are too low. */
   uncounted: Key
-  /** The meter with the longest prefix of this one's. */
+  /** The nearest enclosing meter, such as that of `/a/` for `/a/b/`. */
   parent: PrefixMeter | undefined = undefined
 
   constructor(prefix: Key) {
@@ -44,7 +44,7 @@ export class PrefixMeters {
     return this.#meters.length === 0
   }
 
-  /** Returns the meter with the longest prefix of `key`; its parents are the other ones. */
+  /** Returns the meter with the longest prefix of `key`. Follow `parent` for the other meters that cover `key`. */
   innermost(key: Key): PrefixMeter | undefined {
     const meters = this.#meters
     let [lo, hi] = [0, meters.length]

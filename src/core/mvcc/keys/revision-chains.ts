@@ -22,7 +22,7 @@ const PAGE_NUMBERS = 1 << PAGE_BITS
 const OLDER = 0
 const COUNT = 1
 const HEAD_NUMBERS = 2
-/** Words of a revision, from the start of its main revision. */
+/** Offset of the sub revision within an entry of a block, in 32-bit words. */
 const SUB_WORD = 2
 /** Capacities of the smallest and the largest blocks in revisions, as powers of two. */
 const SMALLEST = 1
@@ -44,13 +44,13 @@ export type RevisionVisitor = (main: number, sub: number, sizes: number) => bool
 /** Limits one revision to 2^28 changes; beyond that an assertion stops the member. No key index holds so many keys. */
 const SUB_BITS = 28
 const SUB_MASK = (1 << SUB_BITS) - 1
-/** The field of a lease has less than this many bytes. */
+/** Exclusive upper bound of the encoded size of a KeyValue's lease field. */
 export const LEASE_BYTES_END = 16
 
 /** Returns the sub revision of the two words at `pos`. */
 export const subAt = (words: Uint32Array, pos: number): number => words[pos]! & SUB_MASK
 
-/** Returns their sizes: that of the KeyValue times `LEASE_BYTES_END`, plus that of its lease's field. */
+/** Returns the packed sizes in the two words at `pos`: KeyValue size * `LEASE_BYTES_END` + size of the lease field. */
 export const sizesAt = (words: Uint32Array, pos: number): number =>
   words[pos + 1]! * LEASE_BYTES_END + (words[pos]! >>> SUB_BITS)
 
@@ -62,7 +62,7 @@ export function setSubAndSizes(words: Uint32Array, pos: number, sub: number, siz
 
 class Page {
   readonly numbers: Float64Array
-  /** The same memory: number i is the words 2i and 2i + 1. */
+  /** View of `numbers` as 32-bit words: number i is the words 2i and 2i + 1. */
   readonly words: Uint32Array
   /** Capacity of its blocks: `1 << size` revisions. */
   readonly size: number
@@ -76,14 +76,14 @@ class Page {
 
 const NO_PAGE = new Page(0, 0)
 
-/** Numbers of a block with room for `1 << size` revisions. */
+/** Returns the length, in doubles, of a block for `1 << size` revisions. */
 const blockNumbers = (size: number): number => HEAD_NUMBERS + (2 << size)
 
-/** A chain is identified by the id of its newest block, which changes with each update. */
+/** Stores the chains of all keys. A chain's id is that of its newest block, so `push` may change it. */
 export class RevisionChains {
   readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
   readonly #pages = this.#table.pages
-  /** Supplies by block size. */
+  /** One allocator for each block size. */
   readonly #supplies = Array.from({ length: LARGEST + 1 }, (_, size) => {
     const numbersPerSlot = blockNumbers(size)
     const slotsPerPage = Math.floor(PAGE_NUMBERS / numbersPerSlot)

@@ -1,5 +1,5 @@
-// Allocates slots of one size in pages of numbers, and gives up a page when its last slot is freed. Otherwise the
-// memory of a compacted history would be lost to keys, and that of deleted keys to history.
+// Allocates fixed-size slots in pages of numbers, and frees a page with its last slot. Otherwise memory that once held
+// revisions could never be reused for keys, or the other way round.
 
 import { invariant } from '../../../base/index.js'
 
@@ -10,7 +10,7 @@ export interface SlotPage {
   readonly numbers: Float64Array
 }
 
-/** Use of one page. */
+/** Tracks the used and free slots of one page. */
 class Occupancy {
   readonly number: number
   used = 0
@@ -25,7 +25,7 @@ class Occupancy {
 
 /** Pages by number. Several `SlotSupply` may share them. */
 export class PageTable<Page extends SlotPage> {
-  /** `none` stands for pages that were given up. */
+  /** Pages by number. A freed page is replaced by the placeholder `#none`. */
   readonly pages: Page[] = []
   readonly #none: Page
   readonly #pagesMax: number
@@ -65,7 +65,9 @@ export class SlotSupply<Page extends SlotPage> {
   readonly #table: PageTable<Page>
   readonly #shape: SlotShape<Page>
   readonly #occupancies = new Map<number, Occupancy>()
-  /** The page that is being filled. It stays when it is empty, so that one slot does not allocate a page each time. */
+  /**
+   * The page being filled. It is not freed when empty, or taking and freeing one slot would allocate a page each time.
+   */
   #current: Occupancy | undefined
   /** Other pages with free slots. */
   readonly #roomy = new Set<Occupancy>()

@@ -25,20 +25,20 @@ export class Chunk {
   rowBytes = 0
   /** Revisions that compaction has removed but the row still holds. */
   deadCount = 0
-  /** Bytes that they take in the row. */
+  /** Bytes that the dead revisions take in the row. */
   deadBytes = 0
   /** Size of the row that lists the removed revisions, key and value; 0 without such a row. */
   deadRowBytes = 0
   /** The row value, while it is in memory. */
   view: ChunkView | undefined = undefined
-  /** Position of the table of its values. */
+  /** Page and offset of the chunk's value table (value-tables.ts). */
   tablePage: TablePage | undefined = undefined
   tableAt = 0
   /** Number of the batch that writes the row; 0 once the backend has it. Rows being written stay in memory. */
   batch = 0
   /** CRC-32C of its digest (digest.ts). Signed, so that V8 needs no object for it. */
   digestCrc = 0
-  /** The flags, and `digestCount` above them. A field for each would take 8 bytes of every chunk. */
+  /** The flags in the low bits, and `digestCount` in the rest. Each separate field would cost 8 bytes per chunk. */
   #bits = 0
 
   constructor(main: number, sub: number) {
@@ -46,7 +46,7 @@ export class Chunk {
     this.sub = sub
   }
 
-  /** Number of revisions in its digest, which are all that are not dead; 0 without a digest. */
+  /** Number of revisions that the digest covers: all that are not dead. 0 if the chunk has no digest. */
   get digestCount(): number {
     return this.#bits >> FLAG_BITS
   }
@@ -65,7 +65,7 @@ export class Chunk {
     this.#bits = withFlag(this.#bits, USED, isSet)
   }
 
-  /** Whether the row was cached at the last `age`, and has had no second chance since. */
+  /** Set by `ChunkCache.age`, whose next call evicts the row unless it was used in between. */
   get isAged(): boolean {
     return (this.#bits & AGED) !== 0
   }
@@ -92,7 +92,7 @@ const withFlag = (bits: number, flag: number, isSet: boolean): number => (isSet 
  */
 export class ChunkDirectory {
   readonly #chunks: Chunk[] = []
-  /** First main revisions of the chunks, side by side: a search touches no chunk. */
+  /** First main revision of each chunk, copied here so that a binary search need not load the chunk objects. */
   readonly #mains: number[] = []
   #gapStart = 0
   #gapLength = 0
@@ -164,7 +164,10 @@ export class ChunkDirectory {
   }
 }
 
-/** A full cache evicts many rows at once: each walk of a `Set` first skips all slots that were deleted before. */
+/**
+ * A full cache shrinks to this fraction of its limit. Evicting one row at a time would be slow, because each iteration
+ * of a `Set` first skips all slots that were deleted before.
+ */
 const SHRUNK_SHARE = 0.99
 
 /** Part of the cache for rows that were written and not read. */
@@ -177,7 +180,7 @@ const WRITTEN_SHARE = 1 / 4
  */
 export class ChunkCache {
   #bytesMax: number
-  /** The part of the limit that written rows have their share of. */
+  /** The part of `#bytesMax` that is not borrowed from the value tables. `WRITTEN_SHARE` is a fraction of it. */
   #baseBytes: number
   readonly #memory: RowMemory
   readonly #read = new Set<Chunk>()
@@ -201,8 +204,8 @@ export class ChunkCache {
   }
 
   /**
-   * Reports whether a row that was read fits without an eviction, also when more rows are written: into the base, or
-   * into the whole limit if it `isFetched`.
+   * Reports whether a row that was read fits without an eviction, leaving the space for written rows free. A row from
+   * the thread pool (`isFetched`) may use the whole limit, any other only `#baseBytes`.
    */
   hasRoomFor(chunk: Chunk, isFetched: boolean): boolean {
     const roomBytes = (isFetched ? this.#bytesMax : this.#baseBytes) - this.#baseBytes * WRITTEN_SHARE
@@ -240,12 +243,12 @@ export class ChunkCache {
     this.#bytes -= chunk.rowBytes
   }
 
-  /** Frees the rows that were not used since the last call. Their memory does not wait for other rows. */
+  /** Evicts the rows that were not used since the last call. Their memory is freed, not pooled for reuse. */
   age(): void {
     for (const queue of [this.#read, this.#written]) {
       for (const chunk of queue) {
         const isOld = chunk.isAged && !chunk.used
-        // A written row that was read keeps its claim to the larger queue.
+        // Promote a written row that was read now, because its `used` flag is cleared below.
         if (chunk.used && this.#written.delete(chunk)) {
           this.#writtenBytes -= chunk.rowBytes
           this.#read.add(chunk)

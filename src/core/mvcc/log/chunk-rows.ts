@@ -1,5 +1,9 @@
-// The rows of chunks, for readers. A value is taken from the first of these that has it: a row in memory, the backend by
-// the table of its chunk (value-tables.ts), its whole row with a blocking call, its whole row from the thread pool.
+// Gives readers the rows of chunks, and single values in them. It tries the cheapest source first:
+//
+// 1. The row in memory.
+// 2. A blocking read of only the value, located by the chunk's value table (value-tables.ts).
+// 3. A blocking read of the whole row.
+// 4. A *fetch*: an asynchronous read of the whole row, in the thread pool.
 
 import { poison } from '../../../base/index.js'
 import { type Backend, type TakeBytes, fetchRow } from '../../../env/index.js'
@@ -13,12 +17,12 @@ import type { RowMemory } from './row-memory.js'
 import { ValueTables } from './value-tables.js'
 
 /**
- * Part of the cache for rows, and their largest size, where values can be read alone: a row in memory then saves only a
- * system call. The rest is for tables. What those leave takes rows that were fetched, and so saves the thread pool.
+ * Fraction of the cache for rows, and its cap, if the backend can read single values. A cached row then saves only a
+ * system call, so the rest goes to value tables. Memory that the tables do not use caches fetched rows.
  */
 const ROWS_PART = 1 / 4
 const ROWS_BYTES_MAX = 8 * 1024 * 1024
-/** Room for the backend's framing of a row. */
+/** Extra scratch space for the header and key that the backend reads with a row. */
 const FRAME_BYTES = 1024
 
 export class ChunkRows {
@@ -37,11 +41,11 @@ export class ChunkRows {
   readonly #cache: ChunkCache
   readonly #tables: ValueTables
   #cacheBytes = 0
-  /** Holds the last borrowed value or row, or a row on its way into a slot. */
+  /** Reusable read buffer. Its content is valid until the next read. */
   readonly #scratch = Buffer.allocUnsafeSlow(CHUNK_BYTES + FRAME_BYTES)
-  /** The same for rows of one large value. Weak, so that the next full collection frees it. */
+  /** Read buffer for rows larger than `CHUNK_BYTES`. Weak, so that the next full garbage collection frees it. */
   #largeScratch: WeakRef<Uint8Array> | undefined
-  /** The scratch memory of the last read; only in tests. */
+  /** Only in tests: the buffer of the last read. The next read poisons it, to expose callers that still use it. */
   #lent: Uint8Array | undefined
   /** Fetches in progress, which readers of the same row share. */
   readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
@@ -91,7 +95,7 @@ export class ChunkRows {
     this.#tables.remove(chunk)
     chunk.rowBytes = row.length
     chunk.view = new ChunkView(row)
-    // A small row is likely to be extended.
+    // Build no value table for a small row: the next write is likely to extend the row, which drops the table.
     if (row.length >= SMALL_CHUNK_BYTES) this.#addTable(chunk, chunk.view)
   }
 
@@ -109,8 +113,9 @@ export class ChunkRows {
   }
 
   /**
-   * Reads the KeyValue of a put of `chunk` alone, into memory from `take`. Undefined when its whole row has to be read,
-   * or is in memory, or should be (`cached`); that memory may have been taken all the same.
+   * Reads one KeyValue without the rest of its row, into memory from `take`. Returns undefined if the caller must use
+   * the whole row: it is in memory, should enter the cache (`cached`), or the value cannot be read alone now. `take`
+   * may have been called even then.
    */
   tryValue(chunk: Chunk, main: number, sub: number, cached: boolean, take: TakeBytes): Uint8Array | undefined {
     if (poison !== undefined) this.#nextLoan(undefined)
@@ -126,8 +131,8 @@ export class ChunkRows {
   }
 
   /**
-   * Like `tryView`, for reading some of its values: makes its table. `cached`: keep the row if it had to be read.
-   * `isKept`: the caller keeps a large value without a copy, so such a row needs memory of its own.
+   * Like `tryView`, but also builds the chunk's value table. With `cached`, a row that had to be read may enter the
+   * cache. With `isKept`, a large row is not read into scratch memory, so that the caller can retain its value.
    */
   tryPeek(chunk: Chunk, cached: boolean, isKept = false): ChunkView | undefined {
     const isAdmitted = this.#admits(chunk, cached)
@@ -157,13 +162,13 @@ export class ChunkRows {
    * soon, so it need not be copied out of a larger read.
    */
   async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
-    // Readers keep the value of a larger row without a copy.
+    // A row above `CHUNK_BYTES` never shares a read buffer, because readers retain its value without copying it.
     const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
     this.#fetches.set(chunk, fetching)
     const { rowBytes } = chunk
     try {
       const view = await fetching
-      // A row only changes by growing.
+      // Cache nothing if the chunk changed during the fetch. A row changes only by growing, so its size reveals that.
       if (chunk.rowBytes !== rowBytes || chunk.dropped) return view
       this.#addTable(chunk, view)
       if (chunk.view === undefined && this.#admits(chunk, cached, true)) this.#keep(chunk, view.bytes)
@@ -220,7 +225,7 @@ export class ChunkRows {
     return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk, isFetched))
   }
 
-  /** `row` is borrowed, unless it is larger than a chunk. */
+  /** Caches a copy of `row`. A row above `CHUNK_BYTES` is taken over without a copy. */
   #keep(chunk: Chunk, row: Uint8Array): void {
     chunk.view = new ChunkView(row.length > CHUNK_BYTES ? row : this.memory.copy(row))
     this.#cache.add(chunk, 'read')

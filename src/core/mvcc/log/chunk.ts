@@ -58,7 +58,7 @@ export class ChunkView {
   readonly bytes: Uint8Array
   readonly count: number
   readonly #dataStart: number
-  /** Kept here, since reading it from the row costs a cache miss in every search. */
+  /** Main revision of the first entry. Reading it from the row would cost a CPU cache miss in every search. */
   readonly #firstMain: number
 
   /** @throws CorruptStore when the row does not have the layout above. */
@@ -131,7 +131,7 @@ export class ChunkView {
 
   /** Returns the position of exactly (main, sub), or -1. */
   find(main: number, sub: number): number {
-    // A chunk has no gaps while each revision has one change and no compaction has removed any.
+    // Guess the position first. That is right if each transaction made one change and none was compacted away.
     const guess = main - this.#firstMain
     if (guess >= 0 && guess < this.count && this.main(guess) === main && this.sub(guess) === sub) return guess
     const i = this.seek(main, sub)
@@ -144,7 +144,7 @@ const ownMemory = (sizeBytes: number): Uint8Array => Buffer.allocUnsafeSlow(size
 /** Bytes in front of the KeyValue, in a row that holds one put. */
 export const LONE_HEAD_BYTES = HEADER_BYTES + ENTRY_BYTES + REVISION_KEY_BYTES
 
-/** Fills in those bytes. */
+/** Writes the first `LONE_HEAD_BYTES` of a row whose single KeyValue is already in place. */
 export function completeLoneRow(row: Uint8Array, main: number, sub: number): void {
   row[0] = LAYOUT
   writeUint32(row, 1, 1)
@@ -152,7 +152,10 @@ export function completeLoneRow(row: Uint8Array, main: number, sub: number): voi
   writeRevisionKey(row, HEADER_BYTES + ENTRY_BYTES, main, sub, false)
 }
 
-/** Bytes of a row's data. Unless `main` is `HAS_KEYS`, they are one KeyValue, and its revision key goes before it. */
+/**
+ * Bytes to copy into a row. If `main` is `HAS_KEYS`, they include their revision keys. Otherwise they are one KeyValue,
+ * and `build` writes its revision key.
+ */
 interface Part {
   readonly source: Uint8Array
   readonly start: number

@@ -19,14 +19,14 @@ export interface Digest {
 
 export const EMPTY_DIGEST: Digest = { crc: 0, bytes: 0, count: 0 }
 
-/** Returns the digest that a chunk has. */
+/** Returns the digest that is stored in a chunk's fields, without reading its row. */
 export const digestOfChunk = ({ digestCrc, digestCount, rowBytes, deadBytes }: Chunk): Digest => ({
   crc: digestCrc,
   bytes: rowBytes - CHUNK_HEADER_BYTES - deadBytes - CHUNK_ENTRY_BYTES * digestCount,
   count: digestCount,
 })
 
-/** Returns the digest of the chosen revisions of a row. Adjacent ones take one call of the library. */
+/** Computes the digest of the chosen revisions of a row, with one CRC call for each run of adjacent ones. */
 export function digestOfRow(view: ChunkView, isChosen: (i: number) => boolean): Digest {
   const digest = { crc: 0, bytes: 0, count: 0 }
   for (let i = 0; i < view.count; i++) {
@@ -45,7 +45,7 @@ export function digestOfRow(view: ChunkView, isChosen: (i: number) => boolean): 
 export function digestNewRow(chunk: Chunk, view: ChunkView): number {
   const start = view.start(0)
   const crc = crc32c(view.bytes.subarray(start))
-  // An extended row keeps its dead revisions, and only a pass knows which they are.
+  // A digest must omit dead revisions, and only their number is known here. So a row with any gets no digest yet.
   chunk.setDigest(chunk.deadCount === 0 ? { crc, count: view.count } : EMPTY_DIGEST)
   return combineCrc(crc32c(view.bytes.subarray(0, start)), crc, view.bytes.length - start)
 }

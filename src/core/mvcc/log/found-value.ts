@@ -10,7 +10,9 @@ export class FoundValue {
   end = 0
   /** The row that holds the value; undefined while it is in no row. */
   view: ChunkView | undefined = undefined
-  /** `placeOf` the revision, after a lookup that did not find it in memory. */
+  /**
+   * Position of the revision's chunk (`RevisionLog.placeOf`), for sorting disk reads. Valid if it was not in memory.
+   */
   place = 0
 
   /**
@@ -21,7 +23,7 @@ export class FoundValue {
     return this.bytes.length > CHUNK_BYTES
   }
 
-  /** Returns the KeyValue, frozen and valid without limit. */
+  /** Returns the KeyValue in frozen bytes that stay valid after this turn, copying it if necessary. */
   keep(): Uint8Array {
     const { bytes, start, end } = this
     if (this.view === undefined) return bytes

@@ -18,7 +18,7 @@ const DEAD = 2
 const TOMBSTONE = 1
 const LEASED = 2
 const LEASE_BYTES = 8
-/** Upper bound of the numbers of one revision, or of a hint's head. */
+/** Most bytes that a hint's header takes, or one revision without its key. */
 const NUMBERS_BYTES = 6 * 8 + LEASE_BYTES
 
 /** Hints are written here and copied out within one call, since their size is not known before. */
@@ -77,7 +77,7 @@ function hintOfChunk(view: ChunkView): Uint8Array {
   return hint
 }
 
-/** Yields the hints of all rows in order: the stored ones, or else those of the rows. */
+/** Yields the hints of all rows in order. If `source` stores no hints, they are computed from its rows. */
 export async function* hintsOf(source: RowSource): AsyncGenerator<readonly Uint8Array[]> {
   if (source.hints !== undefined) yield* source.hints()
   else for await (const slice of source.scan('key', EMPTY_BYTES, undefined)) yield slice.map(hintOf)
@@ -115,7 +115,7 @@ export class ChunkHint {
     const list = new Reader(deadList, 1, deadList.length, 0)
     const first = new Reader(hint, r.pos, hint.length, 0)
     const isSame = (): boolean => list.int53(deadList.length) === first.int53(hint.length)
-    // Main, then sub.
+    // The list must belong to this chunk: compare the main revisions, then the sub revisions.
     if (![isSame(), isSame()].every(Boolean)) throw strayList()
     this.dead = deadList.subarray(list.pos)
     return this
@@ -157,13 +157,13 @@ export class HintReader {
   /** The last chunk, held until the next row: that may list its removed revisions. */
   #pending: Uint8Array | undefined
 
-  /** `visit` borrows each chunk. */
+  /** `visit` is called for each chunk, with a cursor that is valid only during the call. */
   constructor(visit: (chunk: ChunkHint) => void) {
     this.#visit = visit
   }
 
   /**
-   * The hints are frozen.
+   * Adds the next hints, which must not be modified afterwards.
    * @throws CorruptStore
    */
   add(hints: readonly Uint8Array[]): void {

@@ -4,7 +4,10 @@ export class LongReadQueue {
   /** Resolves when the last read in line has left; undefined when there is none. */
   #last: Promise<void> | undefined
 
-  /** The read may fetch when `ready` resolves, or at once without it. `leave` frees its place, and is idempotent. */
+  /**
+   * Joins the queue. The read may fetch once `ready` resolves, or at once if that is undefined. It must then call
+   * `leave`, which is idempotent.
+   */
   enter(): { readonly ready: Promise<void> | undefined; readonly leave: () => void } {
     const ready = this.#last
     let resolve: () => void

@@ -3,7 +3,7 @@
 // one pass over the rows fetches the values of several pages. Only a store that cannot read a value without its row,
 // such as an encrypted one, does this.
 //
-// Only values by revision are kept, which never change. The index alone decides which of them a page shows.
+// The read-ahead cannot become stale: it stores values by revision, and the index decides which revisions a page has.
 
 import { EMPTY_BYTES, type Key } from '../../../base/index.js'
 import { CHUNK_BYTES } from './chunk.js'
@@ -13,13 +13,13 @@ import { nextKey } from '../keys/key-index.js'
 /** Default limit of the values fetched for later pages. */
 const AHEAD_BYTES_MAX = 16 * 1024 * 1024
 /**
- * Rows have few of the larger pairs, so that later pages seldom need one again: reading ahead would only delay this
- * page.
+ * Largest average pair size for which reading ahead pays off. A row holds only a few larger pairs, so later pages
+ * seldom need the same row again.
  */
 export const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 8
-/** Read-ahead is dropped after this many deleted keys in a row, ... */
+/** Most values that `find` looks through for a match. It must skip those of keys that have changed since. */
 const SKIPPED_MAX = 16
-/** ... and after this many keys written since their values were fetched. */
+/** The values read ahead are dropped after more than this many consecutive misses. */
 const MISSED_MAX = 64
 
 /** Revisions and offsets of pairs, as in `PairBatch`. */
@@ -32,7 +32,7 @@ const NO_STARTS: Uint32Array = new Uint32Array(0)
 export class PageList {
   /** First key of the next page of this list. */
   next: Key | undefined
-  /** Whether a page was read since another list last wanted this slot. */
+  /** Set when a page is read. It protects the list once from being replaced or aged out. */
   used = true
   /** Size of the pages so far. */
   sizeBytes = 0
@@ -148,15 +148,13 @@ export class PageLists {
     return list
   }
 
-  /**
-   * Keeps a list for its next page. A new list replaces another one of which no page was read since the last attempt.
-   */
+  /** Remembers a list for its next page. It replaces another list only if that one has been idle since the last try. */
   keep(list: PageList): void {
     if (list === this.#list) return
     if (this.#list?.used === true) this.#list.used = false
     else {
       this.#list?.clear()
-      // It was dropped by `resize` during this page.
+      // `resize` may have lowered the limit while this page was being read.
       if (list.heldBytes > this.#bytesMax) list.clear()
       this.#list = list
     }

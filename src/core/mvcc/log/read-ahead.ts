@@ -15,7 +15,7 @@ import { revisionKey } from '../revision-key.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from '../slices.js'
 
-/** Extent of the chunks ahead of the pass whose rows may be held. A scan starts when half of it is used up. */
+/** Limits of how far ahead of the pass rows are fetched. The next scan starts when half of this window is used up. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const WINDOW_CHUNKS = 1024
 /** Unit of the memory that scans read into. */
@@ -25,9 +25,11 @@ export class ReadAhead {
   readonly #log: RevisionLog
   readonly #backend: Backend
   readonly #lastMain: number
-  /** Rows as of their scan. A replaced chunk is another object, and an extended one has a longer row. */
+  /**
+   * Fetched rows. A stale row is never used: a replaced chunk is another object, and an extended one has another size.
+   */
   #rows = new Map<Chunk, ChunkView>()
-  /** Slabs that scans have read into, and those without a needed row. */
+  /** Buffers that scans have read into, and buffers that are free for reuse. */
   #usedSlabs: Uint8Array[] = []
   readonly #freeSlabs: Uint8Array[] = []
   /** Rest of the slab that the scan in progress has taken last. */
@@ -131,7 +133,7 @@ export class ReadAhead {
         this.#rows.set(row.chunk, new ChunkView(value))
         next++
       }
-      // Any number of rows may lie between two chunks, while their deletion is not committed.
+      // Bound the scan: between two wanted chunks may lie any number of rows whose deletion is not committed yet.
       if (next > 0 && scannedBytes > 2 * WINDOW_BYTES) return
     }
     const missing = chunks[next]

@@ -6,18 +6,18 @@
 
 import { type Scheduler, TURN_MS } from '../../../env/index.js'
 
-/** Time for reads in a step whose slice is over, so that a small request need not take the slow way. */
+/** Time for which blocking reads may go on after their time slice, so that a small request avoids the thread pool. */
 const OVERRUN_MS = 1
-/** A read that takes longer than this, and 1 ms for each MiB, is slow. */
+/** A read counts as slow if it takes longer than this plus 1 ms per MiB. */
 const SLOW_READ_MS = 0.25
 const BYTES_PER_MS = 1024 * 1024
-/** A fast read earns 1. A read of more than `STALL_MS` overdraws any credit. */
+/** Credit that a slow read costs; a fast read earns 1. A read longer than `STALL_MS` always starts a back-off. */
 const SLOW_READ_COST = 20
 const CREDIT_MAX = 5 * SLOW_READ_COST
 const STALL_MS = 2 * TURN_MS
 /**
- * After an overdraft, reads are asynchronous for a multiple of the last one's duration, up to a maximum. The multiple
- * is least at first and after a full credit, and doubles with each overdraft.
+ * When the credit runs out, reads are asynchronous for the last read's duration times a factor. The factor doubles with
+ * each back-off, and returns to its minimum once the credit is full.
  */
 const FACTOR_MIN = 8
 const FACTOR_MAX = 256
@@ -43,7 +43,7 @@ export class ReadBackOff {
     return this.#overrunMs >= OVERRUN_MS
   }
 
-  /** False when the read must be asynchronous; otherwise `end` follows it. */
+  /** Asks to start a blocking read. If true, call `end` after the read. If false, read asynchronously. */
   begin(): boolean {
     const scheduler = this.#scheduler
     this.#isInSlice = scheduler.leftMs > 0

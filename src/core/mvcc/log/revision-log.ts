@@ -55,7 +55,7 @@ export class RevisionLog {
   readonly #writing: WrittenBatch[] = []
   #writingBytes = 0
   #batch = 0
-  /** Row around the KeyValue that is being encoded. */
+  /** Row that `takeKeyValue` has allocated for one large KeyValue, until `append` takes it. */
   #loneRow: Buffer | undefined
   #rowBytes = 0
   #deadBytes = 0
@@ -71,7 +71,7 @@ export class RevisionLog {
     return this.#rowBytes + this.#tailRowBytes()
   }
 
-  /** Part of `rowBytes` that removed revisions and their lists take. */
+  /** Part of `rowBytes` taken by compacted revisions, and by the rows that list them. */
   get deadBytes(): number {
     return this.#deadBytes
   }
@@ -110,7 +110,7 @@ export class RevisionLog {
 
   /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
   ageCaches(): void {
-    // Rare writes still extend the last row.
+    // Keep the last row cached even if writes are rare: they can extend it only while it is in memory.
     const { last } = this.#directory
     if (last !== undefined) last.used = true
     this.rows.age()
@@ -128,7 +128,10 @@ export class RevisionLog {
 
   // Writing
 
-  /** Allocates the KeyValue of the next `append`, a put. One that fills a chunk lies in its row, and is never copied. */
+  /**
+   * Allocates memory for the KeyValue of the next put. One above `CHUNK_BYTES` is placed directly in a new row, which
+   * saves copying it.
+   */
   readonly takeKeyValue = (sizeBytes: number): Buffer => {
     if (sizeBytes <= CHUNK_BYTES) return Buffer.allocUnsafe(sizeBytes)
     this.#loneRow = Buffer.allocUnsafeSlow(LONE_HEAD_BYTES + sizeBytes)
@@ -138,8 +141,8 @@ export class RevisionLog {
   /** Adds a revision after all others; `kv` is its KeyValue in stored form, frozen. */
   append(main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
     if (this.#loneRow !== undefined) return this.#appendLone(main, sub, this.#loneRow)
-    // Packing chunk by chunk spreads the work of a batch, and frees many small objects. A tail beyond one chunk would
-    // leave a second row that is too small for a reusable slot (row-memory.ts).
+    // Pack the tail just before it outgrows one chunk. That spreads the work of a batch, and frees many small objects.
+    // Packing later would leave a second row that is too small for a reusable slot (row-memory.ts).
     if (CHUNK_HEADER_BYTES + this.#tailRowBytes() + REVISION_BYTES + kv.length > CHUNK_BYTES) this.#pack(true)
     this.#tail.push(new TailRevision(main, sub, tombstone, kv))
   }
@@ -178,9 +181,9 @@ export class RevisionLog {
   }
 
   /**
-   * Returns the newest chunk to be extended while it is small and in memory, so that slow writes do not leave a row
-   * each. Not when more arrives than fits into it: then its row, once handed out, need not be written again among newer
-   * ones (docs/internals/storage.md).
+   * Reopens the newest chunk if it is small and in memory, so that infrequent writes do not create a row each. A chunk
+   * that was already handed to the backend stays closed if the new revisions would overflow it. That avoids writing its
+   * row again among newer ones (docs/internals/storage.md).
    */
   #reopenLast(isFull: boolean): Chunk | undefined {
     const last = this.#directory.last
@@ -353,8 +356,8 @@ export class RevisionLog {
   }
 
   /**
-   * Returns `view`.
-   * @throws CorruptStore when it does not have the revision.
+   * Checks that `view` contains the revision, and returns `view`.
+   * @throws CorruptStore when the revision is missing.
    */
   checked(view: ChunkView, main: number, sub: number): ChunkView {
     if (view.find(main, sub) < 0) throw missing(main, sub)

@@ -11,7 +11,7 @@ import { isTombstoneKey, mainOf, REVISION_KEY_BYTES, revisionKey, subOf, TOMBSTO
 export interface RevisionRow {
   /** 17 bytes, 18 for a tombstone. */
   readonly key: Uint8Array
-  /** KeyValue. */
+  /** Encoded KeyValue. */
   readonly value: Uint8Array
 }
 
@@ -64,7 +64,7 @@ export async function* scanRevisions(source: RowSource, sliceBytes?: number): As
   }
 }
 
-/** Measures the same rows in the same order, without reading them. */
+/** Reports the key and value size of each row that `scanRevisions` would yield, in order, from the hints alone. */
 export const measureRevisions = async (
   source: RowSource,
   row: (keyBytes: number, valueBytes: number) => void,

@@ -35,7 +35,7 @@ const MAIN_END = 2 ** 32
 const SUB_END = 2 ** 16
 
 const PAGE_BYTES_MAX = 64 * 1024
-/** A new page has this part of the size of all, so that a small store or a small limit has small pages. */
+/** Size of a new page as a fraction of all existing pages, so that a small store or a small limit gets small pages. */
 const PAGE_PART = 1 / 8
 /** A page is dropped when less than this part of its tables is in use. */
 const LIVE_PART_MIN = 1 / 4
@@ -49,7 +49,7 @@ export class ValueTables {
   #bytes = 0
   #bytesMax = 0
 
-  /** Holds nothing until `resize` gives it memory. Only a backend with `readAt` can use any. */
+  /** No table is built until `resize` sets a limit. Tables are of use only if the backend has `readAt`. */
   constructor(backend: Backend) {
     this.#backend = backend
   }
@@ -103,7 +103,7 @@ export class ValueTables {
     if (page.liveBytes < page.usedBytes * LIVE_PART_MIN) this.#drop(page)
   }
 
-  /** Returns the entry of a put, for `read` within this turn; -1 without one. */
+  /** Returns the offset of a put's table entry, or -1 if it has none. Pass it to `read` within this turn. */
   find(chunk: Chunk, main: number, sub: number): number {
     const table = chunk.tablePage?.view
     if (table === undefined) return -1

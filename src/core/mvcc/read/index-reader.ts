@@ -25,10 +25,10 @@ export interface KeyListing extends Pick<quoratepb.KeysRequest, 'folded' | 'dele
 const STEP_KEYS = 256
 const STEP_REVISIONS = 1024
 const KEY_BYTES_PER_REVISION = 256
-/** A page ends after keys of this size. */
+/** A response ends once its keys total this many bytes. */
 const PAGE_BYTES = 256 * 1024
 
-/** Reads the index as of one revision. Its user holds back compactions above that revision. */
+/** Reads the index as of one revision. The caller must keep compactions from removing that revision meanwhile. */
 export class IndexReader {
   readonly #index: KeyIndex
   readonly #revision: number
@@ -85,7 +85,8 @@ export class IndexReader {
   history(key: Key, newest: number, limit: number, compactRevision: number): quoratepb.HistoryResponse {
     const response = new quoratepb.HistoryResponse()
     const { revisions } = response
-    // A running compaction has not removed all that it will. Of the revisions up to its own, it keeps the newest put.
+    // The index may still have revisions that a running compaction will remove. So of those up to the compact revision,
+    // show only the newest put, which survives.
     if (newest < compactRevision) return this.#oldestOnly(key, newest, compactRevision)
     this.#index.get(key)?.visitBefore(Math.min(newest, this.#revision), Infinity, (revision, _sub, sizes) => {
       if (sizes === 0 && revision < compactRevision) return false
@@ -105,7 +106,10 @@ export class IndexReader {
     return response
   }
 
-  /** Looks at one step's keys. Without an entry, `key` is where to continue, or undefined at the end. */
+  /**
+   * Searches one step's worth of keys for the first that `listing` includes. If there is none, the result has no
+   * `entry`, and `key` is where to continue, or undefined at the end.
+   */
   #firstListed(
     from: Key,
     hi: Key,
@@ -116,7 +120,7 @@ export class IndexReader {
       const entry = found === undefined ? this.#entryOf(record, listing) : undefined
       if (entry !== undefined) found = { key: record.key, entry }
     }
-    // Mostly the very next key is listed.
+    // Try a single key first, since the very next key usually matches.
     let next = this.#index.walk(from, hi, 1, visit)
     if (found === undefined && next !== undefined && next < hi) next = this.#index.walk(next, hi, STEP_KEYS, visit)
     return found ?? { key: next }
@@ -158,7 +162,7 @@ class Tally {
     return this.#usage.name
   }
 
-  /** Ignores the keys after the one at which it pauses. */
+  /** Counts the revisions of one key. Does nothing while paused; the caller visits the skipped keys again. */
   readonly visitKey = (record: KeyRecord): void => {
     if (this.isPaused) return
     const { key } = record

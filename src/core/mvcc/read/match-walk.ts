@@ -40,8 +40,8 @@ export class MatchWalk {
   }
 
   /**
-   * Returns false when `onMatch` left a match. The step still visits its other records, so a caller that will stop
-   * early passes the number of matches that it `expects` of the whole walk.
+   * Passes the next matches to `onMatch`, and returns false if it declined one. The index walk cannot stop within a
+   * step, so a caller that will stop early limits the waste with `expects`: the matches it expects of the whole walk.
    */
   step(onMatch: OnMatch, expects = this.#matchesMax): boolean {
     const query = this.#query
@@ -56,7 +56,7 @@ export class MatchWalk {
       }
       this.keys++
     }
-    // Few matches are usually near; among many deleted keys the steps grow.
+    // Begin with only as many records as matches are expected. If many do not match, the steps double in size.
     const records = Math.min(WALK_STEP, Math.max(expects - this.matches, this.#visited))
     this.#visited += records
     // A read within a transaction must see the keys that its later operations delete.

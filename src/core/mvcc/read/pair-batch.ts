@@ -14,12 +14,18 @@ import type { Steps } from '../slices.js'
 /** Takes the KeyValue `bytes[start, end)`, borrowed, of pair `i`. */
 export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) => void
 
-/** Returns the final memory of pair `i`, if it has any in one piece. A pair that is read into it skips `OnPair`. */
+/**
+ * Returns the memory of pair `i` in the response, if that is contiguous. `OnPair` is not called for a pair that is read
+ * directly into it.
+ */
 export type PlaceOf = (i: number, sizeBytes: number) => Uint8Array | undefined
 
 /** From this many values on, reading their whole row is cheaper than reading each. */
 export const ROW_VALUES_MIN = 6
-/** A batch has at most one pair for this many of its bytes, so that its lists take half as much memory as its pairs. */
+/**
+ * Least size that a pair counts as towards a batch's limit. With tiny pairs, this keeps the batch's bookkeeping arrays
+ * within half of that limit.
+ */
 export const BYTES_PER_PAIR = 80
 
 /**
@@ -38,11 +44,11 @@ const FETCH_BYTES = 1024 * 1024
 export const fieldBytes = (sizeBytes: number): number => 1 + varintSize(sizeBytes) + sizeBytes
 
 export interface ReadStyle {
-  /** Keep the rows that had to be read. */
+  /** Whether rows that are read from the backend may enter the cache. */
   readonly cached: boolean
   /** The pairs belong to a large read. Such reads queue to fetch, so that they never fill the disk's queue. */
   readonly isLong: boolean
-  /** Has values that were read ahead. */
+  /** Values that were read ahead for a paginated list. They are searched first. */
   readonly list?: PageList | undefined
 }
 
@@ -109,7 +115,10 @@ export class PairBatch {
     if (missing.length > 0) yield* this.#missingSteps(log, yield* byPlaceSteps(missing, places), style, onPair, placeOf)
   }
 
-  /** Compaction may move revisions meanwhile: the order of `missing` is then less efficient, never wrong. */
+  /**
+   * Reads the values that were not in memory, in log order. If a compaction moves revisions meanwhile, that order
+   * becomes less efficient, but the result stays right.
+   */
   *#missingSteps(log: RevisionLog, missing: Missing, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
     const { pairs, places } = missing
     const { rows } = log
@@ -132,7 +141,8 @@ export class PairBatch {
         continue
       }
       const view = rows.tryPeek(chunk, style.cached)
-      // The next slice is nearer than the thread pool.
+      // The blocking read was refused because the time slice is over. Retry once after a pause, which is faster than
+      // the thread pool.
       if (view === undefined && pausedAt < n && rows.blocking?.isOverrun === true) {
         pausedAt = n
         yield

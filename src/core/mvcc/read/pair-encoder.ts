@@ -7,10 +7,10 @@ import { fieldBytes } from './pair-batch.js'
 import type { RangeRead } from './range-read.js'
 import type { Steps } from '../slices.js'
 
-/** Values that are not in memory cost a read each in a small window. In a large one they may share rows, and reads. */
+/** Largest window. Windows grow when values come from disk, because values of one row and window share a read. */
 const WINDOW_BYTES_MAX = 16 * 1024 * 1024
 const WINDOW_GROWTH = 8
-/** Smaller blocks have memory of their own. */
+/** Blocks below this size are allocated directly instead of taken from the pool. */
 const POOLED_BYTES_MIN = BLOCK_BYTES / 4
 
 /**
@@ -30,10 +30,10 @@ export class PairEncoder {
   readonly #pool: BlockPool
   /** Size of the pairs that are not encoded yet. */
   #leftBytes: number
-  /** The rest of the window. All blocks but the last one have `BLOCK_BYTES`. */
+  /** Encoded blocks of the current window that were not taken yet. All but the last one have `BLOCK_BYTES`. */
   #blocks: LentBytes[] = []
 
-  /** `read` is counted and selected. */
+  /** `read` must have finished `countSteps` and `selectSteps`. */
   constructor(read: RangeRead, tag: number, pool: BlockPool) {
     this.read = read
     this.tag = tag
@@ -67,7 +67,7 @@ export class PairEncoder {
     const getBytes = reads.reduce((sum, get) => sum + get.sizeBytes, 0)
     // Only the walk finds the size of the window, so its blocks are made for this upper bound.
     const roomBytes = Math.min(this.#leftBytes + getBytes, Math.max(windowBytes, fieldBytes(read.largestBytes)))
-    // A small response may wait among thousands, each counted by its size.
+    // A small response gets no pooled block: thousands may wait to be sent, and only their own sizes are accounted for.
     const isSmall = read.sizeBytes + getBytes <= BLOCK_BYTES / 2
     const allocate = (offset: number): LentBytes => {
       const sizeBytes = Math.min(BLOCK_BYTES, Math.ceil(roomBytes) - offset)
@@ -100,7 +100,9 @@ export class PairEncoder {
   }
 }
 
-/** Returns the first `sizeBytes` of `block`, which is given away. Few bytes are copied, to free the block. */
+/**
+ * Takes over `block` and returns its first `sizeBytes`. A short result is copied, so that the block is freed at once.
+ */
 function shortened(block: LentBytes, sizeBytes: number): LentBytes {
   if (sizeBytes === block.length) return block
   const bytes: LentBytes = block.subarray(0, sizeBytes)

@@ -2,7 +2,7 @@
 // pair, and leaves a gap for the rest: the stored KeyValue, or in a keys-only read just the lease, if there is one.
 // `readSteps` then fills the gaps.
 //
-// Differs: etcd 3.7 leaves the lease out of a keys-only read, unless it is sorted by value. Earlier releases return it.
+// Differs: etcd 3.7 omits the lease from a keys-only read, unless it is sorted by value. Earlier versions return it.
 // Rejected: the lease in the index. It would cost 8 bytes for every revision.
 
 import { EMPTY_BYTES, type Key, type LentBytes, NO_LEASE, putVarint } from '../../../base/index.js'
@@ -28,7 +28,7 @@ export const keyOnlyBytes = (key: Key, { create, mod, version, leaseBytes }: Key
 export interface WindowShape {
   /** Tag of the response's field. */
   readonly tag: number
-  /** Limit of the pairs, which only the first one may exceed. */
+  /** Most bytes of pairs in a window. A first pair that is larger is accepted anyway. */
   readonly bytesMax: number
   /** Size of all blocks but the last one. */
   readonly blockBytes: number
@@ -37,9 +37,9 @@ export interface WindowShape {
 }
 
 export class PairWindow {
-  /** The last block may reach beyond `sizeBytes`. */
+  /** Memory of the encoded pairs. The last block may reach beyond `sizeBytes`. */
   readonly blocks: LentBytes[] = []
-  /** The revisions that fill the gaps. */
+  /** The revisions that `readSteps` must read to complete the pairs. */
   readonly stored = new PairBatch()
   length = 0
   sizeBytes = 0
@@ -64,7 +64,7 @@ export class PairWindow {
     const keysOnly = this.#keysOnly
     const pairBytes = keysOnly ? keyOnlyBytes(record.key, state) : state.sizeBytes
     const end = start + fieldBytes(pairBytes)
-    // Leases need about twice as many lists.
+    // The bookkeeping arrays are limited too. In a keys-only read, `#leaseGaps` makes them about twice as large.
     if (start > 0 && Math.max(end, stored.listedBytes * (keysOnly ? 2 : 1)) > bytesMax) {
       this.isFull = true
       return false
@@ -93,7 +93,7 @@ export class PairWindow {
     const { blocks, stored } = this
     if (this.#keysOnly) return stored.readSteps(log, style, this.#writeLease.bind(this))
     const { blockBytes } = this.#shape
-    // `subarray` would ask V8's runtime for the buffer each time.
+    // Look up each block's buffer once. `subarray` would call into V8's runtime for it with every pair.
     const buffers = blocks.map(({ buffer }) => buffer)
     const placeOf: PlaceOf = (i, sizeBytes) => {
       const start = stored.startOf(i, sizeBytes)
@@ -126,7 +126,7 @@ export class PairWindow {
   }
 }
 
-/** Writes what `encodeKeyValue` returns without value and lease. That function would need a view for each key. */
+/** Encodes a KeyValue without value and lease in place. `encodeKeyValue` would need a new view for each key. */
 function putKeyOnly(target: Uint8Array, start: number, key: Key, { create, mod, version }: KeyState): void {
   const { length } = key
   let pos = putField(target, start, KEY, length)

@@ -1,5 +1,5 @@
-// The store as of one turn, for reads that last longer: as long as a client takes to read a large response. A view
-// is revoked when its pin expires (read-pins.ts).
+// A consistent view of the store for reads that span event-loop turns, such as a large response to a slow client. It
+// pins its revisions against compaction, and is revoked when that pin expires (read-pins.ts).
 
 import type { TaskQueue } from '../../../env/index.js'
 import { IndexReader } from './index-reader.js'
@@ -62,13 +62,13 @@ export class PinnedView implements PinHolder {
     return new IndexReader(this.#parts.index, this.revision)
   }
 
-  /** The query's revision lies between the oldest one and `revision`. */
+  /** Begins a range read. The query's revision must lie between the pinned one and `revision`. */
   range(query: RangeQuery): RangeRead {
     const { index, log } = this.#parts
     return new RangeRead(index, log, query, query.revision > 0 ? query.revision : this.revision)
   }
 
-  /** `tag` is that of the response's field. */
+  /** Returns an encoder for the pairs of `read`. `tag` is the protobuf tag of their field in the response. */
   encoder(read: RangeRead, tag: number): PairEncoder {
     return new PairEncoder(read, tag, this.#parts.log.answerBlocks)
   }
@@ -78,12 +78,12 @@ export class PinnedView implements PinHolder {
     this.#parts.runner.run(this.#whileHeld(steps, done), ignore)
   }
 
-  /** Like `run`, by `TaskQueue.runLong`. */
+  /** Like `run`, but schedules the steps with `TaskQueue.runLong`. */
   runLong<T>(steps: Steps<T>, done: (result: T) => void): void {
     this.#parts.runner.runLong(this.#whileHeld(steps, done), ignore)
   }
 
-  /** Idempotent. */
+  /** Releases the pin, and ends running steps at their next pause. Idempotent. */
   release(): void {
     this.#isReleased = true
     this.#parts.pins.release(this.#pin)

@@ -1,8 +1,21 @@
-// One range at a pinned revision, read in stages whose memory does not depend on the size of its values:
+// Executes one range query at a pinned revision. member/response-reader.ts drives it for every read that the fast path
+// for single keys (range.ts) cannot answer. A *pair* is one KeyValue of the response.
 //
-//   count     walks the index: count, more, and in key order the size of the pairs, from the sizes in the index
-//   select    only in other orders: ranks the matches (ranking.ts), where the size depends on which ones are chosen
-//   windows   walks the index again, or the ranking, and encodes a few pairs at a time (pair-window.ts)
+// gRPC sends the length of a message first, but a response may be too large to build in memory. The key index knows the
+// size of every value, so a read first computes the length, and then produces the bytes as the client reads them:
+//
+//   countSteps    walks the index for `count`, `more` and the size of the pairs; reads no value
+//   selectSteps   only if a limit cuts a range that is not in key order: sorts the matches (ranking.ts) to learn
+//                 which pairs are returned, and so their size
+//   windowSteps   walks the index again, or the sorted matches, and encodes a *window*: the next few pairs
+//
+// For example, with the keys a to e, pairs of 100 KiB, a limit of 3 and windows of 256 KiB:
+//
+//   countSteps    adds up a, b and c, finds d, counts e   length 3, sizeBytes 300 KiB, more, count 5
+//   windowSteps   encodes a and b; c does not fit         the next window starts at c
+//   windowSteps   encodes c
+//
+// Writes go on between these calls. Both walks still find the same pairs, because they read at the same revision.
 //
 // A *get* is the read of a single key with its value. Consecutive gets of a response can share one window.
 //
@@ -25,9 +38,12 @@ import type { Steps } from '../slices.js'
 
 /** Bytes of keys that are encoded between two chances to pause. */
 const STEP_BYTES = 256 * 1024
-/** Values that sorting reads as one batch. */
+/** Number of values that a sort by value reads in one batch. */
 const SORTED_BATCH = 4096
-/** Estimated row bytes per byte of large pairs. Smaller pairs than `SMALL_PAIR_BYTES` may each bring a whole row. */
+/**
+ * For estimating the cache that a read needs: large pairs load rows of about this multiple of their size, while each
+ * pair below `SMALL_PAIR_BYTES` may load a whole row.
+ */
 const ROW_SHARE = 1.1
 const SMALL_PAIR_BYTES = 1024
 /** Reading ahead pays off when the pages of a list read at least one row per this many keys from the backend. */
@@ -47,7 +63,7 @@ export class RangeRead {
    */
   sizeBytes = 0
   largestBytes = 0
-  /** Key of the last pair, if the range is in key order and has more. */
+  /** Key of the last returned pair. Valid if the range is in key order and `more` is set. */
   lastKey: Key | undefined = undefined
 
   readonly #index: KeyIndex
@@ -55,14 +71,14 @@ export class RangeRead {
   readonly #query: RangeQuery
   readonly #at: number
   #matches = 0
-  /** The pair of a single key, which so needs no second search. */
+  /** State of the key of a single-key query, saved by `countSteps` to avoid a second lookup. */
   #one: KeyState | undefined
-  /** The pairs in their order, unless that is key order. */
+  /** Record ids of the pairs in the requested sort order. Not used for ascending key order. */
   #ids: Uint32Array | undefined
   /** Position of the next window: the number of pairs before it, and in key order its first key. */
   #done = 0
   #from: Key
-  /** The list that this read continues. */
+  /** Read-ahead state of the paginated list whose next page this read is. */
   #list: PageList | undefined
   #rowsRead = 0
 
@@ -75,7 +91,7 @@ export class RangeRead {
     this.#from = query.key
   }
 
-  /** Memory that `selectSteps` and the windows need for the order. Known after `countSteps`. */
+  /** Memory needed to sort the matches; 0 in ascending key order. Known after `countSteps`. */
   get rankingBytes(): number {
     return this.#query.isInKeyOrder ? 0 : rankingBytes(this.#query, this.#matches, this.length)
   }
@@ -85,7 +101,7 @@ export class RangeRead {
     return this.#one !== undefined && !this.#query.keysOnly
   }
 
-  /** Reports whether a batch of this size has so many pairs that it is cheaper to read them by rows. */
+  /** Reports whether a batch of this size needs so many values per row that reading whole rows is cheaper. */
   sharesRows(batchBytes: number): boolean {
     const pairs = batchBytes / Math.max(BYTES_PER_PAIR, this.sizeBytes / this.length)
     return Math.min(pairs, this.length - this.#done) >= 2 * ROW_VALUES_MIN * this.#log.chunkCount
@@ -128,7 +144,10 @@ export class RangeRead {
     this.#addSize(this.#sizeOf(record, state))
   }
 
-  /** Makes `sizeBytes` exact. Unless it `keepsRanking`, the first window ranks the matches again. */
+  /**
+   * Sorts the matches to find those within the limit, which makes `sizeBytes` exact. Unless `keepsRanking` is set, the
+   * order is dropped to save memory, and the first window sorts again.
+   */
   *selectSteps(keepsRanking: boolean): Steps<void> {
     if (this.#query.isInKeyOrder || !this.more) return
     const ids = yield* this.#rankSteps()
@@ -143,7 +162,7 @@ export class RangeRead {
     if (!keepsRanking) this.#ids = undefined
   }
 
-  /** Returns all KeyValues, frozen, instead of windows. Only for few bytes. */
+  /** Returns all KeyValues at once, frozen. Small responses use this instead of `windowSteps`. */
   *pairSteps(): Steps<Uint8Array[]> {
     if (this.length === 0) return []
     const kv = this.isGet ? tryPair(this.#log, this.#one!) : undefined
@@ -155,8 +174,8 @@ export class RangeRead {
   }
 
   /**
-   * Encodes the next pairs, at least one. A get appends those of other `gets`, which must fit.
-   * `isLong` as in `ReadStyle`.
+   * Encodes the next window, with at least one pair. If this read is a get, the pairs of `gets` are appended, and must
+   * fit. For `isLong`, see `ReadStyle`.
    * @throws CorruptStore
    */
   *windowSteps(shape: WindowShape, isLong: boolean, gets: readonly RangeRead[] = []): Steps<PairWindow> {
@@ -222,8 +241,9 @@ export class RangeRead {
   }
 
   /**
-   * A list that fits into the cache is likely to be requested again; a larger one would only push its own rows out. A
-   * list in pages counts as a whole and may take half: its rows also hold revisions that writers have replaced.
+   * Decides whether the rows that this read loads are cached. A list that fits into the cache is likely to be requested
+   * again; a larger one would only evict its own rows. A paginated list is judged by all its pages and may take only
+   * half of the cache, because its rows also contain overwritten revisions.
    */
   #style(isLong: boolean): ReadStyle {
     const { rowBytes, rows } = this.#log
@@ -236,7 +256,7 @@ export class RangeRead {
     return { cached, isLong, list: list !== undefined && list.left > 0 ? list : undefined }
   }
 
-  // Other orders than by key
+  // Sorted ranges
 
   *#rankSteps(): Steps<Uint32Array> {
     const readPairs = (ids: Uint32Array, onPair: OnPair): Steps<void> => this.#storedSteps(ids, onPair)
@@ -265,7 +285,7 @@ export class RangeRead {
     return this.#query.isPage && !this.#log.rows.readsValues
   }
 
-  /** Takes over the list that ended before this page, and reads ahead for it when its values are used up. */
+  /** If this page continues a paginated list, takes over its read-ahead, and refills that when it runs out. */
   *#continueListSteps(): Steps<void> {
     const { pageLists } = this.#log
     const list = (this.#list = pageLists.take(this.#query.key))

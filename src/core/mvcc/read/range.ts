@@ -21,7 +21,7 @@ export class RangeQuery {
   readonly end: Key | undefined
   /** Revision to read; zero or negative means the newest. */
   revision = 0
-  /** Sub revision from which the changes of `revision` itself are hidden. */
+  /** For a read within a write transaction: hides the changes of `revision` from this sub revision on. */
   subLimit = Infinity
   /** Maximum number of pairs; zero or negative means no limit. */
   limit = 0
@@ -29,7 +29,7 @@ export class RangeQuery {
   keysOnly = false
   /** Whether the count is needed. Without it, a read may stop one key after its limit. */
   needsCount = true
-  /** Inclusive bounds; 0 is off. */
+  /** Inclusive filters on the mod and create revision; 0 disables a bound. */
   minMod = 0
   maxMod = 0
   minCreate = 0
@@ -78,8 +78,8 @@ export interface RangeResult {
 }
 
 /**
- * Reads a single key at revision `at`, the most frequent read. Undefined for other queries, and when the value is cold,
- * or large and not in memory: a response reads that into its blocks.
+ * Fast path for the most frequent read: a single key at revision `at`. Returns undefined for other queries, and when
+ * `tryPair` cannot return the value. The caller then uses a `RangeRead`.
  */
 export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at: number): RangeResult | undefined {
   if (query.end !== undefined || query.keysOnly) return undefined
@@ -90,7 +90,9 @@ export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at:
   return kv && { count: 1, more: false, kvs: [kv] }
 }
 
-/** Returns the KeyValue of `state`, frozen; undefined when it is cold, or large and not in memory. */
+/**
+ * Returns the KeyValue of `state`, frozen. Undefined if it needs an asynchronous read, or is large and not in memory.
+ */
 export function tryPair(log: RevisionLog, { mod, sub, sizeBytes }: KeyState): Uint8Array | undefined {
   if (sizeBytes > BLOCK_BYTES && !log.isResident(mod, sub, new FoundValue(), false)) return undefined
   return log.tryRead(mod, sub)

@@ -91,14 +91,14 @@ function* bestSteps(
   return ids.subarray(0, length)
 }
 
-/** Marks of the first id of a group whose values are equal so far, and of one whose values are equal altogether. */
+/** Flags on the first id of a group: GROUP if its values still need sorting, EQUAL if they are all identical. */
 const GROUP = 1
 const EQUAL = 2
 
 /**
- * Sorts by value with one value in memory. Each round takes a group of ids whose order is open, reads their values, and
- * ranks them by how they differ from one of them. Equal ranks form smaller groups. Groups beyond `length` stay
- * unsorted.
+ * Sorts by value while retaining only one value in memory. Each round takes an unsorted group of ids, picks a pivot,
+ * and ranks each value by how it differs from the pivot. Ids of equal rank form a smaller group for a later round.
+ * Groups beyond `length` stay unsorted.
  */
 function* byValueSteps(
   walk: MatchWalk,

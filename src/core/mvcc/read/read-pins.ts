@@ -1,9 +1,11 @@
-// Pinned revisions. A compaction waits for the pins below its revision, and a snapshot for all pins of the state that it
-// replaces. A pin with a holder expires when such a wait has lasted too long; the others are held for bounded work.
+// A *pin* keeps a revision readable for a read in progress. A compaction waits for the pins below its revision, and the
+// installation of a snapshot waits for all pins on the old state. A pin with a holder expires when such a wait lasts
+// too long. Pins without a holder never expire, and are only for bounded work.
 //
-// A compaction does not wait for a pin that `postpones` it: it leaves its pass for later (compaction/postponement.ts).
+// If the holder sets `postpones`, a compaction responds without waiting, and removes the revisions later
+// (compaction/postponement.ts).
 //
-// The time belongs to the wait, not to the pin: a holder gains nothing by moving its pin to the next revision.
+// The timeout runs from the start of the wait, so a holder cannot extend it by moving its pin to the next revision.
 
 import type { Clock, Timer } from '../../../env/index.js'
 
@@ -17,7 +19,7 @@ export interface PinHolder {
   readonly idleMs?: number | undefined
   /** Whether a compaction postpones its pass for the pin, instead of waiting. */
   readonly postpones?: boolean
-  /** Must release the pin. The holder may pin `revision` or a later one instead. */
+  /** Called when the pin expires, and must release it. The holder may pin `revision` or a later one instead. */
   onExpired(cause: ExpiryCause, revision: number): void
 }
 
@@ -29,14 +31,14 @@ export interface Pin {
 interface Wait {
   readonly awaits: (pin: Pin) => boolean
   readonly resolve: () => void
-  /** Number of pins that it awaits. */
+  /** Number of pins that still block this wait. */
   pinCount: number
   timer: Timer | undefined
 }
 
 export class ReadPins {
   readonly #clock: Clock
-  /** Bounded by the reads in progress. */
+  /** All active pins. Their number is bounded by the reads in progress. */
   readonly #pins = new Set<Pin>()
   readonly #waits = new Set<Wait>()
 
@@ -44,7 +46,7 @@ export class ReadPins {
     this.#clock = clock
   }
 
-  /** `revision` is readable: not below the compact revision, or not below a pin that is still held. */
+  /** Pins `revision`, which must be readable: at or above either the compact revision or another active pin. */
   pin(revision: number, holder?: PinHolder): Pin {
     const pin = { revision, holder }
     this.#pins.add(pin)
@@ -52,7 +54,7 @@ export class ReadPins {
     return pin
   }
 
-  /** Idempotent. */
+  /** Removes a pin, and resolves the waits that only it still blocked. Idempotent. */
   release(pin: Pin): void {
     if (!this.#pins.delete(pin) || this.#waits.size === 0) return
     for (const wait of this.#waits) {
@@ -64,8 +66,8 @@ export class ReadPins {
   }
 
   /**
-   * Resolves once no pin below `revision` is left for which `cause` waits. They expire after its grace; while
-   * `sparesReaders` holds, the pin of a response only once its client has been idle as long.
+   * Resolves once no pin below `revision` blocks `cause` any more. Such pins expire after `GRACE_MS[cause]`. While
+   * `sparesReaders` returns true, the pin of a response expires only once its client has read nothing for that long.
    */
   releasedBelow(revision: number, cause: keyof typeof GRACE_MS, sparesReaders = (): boolean => false): Promise<void> {
     const awaits = (pin: Pin): boolean =>

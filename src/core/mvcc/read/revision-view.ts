@@ -1,4 +1,4 @@
-// The store at one revision, for conditions over ranges of any size.
+// The store at one revision, for evaluating a transaction's compares over ranges of any size.
 
 import type { Key } from '../../../base/index.js'
 import { type KeyIndex, OPEN_END } from '../keys/key-index.js'
@@ -14,7 +14,7 @@ const WALK_STEP = 512
 /** A step reads at most this many values, and ends at this size. */
 const VALUES_STEP = 32
 const VALUES_STEP_BYTES = 256 * 1024
-/** Larger steps queue for values that are not in memory. */
+/** A step that reads more bytes than this, not all in memory, first waits in the `LongReadQueue`. */
 const UNQUEUED_BYTES = 2 * CHUNK_BYTES
 
 /** The revision must stay readable while the view is used: it is the newest one, or the caller has pinned it. */
@@ -25,7 +25,7 @@ export class RevisionView {
   readonly #counts: { ranges: number }
   readonly #queue: LongReadQueue | undefined
 
-  /** Each lookup or condition adds one to `counts.ranges`. Views that can be many at once share a `queue`. */
+  /** Each lookup or compare adds one to `counts.ranges`. Concurrent views take turns at large disk reads in `queue`. */
   constructor(index: KeyIndex, log: RevisionLog, revision: number, counts: { ranges: number }, queue?: LongReadQueue) {
     this.#queue = queue
     this.#counts = counts

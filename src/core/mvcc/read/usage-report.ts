@@ -42,23 +42,25 @@ export class Usage {
 
 const SEPARATORS: ReadonlySet<number> = new Set([...':.|#=_-'].map((one) => one.charCodeAt(0)))
 const SLASH = 0x2f
-/** Groups that a key opens between two slashes. */
+/** Most nested groups that a key may open between two slashes. */
 const GROUPS_MAX = 8
-/** A level with a slash that has less than this part of its group says nothing about it. */
+/** Slashes do not count as dividing a group if its largest level with a slash is below this fraction of its size. */
 const TELLING_SHARE = 0.01
-/** Separators that also occur in names, such as those of namespaces. After them, a level of any size counts. */
+/** Separators that also occur within names, as in `kube-system`. `TELLING_SHARE` does not apply to their groups. */
 const IN_NAMES = /[._-]$/
 
 /** The requested prefix, a level with a slash, or a group. */
 class Prefix extends Usage {
   readonly parent: Prefix | undefined
-  /** Slashes that end levels after the requested prefix. */
+  /** Depth below the requested prefix, counted in levels that end with a slash. */
   readonly slashes: number
-  /** Groups since the last of them, this one included; 0 unless this is a group. */
+  /** Number of nested groups since the last slash, this one included; 0 unless this is a group. */
   readonly groups: number
   /** Keys and prefixes directly below it. */
   branches = 0
-  /** Size of its keys without a further slash, and of its largest level with one. */
+  /**
+   * Size of the keys below this prefix that have no further slash, and size of its largest level that ends in a slash.
+   */
   looseBytes = 0
   slashBytesMax = 0
   isLevel: boolean
@@ -76,7 +78,7 @@ export class UsageReport {
   reclaimableBytes = 0
   readonly #depth: number
   readonly #limit: number
-  /** The innermost prefix of the last key. Its parents do not include it yet. */
+  /** The innermost prefix of the last key. Its totals are added to its parent only when it closes. */
   #open: Prefix
   readonly #levels: TopList<Prefix>
   readonly #groups: TopList<Prefix>
@@ -93,7 +95,7 @@ export class UsageReport {
     this.#mostRevised = new TopList(limit, (a, b) => b.revisions - a.revisions)
   }
 
-  /** Adds a key with the prefix, which is above all earlier ones. `key` is borrowed. */
+  /** Adds a key below the requested prefix. Keys must arrive in ascending order. `key` is borrowed. */
   add(key: Usage): void {
     const { name } = key
     while (this.#open.parent !== undefined && !name.startsWith(this.#open.name)) this.#close()
@@ -146,7 +148,10 @@ function nextPrefixLength(key: Key, open: Prefix): number {
   return levelLength
 }
 
-/** Groups that became levels count for the depth, and replace the levels with a slash below them. */
+/**
+ * Reports whether `level` is listed. A group that became a level counts towards `depth`, and hides the levels with a
+ * slash below it.
+ */
 function isShown(level: Prefix, depth: number): boolean {
   for (let one = level; one.parent !== undefined; one = one.parent) {
     if (one.isLevel && (--depth < 0 || (one.groups > 0 && one.slashes < level.slashes))) return false
