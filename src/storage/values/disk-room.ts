@@ -16,7 +16,7 @@ export interface Room {
   readonly freeBytes: number
   /** Bytes of rows that the next step may write. */
   readonly stepBytes: number
-  /** A step is smaller than a value file. Space is then given back after each step. */
+  /** Whether `stepBytes` is less than one value file. Dead space is then freed after each step. */
   readonly isTight: boolean
 }
 

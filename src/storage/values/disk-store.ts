@@ -38,8 +38,8 @@ const FILE_ADDRESSES = 2 ** 29
 const CATALOGUE_FILE = /^\d+\.(?:ldb|sst|log)$/
 
 /**
- * Returns the value files that a member within its quota may have open. They take up to twice the rows, or four times
- * with short values and encryption, and a received snapshot makes a second store.
+ * Returns the most value files that a member within its quota may have open. The files take up to twice the size of
+ * their rows, or four times with short values and encryption. A received snapshot doubles that with a second store.
  */
 export const valueFilesMaxOf = (quotaBytes: number): number => Math.ceil((8 * quotaBytes) / FILE_BYTES)
 
@@ -50,24 +50,24 @@ export interface DiskStoreOptions extends ReopeningOptions {
   readonly hintOf: HintOf
   /**
    * Called when a value of the open store is found corrupt; the next attempt to open it then throws `StoreFileCorrupt`.
-   * With it, all values are checked in the background.
+   * Setting this option also enables the background check of all values.
    */
   readonly onCorruption?: (error: StoreFileCorrupt) => void
-  /** Called whenever that check has found all values intact. */
+  /** Called after each round of the background check that found all values intact. */
   readonly onChecked?: () => void
   /** Called while opening makes progress. */
   readonly onProgress?: (() => void) | undefined
   /** Opens a store of an earlier format for reading only, instead of upgrading it. */
   readonly keepsFormat?: boolean
-  /** Replaces LevelDB in the store's directory. */
+  /** Opens the catalogue. Default: LevelDB in the store's directory. */
   readonly openCatalogue?: ((directory: string) => Promise<Backend>) | undefined
   /** Size from which a value file takes no further batch. Default 64 MiB. */
   readonly fileBytes?: number
   /** Returns the disk space that background work may take. Default: no limit. */
   readonly freeBytes?: (() => Promise<number>) | undefined
-  /** The catalogue's own syncs leave data in the drive's cache. Default: on macOS. */
+  /** Whether to flush the drive's cache after each change of the catalogue (full-sync.ts). Default: true on macOS. */
   readonly needsFullSync?: boolean
-  /** Re-encrypts rows of older data keys; only below an encrypted store. */
+  /** Re-encrypts rows that have an older data key. Set only for an encrypted store. */
   readonly renewal?: KeyRenewal
 }
 
@@ -97,7 +97,7 @@ export class DiskStore implements Backend {
   }
 
   /**
-   * Owns the catalogue `given`, also when it fails.
+   * Opens the store, and upgrades an old format. Takes over the catalogue `given`, and closes it on failure.
    * @throws StoreFileCorrupt
    */
   static async open(given: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
@@ -146,13 +146,13 @@ export class DiskStore implements Backend {
     if (locator === undefined) return undefined
     const { file, record } = locator
     const fileAddress = file.number * FILE_ADDRESSES
-    // Only a huge batch makes a file so long.
+    // A record beyond `FILE_ADDRESSES` has no address, and is read whole. Only a huge batch makes a file so long.
     if (file.offsetOf(record + 1) > FILE_ADDRESSES || !Number.isSafeInteger(fileAddress + FILE_ADDRESSES))
       return undefined
     return fileAddress + file.offsetOf(record) + HEAD_BYTES + key.length
   }
 
-  /** The old copy of a row that has moved is read as long as it is there: a record never changes. */
+  /** An address stays usable after its row has moved, until the old record is freed, because records never change. */
   readAt(address: number, target: Uint8Array): boolean {
     this.#mustBeOpen()
     const number = Math.floor(address / FILE_ADDRESSES)
@@ -203,7 +203,8 @@ export class DiskStore implements Backend {
   async reclaim(): Promise<void> {
     await this.#upkeep.cleanAll()
     const { renewal } = this.#options
-    // LevelDB refuses all writes after one of its own has failed. It copies its tables, and renewed rows come on top.
+    // Check the space first, because LevelDB refuses all further writes once one has failed. Its compaction copies the
+    // tables, and re-encrypting the rows may take as much again.
     const neededBytes = (renewal === undefined ? 1 : 2) * (await this.#catalogueBytes())
     this.#room.mustFit(await this.#room.measure(), neededBytes)
     for (const bucket of BUCKETS) {
@@ -219,7 +220,7 @@ export class DiskStore implements Backend {
     return [...(await neededFilesOf(this.#catalogue)), ...(await this.#log.neededFiles())]
   }
 
-  /** A disk that cannot be asked counts as low. */
+  /** Returns 0 if the disk is nearly full, or if its free space cannot be measured. */
   spareBytes(): Promise<number> {
     return this.#room.measure().then(
       ({ isTight, stepBytes }) => (isTight ? 0 : stepBytes),
@@ -268,12 +269,15 @@ export class DiskStore implements Backend {
     return view
   }
 
-  /** The descriptors of closed files may belong to other files by now. */
+  /** Prevents reads after `close`, when the file descriptors may already belong to other files. */
   #mustBeOpen(): void {
     if (this.#stage === 'closed') throw new Error('the store is closed')
   }
 
-  /** Stops all writes: the read may have interrupted a change of the state in memory. */
+  /**
+   * Reports a corrupt value, and fails all later writes. The failed read may have left the state in memory half
+   * changed, and that state must not be committed.
+   */
   #noteCorruption(file: ValueFile, error: StoreFileCorrupt): void {
     const { logger, onCorruption } = this.#options
     if (this.#stage !== 'open' || onCorruption === undefined) return

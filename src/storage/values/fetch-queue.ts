@@ -1,15 +1,18 @@
 // Asynchronous reads of single records. Neighbouring records that are requested in file order are read by one call.
 //
-// Reads run in libuv's four threads, which also write and sync the log, so a slow disk gets only two at a time. But a
-// read's end is noticed only in the next turn: two reads a turn would starve lists and watchers on a busy member. The
-// window therefore doubles while all its reads end within a turn, and halves when they do not.
+// Reads share libuv's four threads with the WAL's writes and syncs, so a slow disk gets only two reads at a time. But
+// the end of a read is noticed only in the next turn, and two reads per turn would starve lists and watchers on a busy
+// member. So the *window*, the limit of reads in flight, doubles while they all end within a turn, and halves
+// otherwise.
 
 import { copyBytes } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import type { ValueFile } from './value-file.js'
 
 const WINDOW_MIN = 2
-/** When the disk suddenly slows down, a write of the log waits once for a quarter of this many reads. */
+/**
+ * Bounds the delay when the disk suddenly slows down: a WAL write then waits once for this many reads on four threads.
+ */
 const WINDOW_MAX = 32
 
 interface Fetch {
@@ -44,7 +47,7 @@ export class FetchQueue {
    */
   fetch(file: ValueFile, record: number, mayShare = false): Promise<Uint8Array> {
     file.readers++
-    // Wait for the caller's other records.
+    // Dispatch after the current callback, so that the caller's further records can join the same read.
     if (this.#waiting.length === 0) this.#clock.afterCallback(this.#dispatch)
     return new Promise((resolve, reject) => this.#waiting.push({ file, record, mayShare, resolve, reject }))
   }
@@ -101,7 +104,7 @@ async function read(file: ValueFile, records: readonly number[], fetches: readon
     const rows = await file.read(records)
     for (const [i, { value }] of rows.entries()) {
       const { mayShare, resolve } = fetches[i]!
-      // A row that lives long must not keep its neighbours in memory.
+      // Copy the value out of a shared buffer, or retaining it would keep the whole buffer in memory.
       resolve(mayShare || rows.length === 1 ? value : copyBytes(value))
     }
   } catch (error) {

@@ -31,11 +31,11 @@ const ROW_HEAD_BYTES = 16
 export interface Row {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** As in `BackendRow`. */
+  /** CRC-32C of `value`, if the caller already has it. Saves computing it again. */
   readonly valueCrc?: number | undefined
 }
 
-/** Returns the part of a row that a start needs. The result is owned. */
+/** Returns a row's hint: the part that a start needs to rebuild the key index. The result is owned. */
 export type HintOf = (row: Row) => Uint8Array
 
 /** The committed extent of a value file and its index. */
@@ -50,7 +50,9 @@ export const NO_EXTENT: FileExtent = { valueBytes: 0, indexBytes: 0, indexCrc: 0
 export const bufferOf = (bytes: Uint8Array): Buffer =>
   Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
-/** Ties a checksum to its position, so that a block which the disk wrote elsewhere is corrupt too. */
+/**
+ * Returns the checksum seed for a position, so that a record that the disk wrote to the wrong place fails its check.
+ */
 export const seedOf = (fileNumber: number, offset: number): number => (Math.imul(fileNumber, 0x9e3779b1) ^ offset) >>> 0
 
 export const recordBytesOf = ({ key, value }: Row): number => HEAD_BYTES + key.length + value.length

@@ -58,7 +58,7 @@ export async function surveyFormat1(
   return { meta: decodeMetaRows(meta?.value ?? EMPTY_BYTES), volume }
 }
 
-/** Copies all revisions to value files. One batch at the end makes them count; until then the store is unchanged. */
+/** Copies all revisions to value files, and commits them with one final batch. A crash before that leaves format 1. */
 export async function upgrade(catalogue: Backend, log: ValueLog, onProgress: () => void): Promise<void> {
   let meta: Row | undefined
   try {
@@ -68,14 +68,17 @@ export async function upgrade(catalogue: Backend, log: ValueLog, onProgress: () 
       onProgress()
     }
   } catch (error) {
-    // The disk may be full, and the earlier release needs the space back.
+    // Remove the partial copy. It may have filled the disk, which would prevent a return to the earlier release.
     await Promise.allSettled([...log.locators.files.values()].map((file) => file.remove()))
     throw error
   }
   await log.write(decodeMetaRows(meta?.value ?? EMPTY_BYTES).map((row) => ({ bucket: 'meta', ...row })))
 }
 
-/** Frees the rows that `upgrade` has copied. One stays until the space is free, so that the next start would go on. */
+/**
+ * Deletes the rows that `upgrade` has copied. The last one is deleted only after the space is reclaimed: after a crash,
+ * it tells the next start to resume this work.
+ */
 export async function removeOldRows(catalogue: Backend, onProgress: () => void): Promise<void> {
   const deletions: BackendRow[] = []
   for await (const slice of oldRows(catalogue)) {
@@ -88,7 +91,7 @@ export async function removeOldRows(catalogue: Backend, onProgress: () => void):
   await catalogue.reclaim()
 }
 
-/** Returns the store as it is, for reading only. */
+/** Returns a read-only backend for a store of format 1, without upgrading it. */
 export async function readFormat1(catalogue: Backend): Promise<Backend> {
   let last: Row | undefined
   for await (const slice of oldRows(catalogue)) last = slice.findLast(isMetaRow) ?? last

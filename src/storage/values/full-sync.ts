@@ -1,6 +1,6 @@
 // On macOS fsync passes data to the drive, which may keep it in its cache and lose it in a power cut. LevelDB 1.20 uses
 // nothing stronger. A sync of Node.js (F_FULLFSYNC) empties that cache, so one follows each change of the catalogue.
-// A batch is then durable when `write` resolves, and all that is removed or cut because of a batch waits for that.
+// A batch is then durable when `write` resolves, and only after that are the files that it made obsolete freed.
 
 import { type Backend, type FileSystem, neededFilesOf } from '../../env/index.js'
 

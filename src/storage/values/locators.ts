@@ -1,4 +1,4 @@
-// The locators of all live rows in the value files, by key, and views that read them in key order.
+// Maps the key of each live row to its *locator*: a value file and a record number. Views read the rows in key order.
 
 import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
@@ -17,9 +17,11 @@ const END = '\u0100' as Key
 /** Rows that a view looks up at once, and hint bytes in a slice: about a millisecond of work each. */
 const STEP_ROWS = 1024
 const HINT_SLICE_BYTES = 128 * 1024
-/** Pieces that one scan reads at a time. The log's writes share the four threads of Node.js with them. */
+/**
+ * Groups of rows, of about `PIECE_BYTES`, that a scan reads concurrently. Few, as the WAL needs the same four threads.
+ */
 const PIECES_MAX = 2
-/** Reads for one piece. */
+/** Most read calls for one group of rows (see `#pieces`). */
 const RUNS_MAX = 8
 
 export interface Locator {
@@ -31,7 +33,7 @@ export interface Locator {
 interface Run {
   readonly file: ValueFile
   readonly records: number[]
-  /** Position of each record among the rows of its piece. */
+  /** Position of each record in the result of `readPiece`, which is in key order. */
   readonly places: number[]
 }
 
@@ -133,7 +135,7 @@ export class ValueView {
     if (slice.length > 0) yield slice
   }
 
-  /** Like `Backend.hints`. An index is in memory from the first row of its file to the last. */
+  /** Like `Backend.hints`. Loads a file's index at its first live row, and drops it after its last one. */
   async *hints(): AsyncGenerator<Uint8Array[]> {
     const indexes = new Map<ValueFile, { hintAt: (record: number) => Uint8Array; leftBytes: number }>()
     let slice: Uint8Array[] = []

@@ -9,7 +9,7 @@ export const openCatalogue = (directory: string, options: DiskStoreOptions): Pro
   options.openCatalogue?.(directory) ?? ReopeningBackend.open(directory, options)
 
 /**
- * Creates `directory` if it is missing.
+ * Opens the store in `directory`, which is created if it is missing.
  * @throws BackendLocked, BackendNotOpened, StoreFileCorrupt, KeyRefused
  */
 export async function openDiskStore(directory: string, options: DiskStoreOptions): Promise<Backend> {

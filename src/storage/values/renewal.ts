@@ -1,4 +1,4 @@
-// Seals rows again that an older data key protects, below the layer that encrypts them (sealed-rows.ts).
+// Re-encrypts rows that have an older data key. Works on stored rows, below the encrypting layer (sealed-rows.ts).
 
 import { equalBytes } from '../../base/index.js'
 import { type Bucket, StoreFileCorrupt, schedulerOf } from '../../env/index.js'
@@ -15,14 +15,16 @@ export class KeyRenewal {
     this.#parts = parts
   }
 
-  /** Tells whether an older data key has sealed a message. A row and its hint have the same key. */
+  /**
+   * Reports whether `sealed` was encrypted with an older data key. A row and its hint always have the same data key.
+   */
   isStale(sealed: Uint8Array): boolean {
     return this.#parts.sealer.isStale?.(sealed) ?? false
   }
 
   /**
-   * Returns stored rows under the newest data key; the same object for a row that has it already. The mark of the store
-   * stays as it is.
+   * Returns `rows` encrypted with the newest data key. A row that has this key already is returned as the same object.
+   * So is the row `SEALED_STORE_KEY`, which must be renewed last (sealed-rows.ts).
    * @throws StoreFileCorrupt
    */
   async renew(bucket: Bucket, rows: readonly Row[]): Promise<Row[]> {

@@ -35,13 +35,13 @@ export interface FileBytes {
 export interface SalvagedPiece {
   readonly start: number
   readonly end: number
-  /** Number of the first record, and of the one after the last; undefined after a gap of an unknown number of them. */
+  /** Range [first, end) of its record numbers. Undefined from the first gap on whose records cannot be counted. */
   readonly records: readonly [number, number] | undefined
   /** Key and hint of the record; undefined for a gap. */
   readonly entry: Row | undefined
 }
 
-/** Part of the value file with its entries of the index, which are guesses for a gap. */
+/** An intact record or a corrupt gap, with its index entries. For a gap they are guessed from both files. */
 interface Part {
   readonly start: number
   readonly end: number
@@ -107,7 +107,7 @@ function partsOf({ number, values, index }: FileBytes, hintOf: HintOf): Part[] {
   return parts
 }
 
-/** Returns the first entries if their records have exactly `recordBytes`. */
+/** Returns the leading entries of `index` whose records add up to exactly `recordBytes`; undefined if none do. */
 function entriesFor(index: Buffer, recordBytes: number): Buffer | undefined {
   let [at, left] = [0, recordBytes]
   for (; left > 0 && at + HEAD_BYTES <= index.length; at = endOf(index, at)) {
@@ -117,7 +117,7 @@ function entriesFor(index: Buffer, recordBytes: number): Buffer | undefined {
   return left === 0 && at <= index.length ? index.subarray(0, at) : undefined
 }
 
-/** Returns the entries of records as they are, if their heads and layouts have survived. */
+/** Builds index entries from corrupt records, ignoring their checksums. Undefined if they cannot be parsed. */
 function entriesOfCorrupt(records: Buffer, hintOf: HintOf): Buffer | undefined {
   const entries: Buffer[] = []
   try {
@@ -127,7 +127,7 @@ function entriesOfCorrupt(records: Buffer, hintOf: HintOf): Buffer | undefined {
       entries.push(encodeEntry(row, hintOf(row)))
     }
   } catch {
-    // Corrupt bytes fail in many ways, which all mean the same.
+    // Parsing corrupt bytes can throw many kinds of errors. Each means that no entries can be built.
     return undefined
   }
   return Buffer.concat(entries)

@@ -22,10 +22,10 @@ import { SealedRows, sealedHintOf } from './sealed-rows.js'
 import { PIECE_BYTES, fileNumberOf } from './value-file.js'
 import { FILE_ROWS, VERSION_KEY } from './value-log.js'
 
-/** Unit in which a disk fails to read. */
+/** Size of a disk block. A read that fails is retried block by block, to save the readable ones. */
 const BLOCK_BYTES = 4096
 
-/** A row of the bucket `key`, or the news that some are lost. `where` names the file and the offset. */
+/** A row of the bucket `key`, intact or corrupt, or a gap of unknown rows. `where` names the file and the offset. */
 export type FoundRow =
   | {
       readonly kind: 'intact'
@@ -37,7 +37,10 @@ export type FoundRow =
        * @throws StoreFileCorrupt
        */
       readonly read: () => Uint8Array
-      /** The row may have been deleted or replaced. Comes only with `unknown` rows, or without the catalogue. */
+      /**
+       * Whether the row may have been deleted or replaced. That is uncertain after `unknown` rows, or without the
+       * catalogue.
+       */
       readonly isDoubtful: boolean
     }
   | {
@@ -46,8 +49,8 @@ export type FoundRow =
       readonly key: Uint8Array
       readonly hint: Uint8Array
       /**
-       * The corrupt value, borrowed until the next row, and a test by the record's checksum. Undefined if encrypted or
-       * missing.
+       * The corrupt value, borrowed until the next row, and a function that tests a repaired value against the record's
+       * checksum. Undefined if the store is encrypted or the file is missing.
        */
       readonly remains: { readonly value: Uint8Array; readonly isOriginal: (value: Uint8Array) => boolean } | undefined
     }
@@ -60,7 +63,7 @@ interface FileRow {
 }
 
 export type SalvageStoreOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintOf'> & {
-  /** Opens the catalogue without changing its files. By default it is a copy of LevelDB's. */
+  /** Opens the catalogue without changing its files. Default: opens a copy of the LevelDB. */
   readonly openCatalogue?: ((directory: string) => Promise<Backend>) | undefined
 }
 
@@ -166,7 +169,9 @@ export class SalvagedStore {
     }
   }
 
-  /** A method of its own, so that the result does not keep the file's bytes in memory. */
+  /**
+   * Returns a function that reads a record again. Created here, as a closure in `#rowsOf` would retain the whole file.
+   */
   #reader(file: FileHandle, stem: string, number: number, start: number, end: number): () => Uint8Array {
     return () => {
       const bytes = Buffer.allocUnsafe(end - start)
@@ -188,7 +193,10 @@ export class SalvagedStore {
     return { kind: 'corrupt', where, key, hint, remains }
   }
 
-  /** Returns undefined for a row that fails authentication. The key of a dead row may have been dropped. */
+  /**
+   * Returns the decrypted value; undefined if it fails authentication. With `mayBeDead`, a missing data key also gives
+   * undefined, since a key that only dead rows use may have been dropped.
+   */
   #valueOf({ key, value }: Row, mayBeDead: boolean): Uint8Array | undefined {
     if (!this.#isSealed) return value
     try {
@@ -212,7 +220,10 @@ export class SalvagedStore {
     return undefined
   }
 
-  /** `source` needs only the methods that are called. Scans need no key for the names. */
+  /**
+   * Wraps `source` to decrypt its rows. It needs only the methods that get called. `namesKey` is empty, because scans
+   * do not use it.
+   */
   #unsealed(source: Partial<Backend>): SealedRows {
     const [directory, { fs, clock, hintOf }] = [this.#directory, this.#options]
     const sealer = sealerFor(directory, fs.sealer)

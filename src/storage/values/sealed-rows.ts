@@ -8,8 +8,8 @@
 //
 // A record holds its sealed hint because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
 //
-// Invariant: no row has an older data key than the store's mark (SEALED_STORE_KEY). The mark is written first, and
-// renewed last (space-crash.test.ts).
+// Invariant: no row has an older data key than the row SEALED_STORE_KEY, which marks the store as encrypted. That row
+// is written first, and re-encrypted last (space-crash.test.ts).
 
 import { createHmac } from 'node:crypto'
 import { EMPTY_BYTES, SerialQueue, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
@@ -41,26 +41,26 @@ export const ROW_BYTES = 16 * 1024
 export interface SealedRowsParts {
   readonly directory: string
   readonly sealer: Sealer
-  /** Key of the HMAC that hides names. */
+  /** Key of the HMAC that hides the names of users and roles. */
   readonly namesKey: Uint8Array
   readonly clock: Clock
   readonly hintOf: HintOf
   readonly onCorruption?: ((error: StoreFileCorrupt) => void) | undefined
 }
 
-/** Hint of a stored row, for the store below. */
+/** Extracts the encrypted hint from a stored row. The underlying `DiskStore` puts it into its index. */
 export const sealedHintOf: HintOf = ({ value }) => Buffer.from(split(value)[0])
 
 export class SealedRows implements Backend {
   readonly #store: Backend
   readonly #parts: SealedRowsParts
-  /** Later writes wait for it, and fail with it. */
+  /** The most recent write. The next write waits for it to keep the order, and fails if it has failed. */
   #lastWrite: Promise<void> = Promise.resolve()
-  /** Reclaims run one at a time, so that the mark never returns to an older key. */
+  /** Serializes `reclaim`, so that a slower call cannot write `SEALED_STORE_KEY` with an older data key again. */
   readonly #reclaims = new SerialQueue()
   #corruption: StoreFileCorrupt | undefined
 
-  /** Owns `store`. */
+  /** Takes over `store`, and closes it in `close`. */
   constructor(store: Backend, parts: SealedRowsParts) {
     this.#store = store
     this.#parts = parts
@@ -135,7 +135,8 @@ export class SealedRows implements Backend {
   async #reclaim(): Promise<void> {
     const { sealer, namesKey, directory } = this.#parts
     if (sealer.isStale?.(this.#store.get('meta', SEALED_STORE_KEY)!) !== true) return this.#store.reclaim()
-    // Sealed before the work: a data key that is added meanwhile has only some of the rows.
+    // Encrypt the marker row first, though it is written last. If a data key is added meanwhile, only some rows get it,
+    // and the marker must not claim that all have it.
     const mark = sealer.seal(namesKey, SEALED_STORE_KEY)
     await this.#lastWrite
     await this.#store.reclaim()
@@ -153,12 +154,12 @@ export class SealedRows implements Backend {
       stepBytes = 0
       await schedulerOf(this.#parts.clock).pause('request')
     }
-    // The failed read may have interrupted a change of the state in memory.
+    // A read that found corruption may have left the state in memory half changed. Do not commit that state.
     if (this.#corruption !== undefined) throw this.#corruption
     await this.#store.write(sealed)
   }
 
-  /** Begins the scan below at once, since it sees the rows as of the call. */
+  /** Not a generator: the underlying scan must begin now, so that it sees the rows as of this call. */
   #scan(
     source: RowSource,
     bucket: Bucket,
@@ -227,7 +228,10 @@ export function split(bytes: Uint8Array): [Uint8Array, Uint8Array] {
   return [bytes.subarray(SIZE_BYTES, end), bytes.subarray(end)]
 }
 
-/** Holds all rows at once, as a member does with its users and roles anyway. */
+/**
+ * Yields the users or roles of [lo, hi) by name; they are stored in the order of their HMACs. Loading all at once is
+ * fine, because a member keeps them all in memory anyway.
+ */
 async function* sortedBetween(
   slices: AsyncIterable<BackendSlice>,
   lo: Uint8Array,

@@ -3,7 +3,8 @@
 //   DIRECTORY.sealing   the copy; whole once the plain store has been renamed
 //   DIRECTORY.plain     the plain store, until the copy has its name
 //
-// The row SEALED_STORE_KEY marks an encrypted store, and holds the sealed key that hides its names.
+// The row SEALED_STORE_KEY marks a store as encrypted. Its value is the encrypted HMAC key that hides the names of
+// users and roles.
 
 import { randomBytes } from 'node:crypto'
 import { dirname } from 'node:path'
@@ -32,7 +33,7 @@ export async function openSealedStore(
   const isNew = (await fs.list(directory)).length === 0
   const catalogue = await open(directory)
   if (isNew || catalogue.get('meta', SEALED_STORE_KEY) !== undefined) return sealedOver(catalogue, directory, options)
-  // Corruption that the copying finds is thrown, so that the start can repair it.
+  // Omit `onCorruption`, so that corruption found while copying is only thrown, and the start can repair it.
   const { onCorruption: _, ...quiet } = options
   const plain = await DiskStore.open(catalogue, directory, { ...quiet, keepsFormat: true })
   if (keepsFormat) return plain
@@ -44,7 +45,7 @@ export async function openSealedStore(
   return sealedOver(await open(directory), directory, options)
 }
 
-/** Durable when it resolves; gives the space back when it fails. */
+/** Writes a durable, encrypted copy of `from` to `directory`. Removes the copy if writing fails. */
 async function copyStore(
   from: Backend,
   open: OpenCatalogue,
@@ -72,7 +73,7 @@ async function copyStore(
   await fs.syncDirectory(directory)
 }
 
-/** Owns `catalogue`, which is empty or encrypted, also when it fails. */
+/** Opens an encrypted store on `catalogue`, which is empty or already encrypted. Closes `catalogue` on failure. */
 async function sealedOver(catalogue: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
   try {
     const sealer = sealerFor(directory, options.fs.sealer)

@@ -9,7 +9,7 @@ import { formatOf, surveyFormat1 } from './format-1.js'
 import { openCatalogue } from './open-store.js'
 import { SealedRows } from './sealed-rows.js'
 
-/** Amount of revisions in a store or a database, from which the size of a new store follows. */
+/** Number and size of the rows of revisions in a store or an etcd database, for estimating a new store's size. */
 export interface StoreVolume {
   readonly rows: number
   readonly valueBytes: number
@@ -38,7 +38,7 @@ export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreVolume, isSea
   rows * ROW_BYTES + valueBytes + hintBytes + (isSealed ? rows * SEALING_BYTES + hintBytes : 0)
 
 /**
- * `directory` must hold a store.
+ * Describes the store in `directory`, which must exist.
  * @throws BackendLocked, BackendNotOpened, StoreFileCorrupt, CorruptStore, KeyRefused
  */
 export async function surveyStore(directory: string, options: DiskStoreOptions): Promise<StoreSurvey> {
@@ -61,7 +61,7 @@ export async function surveyStore(directory: string, options: DiskStoreOptions):
     if (!isSealed)
       return found(await metaOf(catalogue), sealer === undefined ? NO_VOLUME : await volumeOf(fs, directory))
     if (sealer === undefined) return found([], NO_VOLUME)
-    // The bucket `meta` hides no names, so it needs no key for them.
+    // `namesKey` is needed only for users and roles, not for the bucket `meta`.
     const parts = { directory, sealer, namesKey: EMPTY_BYTES, clock: options.clock, hintOf }
     return found(await metaOf(new SealedRows(catalogue, parts)), NO_VOLUME)
   } finally {
@@ -75,7 +75,7 @@ async function metaOf(backend: Backend): Promise<Row[]> {
   return rows
 }
 
-/** Adds up the indexes of the value files. Dead records count too. */
+/** Estimates a store's volume from the sizes and indexes of its value files. Includes dead records. */
 async function volumeOf(fs: FileSystem, directory: string): Promise<StoreVolume> {
   let [rows, valueBytes, hintBytes] = [0, 0, 0]
   for (const name of await fs.list(directory)) {

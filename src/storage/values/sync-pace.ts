@@ -1,29 +1,33 @@
-// Chooses the parts in which the values of a large batch are synced, because a write of the log waits for all bytes of
-// a sync that is under way. Batches keep their size, so cleaning still outruns the writers (upkeep.ts).
+// Splits the sync of a large batch of values into *parts*, because a WAL write waits for all bytes of a sync in
+// progress. The batches themselves are not made smaller, so cleaning still outruns the writers (upkeep.ts).
 //
-// Slow parts may mean little bandwidth, which calls for small parts, or slow flushes, which call for large ones. A sync
-// of one byte tells which. Rejected: the shortest of the recent parts. On a saturated disk they would grow without end.
+// A slow sync may mean little bandwidth, which calls for small parts, or a high fixed cost per flush, which calls for
+// large ones. A *probe*, the sync of one byte, measures that fixed cost. Rejected: estimating it from the fastest
+// recent part. On a saturated disk the parts would then grow without end.
 
 import type { Clock, FileHandle } from '../../env/index.js'
 
-/** Time for a part, at the speed of the last one. A fast disk takes a whole batch in it. */
+/** Target duration of one sync, from which the size of the next part follows. A fast disk syncs a whole batch in it. */
 const PART_MS = 30
-/** Where even the shortest sync is slow, a part may take this multiple of it: smaller ones would only cost throughput. */
+/** A part may always take this multiple of the shortest sync. With slow flushes, smaller parts only cost throughput. */
 const SHORTEST_FACTOR = 3
 const PART_BYTES_MIN = 768 * 1024
 const PARTS_MAX = 40
-/** The shortest sync is checked at this multiple of itself, within bounds: a slow probe costs the writers more. */
+/**
+ * Interval between probes, as a multiple of the shortest sync, and its bounds. Slow probes cost more, so they are
+ * rarer.
+ */
 const CHECK_FACTOR = 20
 const CHECK_MS_MIN = 2000
 const CHECK_MS_MAX = 8000
-/** Factor by which the shortest sync must be off to be replaced. */
+/** A probe raises `#shortestMs` only if it takes more than this multiple of it. */
 const OUTDATED_FACTOR = 2
 /**
- * Share of the last part's time that a probe must take to show slow flushes. On a saturated disk it is slow too, as it
- * waits for the log. But a part then takes far longer, and larger ones would only delay the log.
+ * A probe proves slow flushes only if it takes this fraction of the last part's time. On a saturated disk a probe is
+ * slow too, as it waits for the WAL. But a part then takes far longer, and larger parts would only delay the WAL.
  */
 const FLUSH_SHARE_MIN = 3 / 4
-/** One probe alone may have waited for the log. */
+/** A slow probe is repeated, because it may only have waited for a WAL write. */
 const PROBES_MAX = 2
 
 export class SyncPace {
@@ -47,7 +51,7 @@ export class SyncPace {
     this.#partBytes = (unsyncedBytes * Math.max(PART_MS, SHORTEST_FACTOR * this.#shortestMs)) / this.#lastMs
   }
 
-  /** Checks the shortest sync before a part is written at `offset`. The part overwrites the byte of the probe. */
+  /** Measures the sync of one byte at `offset`, if a probe is due. The caller's next write overwrites that byte. */
   async maybeProbe(file: FileHandle, offset: number, batchBytes: number): Promise<void> {
     if (batchBytes <= PART_BYTES_MIN || this.#lastMs <= PART_MS / SHORTEST_FACTOR) return
     const checkMs = Math.min(Math.max(CHECK_FACTOR * this.#shortestMs, CHECK_MS_MIN), CHECK_MS_MAX)

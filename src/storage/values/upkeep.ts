@@ -1,11 +1,13 @@
 // Background work on value files: returns the space of dead records, and checks all values after a start, then daily.
 //
-// Writers append a piece per turn of the event loop, and each batch of theirs delays the next step here. To keep up,
-// dead files are freed at once, all with one batch, and beside the moves that empty half-dead ones; moves grow with the
-// writers' batches; and both work on two pieces at a time.
+// *Cleaning* moves the live records of a half-dead file to the newest file, and then removes the old one. It must keep
+// up with the writers, although each of their batches delays its next step. Therefore:
+// - Files without live records are freed at once, all in one batch, and concurrently with the moves.
+// - Moves grow with the writers' batches.
+// - Two reads, and two removals, run at a time.
 //
-// A file is emptied from its end. When the rest of it does not fit on the disk, or a move fails, the dead end is cut
-// off. So each step frees what the one before has taken, and a few MiB of free space suffice for a store of any size.
+// A file is emptied from its end. When its remaining records do not fit on the disk, or a move fails, the dead end is
+// truncated. So each step frees what the one before has taken, and a few MiB of free space suffice for any store.
 
 import { EMPTY_BYTES, SerialQueue, poison } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
@@ -14,32 +16,32 @@ import type { KeyRenewal } from './renewal.js'
 import { PIECE_BYTES, type ValueFile } from './value-file.js'
 import type { Moved, ValueLog } from './value-log.js'
 
-/**
- * Bytes of a file whose live records move in one batch: twice what was written since the last one, within these bounds.
- */
+/** Bounds of the bytes that one batch moves. Within them, it moves twice what writers added since the last move. */
 const MOVE_BYTES_MIN = 2 * PIECE_BYTES
 const MOVE_BYTES_MAX = 32 * PIECE_BYTES
-/** Pieces that are read, or files that are removed, at the same time. */
+/** Number of concurrent reads of a move, and of concurrent removals of files. */
 const PARALLEL = 2
 /**
- * Cleaning waits until this long after the write that called for it. A compaction frees a file from front to back, and
- * would otherwise have the second half moved just before it deletes that too.
+ * Delay between a file becoming half dead and its cleaning. A compaction deletes a file's records from front to back.
+ * Cleaning at once would move the second half just before the compaction deletes that too.
  */
 const CLEAN_DELAY_MS = 5000
 const RETRY_MS = 60_000
 /** Time for which cleaning waits for readers of dead records, when it needs their space. */
 const READERS_WAIT_MS = 10_000
-/** The first check leaves the first second to clients, then reads 50 MiB a second at most. */
+/** Delay of the first check after a start, in favour of clients. Its pauses then limit it to 50 MiB a second. */
 const CHECK_DELAY_MS = 1000
 const CHECK_PAUSE_MS = { min: 20, max: 1000 }
-/** Pause as a multiple of the last read's time: on a slow disk the log's writes wait for each read. */
+/** The check pauses for this multiple of its last read's duration, because on a slow disk each read delays the WAL. */
 const CHECK_PAUSE_FACTOR = 4
 /**
  * Each later check is spread over this time. That pace protects the page cache: the kernel evicts pages that were read
  * once before those in use. Rejected: POSIX_FADV_DONTNEED after each read, which would evict the used pages too.
  */
 const CHECK_ROUND_MS = 24 * 60 * 60 * 1000
-/** Two rows of revisions: the caller's step may overshoot by one, and cleaning afterwards needs room to move one. */
+/**
+ * Margin of two chunks in `makeRoom`: the caller may write one more than granted, and cleaning needs space to move one.
+ */
 const STEP_SLACK_BYTES = 32 * 1024
 
 export interface UpkeepParts {
@@ -57,13 +59,15 @@ export class Upkeep {
   /** Files that have left the store, and wait for their last reader. */
   readonly #dropped = new Set<ValueFile>()
   readonly #jobs = new SerialQueue()
-  /** Runs of `#free`, which do not wait for the jobs. */
+  /** Serializes `#free`. Separate from `#jobs`, so that dead files are freed even during a long cleaning. */
   readonly #frees = new SerialQueue()
-  /** The run of `#free` that has not begun. */
+  /** A queued run of `#free` that has not begun. Further callers share it. */
   #nextFree: Promise<void> | undefined
   /** `writtenBytes` of the log at the last move. */
   #writtenBytes = 0
-  /** Holds the rows of one move after another during a cleaning. New memory for each would wait for a full collection. */
+  /**
+   * Buffer that all moves of one cleaning reuse. A new buffer per move would linger until a full garbage collection.
+   */
   #moveMemory: Uint8Array = EMPTY_BYTES
   /** Wakes the job that waits for the readers of a file. */
   #onReleased: (() => void) | undefined
@@ -77,7 +81,7 @@ export class Upkeep {
   }
 
   /**
-   * Begins to read all live records, again and again: nothing else reads a value that no client asks for. Corruption is
+   * Starts the periodic check of all live records, which finds corruption in values that no client reads. Corruption is
    * reported as by any other read. `onChecked` is called after each complete round.
    */
   check(onChecked: () => void): void {
@@ -91,7 +95,8 @@ export class Upkeep {
         if (files.size > 0) logger.info('checked all values of the store')
         onChecked()
         const isEmpty = this.#filesWith(({ liveBytes }) => liveBytes > 0).length === 0
-        // An empty store has no pieces to take up the time. Half a round keeps the gap between two ends below two days.
+        // A round over an empty store ends at once, so wait before the next one. Waiting half a round keeps two calls
+        // of `onChecked` less than two days apart, even if the next round takes a full day.
         later(isEmpty ? CHECK_ROUND_MS / 2 : pauseMs, async () => round(CHECK_ROUND_MS, 0))
       }
       const read = async ({ file, records }: Piece): Promise<void> => {
@@ -148,7 +153,8 @@ export class Upkeep {
   }
 
   /**
-   * Like `Backend.makeRoom`. Takes the deadest files, and leaves less than a quarter of a step dead.
+   * Implements `Backend.makeRoom`. While the disk is nearly full, it cleans the files with the largest dead fraction,
+   * until the dead bytes are at most a quarter of what the next step may write.
    * @throws NoRoom
    */
   async makeRoom(): Promise<number> {
@@ -168,13 +174,15 @@ export class Upkeep {
     return Math.max(bytesMin, now.stepBytes - STEP_SLACK_BYTES)
   }
 
-  /** Called when a view was closed. */
+  /** Called when a reader has released its files, which may now be removed or truncated. */
   noteReleased(): void {
     this.#onReleased?.()
     if ([...this.#dropped].some(isUnread)) this.#freeSoon()
   }
 
-  /** Interrupts all work. Dropped files that are left go with the first write after the next start. */
+  /**
+   * Interrupts all work. Dropped files that are not removed yet are removed by the first write after the next start.
+   */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#cleanTimer?.cancel()
@@ -189,7 +197,7 @@ export class Upkeep {
     return [...this.#log.locators.files.values()].filter(isWanted)
   }
 
-  /** Waits for work whose failure is only logged; false then. */
+  /** Awaits `done`. If it fails, logs a warning and returns false. */
   async #try(work: string, done: Promise<void>): Promise<boolean> {
     try {
       await done
@@ -200,7 +208,7 @@ export class Upkeep {
     }
   }
 
-  /** Takes the emptiest files first, so that it frees space before it needs any. */
+  /** Empties and removes the `wanted` files. Begins with the emptiest, to free space before it needs any. */
   async #clean(wanted: readonly ValueFile[]): Promise<void> {
     const files = this.#filesWith((file) => wanted.includes(file))
     for (const file of files) await this.#log.retire(file)
@@ -221,7 +229,8 @@ export class Upkeep {
   }
 
   /**
-   * Moves all live records out of a retired file. `others` are retired too. Gives back what it has taken when it fails.
+   * Moves all live records out of a retired file, which takes no more appends. If space is short, it may truncate the
+   * retired `others`. On failure it truncates the moved records off `file`, so that they do not take space twice.
    */
   async #empty(file: ValueFile, others: readonly ValueFile[]): Promise<void> {
     const { room } = this.#parts
@@ -233,10 +242,10 @@ export class Upkeep {
           if (await this.#cut(file)) continue
         }
         if (file.liveBytes === 0) return
-        // One record may exceed a step, or the step before could leave no room to give its space back. Its index entry
-        // is at most as large as the record.
+        // Always move at least one record, even beyond `stepBytes`. Otherwise the previous step could leave too little
+        // space to free anything. That needs twice the record's size, as its index entry may be as large.
         const lastBytes = file.bytesOf(file.liveEnd - 1)
-        // A crash may have come between the move and the cut of another file.
+        // If space is short, truncate another file: a crash may have left its moved records in place.
         if (!room.fits(now, 2 * lastBytes) && (await this.#cutOne(others))) continue
         room.mustFit(now, 2 * lastBytes)
         await this.#reading(file, () => this.#moveTail(file, Math.max(now.stepBytes, lastBytes)))
@@ -257,10 +266,10 @@ export class Upkeep {
     let bytes = 0
     while (bytes < bytesMax && pieces.length > 0) {
       groups.push(pieces.splice(-PARALLEL))
-      // The rows keep the whole piece in memory.
+      // Count the dead bytes between the records too, since they are read into the same buffer.
       for (const records of groups.at(-1)!) bytes += file.spanBytes(records)
     }
-    // Batches differ in size, so some room is added.
+    // Allocate extra, so that a somewhat larger batch can reuse the buffer.
     if (this.#moveMemory.length < bytes) this.#moveMemory = Buffer.allocUnsafeSlow(Math.ceil(1.5 * bytes))
     let end = 0
     const take = (sizeBytes: number): Uint8Array => this.#moveMemory.subarray(end, (end += sizeBytes))
@@ -288,7 +297,8 @@ export class Upkeep {
   async #cut(file: ValueFile): Promise<boolean> {
     const { liveEnd } = file
     if (liveEnd === 0 || liveEnd === file.count || this.#isClosed || (await file.isShared())) return false
-    // A record is dead before its batch is shown. Readers that come after that do not see it.
+    // A record is marked dead before its batch is visible, so new readers could still find it. Wait until the batch is
+    // visible, and then for the earlier readers.
     await this.#log.shown()
     await this.#unread(file)
     await this.#reading(file, () => this.#log.cut(file, liveEnd))
@@ -302,7 +312,7 @@ export class Upkeep {
 
   /**
    * Returns the space that upkeep may use. On a tight disk it first removes all dead files.
-   * @throws NoRoom while they are read
+   * @throws NoRoom if readers keep a dead file open for too long
    */
   async #measure(): Promise<Room> {
     const { room } = this.#parts
@@ -397,7 +407,7 @@ const allSettle = async (work: readonly Promise<void>[]): Promise<void> => {
 interface Piece {
   readonly file: ValueFile
   readonly records: readonly number[]
-  /** Their part of all bytes of the round. */
+  /** Their fraction of all bytes that this round of the check reads. */
   readonly share: number
 }
 

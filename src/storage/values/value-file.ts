@@ -43,10 +43,10 @@ export interface ValueFileParts {
   readonly onCorruption: (file: ValueFile, error: StoreFileCorrupt) => void
 }
 
-/** A file that ends with `suspect` is empty: it tells the next start to check the value file before it serves. */
+/** File extensions. An empty `.suspect` file tells the next start to check the value file before it serves. */
 type Ending = 'val' | 'idx' | 'suspect'
 
-/** Returns the number in the name of a value file or of one beside it; undefined for other names. */
+/** Returns the number in the name of a `.val`, `.idx` or `.suspect` file; undefined for other names. */
 export const fileNumberOf = (name: string): number | undefined =>
   /^\d{8,}\.(val|idx|suspect)$/.test(name) ? Number.parseInt(name, 10) : undefined
 
@@ -63,7 +63,7 @@ export class ValueFile {
   readonly number: number
   /** Number of views and fetches that may read the file; it is not removed before they have ended. */
   readers = 0
-  /** The file or its index may be longer than their extent: after a crash, a failed append or `dropTail`. */
+  /** Whether the file or its index may have unused bytes at the end: after a crash, a failed append or `dropTail`. */
   hasRemains = false
   readonly #parts: ValueFileParts
   readonly #handle: FileHandle
@@ -135,7 +135,7 @@ export class ValueFile {
     return end
   }
 
-  /** The file's row, with all appends and deletions so far. */
+  /** The catalogue row that describes this file, with all appends and deletions so far. */
   get row(): Uint8Array {
     return encodeFileRow(this.#extent, this.#dead)
   }
@@ -182,7 +182,7 @@ export class ValueFile {
     return keys
   }
 
-  /** Has the next start check this file. Blocks, because the process is about to end. */
+  /** Makes the next start check this file. Synchronous, because the process is about to exit. */
   markSuspect(): void {
     this.#parts.fs.touchNow(this.#path('suspect'))
   }
@@ -202,7 +202,7 @@ export class ValueFile {
   }
 
   /**
-   * Fills `target` without a check, and blocks meanwhile. Returns the number of bytes.
+   * Reads into `target` with a blocking call, and verifies no checksum. Returns the number of bytes read.
    * @throws StoreFileCorrupt
    */
   readAt(offset: number, target: Uint8Array): number {
@@ -213,7 +213,7 @@ export class ValueFile {
     }
   }
 
-  /** Tells whether one `read` should cover `next` together with `records`, which are at least one. */
+  /** Reports whether record `next` is close enough behind `records`, which is not empty, to share their `read`. */
   continues(records: readonly number[], next: number): boolean {
     const offsets = this.#offsets
     const gapBytes = offsets[next]! - offsets[records.at(-1)! + 1]!
@@ -236,7 +236,7 @@ export class ValueFile {
     return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
   }
 
-  /** Returns the lowest record from which on the live ones take `bytesMax` at most. */
+  /** Returns the first record of the longest tail of the file whose live records take at most `bytesMax`. */
   tailWithin(bytesMax: number): number {
     let from = this.count
     for (let bytes = 0; from > 0; from--) {
@@ -279,7 +279,7 @@ export class ValueFile {
       return await this.#append(rows)
     } catch (error) {
       this.hasRemains = true
-      // The next append or defragmentation cuts what is left here.
+      // Ignore failures of this cleanup: the next append or defragmentation truncates the file again.
       await Promise.allSettled([this.finish()])
       await Promise.allSettled([this.trim()])
       throw error
@@ -289,7 +289,7 @@ export class ValueFile {
   async #append(rows: readonly Row[]): Promise<Key[]> {
     const { values, index, piece } = (this.#writer ??= await this.#openWriter())
     let { indexBytes, indexCrc } = this.#extent
-    // One buffer for all entries: with their hints they are nearly as large as a batch of tombstones.
+    // Reuse one buffer for the index entries. For a batch of tombstones they are nearly as large as the batch itself.
     let entries = bufferOf(EMPTY_BYTES)
     let entryBytes = 0
     let offset = this.sizeBytes
@@ -302,7 +302,7 @@ export class ValueFile {
         syncedTo = offset
       }
       if (offset === syncedTo) await pace.maybeProbe(values, offset, batchBytes)
-      // A value beyond a piece is written from where it is: a copy would hold up the event loop.
+      // Write a value larger than the write buffer directly. Copying it would block the event loop.
       const large = recordBytesOf(rows[i]!) > piece.length ? rows[i]!.value : undefined
       let end = 0
       do {
@@ -350,7 +350,7 @@ export class ValueFile {
   async remove(): Promise<void> {
     await this.close()
     for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, PIECE_BYTES, 0)
-    // Freed blocks can be used again once the change is durable.
+    // Sync, because the file system reuses the freed blocks only once the removal is durable.
     await this.#parts.fs.syncDirectory(this.#parts.directory)
   }
 
@@ -376,13 +376,16 @@ export class ValueFile {
     this.#deadBytes -= this.sizeBytes - valueBytes
     this.#extent = { valueBytes, indexBytes, indexCrc: crc32c(index.subarray(0, indexBytes)) }
     this.#offsets.length = count + 1
-    // After a restart the file may take new records under these numbers.
+    // Clear the dead bits of the dropped records. After a restart, new records may get their numbers.
     this.#dead.splice((count + 7) >> 3)
     if (this.#dead.length > count >> 3) this.#dead[count >> 3]! &= (1 << (count & 7)) - 1
     this.hasRemains = true
   }
 
-  /** Frees the bytes after the extent, unless the file is shared. No row that a crash leaves may cover them. */
+  /**
+   * Truncates the file and its index to their extent, unless they are hard-linked. The catalogue must not be able to
+   * return to a larger extent after a crash.
+   */
   async trim(): Promise<void> {
     const { valueBytes, indexBytes } = this.#extent
     if ((await this.#shorten('val', valueBytes, 1)) && (await this.#shorten('idx', indexBytes, 1)))
@@ -390,9 +393,9 @@ export class ValueFile {
   }
 
   /**
-   * Frees a file piece by piece, down to `sizeBytes`: 64 MiB at once would block the file system's journal, and with it
-   * the log's syncs (../wal/segment-removal.ts). With `links` 0 it removes the file first. A file with more names than
-   * `links` stays whole; the result is false then.
+   * Truncates a file to `sizeBytes` in small steps. Freeing 64 MiB at once would block the file system's journal, and
+   * with it the WAL's syncs (../wal/segment-removal.ts). If `links` is 0, it unlinks the file first. Returns false
+   * without truncating if the file has more than `links` hard links.
    */
   async #shorten(ending: Ending, sizeBytes: number, links: 0 | 1): Promise<boolean> {
     const { fs } = this.#parts
@@ -414,7 +417,7 @@ export class ValueFile {
     }
   }
 
-  /** Cuts off the remains of a batch that a crash interrupted. */
+  /** Opens both files for appending, and truncates what an interrupted batch has left. */
   async #openWriter(): Promise<Writer> {
     const { fs } = this.#parts
     const values = await fs.open(this.#path('val'), 'edit')

@@ -23,11 +23,13 @@ export const FORMAT_VERSION = 2
 export const VERSION_KEY = new Uint8Array(26).fill(0xff)
 export const FILE_ROWS = Uint8Array.of(0xfe)
 
-/** A file takes no further batch from this many records on: its row has a bit for each, and is written often. */
+/**
+ * A file is full at this many records. Its catalogue row has a bit per record and is written often, so must stay small.
+ */
 const FILE_RECORDS = 8192
 /** Files whose indexes a start reads at the same time. */
 const LOADS_MAX = 4
-/** Size of an index from which its file takes no further batch. A start reads each index whole, beside the key index. */
+/** A file is full when its index has this size. This bounds the memory of a start, which reads each index whole. */
 const INDEX_BYTES = 4 * 1024 * 1024
 /** Bytes of the catalogue's rows that `renew` reads between two batches of the writers. */
 const RENEW_SLICE_BYTES = 16 * 1024
@@ -54,12 +56,14 @@ export class ValueLog {
   readonly #fileBytes: number
   /** The file that takes the next records, unless it is full. */
   #newest: ValueFile | undefined
-  /** Files that were deleted while they were the newest. A copy under their name lacks the later records. */
+  /**
+   * Files that somebody deleted while they were being appended to. A copy put back in their place lacks later records.
+   */
   readonly #unlinked = new WeakSet<ValueFile>()
   #lastNumber = 0
   #isTidy = false
   #hasVersion = false
-  /** Files whose stored rows are out of date. */
+  /** Files whose catalogue rows the next commit must update. */
   readonly #changed = new Set<ValueFile>()
   readonly #queue = new SerialQueue()
   #failure: { readonly error: unknown } | undefined
@@ -105,7 +109,7 @@ export class ValueLog {
     return this.#inOrder(async () => this.#show(await this.#append(rows)))
   }
 
-  /** Has no further record appended to `file`. */
+  /** Stops appending to `file`, so that it can be emptied. */
   async retire(file: ValueFile): Promise<void> {
     // An older file never becomes the newest again, so it need not wait for the writes in flight.
     if (file !== this.#newest) return
@@ -130,7 +134,7 @@ export class ValueLog {
       if (!this.locators.files.has(file.number)) return
       await file.dropTail(count)
       await this.#orFail(this.#catalogue.write([fileRow(file, file.row)]))
-      // A repair of the catalogue must not return to a state that needs the records.
+      // Sync before truncating, or a repair of the catalogue could return to a state that needs these records.
       await this.#orFail(this.#catalogue.sync())
     })
     await file.trim()
@@ -156,12 +160,12 @@ export class ValueLog {
     return this.#inOrder(async () => undefined)
   }
 
-  /** Removes what a crash has left, as the first write does. */
+  /** Removes the uncommitted files and records that a crash has left. The first write does this too. */
   tidy(): Promise<void> {
     return this.#inOrder(() => this.#tidy())
   }
 
-  /** Files without live records that take no further ones. */
+  /** Files that have no live records and are no longer appended to. */
   get deadFiles(): ValueFile[] {
     return [...this.locators.files.values()].filter((file) => file.liveBytes === 0 && file !== this.#newest)
   }
@@ -173,14 +177,16 @@ export class ValueLog {
       files = this.deadFiles
       if (files.length === 0) return
       await this.#orFail(this.#catalogue.write(files.map((file) => fileRow(file, undefined))))
-      // A repair of the catalogue must not return to a state that needs the files.
+      // Sync before the files are removed, or a repair of the catalogue could return to a state that needs them.
       await this.#catalogue.sync()
       for (const file of files) this.locators.files.delete(file.number)
     })
     return files
   }
 
-  /** Leaves out the indexes, which a start rebuilds, and new files, which have no row yet. */
+  /**
+   * Lists the files that a restart needs. Omits indexes, which it can rebuild, and empty files, which have no row yet.
+   */
   async neededFiles(): Promise<NeededFile[]> {
     const newest = this.#newest
     if (newest !== undefined && (await newest.isUnlinked())) this.#unlinked.add(newest)
@@ -202,7 +208,7 @@ export class ValueLog {
   /** Waits for the writes so far, and closes all files. */
   async close(): Promise<void> {
     await this.#queue.run(() => this.fail(new Error('the store is closed')))
-    // Only the sync of an index can fail, which the next start repairs.
+    // Ignore failures: only the sync of an index can fail, and the next start rebuilds a bad index.
     await Promise.allSettled([...this.locators.files.values()].map((file) => file.close()))
   }
 
@@ -213,7 +219,7 @@ export class ValueLog {
     })
   }
 
-  /** Fails all later writes if `work` fails: none may be stored without it. */
+  /** Fails all later writes if `work` fails, because committing them would leave a gap in the stored state. */
   async #orFail(work: Promise<void>): Promise<void> {
     try {
       await work
@@ -252,7 +258,8 @@ export class ValueLog {
     let file = this.#newest
     if (file === undefined || this.#isFull(file)) {
       await file?.finish()
-      // A repair of the catalogue loses one file at most, which the raft log usually still covers.
+      // Sync the catalogue at each new file. A repair of the catalogue then loses the batches of one file at most,
+      // which the WAL usually still has.
       if (file !== undefined) await this.#catalogue.sync()
       file = this.#newest = await ValueFile.create(this.#parts, ++this.#lastNumber)
       this.locators.files.set(file.number, file)
@@ -281,7 +288,8 @@ export class ValueLog {
   }
 
   /**
-   * Removes files and records that a crash left without a row. Not at the start: one that is refused changes nothing.
+   * Removes the uncommitted files and records that a crash has left. This is not done in `open`, because a start that
+   * is refused must leave the directory unchanged.
    */
   async #tidy(): Promise<void> {
     if (this.#isTidy) return
@@ -291,7 +299,7 @@ export class ValueLog {
       if (number !== undefined && !this.locators.files.has(number)) await fs.remove(`${directory}/${name}`)
     }
     for (const file of this.locators.files.values()) if (file.hasRemains) await file.trim()
-    // Both stores would append at the same offset.
+    // Never append to a file that a hard-linked copy of the store shares: both stores would write at the same offset.
     if ((await this.#newest?.isShared()) === true) this.#newest = undefined
     this.#isTidy = true
   }
