@@ -1,31 +1,30 @@
 // The memory that large reads may hold together, and the queue of those that wait for it. The queue is fair among
 // clients: the next read is the oldest one of the client that holds the least, and no client gets all of the memory.
 //
-// A waiting read holds no response, only its call. When there is no memory even for that, the client with the most
-// waiting reads loses one.
+// A waiting read takes memory only for its call. When even that memory runs out, a read of the client with the most
+// waiting reads is refused.
 //
-// Small responses pass the queue and are read whole, while they fit beside those that wait for their clients.
+// Small responses bypass the queue and are read whole, as long as their separate allowance has space.
 
 import { type Allowance, type Clock, type Timer, WaitingRoom } from '../env/index.js'
 
 const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
-  /** Waiting reads are refused after this long, counted from the last time that a client took a block. */
+  /**
+   * A waiting read is refused after this long. The time restarts whenever the client of an admitted read takes data.
+   */
   waitMs: 30_000,
-  /** A read whose client has taken nothing for this long loses its memory to one that waits. */
+  /** While reads are waiting for memory, a read whose client has taken no data for this long is aborted. */
   stallMs: 10_000,
 } as const
 /** Share of the limit beyond which a client gets no further read. */
 const CLIENT_SHARE = 0.75
-/** Share of the limit up to which reads get more than they need, to go faster. */
+/** While less than this fraction of the limit is reserved, reads may get extra memory to go faster. */
 const SPARE_SHARE = 0.5
 /** Responses up to this size never wait: a waiting call would take about as much memory. */
 const TINY_BYTES = 8 * 1024
 const CHECK_MS = 500
-/**
- * Responses up to the first size may use all of `ReadAllowance.passingBytes`. Those up to the second may use half of
- * it.
- */
+/** Largest responses that may use all of `ReadAllowance.passingBytes`, and half of it. */
 const PASSING_BYTES_MAX = 64 * 1024
 const HALF_PASSING_BYTES_MAX = 256 * 1024
 /** Maximum of canceled or overdue reads that one `#check` ends; the next check ends the others. */
@@ -60,14 +59,14 @@ export interface ReadAllowance extends Allowance {
   /** Memory for small responses, which are read whole. `ReadBudget.wholeBytes` counts against it. */
   readonly whole?: Allowance
   /**
-   * Bytes of small responses that may pass each second while `whole` is used up, so that slow readers do not stop
-   * clients that read little.
+   * Bytes of small responses per second that bypass the queue even when `whole` is used up. Otherwise slow clients that
+   * fill `whole` would block clients that read little.
    */
   readonly passingBytes?: number
 }
 
 export class ReadBudget {
-  /** Memory of the responses that are being read whole; their readers count it. */
+  /** Memory of the small responses that are being read whole. Each `ResponseReader` adds and subtracts its part. */
   wholeBytes = 0
   readonly #clock: Clock
   readonly #bytesMax: number
@@ -83,9 +82,9 @@ export class ReadBudget {
   /** Waiting reads, oldest first: all of them, and those of each client that has some. */
   readonly #queue = new Map<LargeRead, QueuedRead>()
   readonly #queueByClient = new Map<string, Set<QueuedRead>>()
-  /** Queues of the clients that hold nothing, in the order of their turns. */
+  /** Queues of the clients that have no memory reserved. They are served first, in this order. */
   readonly #unserved = new Set<Set<QueuedRead>>()
-  /** The longest queue of a client, as of the last request that made one longer. */
+  /** The longest per-client queue. Approximate, since it is updated only when a read is added. */
   #longest = new Set<QueuedRead>()
   /** Timer that runs while reads wait. */
   #timer: Timer | undefined
@@ -106,7 +105,7 @@ export class ReadBudget {
     return this.#queue.size
   }
 
-  /** Reports whether a small response may be in memory as a whole. Otherwise it has to go as a large one. */
+  /** Reports whether a small response may be read whole. If not, it must queue like a large one. */
   fitsWhole(sizeBytes: number): boolean {
     if (sizeBytes <= TINY_BYTES || this.#allowance?.whole?.fits(sizeBytes) !== false) return true
     if (sizeBytes > HALF_PASSING_BYTES_MAX) return false
@@ -118,7 +117,10 @@ export class ReadBudget {
     return true
   }
 
-  /** Calls `onAdmitted` or `onDropped` of `read`, possibly before it returns. It holds `callBytes` while it waits. */
+  /**
+   * Requests `sizeBytes` for `read`, and calls its `onAdmitted` or `onDropped`, possibly before returning. `callBytes`
+   * is the memory that its call takes while it waits.
+   */
   request(read: LargeRead, sizeBytes: number, callBytes: number): void {
     const waiting = { read, sizeBytes, callBytes, sinceMs: this.#clock.monotonicMs() }
     const own = this.#queueByClient.get(read.client) ?? new Set()
@@ -220,7 +222,10 @@ export class ReadBudget {
     return this.#heldBytes + addedBytes <= this.#bytesMax * share && this.#allowance?.fits(addedBytes) !== false
   }
 
-  /** Refuses the new read, unless one of a client with more waiting reads makes room for it. */
+  /**
+   * Handles a full queue: refuses the oldest read of the client with the most waiting reads, if that frees enough
+   * memory for `added`. Otherwise refuses `added`.
+   */
   #refuseFor(added: QueuedRead): void {
     const [other = added] = this.#longest.has(added) ? [] : this.#longest
     const { read } = other.read.isRefusable && other.callBytes >= added.callBytes ? other : added

@@ -1,5 +1,23 @@
-// Reads of the local store: ranges, read-only transactions, and the pairs in the responses of writes. A large
-// response has lazy pairs (proto/lazy-response.ts): its waiter must send it, or call `closeResponse`.
+// Serves reads from the local store: ranges, read-only transactions, and the KeyValues (*pairs*) in the responses of
+// writes. Nothing here involves Raft. For a linearizable read, the caller first waits for the read barrier.
+//
+// A read takes the first of these paths that applies:
+//
+//   single key   The value is small and needs no asynchronous read. The response is complete within the call, and
+//                nothing is pinned. Read-only transactions skip this path.
+//   small        A `ResponseReader` pins the revision against compaction, and reads all pairs in steps.
+//   large        The reader computes only the size of the pairs, and waits for memory (read-budget.ts). The response
+//                gets *lazy* pairs (proto/lazy-response.ts), which are read as the client consumes them.
+//
+// Lazy pairs hold their pin and their memory. So a waiter must either send its response or call `closeResponse`.
+//
+// The pairs of a write's response are read from the history after the write, so that applying need not wait for them.
+// For example, with a large DeleteRange that asks for the previous values:
+//
+//   1. The entry is applied, and deletes the keys at revision 8.
+//   2. `complete` pins revision 7, where the keys still exist.
+//   3. The next entry compacts at 8. New reads at 7 are refused, but the removal waits for the pin.
+//   4. The client reads the last pair. The pin is released, and the compaction proceeds.
 
 import {
   type AppliedResponse,
@@ -38,7 +56,7 @@ export interface ReadsOptions {
   readonly largeReadAllowance?: ReadAllowance | undefined
 }
 
-/** Permissions are checked in the same turn in which the state to read is fixed. */
+/** Checks a read's permissions in the same turn in which it fixes its revision, so no entry is applied in between. */
 export class Reads {
   readonly budget: ReadBudget
   readonly #store: Store
@@ -102,8 +120,8 @@ export class Reads {
   }
 
   /**
-   * Runs a transaction of ranges at the current revision: first the compares, then all ranges. No write or compaction
-   * comes between them, however long they take.
+   * Runs a read-only transaction: first the compares, then the ranges of the chosen branch. All use one pinned view, so
+   * they see no write or compaction that is applied meanwhile.
    */
   txn(request: etcdserverpb.TxnRequest, caller: Caller, waiter: ResultWaiter<etcdserverpb.TxnResponse>): void {
     const refusal = this.#permissions.checkRead(caller, request)
@@ -148,9 +166,9 @@ export class Reads {
   }
 
   /**
-   * Completes the response of a write with `reads`, and passes it to `waiter`: before it returns when they are small
-   * and in memory. Must be called before the next entry is applied. It may wait for memory, but is not refused for lack
-   * of it, since the write has happened.
+   * Fills the response of a write with the results of `reads`, and passes it to `waiter`; synchronously if they are
+   * small and in memory. Call it before the next entry is applied, which could compact the revisions to read. It may
+   * wait for memory, but is not refused for lack of it, since the write has happened.
    */
   complete<Response extends AppliedResponse>(
     response: Response,
@@ -160,7 +178,7 @@ export class Reads {
     this.#fill(response, reads, waiter, false)
   }
 
-  /** Like `complete`, for reads at readable revisions before a write is proposed; they can be refused. */
+  /** Like `complete`, but before the write is proposed, so it may be refused. The revisions must be readable. */
   prepare<Result extends object>(result: Result, reads: readonly ResponseRead[], waiter: ResultWaiter<Result>): void {
     this.#fill(result, reads, waiter, true)
   }
@@ -184,7 +202,7 @@ export class Reads {
     reader.run(reader.fillSteps(reads), () => waiter.onResult(result))
   }
 
-  /** Fills all of `reads` if they are few single keys in memory, and none otherwise. */
+  /** Fast path: fills all `reads` if `#tryGet` can answer each and the result is small. Otherwise it fills none. */
   #tryGetAll(reads: readonly ResponseRead[]): boolean {
     let sizeBytes = 0
     for (let i = 0; i < reads.length; i++) {
@@ -197,7 +215,10 @@ export class Reads {
     return true
   }
 
-  /** Reads a single key that is in memory, and returns the size of its pair; undefined when it has read nothing. */
+  /**
+   * Reads a single key synchronously, and returns the size of its pair. Undefined if the query needs a
+   * `ResponseReader`.
+   */
   #tryGet(query: RangeQuery, into: ResponseRead['into']): number | undefined {
     const found = this.#store.tryGet(query)
     if (found === undefined) return undefined

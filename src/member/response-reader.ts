@@ -1,6 +1,6 @@
-// Reads the pairs of one response from a pinned view. A small response gets them at once. A large one only learns their
-// size, reserves memory (read-budget.ts), and gets lazy pairs, which are read as fast as its client takes them. So
-// does a small one while the memory for whole responses is used up.
+// Reads the KeyValues (*pairs*) of one response from a pinned view. A small response is read whole. For a large one,
+// the reader computes the size, reserves memory (read-budget.ts), and attaches lazy pairs, which are read as the client
+// consumes them. Small responses are lazy too while the memory for whole ones is used up. A reader has three stages:
 //
 //   preparing   counts, ranks, waits in the queue; a failure goes to the waiter
 //   answered    the waiter has the response; a failure ends the generators of its pairs
@@ -39,16 +39,16 @@ import type { LargeRead, ReadBudget } from './read-budget.js'
 export const SMALL_READ_BYTES = 64 * 1024
 /** A Range response with a single pair is small up to this size. In other responses a single pair is always small. */
 export const SMALL_PAIR_BYTES = 256 * 1024
-/** In a response with several sorted ranges, a ranking is kept until its range is encoded only up to this size. */
+/** If a response has several ranges, a larger sort order is dropped to save memory, and computed again for encoding. */
 const KEPT_RANKING_BYTES = 4 * 1024
 /** Estimated memory of one range of a waiting read. */
 const RANGE_BYTES = 1024
 /** Most single keys that one step looks up, or that are read as one batch. */
 const BATCH_KEYS = 128
-/** Memory of a batch of lazy gets: its block, its lists, and the block that is being sent. */
+/** Memory for encoding several single-key reads together: their block, its bookkeeping, and the block being sent. */
 const GET_BATCH_BYTES = 2.5 * BLOCK_BYTES
 
-/** Statuses of reads that end before their result. */
+/** The error that a client gets for each reason why its read was aborted. */
 export const READ_FAILURES: Record<RevokeCause | 'refused' | 'stalled', Status> = {
   refused: errors.tooManyRequests,
   stalled: errors.responseStalled,
@@ -88,18 +88,18 @@ export class ResponseReader implements ViewHolder, LargeRead {
   /** Memory for rankings, and the total requested from the budget. */
   #rankingBytes = 0
   #reservedBytes = 0
-  /** Memory of the pairs that are being read at once. */
+  /** Memory that this reader has added to `ReadBudget.wholeBytes` for a small response. */
   #wholeBytes = 0
-  /** Ends the wait in the queue, or for a window. */
+  /** Signaled when the budget admits the read, when the next pairs are encoded, and when the read ends. */
   readonly #wakeup = new Wakeup()
   #isWaiting = false
   /**
-   * The fields whose pairs are not closed, numbered in their order. Their generators hold nothing else of a read, so
-   * that a response whose client has stalled frees all memory when it fails.
+   * Encoders of the lazy fields that are not closed yet, numbered in response order. The generators refer to them only
+   * by number, so that dropping this map frees their memory even while a stalled client's stream holds a generator.
    */
   #open: Map<number, PairEncoder> | undefined
 
-  /** Pins the revisions from `oldest` on. Only failures go to `waiter`. */
+  /** Pins the revisions from `oldest` on. `waiter` receives only failures; `run` reports success. */
   constructor(
     parts: ReaderParts,
     oldest: number,
@@ -139,7 +139,9 @@ export class ResponseReader implements ViewHolder, LargeRead {
     })
   }
 
-  /** Gives each of `parts` its pairs. A single pair above `pairBytesMax` is lazy too. */
+  /**
+   * Executes each query, and puts its pairs into its response. A response with one pair is lazy above `pairBytesMax`.
+   */
   *fillSteps(parts: readonly ResponseRead[], pairBytesMax = Infinity): Steps<undefined> {
     const reads = parts.map(({ query }) => this.view.range(query))
     for (const [i, read] of reads.entries()) {
@@ -184,7 +186,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     this.#fail(READ_FAILURES[cause])
   }
 
-  /** Returns a promise for the steps to yield; after a refusal they do not continue. */
+  /** Requests memory from the budget. Returns a promise to yield if the read must wait. A refusal aborts the steps. */
   #reserve(reads: readonly RangeRead[]): Promise<void> | undefined {
     this.#reservedBytes = this.#rankingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
     this.#isWaiting = true
@@ -231,11 +233,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
   }
 
   /**
-   * Has the next window encoded if the last one is used up. True when blocks are ready, or the response has failed. The
-   * fields of a response are read one after the other.
+   * Starts encoding the next window of `field` if the last one is used up. Returns true when blocks are ready, or the
+   * response has failed. The fields of a response are read one after the other.
    *
-   * The store runs these steps, not the generator: they hold places in the queue of disk reads, and a client may stop
-   * reading any time.
+   * The encoding runs in the store's task queue, not in the generator that the client drives. Otherwise a client that
+   * stops reading could suspend it at the head of the queue of disk reads, and block all other long reads.
    */
   #prepare(field: number, bytesMax?: number): boolean {
     if (this.#failure !== undefined) return true
@@ -256,8 +258,8 @@ export class ResponseReader implements ViewHolder, LargeRead {
   }
 
   /**
-   * Returns the gets that share the window of `field`, and reserves their memory. They take only what the budget can
-   * spare, so that a transaction never waits for more than its largest range needs.
+   * Returns the single-key reads after `field` that can be encoded together with it, and reserves their memory. They
+   * use only spare memory, so that a transaction never waits for more than its largest range needs.
    */
   #getsAfter(field: number): PairEncoder[] {
     const { read, tag } = this.#open!.get(field)!
@@ -287,7 +289,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
   /** Returns the largest window up to `wantedBytes` for which the budget has memory to spare, and reserves it. */
   #windowBytes(read: RangeRead, wantedBytes: number): number {
     const { budget } = this.#parts
-    // Give back the last window first: others may wait for it.
+    // First release the extra memory of the last window, because other reads may be waiting for it.
     budget.resize(this, this.#reservedBytes)
     for (let bytes = wantedBytes; bytes > BLOCK_BYTES; bytes /= 2) {
       if (budget.resize(this, this.#reservedBytes + encodingBytes(read, bytes) - encodingBytes(read))) return bytes

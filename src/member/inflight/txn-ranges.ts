@@ -1,8 +1,8 @@
-// Ranges of transactions that write, in clusters of etcd before 3.7.
+// Proposes write transactions that contain ranges, in clusters of etcd before 3.7.
 //
-// Members of those releases disagree about such a transaction when one of its ranges cannot be read: the member whose
-// client waits refuses it, all others write. So this member looks at the ranges before it proposes, and logs a form
-// that all of them write alike:
+// Members of those versions diverge when such a range cannot be read: the member whose client waits refuses the
+// transaction, while all others apply its writes. So this member checks the ranges first, and proposes a form that all
+// members apply alike:
 //
 //   range of the newest state       stays; nothing but permissions can refuse it, and those are checked here
 //   range of a readable revision    is pinned now, left out, and put back into the response
@@ -60,7 +60,7 @@ export class TxnRanges {
   /** Proposes `request`, which has a transaction. */
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const { store, authStore, alarms, barrier } = this.#options
-    // Refuse before the proposal: releases disagree on whether NOSPACE refuses a put in a nested transaction.
+    // Refuse before proposing: members of different versions disagree on whether NOSPACE refuses a nested put.
     if (alarms.has(etcdserverpb.AlarmType.NOSPACE) && costOf(request) > 0) return waiter.onFailed(errors.noSpace)
     const { success, failure } = request.txn!
     const ranges = [...success, ...failure].flatMap(({ requestRange }) => requestRange ?? [])
@@ -119,11 +119,11 @@ interface TakenRange extends ResponseRead {
 }
 
 interface Branch {
-  /** The operations that the log gets. */
+  /** The operations that remain in the proposed transaction. */
   readonly logged: etcdserverpb.RequestOp[]
   /** The ranges that are read here instead of being logged, by their positions in the branch. */
   readonly read: ReadonlyMap<number, TakenRange>
-  /** Reason why nothing of this branch may run. */
+  /** Error for the client if this branch is chosen. Set when one of its ranges has an unreadable revision. */
   readonly refusal: Status | undefined
 }
 
