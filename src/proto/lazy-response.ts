@@ -1,5 +1,6 @@
-// Responses of the KV service whose pairs are not in memory. A source of pairs is attached to the message in place of
-// `kvs`, `prevKvs` or `prevKv`, at any depth of a transaction. The generated codecs do not see it: `lazyCodec` does.
+// Responses of the KV service with *lazy pairs*: KeyValues that are read only while the response is sent, so that a
+// large one is never in memory whole. A `PairSource` is attached to the message in place of `kvs`, `prevKvs` or
+// `prevKv`, at any depth of a transaction. The generated codecs ignore it, so such a response needs `lazyCodec`.
 
 import {
   closeSource,
@@ -13,14 +14,14 @@ import {
 import * as pb from './generated/etcdserverpb.js'
 import { scratch } from './writer.js'
 
-/** Whole pairs of one field, each with its tag and length. */
+/** Produces the encoded KeyValues of one field of a response, each with its tag and length. */
 export interface PairSource extends MessageSource {
   readonly count: number
-  /** Key of the last pair, for a range in key order that has more. */
+  /** Key of the last pair. Valid for a range in key order whose response has `more` set. */
   readonly lastKey?: Uint8Array | undefined
   /**
-   * Instead of `blocks`, yields the pairs as sources in memory, each of one pair or of up to `bytesMax`. This source
-   * must still be closed. Absent from such batches.
+   * Alternative to `blocks`: yields the pairs in batches in memory, each of up to `bytesMax` or of one larger pair.
+   * This source must still be closed. The batches themselves lack this method.
    */
   batches?(bytesMax: number): Produced<PairSource>
 }
@@ -33,7 +34,7 @@ interface Holder {
   [PAIRS]?: PairSource
 }
 
-/** Tags of fields with a length. */
+/** Protobuf tags of the length-delimited fields 1 to 4. */
 const FIELD_1 = 0x0a
 const FIELD_2 = 0x12
 const FIELD_3 = 0x1a
@@ -43,7 +44,7 @@ const FIELD_4 = 0x22
 export const pairTagOf = (response: PairResponse): number =>
   response instanceof pb.DeleteRangeResponse ? FIELD_3 : FIELD_2
 
-/** From now on `response` must be sent, or closed by `closeResponse`. */
+/** Attaches lazy pairs. To release them, `response` must then be sent, or closed by `closeResponse`. */
 export function attachPairs(response: PairResponse, pairs: PairSource): void {
   ;(response as Holder)[PAIRS] = pairs
 }
@@ -58,7 +59,7 @@ export function closeResponse(response: object | undefined): void {
   else closeSource((response as Holder | undefined)?.[PAIRS])
 }
 
-/** Adds `source` to a generated codec. */
+/** Extends a generated codec with a `source` method, which streams responses that have lazy pairs. */
 export const lazyCodec = <T extends KvResponse>(codec: Codec<T>): Codec<T> => ({
   decode: (bytes, start, end) => codec.decode(bytes, start, end),
   encode: (message) => codec.encode(message),
@@ -89,13 +90,13 @@ function partsOf(response: KvResponse): MessageParts {
 
 /** Writes a response into `scratch`, backwards as the generated codecs do, and notes where its lazy pairs belong. */
 class PartWriter {
-  /** Last first, each with the number of written bytes that follow it. */
+  /** Where lazy pairs must be inserted, in reverse order. `behindBytes` is the distance from the end of `scratch`. */
   readonly #gaps: { readonly pairs: PairSource; readonly behindBytes: number }[] = []
   #lazyBytes = 0
 
   write(response: KvResponse): void {
     if (response instanceof pb.RangeResponse) {
-      // The pairs lie between the header and these two fields.
+      // The pairs belong between `header` and `more`, so encode the fields before and after them separately.
       const [head, tail] = [new pb.RangeResponse(), new pb.RangeResponse()]
       head.header = response.header
       head.kvs = response.kvs
