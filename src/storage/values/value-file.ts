@@ -194,7 +194,6 @@ export class ValueFile {
   readNow(record: number, scratch: Uint8Array = EMPTY_BYTES): Row {
     const start = this.#offsets[record]!
     const sizeBytes = this.bytesOf(record)
-    // Allocated before the time is taken: a step of V8's collector would look like a read from the disk.
     const bytes =
       sizeBytes <= scratch.length ? bufferOf(scratch).subarray(0, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes)
     const count = this.readAt(start, bytes)
