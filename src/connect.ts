@@ -1,7 +1,7 @@
 // Entry point of `quorate/client`: a client for any etcd, without the server.
 
 import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
-import { connectWith, tieTo } from './client/index.js'
+import { connectWith, testHookRegistrar } from './client/index.js'
 import { readOperatorFile } from './files/index.js'
 import { lookupWithLibc, stayAwake, systemClock, systemRandom } from './host/index.js'
 
@@ -23,7 +23,7 @@ export function connect(options: ConnectOptions): Promise<EtcdClient> {
  * each test, and leaves nothing behind.
  */
 export async function testNamespace(hooks: TestHooks, options: ConnectOptions): Promise<EtcdClient> {
-  const tie = tieTo(hooks)
+  const tie = testHookRegistrar(hooks)
   const client = await connect(options)
   const own = client.namespace(`test-${systemRandom.uint64().toString(36)}/`)
   const empty = async (): Promise<void> => void (await own.deletePrefix('', { everything: true }))

@@ -3,8 +3,8 @@
 import { randomBytes } from 'node:crypto'
 import { keyOf, NO_LEASE } from '../../dist/base/index.js'
 import { DirectoryStore } from '../../dist/backup/archive/index.js'
-import { fullName, logName } from '../../dist/backup/archive/names.js'
-import { encodeRecord, encodeStart, RecordKind } from '../../dist/backup/archive/records.js'
+import { fullSnapshotName, logName } from '../../dist/backup/archive/names.js'
+import { encodeRecord, encodeStartRecord, RecordKind } from '../../dist/backup/archive/records.js'
 import { BUCKETS } from '../../dist/env/index.js'
 import { nodeFileSystem } from '../../dist/host/index.js'
 import { bucketOf } from '../../dist/backup/snapshot/index.js'
@@ -45,10 +45,10 @@ export const makeArchive = async (path, keys, events) => {
   }
   const buckets = [...BUCKETS].sort().map((name) => (name === 'key' ? { name, rows } : bucketOf(name, [])))
   const full = 1 + Math.ceil(keys / PER_TXN)
-  await store.save((await planSnapshotFile(buckets)).chunks(), async () => fullName(full, START_MS, SPAN))
+  await store.save((await planSnapshotFile(buckets)).chunks(), async () => fullSnapshotName(full, START_MS, SPAN))
 
   const start = (after, timeMs) =>
-    encodeRecord(RecordKind.start, timeMs, encodeStart({ format: 1, cluster: CLUSTER.toString(16), after }))
+    encodeRecord(RecordKind.start, timeMs, encodeStartRecord({ format: 1, cluster: CLUSTER.toString(16), after }))
   const header = new etcdserverpb.ResponseHeader()
   header.clusterId = CLUSTER
   header.memberId = CLUSTER

@@ -9,7 +9,7 @@ export const BLOCK_BYTES = 128 * 1024
 const SPARE_BLOCKS_MAX = 128
 
 /** Bytes whose memory may go back to a pool. */
-export interface LentBytes extends Uint8Array {
+export interface PooledBytes extends Uint8Array {
   /** Returns the memory to the pool. Only the last reader may call this, and calling it is optional. Idempotent. */
   release?: (() => void) | undefined
   /**
@@ -24,9 +24,9 @@ export class BlockPool {
   #spare: WeakRef<Uint8Array[]> | undefined
 
   /** Returns an uninitialized buffer of `sizeBytes`, at most `BLOCK_BYTES`. The caller owns it. */
-  lend(sizeBytes: number): LentBytes {
+  lend(sizeBytes: number): PooledBytes {
     const block = this.#spare?.deref()?.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES)
-    const bytes: LentBytes = block.subarray(0, sizeBytes)
+    const bytes: PooledBytes = block.subarray(0, sizeBytes)
     bytes.release = (): void => {
       bytes.release = undefined
       poison?.(bytes)

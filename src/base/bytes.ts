@@ -21,7 +21,7 @@ const { latin1Slice } = Buffer.prototype as unknown as {
 
 export const keyOf = (bytes: Uint8Array): Key => latin1Slice.call(bytes, 0, bytes.length) as Key
 
-export const keyOfRange = (bytes: Uint8Array, start: number, end: number): Key =>
+export const keyFromByteRange = (bytes: Uint8Array, start: number, end: number): Key =>
   latin1Slice.call(bytes, start, end) as Key
 
 export const bytesOfKey = (key: Key): Uint8Array => Buffer.from(key, 'latin1')

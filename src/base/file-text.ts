@@ -4,7 +4,7 @@
  * Returns the text of a file in UTF-8 or UTF-16, with `\n` for every line end. Byte order marks are dropped at the
  * start of each line, since `cat` joins files with theirs. Invalid bytes become U+FFFD.
  */
-export function fileText(bytes: Uint8Array): string {
+export function decodeTextFile(bytes: Uint8Array): string {
   const order = utf16Order(bytes)
   const units = Buffer.from(order ? bytes.subarray(0, bytes.length & ~1) : bytes)
   const text = (order === 'be' ? units.swap16() : units).toString(order && 'utf16le')

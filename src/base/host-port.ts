@@ -1,11 +1,11 @@
 // IP addresses and `host:port`, by the rules and with the error texts of Go's package net.
 
-import { type Parsed, failed, parsed } from './parsed.js'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 
 /** Go's net.SplitHostPort. */
-export const splitHostPort = (host: string): Parsed<{ readonly hostname: string; readonly port: string }> => {
+export const splitHostPort = (host: string): ParseResult<{ readonly hostname: string; readonly port: string }> => {
   const colon = host.lastIndexOf(':')
-  const problem = (why: string) => failed(`address ${host}: ${why}`)
+  const problem = (why: string) => parseFailure(`address ${host}: ${why}`)
   if (colon < 0) return problem('missing port in address')
   let hostname = host.slice(0, colon)
   if (host.startsWith('[')) {
@@ -19,7 +19,7 @@ export const splitHostPort = (host: string): Parsed<{ readonly hostname: string;
   } else if (hostname.includes(':')) return problem('too many colons in address')
   if (hostname.includes('[')) return problem("unexpected '[' in address")
   if (hostname.includes(']')) return problem("unexpected ']' in address")
-  return parsed({ hostname, port: host.slice(colon + 1) })
+  return parseSuccess({ hostname, port: host.slice(colon + 1) })
 }
 
 /** Go's net.JoinHostPort: adds brackets to IPv6 addresses. */

@@ -2,27 +2,43 @@ export { untilAborted } from './abort.js'
 
 export * from './assert.js'
 export { BatchedWriter, writeBatched } from './batched-writer.js'
-export { BLOCK_BYTES, BlockPool, type LentBytes } from './block-pool.js'
+export { BLOCK_BYTES, BlockPool, type PooledBytes } from './block-pool.js'
 export { BUILD, type Build } from './build.js'
 export * from './bytes.js'
 export { formatDuration, formatMs } from './duration.js'
 export { asError, errorCode, errorText } from './errors.js'
-export { fileText, utf16Order } from './file-text.js'
+export { decodeTextFile, utf16Order } from './file-text.js'
 export * from './host-port.js'
 export { humanBytes } from './human-bytes.js'
 export * from './ids.js'
-export { LEVEL_BYTES_MAX, OPEN_END, levelsOf, nextLevelLength, prefixEnd, prefixEndBytes } from './key-prefix.js'
+export {
+  PREFIX_LEVEL_BYTES_MAX,
+  OPEN_END,
+  prefixAtDepth,
+  nextLevelLength,
+  prefixEnd,
+  prefixEndBytes,
+} from './key-prefix.js'
 export { escapeKey, unescapeKey } from './key-text.js'
 export { nearestName, unknownOption } from './nearest-name.js'
 export * from './origin.js'
 export * from './parsed.js'
-export { COMMENTED_OUT, type Pem, type PemBlock, decodePem, keyBlockOf, pemCause, pemText, readPem } from './pem.js'
+export {
+  PEM_COMMENTED_OUT,
+  type Pem,
+  type PemBlock,
+  decodePem,
+  firstPrivateKeyBlock,
+  pemFailureHint,
+  encodePem,
+  readPem,
+} from './pem.js'
 export { warnOfPem } from './pem-warnings.js'
 export { poison } from './poison.js'
 export { quote, quotedCharacter } from './quote.js'
 export { RingQueue } from './ring-queue.js'
 export { SerialQueue } from './serial-queue.js'
-export { keyText, valueText } from './terminal-text.js'
+export { printableKey, printableValue } from './terminal-text.js'
 export { TextMap } from './text-map.js'
 export { parsePointInTime } from './time-text.js'
 export { TopList } from './top-list.js'
@@ -32,7 +48,7 @@ export {
   type MemberAddress,
   authorityOf,
   endpointHost,
-  losesTls,
+  isTlsDowngrade,
   memberAddress,
   parseEndpoint,
   parseSocketUrl,
@@ -41,5 +57,5 @@ export {
 export { putVarint, varintSize } from './varint.js'
 export { TokenBucket } from './token-bucket.js'
 export { embeddedFiles } from './embedded-files.js'
-export { piecesOf } from './pieces.js'
+export { splitBytes } from './pieces.js'
 export { combineCrc } from './crc-combine.js'

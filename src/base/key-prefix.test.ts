@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Key } from './bytes.js'
-import { LEVEL_BYTES_MAX, OPEN_END, levelsOf, prefixEnd, prefixEndBytes } from './key-prefix.js'
+import { PREFIX_LEVEL_BYTES_MAX, OPEN_END, prefixAtDepth, prefixEnd, prefixEndBytes } from './key-prefix.js'
 import { seededRandom } from '#support/base.js'
 import { TopList } from './top-list.js'
 
@@ -19,7 +19,7 @@ t.test('a key has a prefix exactly if it lies before the end of that prefix', as
 })
 
 t.test('a level ends with a slash that does not begin the key', async (t) => {
-  const long = `a/${'b'.repeat(LEVEL_BYTES_MAX)}/c`
+  const long = `a/${'b'.repeat(PREFIX_LEVEL_BYTES_MAX)}/c`
   const cases = [
     ['/a/b/c', 1, '/a/'],
     ['/a/b/c', 5, '/a/b/'],
@@ -28,7 +28,7 @@ t.test('a level ends with a slash that does not begin the key', async (t) => {
     ['//', 1, '//'],
     [long, 2, 'a/'],
   ] as const
-  for (const [key, depth, prefix] of cases) t.equal(levelsOf(key as Key, depth), prefix)
+  for (const [key, depth, prefix] of cases) t.equal(prefixAtDepth(key as Key, depth), prefix)
 })
 
 t.test('a top list equals the start of a stable sort', async (t) => {

@@ -9,7 +9,7 @@ import { type Key, bytesOfKey, keyOf } from './bytes.js'
 export const OPEN_END = '\u0100' as Key
 
 /** Length of the longest prefix that counts as a level. */
-export const LEVEL_BYTES_MAX = 1024
+export const PREFIX_LEVEL_BYTES_MAX = 1024
 
 /** Returns the first key after all keys with `prefix`, or `OPEN_END`. */
 export function prefixEnd(prefix: Key): Key {
@@ -27,11 +27,11 @@ export function prefixEndBytes(prefix: Uint8Array): Uint8Array {
 /** Returns the length of the first level of `key` that is longer than `length`; 0 if there is none. */
 export function nextLevelLength(key: Key, length: number): number {
   const end = key.indexOf('/', Math.max(1, length)) + 1
-  return end > LEVEL_BYTES_MAX ? 0 : end
+  return end > PREFIX_LEVEL_BYTES_MAX ? 0 : end
 }
 
 /** Returns the longest prefix of `key` with at most `depth` levels. */
-export function levelsOf(key: Key, depth: number): Key {
+export function prefixAtDepth(key: Key, depth: number): Key {
   let length = 0
   for (let level = 0; level < depth; level++) length = nextLevelLength(key, length) || length
   return key.slice(0, length) as Key

@@ -1,7 +1,7 @@
 // Parses PEM (RFC 7468), accepting and skipping the same blocks as Go's encoding/pem. OpenSSL has different rules, so
-// it is never given the original file, only blocks that `pemText` has encoded again.
+// it is never given the original file, only blocks that `encodePem` has encoded again.
 
-import { fileText } from './file-text.js'
+import { decodeTextFile } from './file-text.js'
 
 export interface PemBlock {
   readonly type: string
@@ -24,14 +24,14 @@ const SKIPPED_MAX = 20
 const BEGIN = '-----BEGIN '
 const END = '-----END '
 const MISPLACED = 'is damaged, indented or not alone on its line'
-export const COMMENTED_OUT = 'it is commented out'
+export const PEM_COMMENTED_OUT = 'it is commented out'
 
 /**
- * Parses a PEM file in any encoding that `fileText` accepts. An END and the next BEGIN may share a line, as they do
+ * Parses a PEM file in any encoding that `decodeTextFile` accepts. An END and the next BEGIN may share a line, as they do
  * after `cat` has joined files that lack a final newline.
  * Differs: Go skips the affected blocks in both cases.
  */
-export const readPem = (bytes: Uint8Array): Pem => decodePem(fileText(bytes), true)
+export const readPem = (bytes: Uint8Array): Pem => decodePem(decodeTextFile(bytes), true)
 
 /**
  * A block runs from the last BEGIN before an END to that END. Both stand at the start of a line, name the same type,
@@ -75,7 +75,7 @@ export function decodePem(text: string, splitsJoined = false): Pem {
 
 /** Returns the block, or why it is skipped. */
 function blockOf(line: number, [begin = '', ...rows]: readonly string[], end: string | undefined): PemBlock | string {
-  if (/^\s*(#|;|\/\/)/.test(begin)) return COMMENTED_OUT
+  if (/^\s*(#|;|\/\/)/.test(begin)) return PEM_COMMENTED_OUT
   const type = begin.lastIndexOf(BEGIN) === 0 ? /^.{11}(.*)-----[ \t]*$/s.exec(begin)?.[1] : undefined
   if (type === undefined) return `its BEGIN ${MISPLACED}`
   const wanted = `${END}${type}-----`
@@ -90,7 +90,7 @@ function blockOf(line: number, [begin = '', ...rows]: readonly string[], end: st
 }
 
 /** Encodes blocks as strict PEM: no headers, and lines of 64 characters. */
-export const pemText = (blocks: readonly Pick<PemBlock, 'type' | 'der'>[]): string =>
+export const encodePem = (blocks: readonly Pick<PemBlock, 'type' | 'der'>[]): string =>
   blocks
     .map(
       ({ type, der }) =>
@@ -99,7 +99,7 @@ export const pemText = (blocks: readonly Pick<PemBlock, 'type' | 'der'>[]): stri
     .join('')
 
 /** Returns the likely reason why a file has no usable block, as ` (reason)` for an error message, or else ''. */
-export function pemCause({ blocks, skipped, isBinary }: Pem, path = ''): string {
+export function pemFailureHint({ blocks, skipped, isBinary }: Pem, path = ''): string {
   const cause = isBinary
     ? 'the file is binary, such as DER, not PEM'
     : blocks.some(({ isEncrypted }) => isEncrypted)
@@ -109,5 +109,5 @@ export function pemCause({ blocks, skipped, isBinary }: Pem, path = ''): string 
 }
 
 /** Returns the first private key, as Go's `tls.X509KeyPair` chooses it. */
-export const keyBlockOf = ({ blocks }: Pem): PemBlock | undefined =>
+export const firstPrivateKeyBlock = ({ blocks }: Pem): PemBlock | undefined =>
   blocks.find(({ type }) => /(^| )PRIVATE KEY$/.test(type))

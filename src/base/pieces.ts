@@ -5,6 +5,6 @@
 const PIECE_BYTES = 64 * 1024
 
 /** Yields consecutive pieces of `bytes`, without copying. */
-export function* piecesOf(bytes: Uint8Array, pieceBytes = PIECE_BYTES): Generator<Uint8Array> {
+export function* splitBytes(bytes: Uint8Array, pieceBytes = PIECE_BYTES): Generator<Uint8Array> {
   for (let pos = 0; pos < bytes.length; pos += pieceBytes) yield bytes.subarray(pos, pos + pieceBytes)
 }

@@ -21,7 +21,7 @@ function escaped(bytes: Uint8Array, unsafe: RegExp, mark: string): string {
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
 /** Returns a key in one line, with `%XX` for unsafe bytes, as `--escaped` reads it. */
-export const keyText = (key: Uint8Array): string => escaped(key, KEY_UNSAFE, '%')
+export const printableKey = (key: Uint8Array): string => escaped(key, KEY_UNSAFE, '%')
 
 /** Returns a value with its line breaks and tabs, and `\xXX` for unsafe bytes. */
-export const valueText = (value: Uint8Array): string => escaped(value, VALUE_UNSAFE, '\\x')
+export const printableValue = (value: Uint8Array): string => escaped(value, VALUE_UNSAFE, '\\x')

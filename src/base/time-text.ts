@@ -7,7 +7,7 @@
 //   31.01.2026 18:00 CET   01/31/2026 18:00 EST                                   where only one order fits
 //   1769882400   @1769882400.5   1769882400000                                    seconds, ms, us or ns since 1970
 
-import { type Parsed, failed, parsed } from './parsed.js'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 
 const DAY_NAME = '(?:[a-z]{2,9}\\.?,? )?'
 const YEAR = '(?<year>\\d{4})'
@@ -58,10 +58,10 @@ const ZONES: Readonly<Record<string, string>> = {
   '+13:00': 'NZDT',
 }
 
-const NO_TIME = failed('is not a time with a zone, such as 2026-01-31T18:00:00Z or the output of "date -R"')
+const NO_TIME = parseFailure('is not a time with a zone, such as 2026-01-31T18:00:00Z or the output of "date -R"')
 
 /** Returns milliseconds since 1970. An error, such as "has no zone", is worded to follow the input in a message. */
-export const parsePointInTime = (text: string): Parsed<number> => {
+export const parsePointInTime = (text: string): ParseResult<number> => {
   const trimmed = text.trim().replace(/\s+/g, ' ')
   const since = /^(@?)(\d+(?:\.\d+)?)$/.exec(trimmed)
   if (since !== null) return sinceEpochMs(since[2]!, since[1] === '@')
@@ -73,28 +73,29 @@ export const parsePointInTime = (text: string): Parsed<number> => {
 }
 
 /** Converts a Unix time to ms. Its number of digits gives its unit (s, ms, us or ns) for the years 2001 to 2286. */
-const sinceEpochMs = (number: string, isSeconds: boolean): Parsed<number> => {
+const sinceEpochMs = (number: string, isSeconds: boolean): ParseResult<number> => {
   const digits = number.split('.')[0]!.length
   const power = isSeconds ? 0 : { 10: 0, 13: 3, 16: 6, 19: 9 }[digits]
-  return power === undefined ? NO_TIME : parsed(Math.floor(Number(number) * 10 ** (3 - power)))
+  return power === undefined ? NO_TIME : parseSuccess(Math.floor(Number(number) * 10 ** (3 - power)))
 }
 
 type Fields = Readonly<Record<string, string | undefined>>
 
-const momentOf = (fields: Fields): Parsed<number> => {
+const momentOf = (fields: Fields): ParseResult<number> => {
   const [clocks, { zone }] = [wallClocksOf(fields), fields]
   if (clocks[0] === undefined) return NO_TIME
   const written = (ms: number, offset: string): string => new Date(ms).toISOString().replace(/(\.000)?Z/, offset)
   const example = written(clocks[0], '+01:00')
-  if (zone === undefined) return failed(`has no zone: add Z for UTC, or an offset as in ${example}`)
+  if (zone === undefined) return parseFailure(`has no zone: add Z for UTC, or an offset as in ${example}`)
   const offsets = offsetsOf(zone.toUpperCase())
-  if (offsets[0] === undefined) return failed(`has the unknown zone ${zone}: write its offset, as in ${example}`)
+  if (offsets[0] === undefined) return parseFailure(`has the unknown zone ${zone}: write its offset, as in ${example}`)
   const readings = clocks.flatMap((ms) => offsets.map((offset) => written(ms, offset))).join(' or ')
-  if (clocks.length > 1) return failed(`is ambiguous, since the day or the month may come first: write ${readings}`)
-  if (offsets.length > 1) return failed(`is ambiguous, since ${zone} has several offsets: write ${readings}`)
+  if (clocks.length > 1)
+    return parseFailure(`is ambiguous, since the day or the month may come first: write ${readings}`)
+  if (offsets.length > 1) return parseFailure(`is ambiguous, since ${zone} has several offsets: write ${readings}`)
   const [hours = 0, minutes = 0] = offsets[0].slice(1).split(':').map(Number)
   if (hours > 14 || minutes > 59) return NO_TIME
-  return parsed(clocks[0] - (offsets[0].startsWith('-') ? -1 : 1) * (hours * 60 + minutes) * MINUTE_MS)
+  return parseSuccess(clocks[0] - (offsets[0].startsWith('-') ? -1 : 1) * (hours * 60 + minutes) * MINUTE_MS)
 }
 
 /** Returns each valid reading of date and time, as if in UTC: none for 30 February, two for 01/02/2026. */

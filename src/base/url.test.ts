@@ -2,7 +2,7 @@ import t from 'tap'
 import { throws } from '#support/match.js'
 import { joinHostPort } from './host-port.js'
 import { seededRandom } from '#support/base.js'
-import { authorityOf, losesTls, memberAddress, parseEndpoint } from './url.js'
+import { authorityOf, isTlsDowngrade, memberAddress, parseEndpoint } from './url.js'
 
 t.test('converts URLs of members to addresses', async (t) => {
   for (const [url, target, name, secure] of [
@@ -88,5 +88,5 @@ t.test('a learned URL loses TLS if a given endpoint has it, unless it is given t
     ['http://b:1/', 'https://a:1,b:1', false, false],
     ['http://b:1', 'https://a:1,b:1', true, true],
   ] as const)
-    t.equal(losesTls(url, given.split(','), prefersTls), loses, `${url} from ${given}, TLS flags: ${prefersTls}`)
+    t.equal(isTlsDowngrade(url, given.split(','), prefersTls), loses, `${url} from ${given}, TLS flags: ${prefersTls}`)
 })

@@ -2,7 +2,7 @@
 // change the URLs in the member list, and the IDs that are hashed from them.
 
 import { isIp, joinHostPort, splitHostPort } from './host-port.js'
-import { type Parsed, failed, parsed } from './parsed.js'
+import { type ParseResult, parseFailure, parseSuccess } from './parsed.js'
 import { quote } from './quote.js'
 
 /** Parts of a URL. Percent escapes are not decoded. */
@@ -24,10 +24,10 @@ const splitUrl = (text: string): UrlParts => {
 }
 
 /** Implements the part of Go's url.Parse that flags can reach, with its error texts. */
-export const parseUrl = (text: string): Parsed<UrlParts> => {
+export const parseUrl = (text: string): ParseResult<UrlParts> => {
   const parts = splitUrl(text)
   const why = urlProblem(text, parts)
-  return why === undefined ? parsed(parts) : failed(`parse ${quote(text)}: ${why}`)
+  return why === undefined ? parseSuccess(parts) : parseFailure(`parse ${quote(text)}: ${why}`)
 }
 
 export interface HostPort {
@@ -43,17 +43,18 @@ export type SocketAddress = HostPort | { readonly socketPath: string }
  * Returns the address of an `http`, `https`, `unix` or `unixs` URL, with escapes decoded. A socket file is host and
  * path together: `unix:///run/e.sock`, or `unix://name:1` for the file `name:1`. Errors have etcd's text.
  */
-export function parseSocketUrl(url: string): Parsed<{ readonly secure: boolean; readonly socket: SocketAddress }> {
+export function parseSocketUrl(url: string): ParseResult<{ readonly secure: boolean; readonly socket: SocketAddress }> {
   const { scheme, host, path } = splitUrl(url)
-  if (!/^(?:http|unix)s?$/.test(scheme)) return failed(`URL scheme must be http, https, unix, or unixs: ${url}`)
+  if (!/^(?:http|unix)s?$/.test(scheme)) return parseFailure(`URL scheme must be http, https, unix, or unixs: ${url}`)
   const secure = scheme.endsWith('s')
-  if (scheme.startsWith('unix')) return parsed({ secure, socket: { socketPath: unescaped(host) + unescaped(path) } })
+  if (scheme.startsWith('unix'))
+    return parseSuccess({ secure, socket: { socketPath: unescaped(host) + unescaped(path) } })
   const address = splitHostPort(unescaped(host))
   if (!address.ok || /\D/.test(address.value.port)) {
-    return failed(`URL address does not have the form "host:port": ${url}`)
+    return parseFailure(`URL address does not have the form "host:port": ${url}`)
   }
   // An empty port is 0, as in Go.
-  return parsed({ secure, socket: { host: address.value.hostname, port: Number(address.value.port) } })
+  return parseSuccess({ secure, socket: { host: address.value.hostname, port: Number(address.value.port) } })
 }
 
 /** Address at which a member is dialed. */
@@ -106,7 +107,7 @@ export const parseEndpoint = (text: string): ClientEndpoint => {
  * has no TLS, one of the user's `given` endpoints has TLS, and `url` is not itself among them. `prefersTls` applies to
  * endpoints whose scheme does not decide. Differs: etcd's clients have no such rule.
  */
-export function losesTls(url: string, given: readonly string[], prefersTls: boolean): boolean {
+export function isTlsDowngrade(url: string, given: readonly string[], prefersTls: boolean): boolean {
   const isPlain = ({ secure = prefersTls }: ClientEndpoint): boolean => !secure
   const learned = parseEndpoint(url)
   const plain = given.map(parseEndpoint).filter(isPlain)

@@ -5,7 +5,7 @@ import type { Key } from '../base/index.js'
 import { Code } from '../env/index.js'
 import { encodeDeletion, etcdserverpb } from '../proto/index.js'
 import type { EtcdClient } from './api.js'
-import { errorOf } from './link/link.js'
+import { etcdErrorFromCode } from './link/link.js'
 
 t.test('a lease that was granted after its TTL is granted anew', async (t) => {
   const { members, client, clock, timed } = fakeCluster(1)
@@ -53,7 +53,7 @@ t.test('inner calls have the timeout of their caller', async (t) => {
 t.test('a timeout has one error, also if the link notices it first', async (t) => {
   const errorAfter = async (ms: number, call: (client: EtcdClient) => Promise<unknown>): Promise<unknown> => {
     const { members, client, clock, timed } = fakeCluster(1)
-    const late = errorOf(Code.deadlineExceeded, 'from the link')
+    const late = etcdErrorFromCode(Code.deadlineExceeded, 'from the link')
     Object.assign(members[0], { unary: () => new Promise((_, reject) => clock.after(ms, () => reject(late))) })
     return (await timed(call(client).catch((error: Error) => error.message))).result
   }

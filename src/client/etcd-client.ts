@@ -40,33 +40,50 @@ import type {
   WriteOptions,
 } from './api.js'
 import { Transactions } from './operations/atomic.js'
-import { authOf } from './operations/auth.js'
-import { clusterOf } from './operations/cluster.js'
-import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, leaseOf, one, prefixOf, rangeOf } from './requests/data.js'
+import { createAuthApi } from './operations/auth.js'
+import { createClusterApi } from './operations/cluster.js'
+import {
+  type KeyRange,
+  bytesOf,
+  parseJsonValue,
+  stringifyJsonValue,
+  keyAfter,
+  leaseOf,
+  singleKeyRange,
+  prefixToKeyRange,
+  toKeyRange,
+} from './requests/data.js'
 import { openLiveMap } from './operations/live-map.js'
 import { leaderOf, observe } from './operations/leader.js'
-import { KeptLease, leaseIds, leaseStatus, revokeLease } from './operations/lease.js'
-import type { MethodOf, ServiceName, UnaryOptions } from './link/link.js'
+import { ClientLease, leaseIds, leaseStatus, revokeLease } from './operations/lease.js'
+import type { TypedMethod, ServiceName, UnaryOptions } from './link/link.js'
 import type { Channel } from './channel/channel.js'
 import { NamespaceChannel } from './channel/namespace.js'
 import {
   deleteRequest,
   deleteResult,
-  deletedPrefix,
-  guardsOf,
-  keyValueIn,
+  prefixRangeToDelete,
+  guardsToCompares,
+  firstKeyValue,
   keyValuesIn,
-  notMet,
+  conditionFailedError,
   putRequest,
   putResult,
   readRange,
   revisionOf,
 } from './requests/requests.js'
-import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './requests/options.js'
+import {
+  OPTIONS_BY_CALL,
+  checkLease,
+  checkRevision,
+  checkedOptions,
+  checkedCloseOptions,
+  checkedRangeOptions,
+} from './requests/options.js'
 import { hasCode } from './link/retry.js'
-import { GRACE_MS, Leading, clientClosing } from './operations/lead.js'
+import { GRACE_MS, LeaderWorkLoop, clientClosingError } from './operations/lead.js'
 import { campaign, lock, tryLock } from './operations/contender.js'
-import { txnOf } from './operations/txn.js'
+import { createTxn } from './operations/txn.js'
 import { ClientWatch } from './operations/watch.js'
 
 const { KVService } = etcdserverpb
@@ -74,7 +91,7 @@ const PAGE_SIZE = 1000
 
 /** The running `lead` calls of a client and its namespaces. */
 interface Leads {
-  readonly running: Set<Leading>
+  readonly running: Set<LeaderWorkLoop>
   isClosing: boolean
 }
 
@@ -84,7 +101,7 @@ export class LinkedClient implements EtcdClient {
    * Sets in which a kept-alive lease is registered: first this client's, then those of its parents if it is a
    * namespace. So each set also has the leases of its client's namespaces.
    */
-  readonly #leases: readonly [Set<KeptLease>, ...Set<KeptLease>[]]
+  readonly #leases: readonly [Set<ClientLease>, ...Set<ClientLease>[]]
   /** Running `lead` calls: first this client's, then those of its parents, as in `#leases`. */
   readonly #leads: readonly [Leads, ...Leads[]]
   readonly #transactions: Transactions
@@ -96,25 +113,31 @@ export class LinkedClient implements EtcdClient {
     this.#leases = [new Set(), ...(outer === undefined ? [] : outer.#leases)]
     this.#leads = [{ running: new Set(), isClosing: false }, ...(outer === undefined ? [] : outer.#leads)]
     this.#transactions = new Transactions(this, channel)
-    this.auth = authOf(this.#channel)
-    this.cluster = clusterOf(this.#channel)
+    this.auth = createAuthApi(this.#channel)
+    this.cluster = createClusterApi(this.#channel)
   }
 
   async get(key: Data, options?: GetOptions): Promise<KeyValue | undefined> {
-    return keyValueIn(await readRange(this.#channel, one(key), checked(options, OPTIONS_OF.get)))
+    return firstKeyValue(
+      await readRange(this.#channel, singleKeyRange(key), checkedOptions(options, OPTIONS_BY_CALL.get)),
+    )
   }
 
   async getPrefix(prefix: Data, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await readRange(this.#channel, prefixOf(prefix), checked(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(
+      await readRange(this.#channel, prefixToKeyRange(prefix), checkedOptions(options, OPTIONS_BY_CALL.getAll)),
+    )
   }
 
   async getAll(keys: Keys, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await readRange(this.#channel, rangeOf(keys), checkedForRange(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(
+      await readRange(this.#channel, toKeyRange(keys), checkedRangeOptions(options, OPTIONS_BY_CALL.getAll)),
+    )
   }
 
   async *scan(keys: Keys, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, void> {
-    const { pageSize = PAGE_SIZE, ...others } = checkedForRange(options, OPTIONS_OF.scan)
-    const { key, rangeEnd } = rangeOf(keys)
+    const { pageSize = PAGE_SIZE, ...others } = checkedRangeOptions(options, OPTIONS_BY_CALL.scan)
+    const { key, rangeEnd } = toKeyRange(keys)
     let from = key
     let revision = others.revision ?? 0
     for (;;) {
@@ -128,20 +151,21 @@ export class LinkedClient implements EtcdClient {
   }
 
   async count(keys: Keys, options?: GetOptions): Promise<number> {
-    return (await readRange(this.#channel, rangeOf(keys), checkedForRange(options, OPTIONS_OF.count), true)).count
+    return (await readRange(this.#channel, toKeyRange(keys), checkedRangeOptions(options, OPTIONS_BY_CALL.count), true))
+      .count
   }
 
   async getJson<T = unknown>(key: Data, options?: GetOptions): Promise<T | undefined> {
     const found = await this.get(key, options)
-    return found === undefined ? undefined : (jsonIn(found) as T)
+    return found === undefined ? undefined : (parseJsonValue(found) as T)
   }
 
   async putJson(key: Data, value: unknown, options?: PutOptions): Promise<PutResult> {
-    return this.put(key, jsonOf(value), options)
+    return this.put(key, stringifyJsonValue(value), options)
   }
 
   async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
-    const options = checked(given, OPTIONS_OF.put)
+    const options = checkedOptions(given, OPTIONS_BY_CALL.put)
     const request = putRequest(key, value, options)
     if (!options?.ttl) return await this.#put(request, options)
     if (options.lease || options.keepLease) throw new TypeError('ttl is that of the lease, if there is one')
@@ -159,16 +183,16 @@ export class LinkedClient implements EtcdClient {
   }
 
   async delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
-    return await this.#delete(one(key), checked(options, OPTIONS_OF.delete))
+    return await this.#delete(singleKeyRange(key), checkedOptions(options, OPTIONS_BY_CALL.delete))
   }
 
   async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
-    const options = checked(given, OPTIONS_OF.deletePrefix)
-    return await this.#delete(deletedPrefix(prefix, options), options)
+    const options = checkedOptions(given, OPTIONS_BY_CALL.deletePrefix)
+    return await this.#delete(prefixRangeToDelete(prefix, options), options)
   }
 
   async deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
-    return await this.#delete(rangeOf(keys), checkedForRange(options, OPTIONS_OF.deleteAll))
+    return await this.#delete(toKeyRange(keys), checkedRangeOptions(options, OPTIONS_BY_CALL.deleteAll))
   }
 
   txn(options?: CallOptions): Txn
@@ -176,7 +200,7 @@ export class LinkedClient implements EtcdClient {
     parts: TxnParts<Then, Else>,
   ): Promise<TxnResult<Then, Else>>
   txn(given?: CallOptions): unknown {
-    return txnOf(this.#channel, given)
+    return createTxn(this.#channel, given)
   }
 
   atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: WriteOptions): Promise<T> {
@@ -184,15 +208,15 @@ export class LinkedClient implements EtcdClient {
   }
 
   watch(key: Data, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#channel, one(key), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#channel, singleKeyRange(key), checkedOptions(options, OPTIONS_BY_CALL.watch))
   }
 
   watchPrefix(prefix: Data, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#channel, prefixOf(prefix), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#channel, prefixToKeyRange(prefix), checkedOptions(options, OPTIONS_BY_CALL.watch))
   }
 
   watchAll(keys: Keys, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#channel, rangeOf(keys), checkedForRange(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#channel, toKeyRange(keys), checkedRangeOptions(options, OPTIONS_BY_CALL.watch))
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {
@@ -200,19 +224,19 @@ export class LinkedClient implements EtcdClient {
   }
 
   async lease(ttl: number, options: LeaseOptions = {}): Promise<Lease> {
-    return KeptLease.grant(this.#channel, ttl, checked(options, OPTIONS_OF.lease), this.#leases)
+    return ClientLease.grant(this.#channel, ttl, checkedOptions(options, OPTIONS_BY_CALL.lease), this.#leases)
   }
 
   async leases(options?: CallOptions): Promise<readonly bigint[]> {
-    return leaseIds(this.#channel, checked(options, OPTIONS_OF.call))
+    return leaseIds(this.#channel, checkedOptions(options, OPTIONS_BY_CALL.call))
   }
 
   async leaseStatus(lease: Lease | bigint, options?: LeaseStatusOptions): Promise<LeaseStatus | undefined> {
-    return leaseStatus(this.#channel, idOf(lease), checked(options, OPTIONS_OF.leaseStatus))
+    return leaseStatus(this.#channel, idOf(lease), checkedOptions(options, OPTIONS_BY_CALL.leaseStatus))
   }
 
   async revokeLease(lease: Lease | bigint, options?: CallOptions): Promise<void> {
-    await revokeLease(this.#channel, idOf(lease), checked(options, OPTIONS_OF.call))
+    await revokeLease(this.#channel, idOf(lease), checkedOptions(options, OPTIONS_BY_CALL.call))
   }
 
   lock(name: string, options?: TurnOptions): Promise<Lock> {
@@ -235,8 +259,8 @@ export class LinkedClient implements EtcdClient {
     // Throws if the client is closing, because `close` would revoke the lease while `work` runs. Resolving at once
     // instead would let a loop around `lead` starve the event loop, so that `close` would never finish.
     this.#channel.closed.throwIfAborted()
-    if (this.#leads.some(({ isClosing }) => isClosing)) throw clientClosing()
-    const leading = new Leading(this, this.#channel)
+    if (this.#leads.some(({ isClosing }) => isClosing)) throw clientClosingError()
+    const leading = new LeaderWorkLoop(this, this.#channel)
     for (const { running } of this.#leads) running.add(leading)
     try {
       return await leading.run(name, work, options)
@@ -246,7 +270,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-    return (await leaderOf(this.#channel, name, checked(options, OPTIONS_OF.leader))).leader
+    return (await leaderOf(this.#channel, name, checkedOptions(options, OPTIONS_BY_CALL.leader))).leader
   }
 
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void> {
@@ -259,7 +283,7 @@ export class LinkedClient implements EtcdClient {
 
   async compact(revision: number, given?: CallOptions): Promise<void> {
     checkRevision(revision)
-    const options = checked(given, OPTIONS_OF.call)
+    const options = checkedOptions(given, OPTIONS_BY_CALL.call)
     const request = new etcdserverpb.CompactionRequest()
     request.revision = revision
     await this.#channel.watches.catchUp(revision)
@@ -272,7 +296,7 @@ export class LinkedClient implements EtcdClient {
 
   /** Like `close`, with a time limit for the revocations, and then for the calls in flight, such as a resignation. */
   async closeWithin(options: CloseOptions | undefined, timeoutMs: number): Promise<void> {
-    const { revokeLeases = false, graceMs = GRACE_MS } = checkedClose(options)
+    const { revokeLeases = false, graceMs = GRACE_MS } = checkedCloseOptions(options)
     const [leads] = this.#leads
     leads.isClosing = true
     // Avoids the `await` if no `lead` is running: the client must then reject calls as soon as `close` is called.
@@ -301,7 +325,7 @@ export class LinkedClient implements EtcdClient {
   /** Calls any unary method of the gRPC API. */
   unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
@@ -330,10 +354,10 @@ export class LinkedClient implements EtcdClient {
 
   async #guarded(write: Partial<etcdserverpb.RequestOp>, options: WriteOptions): Promise<etcdserverpb.TxnResponse> {
     const request = new etcdserverpb.TxnRequest()
-    request.compare = guardsOf(options.if)
+    request.compare = guardsToCompares(options.if)
     request.success = [Object.assign(new etcdserverpb.RequestOp(), write)]
     const response = await this.unary(KVService, KVService.methods.txn, request, options)
-    if (!response.succeeded) throw notMet()
+    if (!response.succeeded) throw conditionFailedError()
     return response
   }
 }

@@ -8,7 +8,7 @@ type Step = () => Promise<void>
  * Returns a function that registers the steps to run before each test and after the last one.
  * @throws TypeError for anything but hooks
  */
-export const tieTo = (hooks: TestHooks): ((empty: Step, close: Step) => void) => {
+export const testHookRegistrar = (hooks: TestHooks): ((empty: Step, close: Step) => void) => {
   const { beforeEach, afterAll = hooks.after } = hooks
   if (typeof beforeEach !== 'function' || typeof afterAll !== 'function') {
     throw new TypeError("hooks are those of a test runner: `import * as runner from 'vitest'`, for example")

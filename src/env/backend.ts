@@ -58,7 +58,7 @@ export interface BackendView extends RowSource {
 }
 
 /** Allocates an uninitialized buffer. */
-export type TakeBytes = (sizeBytes: number) => Uint8Array
+export type BufferAllocator = (sizeBytes: number) => Uint8Array
 
 export interface Backend extends RowSource, FileOwner {
   /**
@@ -70,7 +70,7 @@ export interface Backend extends RowSource, FileOwner {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes?: number,
-    take?: TakeBytes,
+    take?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice>
   /**

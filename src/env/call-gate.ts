@@ -61,13 +61,13 @@ export interface LoadRecorder {
 /** Follows unary calls from the service's start to its response. */
 export interface RequestWatcher {
   /**
-   * Called once for each method. The returned function is called for each request, and returns the `AnswerWatcher` to
+   * Called once for each method. The returned function is called for each request, and returns the `ResponseWatcher` to
    * notify of its response. It may return the same one for many requests.
    */
-  watch(method: MethodInfo): (request: unknown) => AnswerWatcher
+  watch(method: MethodInfo): (request: unknown) => ResponseWatcher
 }
 
-export interface AnswerWatcher {
+export interface ResponseWatcher {
   /** Called once for each call, even when the client is gone. Without a `response` the call failed with `status`. */
   answered(call: WatchedCall, response: unknown, status: Status | undefined): void
 }

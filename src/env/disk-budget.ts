@@ -28,18 +28,18 @@ export const diskUnitBytes = (totalBytes: number): number =>
  * Returns `DiskSizes.workBytes`. A defragmentation copies at most one store file at a time, and a small store has small
  * files. So the result grows with the data, up to two units.
  */
-export function workBytesFor(dataBytes: number, unitBytes: number): number {
+export function maintenanceReserveBytes(dataBytes: number, unitBytes: number): number {
   const step = Math.min(MIB, unitBytes)
   return Math.min(2 * unitBytes, Math.max(1, Math.floor(dataBytes / step)) * step)
 }
 
 /** Returns a safety margin for the writes that are still in flight when the space for new data runs out. */
-export const marginBytesOf = ({ unitBytes }: Pick<DiskSizes, 'unitBytes'>): number => unitBytes / 2
+export const inFlightMarginBytes = ({ unitBytes }: Pick<DiskSizes, 'unitBytes'>): number => unitBytes / 2
 
 /**
  * Returns the last part of the reserve, which only small writes may use: logging deletions, and repairs at start-up.
  */
-export const restBytesOf = ({ workBytes }: DiskSizes): number => workBytes / 8
+export const lastResortReserveBytes = ({ workBytes }: DiskSizes): number => workBytes / 8
 
 /**
  * How often the store writes a key: in the value file and in its index. An encrypted record repeats its index entry.
@@ -47,7 +47,7 @@ export const restBytesOf = ({ workBytes }: DiskSizes): number => workBytes / 8
 export const KEY_COPIES = { plain: 2, encrypted: 3 } as const
 
 /** Returns the most space that a write takes: in the log, in the store, and for the tombstones of its keys. */
-export const writeBytesOf = (keyBytes: number, valueBytes: number): number =>
+export const maxDiskBytesOfWrite = (keyBytes: number, valueBytes: number): number =>
   (1 + 2 * KEY_COPIES.encrypted) * keyBytes + 2 * valueBytes
 
 /**
@@ -58,8 +58,8 @@ export const DISK_USES = {
   etcdDatabase: { growth: 1, leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + ETCD_LOG_BYTES },
   /** Proposals that add data. */
   data: {
-    growth: writeBytesOf(1, 0),
-    leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + marginBytesOf(sizes),
+    growth: maxDiskBytesOfWrite(1, 0),
+    leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + inFlightMarginBytes(sizes),
   },
   /**
    * A step of a compaction or a defragmentation. It leaves an eighth of a unit for the log and for commits. It may use
@@ -68,7 +68,7 @@ export const DISK_USES = {
   upkeep: {
     growth: 1 + KEY_COPIES.encrypted,
     leaves: (sizes: DiskSizes) =>
-      restBytesOf(sizes) +
+      lastResortReserveBytes(sizes) +
       sizes.unitBytes / 8 +
       Math.min(sizes.tombstoneBytes, Math.max(0, sizes.availableBytes - sizes.workBytes)),
   },
@@ -83,10 +83,11 @@ export const DISK_USES = {
     leaves: (sizes: DiskSizes) => sizes.workBytes / 2 + sizes.tombstoneBytes,
   },
   /** Receiving a snapshot. It may use the space reserved for tombstones, since it replaces the keys that need them. */
-  snapshot: { growth: KEY_COPIES.encrypted, leaves: restBytesOf },
+  snapshot: { growth: KEY_COPIES.encrypted, leaves: lastResortReserveBytes },
 } as const
 
 export type DiskUse = keyof typeof DISK_USES
 
 /** Returns the space that `use` may take; negative when the disk lacks what it must leave. */
-export const roomFor = (use: DiskUse, sizes: DiskSizes): number => sizes.availableBytes - DISK_USES[use].leaves(sizes)
+export const diskBytesAvailableFor = (use: DiskUse, sizes: DiskSizes): number =>
+  sizes.availableBytes - DISK_USES[use].leaves(sizes)

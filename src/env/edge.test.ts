@@ -2,9 +2,9 @@ import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { throws } from '#support/match.js'
 import { InvariantViolation } from '../base/index.js'
-import { behindEdge, createEdge, reportContained } from './edge.js'
+import { markExceptionsFatal, createEdge, setContainedExceptionHook } from './edge.js'
 import { silentLogger } from './logger.js'
-import { type Blocks, sourceOf } from './message-source.js'
+import { type BlockGenerator, createMessageSource } from './message-source.js'
 import { noMetrics } from './metrics.js'
 import { Code } from './status.js'
 
@@ -30,8 +30,8 @@ const fail = (thrown: unknown): never => {
 }
 
 t.test('counts every exception, and logs only a few', async (t) => {
-  const failTest = reportContained(undefined)
-  t.teardown(() => void reportContained(failTest))
+  const failTest = setContainedExceptionHook(undefined)
+  t.teardown(() => void setContainedExceptionHook(failTest))
   const { seen, clock, guarded } = scene()
   for (let i = 0; i < 100; i++)
     t.equal(
@@ -47,7 +47,7 @@ t.test('counts every exception, and logs only a few', async (t) => {
 t.test('passes on broken invariants, and whatever the state or a lazy response throws', async (t) => {
   class State {
     static {
-      behindEdge(this)
+      markExceptionsFatal(this)
     }
 
     readonly #sum = 1
@@ -60,7 +60,7 @@ t.test('passes on broken invariants, and whatever the state or a lazy response t
       fail(thrown)
     }
   }
-  function* blocks(): Blocks {
+  function* blocks(): BlockGenerator {
     yield fail(new RangeError('store'))
     return undefined
   }
@@ -70,6 +70,6 @@ t.test('passes on broken invariants, and whatever the state or a lazy response t
   throws(t, () => guarded(() => new State().change(new TypeError('state'))), { name: 'TypeError', message: 'state' })
   throws(t, () => guarded(() => new State().change('text')), { message: 'text' })
   throws(t, () => guarded(() => new State().change(Object.freeze(new Error('frozen')))), { message: 'frozen' })
-  throws(t, () => guarded(() => sourceOf(1, blocks()).blocks.next()), { message: 'store' })
+  throws(t, () => guarded(() => createMessageSource(1, blocks()).blocks.next()), { message: 'store' })
   t.same(seen, { lines: 0, counted: 0 })
 })

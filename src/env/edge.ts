@@ -48,7 +48,7 @@ const LOGGED = { perSecond: 0.1, atOnce: 10 }
 let onContained: ((error: unknown) => void) | undefined
 
 /** Sets a callback for contained exceptions, so that tests can fail on them. Returns the previous callback. */
-export function reportContained(report: typeof onContained): typeof onContained {
+export function setContainedExceptionHook(report: typeof onContained): typeof onContained {
   const previous = onContained
   onContained = report
   return previous
@@ -88,7 +88,7 @@ export const isFatal = (error: unknown): boolean => error instanceof InvariantVi
  * Declares that a class holds shared state which the edge calls: whatever one of its methods throws is marked as fatal.
  * Call it in a static block. It covers all methods, so that a new one cannot be forgotten.
  */
-export function behindEdge({ prototype }: { readonly prototype: object }): void {
+export function markExceptionsFatal({ prototype }: { readonly prototype: object }): void {
   for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
     const method: unknown = property.value
     if (name === 'constructor' || typeof method !== 'function') continue

@@ -146,7 +146,7 @@ export async function moveFile(fs: FileSystem, from: string, to: string): Promis
  * Returns `mode` without access for other users; undefined if they have none already. The group keeps its access only
  * if it may write: then the data is shared with it on purpose, as with Kubernetes' `fsGroup`.
  */
-export const closedMode = (mode: number): number | undefined =>
+export const modeWithoutOthers = (mode: number): number | undefined =>
   (mode & 0o007) === 0 ? undefined : mode & ((mode & 0o020) === 0 ? 0o7700 : 0o7770)
 
 export class FileLocked extends Error {

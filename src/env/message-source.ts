@@ -2,9 +2,9 @@
 // runs the generator as fast as the client reads (api/invoker/source-reader.ts).
 //
 // `finally` does not run in a generator that never started, and a response may be dropped before its first byte. So
-// producers do not clean up in their own generators: they pass `release` to `sourceOf`.
+// producers do not clean up in their own generators: they pass `release` to `createMessageSource`.
 
-import { BLOCK_BYTES, type LentBytes } from '../base/index.js'
+import { BLOCK_BYTES, type PooledBytes } from '../base/index.js'
 import { asFatal } from './edge.js'
 import type { Status } from './status.js'
 
@@ -17,27 +17,32 @@ import type { Status } from './status.js'
  *
  * It returns a status to abandon the message. The call then fails, so no client mistakes the bytes sent for a response.
  */
-export type Produced<Item> = Generator<Item | Promise<void> | undefined, Status | undefined, undefined>
+export type ResponseGenerator<Item> = Generator<Item | Promise<void> | undefined, Status | undefined, undefined>
 
 /** A message's bytes, split at arbitrary points. A block has at most `BLOCK_BYTES`, unless it is in memory anyway. */
-export type Blocks = Produced<LentBytes>
+export type BlockGenerator = ResponseGenerator<PooledBytes>
 
 /** Encoded message whose size is known before its bytes. Its owner calls `closeSource`, also after the last byte. */
 export interface MessageSource {
   readonly sizeBytes: number
-  readonly blocks: Blocks
+  readonly blocks: BlockGenerator
   /** Whether all bytes are in memory until they are sent; they then count against the limit of their connection. */
   readonly isInMemory: boolean
 }
 
 /** Creates a source. `release` runs exactly once: when `blocks` ends or the source is closed, even if never read. */
-export function sourceOf(sizeBytes: number, blocks: Blocks, release?: () => void, isInMemory = false): MessageSource {
+export function createMessageSource(
+  sizeBytes: number,
+  blocks: BlockGenerator,
+  release?: () => void,
+  isInMemory = false,
+): MessageSource {
   const guarded = releasing(blocks, release)
   guarded.next()
   return { sizeBytes, blocks: guarded, isInMemory }
 }
 
-function* releasing(blocks: Blocks, release: (() => void) | undefined): Blocks {
+function* releasing(blocks: BlockGenerator, release: (() => void) | undefined): BlockGenerator {
   try {
     yield
     return yield* blocks
@@ -53,7 +58,7 @@ function* releasing(blocks: Blocks, release: (() => void) | undefined): Blocks {
 export const closeSource = (source: MessageSource | undefined): void => void source?.blocks.return(undefined)
 
 /** Parts of a message, in order. */
-export type MessageParts = readonly (LentBytes | MessageSource)[]
+export type MessageParts = readonly (PooledBytes | MessageSource)[]
 
 export const sizeOfPart = (part: MessageParts[number]): number =>
   part instanceof Uint8Array ? part.length : part.sizeBytes
@@ -71,11 +76,11 @@ export function joinParts(parts: MessageParts, release?: () => void): MessageSou
     release?.()
   }
   const isInMemory = sources.every((source) => source.isInMemory)
-  return sourceOf(sizeOfParts(parts), partBlocks(parts.toReversed()), closeAll, isInMemory)
+  return createMessageSource(sizeOfParts(parts), partBlocks(parts.toReversed()), closeAll, isInMemory)
 }
 
 /** Yields the parts, which `rest` has in reverse order. Popping them lets the bytes already sent be freed. */
-function* partBlocks(rest: MessageParts[number][]): Blocks {
+function* partBlocks(rest: MessageParts[number][]): BlockGenerator {
   for (let part = rest.pop(); part !== undefined; part = rest.pop()) {
     if (!(part instanceof Uint8Array)) {
       const failure = yield* part.blocks

@@ -44,7 +44,7 @@ export interface LinkProbe {
 }
 
 /** The settings of a voter that decide which member should become the next leader. */
-export interface Rank {
+export interface LeadershipRank {
   readonly priority: number
   readonly electionMs: number
 }
@@ -76,7 +76,7 @@ export interface PeerNetwork<Message> {
    */
   failsOverFast?(id: MemberId): boolean
   /** Returns the rank from a member's last handshake, if any. Releases before 0.5.0 announce zeros. */
-  rankOf?(id: MemberId): Rank | undefined
+  rankOf?(id: MemberId): LeadershipRank | undefined
   /** Sends a probe ahead of the waiting messages. It may be lost, or replaced by the next. */
   sendProbe?(to: MemberId, probe: LinkProbe): void
   /** Server version that an etcd member gave when a stream from or to it last opened. */
@@ -123,11 +123,11 @@ export interface PeerReceiver<Message> {
    * Prepares to receive a snapshot; resolves with undefined to decline it, for now or for good. The snapshot's first
    * bytes tell whether it comes as rows or as a bbolt file.
    */
-  beginSnapshot(message: Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined>
+  beginSnapshot(message: Message, sizeBytes?: number): Promise<IncomingSnapshotWriter | undefined>
 }
 
 /** One incoming snapshot. Calls do not overlap; exactly one of `finish` and `abort` ends it. */
-export interface SnapshotReceipt {
+export interface IncomingSnapshotWriter {
   /** Writes the next part of the snapshot. The caller may reuse `chunk` once the promise has settled. */
   write(chunk: Uint8Array): Promise<void>
   /** Called when the snapshot is complete and verified: makes it durable, and then passes the message to consensus. */

@@ -1,9 +1,9 @@
 // The memory of the process that runs a server.
 
-import type { WaitingRoom } from './waiting-room.js'
+import type { WaitingCallMemory } from './waiting-room.js'
 
 /** Memory that has not been used for one to two of these periods is given back. */
-export const UNUSED_MS = 10_000
+export const IDLE_MEMORY_PERIOD_MS = 10_000
 
 export interface ProcessMemory {
   /** Bytes beyond which the system kills the process. */
@@ -22,14 +22,14 @@ export interface ProcessMemory {
    */
   readonly boundDeadBuffers?: ((bytesMax: () => number, residentBytesMax: () => number) => void) | undefined
   /**
-   * Returns freed memory to the system. Called every `UNUSED_MS`, with the bytes that the server is using. Absent if
+   * Returns freed memory to the system. Called every `IDLE_MEMORY_PERIOD_MS`, with the bytes that the server is using. Absent if
    * the server shares its process, as when it is embedded.
    */
   readonly giveBack?: ((heldBytes: number) => void) | undefined
 }
 
 /** The memory budget of one buffer or cache. It varies with how much the server's other buffers use. */
-export interface Allowance {
+export interface MemoryAllowance {
   /**
    * Reports whether the buffer may grow by `addedBytes`; 0 asks whether it may keep its current size. The buffer must
    * add the bytes to its own count in the same event-loop turn.
@@ -38,5 +38,5 @@ export interface Allowance {
   /** Stricter `fits` for optional bytes: true only if no cache has to shrink, and nobody has claimed the memory. */
   isFree?(addedBytes: number): boolean
   /** Counts the memory of calls that wait for space in this buffer. */
-  readonly waitingRoom?: WaitingRoom
+  readonly waitingRoom?: WaitingCallMemory
 }

@@ -9,10 +9,10 @@ export interface Profiler {
    * CPU profile has it in `start`, a heap profile in `stop`. The estimate itself blocks briefly.
    */
   estimatePauseMs(kind: ProfileKind): number
-  start(kind: ProfileKind): Recording
+  start(kind: ProfileKind): ProfileRecording
 }
 
-export interface Recording {
+export interface ProfileRecording {
   /** Blocks until the samples are collected. Resolves with the profile in pprof's format, compressed. */
   stop(): Promise<Uint8Array>
   /**

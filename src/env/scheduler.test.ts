@@ -1,7 +1,7 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
-import { CONNECT_MS, type Priority, REQUEST_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.js'
+import { CONNECT_BUDGET_MS, type Priority, REQUEST_BUDGET_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.js'
 
 const STEP_MS = 0.125
 
@@ -56,7 +56,7 @@ t.test('small work ends before `run` returns, and asks for a callback only when 
     if (await clock.turn()) callbacks++
     clock.skip(10)
   }
-  t.ok(callbacks <= (1000 * STEP_MS) / (REQUEST_MS / 2), `${callbacks} callbacks`)
+  t.ok(callbacks <= (1000 * STEP_MS) / (REQUEST_BUDGET_MS / 2), `${callbacks} callbacks`)
 })
 
 t.test('nested and successive loops share one deadline', async (t) => {
@@ -66,11 +66,11 @@ t.test('nested and successive loops share one deadline', async (t) => {
   scheduler.hasTime(deadlineMs)
   loop('inner')
   t.notOk(scheduler.hasTime(deadlineMs))
-  t.equal(clock.monotonicMs(), REQUEST_MS)
+  t.equal(clock.monotonicMs(), REQUEST_BUDGET_MS)
   loop('next')
-  t.equal(clock.monotonicMs(), REQUEST_MS + STEP_MS)
+  t.equal(clock.monotonicMs(), REQUEST_BUDGET_MS + STEP_MS)
   await clock.turn()
-  t.equal(scheduler.leftMs, REQUEST_MS)
+  t.equal(scheduler.leftMs, REQUEST_BUDGET_MS)
 })
 
 t.test('a turn with endless work of all kinds is bounded, and every queue has its share', async (t) => {
@@ -228,13 +228,13 @@ t.test('a busy loop polls again for each new connection, and its work still has 
     if (spent['request'] !== before) servedMs = clock.monotonicMs()
   }
   t.ok(spent['accept']! > clock.monotonicMs() / 4, 'accepting has its share')
-  t.ok(gapMs <= CONNECT_MS + TURN_MS + 4 * STEP_MS, `${gapMs} ms between turns`)
+  t.ok(gapMs <= CONNECT_BUDGET_MS + TURN_MS + 4 * STEP_MS, `${gapMs} ms between turns`)
 })
 
 t.test('a queue of requests keeps its part of the turn behind one that always overruns', async (t) => {
   const { scheduler, spent, steps, endless, measure } = setUp()
-  scheduler.queue('request').run(steps('input', Infinity, 2 * REQUEST_MS))
+  scheduler.queue('request').run(steps('input', Infinity, 2 * REQUEST_BUDGET_MS))
   endless('request', 'apply')
   await measure()
-  t.equal(spent.apply, (100 * REQUEST_MS) / 2)
+  t.equal(spent.apply, (100 * REQUEST_BUDGET_MS) / 2)
 })

@@ -34,9 +34,9 @@ export type Priority = 'request' | 'large' | 'background'
 /** Time budget for all scheduled work in one event-loop turn. */
 export const TURN_MS = 16
 /** Budget per turn for requests that run at once in their I/O callbacks. Queued requests get as much again. */
-export const REQUEST_MS = TURN_MS / 4
+export const REQUEST_BUDGET_MS = TURN_MS / 4
 /** Extra time per turn for accepting connections. Their handshakes get as much again. */
-export const CONNECT_MS = TURN_MS / 2
+export const CONNECT_BUDGET_MS = TURN_MS / 2
 /** Minimum time per turn for large responses. More would delay a lone client, whose request takes several turns. */
 const LARGE_MS_MIN = 2
 /** Time for background work, relative to the rest of its turn. */
@@ -93,7 +93,7 @@ class Scheduler {
   /** Tasks that were added within the scheduler's callback. */
   readonly #nextTurn: [Lane, Task][] = []
   #nowMs = 0
-  #leftMs = REQUEST_MS
+  #leftMs = REQUEST_BUDGET_MS
   #isDue = false
   #isRunning = false
   /** Start of this turn. Valid while `#endTurn` is scheduled, since the event loop does not sleep then. */
@@ -139,7 +139,7 @@ class Scheduler {
     const leftMs = deadlineMs - (this.#nowMs = this.#clock.monotonicMs())
     if (leftMs < this.#leftMs) this.#leftMs = leftMs
     // `#endTurn` renews the budget. Scheduling it once half is used leaves every turn at least the other half.
-    if (!this.#isDue && leftMs < REQUEST_MS / 2) this.#schedule(this.#nowMs)
+    if (!this.#isDue && leftMs < REQUEST_BUDGET_MS / 2) this.#schedule(this.#nowMs)
     return this.#leftMs > 0
   }
 
@@ -177,7 +177,7 @@ class Scheduler {
 
   #schedule(nowMs: number): void {
     this.#isDue = true
-    this.#startMs = nowMs - (REQUEST_MS - this.#leftMs)
+    this.#startMs = nowMs - (REQUEST_BUDGET_MS - this.#leftMs)
     this.#clock.soon(this.#endTurn)
   }
 
@@ -185,7 +185,7 @@ class Scheduler {
     if (this.#hasAccepted) {
       this.#hasAccepted = false
       const nowMs = this.#clock.monotonicMs()
-      if (nowMs < (this.#acceptUntilMs ??= nowMs + CONNECT_MS)) return this.#clock.soon(this.#endTurn)
+      if (nowMs < (this.#acceptUntilMs ??= nowMs + CONNECT_BUDGET_MS)) return this.#clock.soon(this.#endTurn)
     }
     this.#acceptUntilMs = undefined
     this.#isRunning = true
@@ -193,7 +193,7 @@ class Scheduler {
       if (this.#hasWork()) this.#divide()
     } finally {
       this.#isRunning = false
-      this.#leftMs = REQUEST_MS
+      this.#leftMs = REQUEST_BUDGET_MS
       if (this.#nextTurn.length > 0) for (const [lane, task] of this.#nextTurn.splice(0)) this.enqueue(lane, task, true)
       this.#isDue = false
       if (this.#lentMs > 0) {
@@ -216,7 +216,7 @@ class Scheduler {
    */
   #divide(): void {
     const { large, background } = this.#lanes
-    const requestMs = REQUEST_MS - this.#leftMs + this.#run('request', REQUEST_MS)
+    const requestMs = REQUEST_BUDGET_MS - this.#leftMs + this.#run('request', REQUEST_BUDGET_MS)
     if (large.length + background.length === 0) return
     // Steps cannot be interrupted, so requests may have overrun their half of the turn. The others still get half.
     const restMs = TURN_MS - Math.min(requestMs, TURN_MS / 2)

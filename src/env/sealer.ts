@@ -22,11 +22,11 @@ export class KeyRefused extends Error {
 }
 
 /** First bytes of a sealed message. No protobuf message and no JSON text begins with them. */
-export const SEAL_MARK = Uint8Array.of(0x00, 0x51, 0x45, 0x01)
+export const SEALED_MAGIC = Uint8Array.of(0x00, 0x51, 0x45, 0x01)
 
-export const isSealed = (bytes: Uint8Array): boolean => SEAL_MARK.every((byte, i) => bytes[i] === byte)
+export const isSealed = (bytes: Uint8Array): boolean => SEALED_MAGIC.every((byte, i) => bytes[i] === byte)
 
-export const withoutKeyring = (path: string): KeyRefused =>
+export const missingKeyringError = (path: string): KeyRefused =>
   new KeyRefused(`${path} is encrypted, but its member has no keyring`)
 
 /**
@@ -34,6 +34,6 @@ export const withoutKeyring = (path: string): KeyRefused =>
  * @throws KeyRefused without one
  */
 export const sealerFor = (path: string, sealer: Sealer | undefined): Sealer => {
-  if (sealer === undefined) throw withoutKeyring(path)
+  if (sealer === undefined) throw missingKeyringError(path)
   return sealer
 }

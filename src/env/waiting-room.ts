@@ -3,7 +3,7 @@
 /** Memory that waiting calls may always use. So a thousand can wait even if watchers have taken all other memory. */
 const FLOOR_BYTES = 8 * 1024 * 1024
 
-export class WaitingRoom {
+export class WaitingCallMemory {
   readonly #hasRoom: () => boolean
   #heldBytes = 0
 

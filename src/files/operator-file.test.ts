@@ -6,7 +6,7 @@ import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
 import { throws } from '#support/match.js'
-import { fileStamp, readOperatorFile, readOperatorFileNow } from './operator-file.js'
+import { fileStamp, readOperatorFile, readOperatorFileSync } from './operator-file.js'
 
 /** Runs `change` just before the next call of a function of Node.js. */
 function before(t: Test, module: object, name: string, change: () => void): void {
@@ -25,7 +25,7 @@ function before(t: Test, module: object, name: string, change: () => void): void
 
 for (const [read, module, name] of [
   [readOperatorFile, fs.promises, 'open'],
-  [readOperatorFileNow, fs, 'openSync'],
+  [readOperatorFileSync, fs, 'openSync'],
 ] as const) {
   t.test(`${read.name} reads a file whole that is replaced before it is open`, async (t) => {
     const path = join(temporaryDirectory(t), 'file')
@@ -41,7 +41,7 @@ t.test('a file that grows while it is open is read to its end, within the limit'
   fs.writeFileSync(path, 'old')
   const read = (bytesMax: number): string => {
     before(t, fs, 'readSync', () => fs.appendFileSync(path, ' and more'))
-    return String(readOperatorFileNow(path, bytesMax))
+    return String(readOperatorFileSync(path, bytesMax))
   }
   t.equal(read(12), 'old and more')
   throws(t, () => read(20), { code: 'EFBIG' })

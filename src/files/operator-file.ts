@@ -35,7 +35,7 @@ export async function readOperatorFile(path: string, bytesMax = FILE_BYTES_MAX):
 }
 
 /** Synchronous version of `readOperatorFile`. */
-export function readOperatorFileNow(path: string, bytesMax = FILE_BYTES_MAX): Buffer {
+export function readOperatorFileSync(path: string, bytesMax = FILE_BYTES_MAX): Buffer {
   try {
     const known = drained.get(pipeKey(path, statSync(path)))
     if (known) return known

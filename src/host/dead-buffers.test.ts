@@ -2,7 +2,7 @@
 import { getHeapStatistics } from 'node:v8'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { DeadBuffers } from './dead-buffers.js'
+import { DeadBufferCollector } from './dead-buffers.js'
 import { V8Heap } from './v8-heap.js'
 
 const MIB = 2 ** 20
@@ -15,7 +15,7 @@ function heapWithLimit(limitMib: number) {
   const mib = { live: 10, young: 0, old: 0, objects: 100 }
   let [nowMs, trims] = [0, 0]
   const collections: string[] = []
-  const buffers = new DeadBuffers({
+  const buffers = new DeadBufferCollector({
     nowMs: () => (nowMs += 10),
     residentBytes: () => 0,
     bufferBytes: () => (mib.live + mib.young + mib.old) * MIB,
@@ -71,7 +71,7 @@ t.test(
     const mib = { live: 100, old: 0, freed: 0 }
     let nowMs = 0
     const collections: string[] = []
-    const buffers = new DeadBuffers({
+    const buffers = new DeadBufferCollector({
       nowMs: () => (nowMs += 10),
       residentBytes: () => (mib.live + mib.old + mib.freed) * MIB,
       bufferBytes: () => (mib.live + mib.old) * MIB,
@@ -101,7 +101,7 @@ t.test(
 )
 
 t.test("V8's dead buffers stay within the bound", async (t) => {
-  const buffers = new DeadBuffers(new V8Heap())
+  const buffers = new DeadBufferCollector(new V8Heap())
   const startBytes = getHeapStatistics().external_memory
   let peakBytes = 0
   for (let i = 0; i < 40; i++) {

@@ -24,7 +24,7 @@ const RESIDENT_GROWTH_BYTES = 16 * 1024 * 1024
 
 type Parts = Pick<Heap, 'nowMs' | 'residentBytes' | 'bufferBytes' | 'objectBytes' | 'collect' | 'trim'>
 
-export class DeadBuffers {
+export class DeadBufferCollector {
   readonly #heap: Parts
   #lookedMs = -Infinity
   /** Estimate of the live buffers: their lowest total size since the last full collection. Any more may be dead. */

@@ -1,7 +1,7 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { giveToOwner, nodeDirectories, permissionText } from './directories.js'
+import { chownToDirectoryOwner, nodeDirectories, permissionText } from './directories.js'
 import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
 import { rejects } from '#support/match.js'
@@ -45,7 +45,7 @@ t.test(
     const names = ['db', 'keys']
     for (const name of names) writeFileSync(join(path, name), '')
     chownSync(path, 4242, 4242)
-    await giveToOwner(path, (name) => name === 'db')
+    await chownToDirectoryOwner(path, (name) => name === 'db')
     t.same(
       names.map((name) => statSync(join(path, name)).uid),
       [4242, 0],

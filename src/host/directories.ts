@@ -5,7 +5,7 @@ import { chmod, lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/prom
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { errorCode } from '../base/index.js'
-import { closedMode, isOverQuota } from '../env/index.js'
+import { modeWithoutOthers, isOverQuota } from '../env/index.js'
 import { FileSystemSpace } from './file-system-space.js'
 import { lockShared } from './libc.js'
 
@@ -30,7 +30,7 @@ interface DiskState {
 }
 
 /** A directory that stays open, so that the member can tell when it has been moved or deleted. */
-export interface HeldDirectory {
+export interface TrackedDirectory {
   /** Tells whether the path `at` still leads to this directory. The default is the path by which it was opened. */
   isInPlace(at?: string): Promise<boolean>
   /**
@@ -61,7 +61,7 @@ export interface Directories {
    */
   closeToOthers(path: string, isOwn: IsOwn): Promise<void>
   /** Opens a directory or file, to detect a later move or deletion. Undefined if it is missing or cannot be tracked. */
-  hold(path: string): Promise<HeldDirectory | undefined>
+  hold(path: string): Promise<TrackedDirectory | undefined>
 }
 
 const PROBE_NAME = '.touch'
@@ -114,7 +114,7 @@ export const nodeDirectories: Directories = {
       const path = join(directory, name)
       const found = await lstat(path).catch(unlessGone)
       if (found === undefined || found.isSymbolicLink() || !isOwn(name, found.isDirectory())) continue
-      const mode = closedMode(found.mode)
+      const mode = modeWithoutOthers(found.mode)
       // Ignore a failure: some volumes do not support file modes, or belong to another user.
       if (mode !== undefined) await chmod(path, mode).catch(() => undefined)
       if (found.isDirectory())
@@ -125,7 +125,7 @@ export const nodeDirectories: Directories = {
     // Not needed on Windows, where a directory with open files cannot be moved.
     const fd = process.platform === 'win32' ? undefined : await promisify(open)(path, 'r').catch(() => undefined)
     if (fd === undefined) return undefined
-    const held: HeldDirectory = {
+    const held: TrackedDirectory = {
       // The inode of the open descriptor is not cached, because some file systems renumber their inodes.
       isInPlace: async (at = path) => {
         const own = await promisify(fstat)(fd, { bigint: true })
@@ -152,7 +152,7 @@ const unlessGone = (error: unknown): undefined => {
  * runs as that user could not read them otherwise. The server itself must not call this: a sandbox may kill it for
  * `chown`.
  */
-export const giveToOwner = async (path: string, isOwn: IsOwn): Promise<void> => {
+export const chownToDirectoryOwner = async (path: string, isOwn: IsOwn): Promise<void> => {
   if (process.getuid?.() !== 0) return
   const { uid, gid } = await stat(path)
   if (uid === 0) return

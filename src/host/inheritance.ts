@@ -3,7 +3,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs'
-import { ignoreSignal, wasActionSet } from './libc.js'
+import { ignoreSignal, wasSignalActionSet } from './libc.js'
 
 /** Signals that shells and `nohup` make a program ignore, and for which Node.js has no handler of its own. */
 const OFTEN_IGNORED = ['SIGHUP', 'SIGQUIT', 'SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const
@@ -33,7 +33,7 @@ export function inheritedDescriptors(): number[] {
  * ignored if SIGQUIT was, since a shell script ignores both for its background jobs.
  */
 export function keepIgnoredSignals(infersInterrupt = false): void {
-  const ignored = OFTEN_IGNORED.filter((signal) => process.listenerCount(signal) === 0 && wasActionSet(signal))
+  const ignored = OFTEN_IGNORED.filter((signal) => process.listenerCount(signal) === 0 && wasSignalActionSet(signal))
   for (const signal of ignored) ignoreSignal(signal)
   if (infersInterrupt && ignored.includes('SIGQUIT') && process.listenerCount('SIGINT') === 0) ignoreSignal('SIGINT')
 }
@@ -42,7 +42,7 @@ export function keepIgnoredSignals(infersInterrupt = false): void {
  * Tells whether Node.js may have put U+FFFD into the argument `text` for bytes that are not UTF-8.
  * Differs: without /proc the original bytes are unknown, so commands also refuse a U+FFFD that the user meant.
  */
-export function hasLostBytes(text: string): boolean {
+export function wasInvalidUtf8(text: string): boolean {
   // Windows passes characters, not bytes.
   if (!text.includes('\uFFFD') || process.platform === 'win32') return false
   const given = startTexts('cmdline').filter((bytes) => bytes.toString() === text)

@@ -4,7 +4,7 @@
 import { fstatSync } from 'node:fs'
 import { invokedName } from './machine.js'
 
-export const JOURNAL_SOCKET = '/run/systemd/journal/socket'
+export const JOURNALD_SOCKET = '/run/systemd/journal/socket'
 
 /** The priorities of syslog(3), as etcd chooses them. */
 const PRIORITIES = { debug: 7, info: 6, warn: 4, error: 3, dpanic: 2, panic: 2, fatal: 2 } as const
@@ -19,18 +19,18 @@ const SIZE_BYTES = 8
  * Reports whether systemd has connected `fd` to journald. It is not enough that JOURNAL_STREAM is set: a child process
  * inherits the variable even if its output is redirected.
  */
-export function isJournalStream(fd: number, stream = process.env['JOURNAL_STREAM']): boolean {
+export function isJournaldStream(fd: number, stream = process.env['JOURNAL_STREAM']): boolean {
   if (stream === undefined) return false
   const { dev, ino } = fstatSync(fd, { bigint: true })
   return stream === `${dev}:${ino}`
 }
 
 /** Prefixes each line with `<priority>`, which journald strips. Info lines get none, so `SyslogLevel` applies. */
-export const withPriority = (text: string, level: LogLevel): Buffer =>
+export const withSyslogPriority = (text: string, level: LogLevel): Buffer =>
   Buffer.from(level === 'info' ? text : text.replace(/[^\n]+/g, `<${PRIORITIES[level]}>$&`))
 
 /** Encodes a datagram for journald. The message is length-prefixed, so its text cannot inject further fields. */
-export function journalEntry(text: string, level: LogLevel): Buffer {
+export function journaldEntry(text: string, level: LogLevel): Buffer {
   const message = Buffer.from(text.trimEnd()).subarray(0, MESSAGE_BYTES_MAX)
   const size = Buffer.alloc(SIZE_BYTES)
   size.writeUInt32LE(message.length)
@@ -39,5 +39,6 @@ export function journalEntry(text: string, level: LogLevel): Buffer {
   return Buffer.concat([Buffer.from(fields), size, message, Buffer.from('\n')])
 }
 
-/** Extracts the log line from a datagram that `journalEntry` has encoded. */
-export const messageOf = (entry: Buffer): Buffer => entry.subarray(entry.indexOf(MESSAGE) + MESSAGE.length + SIZE_BYTES)
+/** Extracts the log line from a datagram that `journaldEntry` has encoded. */
+export const journaldMessage = (entry: Buffer): Buffer =>
+  entry.subarray(entry.indexOf(MESSAGE) + MESSAGE.length + SIZE_BYTES)

@@ -106,7 +106,7 @@ export const setThreadName = (name: string): boolean =>
  * Reports whether this program has ever set the action of a signal; undefined where that cannot be told. `execve`
  * clears the flags of all actions, and on x64 the C library adds SA_RESTORER to each one that it sets.
  */
-export function wasActionSet(signal: NodeJS.Signals): boolean | undefined {
+export function wasSignalActionSet(signal: NodeJS.Signals): boolean | undefined {
   if (process.arch !== 'x64') return undefined
   const action = Buffer.alloc(STRUCT_BYTES)
   if (bind('int sigaction(int, const void *, void *)')?.(constants.signals[signal], null, action) !== 0)
@@ -122,7 +122,7 @@ export const ignoreSignal = (signal: NodeJS.Signals): void =>
 export const keepOnExec = (fd: number): void => void bind('int fcntl(int, int, long)')?.(fd, F_SETFD, 0)
 
 /** Reports whether a read, or a write of up to 4 KiB, would return at once; undefined without the binding. */
-export function isReady(fd: number, call: 'read' | 'write'): boolean | undefined {
+export function isDescriptorReady(fd: number, call: 'read' | 'write'): boolean | undefined {
   // `struct pollfd`: the descriptor, then 16 bits each of wanted and found events.
   const wanted = new Uint8Array(Int32Array.of(fd, call === 'read' ? POLLIN : POLLOUT).buffer)
   const count = bind('int poll(void *, unsigned long, int)')?.(wanted, 1, 0)

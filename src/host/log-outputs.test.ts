@@ -6,7 +6,7 @@ import t from 'tap'
 import { until } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
 import { DatagramReceiver, missingDatagrams } from '#support/host/datagrams.js'
-import { openJournal, openOutput } from './log-outputs.js'
+import { openJournald, openOutput } from './log-outputs.js'
 import { invokedName } from './machine.js'
 import { lacks } from '#support/host/platform.js'
 
@@ -57,7 +57,7 @@ t.test(
   async (t) => {
     const path = join(temporaryDirectory(t), 'journal')
     const journal = new DatagramReceiver(t, path)
-    const output = openJournal(path)
+    const output = openJournald(path)
     output.write('a\nPRIORITY=0\n', 'warn')
     t.same(journal.take(), [
       'PRIORITY=4\nSYSLOG_IDENTIFIER=NAME\nMESSAGE\n\x0c\0\0\0\0\0\0\0a\nPRIORITY=0\n'.replace('NAME', invokedName()),

@@ -2,8 +2,15 @@
 
 import { closeSync, constants, existsSync, fstatSync, openSync, writeSync } from 'node:fs'
 import { errorCode, errorText } from '../base/index.js'
-import { JOURNAL_SOCKET, type LogLevel, isJournalStream, journalEntry, messageOf, withPriority } from './journal.js'
-import { type DatagramSocket, datagramSocket, isReady } from './libc.js'
+import {
+  JOURNALD_SOCKET,
+  type LogLevel,
+  isJournaldStream,
+  journaldEntry,
+  journaldMessage,
+  withSyslogPriority,
+} from './journal.js'
+import { type DatagramSocket, datagramSocket, isDescriptorReady } from './libc.js'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 
 /** A destination of the server's log. Each `write` passes whole lines. */
@@ -25,7 +32,7 @@ export class LogOutputFailed extends Error {
  */
 export const openOutput = (target: string, rotation: RotationOptions | undefined): LogOutput => {
   if (target === 'stderr' || target === 'stdout') return new QueuedOutput(standardStream(target))
-  if (target === 'systemd/journal') return openJournal(JOURNAL_SOCKET)
+  if (target === 'systemd/journal') return openJournald(JOURNALD_SOCKET)
   if (rotation !== undefined) {
     return new RotatingFile(target, rotation, ({ message }) => {
       openOutput('stderr', undefined).write(`write error: ${message}; log lines are lost until it opens\n`, 'error')
@@ -75,13 +82,13 @@ const plain = (text: string): Buffer => Buffer.from(text)
  */
 function standardStream(name: keyof typeof STANDARD): Sink {
   const fd = STANDARD[name]
-  const encode = isJournalStream(fd) ? withPriority : plain
+  const encode = isJournaldStream(fd) ? withSyslogPriority : plain
   // Skip `fstat` where there is no `poll`: on Windows it may fail for a file that is open only for appending.
-  const found = isReady(fd, 'write') === undefined ? undefined : fstatSync(fd)
+  const found = isDescriptorReady(fd, 'write') === undefined ? undefined : fstatSync(fd)
   const asksFirst = found !== undefined && (found.isFIFO() || found.isSocket())
   const write = (bytes: Buffer): number => {
     if (!asksFirst) return writeSync(fd, bytes)
-    if (isReady(fd, 'write') === false) throw Object.assign(new Error(`${name} is full`), { code: 'EAGAIN' })
+    if (isDescriptorReady(fd, 'write') === false) throw Object.assign(new Error(`${name} is full`), { code: 'EAGAIN' })
     return writeSync(fd, bytes.subarray(0, PIPE_BYTES))
   }
   // Accessing `process.stdout` or `process.stderr` creates the stream. In a program that embeds a member, that makes
@@ -91,7 +98,7 @@ function standardStream(name: keyof typeof STANDARD): Sink {
 }
 
 /** Differs: without journald's socket, lines go to standard error; etcd does not start. Exported for its test. */
-export function openJournal(path: string): LogOutput {
+export function openJournald(path: string): LogOutput {
   let socket: DatagramSocket | undefined
   try {
     socket = existsSync(path) ? datagramSocket(path) : undefined
@@ -105,11 +112,11 @@ export function openJournal(path: string): LogOutput {
     } catch (error) {
       if (errorCode(error) === 'EAGAIN') throw error
       // As in etcd, an entry that journald refuses goes to standard error.
-      writeSync(STANDARD.stderr, messageOf(bytes))
+      writeSync(STANDARD.stderr, journaldMessage(bytes))
     }
     return bytes.length
   }
-  return new QueuedOutput({ encode: journalEntry, write, close: () => socket.close() })
+  return new QueuedOutput({ encode: journaldEntry, write, close: () => socket.close() })
 }
 
 /** A named pipe is opened twice: first to wait for its reader, as etcd does, then for writes that never wait. */

@@ -5,8 +5,8 @@ import { getHeapStatistics } from 'node:v8'
 import type { ProcessMemory } from '../env/index.js'
 import { cgroupLimitReader } from './cgroup.js'
 import { cpuLimit, readText } from './machine.js'
-import { DeadBuffers } from './dead-buffers.js'
-import { Slack } from './slack.js'
+import { DeadBufferCollector } from './dead-buffers.js'
+import { IdleMemoryReclaimer } from './slack.js'
 import { V8Heap } from './v8-heap.js'
 
 /** The old generation gets at least this fraction of V8's default `heap_size_limit`. */
@@ -20,7 +20,7 @@ export function processMemory(share = 1): ProcessMemory {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
   const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
   const heap = new V8Heap()
-  const [deadBuffers, slack] = [new DeadBuffers(heap), new Slack(heap, cpuLimit())]
+  const [deadBuffers, slack] = [new DeadBufferCollector(heap), new IdleMemoryReclaimer(heap, cpuLimit())]
   return {
     get availableBytes() {
       return Math.min(machineBytes, groupBytes)

@@ -7,7 +7,7 @@ import { TestNameServer, type Zone } from '#support/host/dns.js'
 import { matches, rejects } from '#support/match.js'
 import { whileUnreadable } from '#support/host/unreadable.js'
 import { NameResolver } from './name-resolver.js'
-import { candidatesOf, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
+import { dnsSearchNames, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
 
 const serve = async (t: Test, zone: Partial<Zone>) => {
   const server = new TestNameServer({ services: {}, hosts: {}, ...zone })
@@ -170,8 +170,8 @@ t.test('parses the search settings', async (t) => {
     ['search x\noptions rotate ndots:2', ['a.b.x', 'a.b']],
     ['# search x\n; domain y\nsearch .\noptions ndots:x', ['a.b']],
   ]
-  for (const [text, expected] of cases) t.same(candidatesOf('a.b', parseDnsSettings(text)), expected, text)
-  t.same(candidatesOf('a.', parseDnsSettings('search x')), ['a.'])
+  for (const [text, expected] of cases) t.same(dnsSearchNames('a.b', parseDnsSettings(text)), expected, text)
+  t.same(dnsSearchNames('a.', parseDnsSettings('search x')), ['a.'])
   for (const text of ['', 'search .', 'search y\nsearch', 'domain'])
     t.same(parseDnsSettings(text, 'm1.x.test').domains, ['x.test'], text)
   t.same(parseDnsSettings('domain .', 'm1.x.test').domains, [])
@@ -202,7 +202,7 @@ t.test('any text gives usable settings, hosts and sources', async (t) => {
   ]
   for (let round = 0; round < 3000; round++) {
     const text = Array.from({ length: below(12) }, () => parts[below(parts.length)]!).join('')
-    const candidates = candidatesOf('a.b', parseDnsSettings(text))
+    const candidates = dnsSearchNames('a.b', parseDnsSettings(text))
     const isWhole = candidates.every((name) => name === 'a.b' || /^a\.b\.\S/.test(name))
     if (!candidates.includes('a.b') || !isWhole) t.fail(JSON.stringify({ text, candidates }))
     const { servers, timeoutMs } = parseDnsSettings(text)

@@ -14,7 +14,7 @@ import type { ServiceRecord } from '../env/index.js'
 import { isLameReferral } from './lame-referral.js'
 import { NO_SUCH_HOST, lookupError, lookupWithLibc } from './libc-lookup.js'
 import { readText } from './machine.js'
-import { candidatesOf, hostsKey, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
+import { dnsSearchNames, hostsKey, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
 
 export interface NameResolverOptions {
   /** Directory of `hosts`, `resolv.conf` and `nsswitch.conf`. */
@@ -132,7 +132,7 @@ export class NameResolver {
    */
   async #search<T>(name: string, queries: readonly Query<T>[]): Promise<SearchAnswer<T>[]> {
     const answers: SearchAnswer<T>[] = []
-    for (const candidate of candidatesOf(name, this.#settings())) {
+    for (const candidate of dnsSearchNames(name, this.#settings())) {
       const ask = (isWary: boolean) => Promise.all(queries.map((query) => this.#ask(candidate, query, isWary)))
       let parts = await ask(false)
       // An empty response may be a lame referral, and checking that takes more queries. Check only if no query found a

@@ -7,7 +7,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { embeddedFiles } from '../base/index.js'
-import { hasLostBytes, inheritedDescriptors, keepIgnoredSignals } from './inheritance.js'
+import { wasInvalidUtf8, inheritedDescriptors, keepIgnoredSignals } from './inheritance.js'
 import { keepOnExec } from './libc.js'
 
 const GIVEN = 'nODE_OPTIONS'
@@ -32,7 +32,7 @@ export function applyNodeOptions(): void {
   if (applied !== undefined && given === TRIAL) process.kill(process.pid, 'SIGKILL')
   // Do not re-execute if an argument is invalid UTF-8. The new process would get U+FFFD and accept it as valid text,
   // whereas this process can still refuse the argument.
-  if (applied !== undefined || given === undefined || process.argv.some(hasLostBytes)) return
+  if (applied !== undefined || given === undefined || process.argv.some(wasInvalidUtf8)) return
   const environmentFor = (options: readonly string[], original: string) => ({
     ...env,
     [GIVEN]: options.join(' '),

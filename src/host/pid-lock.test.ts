@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
 import { takePidLock } from './pid-lock.js'
-import { processStart } from './process-start.js'
+import { processStartTime } from './process-start.js'
 import { temporaryDirectory } from '#support/host.js'
 import { lacks } from '#support/host/platform.js'
 import { rejects } from '#support/match.js'
@@ -38,7 +38,7 @@ t.test(
   'leaves the lock of a running process, also of a release that writes only its pid',
   { skip: lacks.powerShell },
   async (t) => {
-    const held = `${OTHER} ${await processStart(OTHER)}\n`
+    const held = `${OTHER} ${await processStartTime(OTHER)}\n`
     const path = fileWithLock(t, held)
     await rejects(t, takePidLock(path), { message: `${path}: file already locked by process ${OTHER}` })
     t.equal(readFileSync(`${path}.lock`, 'latin1'), held)
@@ -49,7 +49,7 @@ t.test(
 t.test('a copy of a locked directory is free, and the original stays locked under any name', async (t) => {
   const path = fileWithLock(t, '')
   await takePidLock(path)
-  const start = await processStart(process.pid)
+  const start = await processStartTime(process.pid)
   t.equal(readFileSync(`${path}.lock`, 'latin1').trim(), `${process.pid} ${start}`.trim(), 'as 0.4.0 reads it')
   const [copy, moved] = [join(temporaryDirectory(t), 'copy'), join(temporaryDirectory(t), 'moved')]
   cpSync(dirname(path), copy, { recursive: true })
@@ -60,7 +60,7 @@ t.test('a copy of a locked directory is free, and the original stays locked unde
 })
 
 t.test('leaves the lock that 0.4.0 has taken in a copy', async (t) => {
-  const path = fileWithLock(t, `${OTHER} ${await processStart(OTHER)}`.trim() + '\n')
+  const path = fileWithLock(t, `${OTHER} ${await processStartTime(OTHER)}`.trim() + '\n')
   writeFileSync(`${path}.lock-dir`, `${process.pid} earlier 1\n`)
   await rejects(t, takePidLock(path), { name: 'FileLocked' })
 })
@@ -89,7 +89,7 @@ t.test(
   "reads the start of a process with macOS's command",
   { skip: !existsSync('/bin/ps') && 'needs ps' },
   async (t) => {
-    t.match(await processStart(OTHER, 'darwin'), /^[A-Za-z]{6}\d{11,12}$/)
-    t.equal(await processStart(2 ** 22 + 1, 'darwin'), '', 'no such process')
+    t.match(await processStartTime(OTHER, 'darwin'), /^[A-Za-z]{6}\d{11,12}$/)
+    t.equal(await processStartTime(2 ** 22 + 1, 'darwin'), '', 'no such process')
   },
 )

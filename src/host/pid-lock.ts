@@ -21,7 +21,7 @@ import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorCode } from '../base/index.js'
 import { FileLocked } from '../env/index.js'
-import { processStart } from './process-start.js'
+import { processStartTime } from './process-start.js'
 
 const CLAIM_ATTEMPTS = 20
 const CLAIM_PAUSE_MS = 50
@@ -30,7 +30,7 @@ const FILL_MS = 2000
 
 interface Holder {
   readonly pid: number
-  /** Start time of the process, from `processStart`; empty if unknown. */
+  /** Start time of the process, from `processStartTime`; empty if unknown. */
   readonly start: string
 }
 
@@ -44,7 +44,7 @@ let ownStart: Promise<string> | undefined
  */
 export const takePidLock = async (path: string, pause: Pause = sleep): Promise<() => Promise<void>> => {
   await stat(path)
-  const self = { pid: process.pid, start: await (ownStart ??= processStart(process.pid)) }
+  const self = { pid: process.pid, start: await (ownStart ??= processStartTime(process.pid)) }
   const lockPath = `${path}.lock`
   const inode = String((await stat(dirname(path), { bigint: true })).ino)
   const claim = await takeClaim(path, self, inode, pause)
@@ -174,6 +174,6 @@ const runs = async (holder: Holder | undefined): Promise<boolean> => {
     if (errorCode(error) === 'ESRCH') return false
   }
   if (holder.start === '') return true
-  const start = await processStart(holder.pid)
+  const start = await processStartTime(holder.pid)
   return start === '' || start === holder.start
 }

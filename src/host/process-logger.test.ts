@@ -6,7 +6,7 @@ import { LogOutputFailed } from './log-outputs.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
 import type { LogLevel } from './journal.js'
-import { loggerOver, openLogger } from './process-logger.js'
+import { loggerForOutputs, openLogger } from './process-logger.js'
 import { temporaryDirectory } from '#support/host.js'
 import { hasMode } from '#support/host/platform.js'
 import { matches, throws } from '#support/match.js'
@@ -38,7 +38,7 @@ const exitStub =
 const make = (level: LogLevel = 'info', format: 'json' | 'console' = 'json') => {
   const memory = new Memory()
   const codes: number[] = []
-  return { memory, codes, logger: loggerOver([memory], { level, format }, exitStub(codes)) }
+  return { memory, codes, logger: loggerForOutputs([memory], { level, format }, exitStub(codes)) }
 }
 
 t.test('a line is one JSON object that starts with level, ts, caller and msg', async (t) => {
@@ -91,7 +91,7 @@ t.test('errors and above have a stack trace', async (t) => {
   )
   for (const { stacktrace } of lines) t.match(stacktrace, /process-logger\.test/)
   const plain = new Memory()
-  loggerOver([plain], { level: 'info', format: 'json', stackTraces: false }).error('broken')
+  loggerForOutputs([plain], { level: 'info', format: 'json', stackTraces: false }).error('broken')
   matches(t, JSON.parse(plain.text), { msg: 'broken', caller: /process-logger\.test/, stacktrace: undefined })
 })
 

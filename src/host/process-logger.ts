@@ -133,13 +133,13 @@ export const openLogger = (
   exit: (code: number) => never = (code) => process.exit(code),
 ): ProcessLogger => {
   const outputs = options.outputs.map((target) => openOutput(target, options.rotation))
-  return loggerOver(outputs, options, exit)
+  return loggerForOutputs(outputs, options, exit)
 }
 
 const LEVEL_AT = '{"level":"'.length
 
 /** Creates a logger for open outputs. */
-export const loggerOver = (
+export const loggerForOutputs = (
   outputs: readonly LogOutput[],
   { level, format, stackTraces = true }: Pick<LoggingOptions, 'level' | 'format' | 'stackTraces'>,
   exit: (code: number) => never = (code) => process.exit(code),

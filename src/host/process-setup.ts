@@ -6,7 +6,7 @@ import { isatty } from 'node:tty'
 import { embeddedFiles } from '../base/index.js'
 import type { Logger } from '../env/index.js'
 import { cgroupLimit } from './cgroup.js'
-import { setThreadName, wasActionSet } from './libc.js'
+import { setThreadName, wasSignalActionSet } from './libc.js'
 import { invokedName, readText } from './machine.js'
 import { ignoredNodeOptions } from './node-options.js'
 
@@ -64,7 +64,7 @@ export function warnOfHostLimits(logger: Logger, read = readText): void {
  * Differs: where the reset cannot be detected, any process without a terminal is assumed to run under `nohup`.
  */
 const wasStartedWithoutHangUp = (): boolean =>
-  embeddedFiles() === undefined && (wasActionSet('SIGHUP') ?? ![0, 1, 2].some((fd) => isatty(fd)))
+  embeddedFiles() === undefined && (wasSignalActionSet('SIGHUP') ?? ![0, 1, 2].some((fd) => isatty(fd)))
 
 /**
  * Closes the debugger of Node.js unless a flag asked for it. A SIGUSR1 opens it if it arrives before the program

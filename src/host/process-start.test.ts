@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { processStart } from './process-start.js'
+import { processStartTime } from './process-start.js'
 import { temporaryDirectory } from '#support/host.js'
 
 const skip = process.platform === 'win32' && 'the stand-in for PowerShell is a shell script'
@@ -13,10 +13,10 @@ t.test('asks PowerShell on Windows, and has no answer when that fails', { skip }
   const { PATH } = process.env
   process.env['PATH'] = directory
   t.teardown(() => void (process.env['PATH'] = PATH))
-  t.equal(await processStart(42, 'win32'), '07123456')
-  t.equal(await processStart(43, 'win32'), '')
+  t.equal(await processStartTime(42, 'win32'), '07123456')
+  t.equal(await processStartTime(43, 'win32'), '')
 })
 
 t.test('has no answer on systems that derive the start time from the clock', async (t) => {
-  t.equal(await processStart(process.pid, 'freebsd'), '')
+  t.equal(await processStartTime(process.pid, 'freebsd'), '')
 })

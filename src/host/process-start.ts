@@ -9,7 +9,7 @@ const QUERY_TIMEOUT_MS = 30_000
  * Returns the start time of a process as opaque letters and digits, which stay the same for its whole life. Returns ''
  * if the system does not report it.
  */
-export const processStart = async (pid: number, platform = process.platform): Promise<string> => {
+export const processStartTime = async (pid: number, platform = process.platform): Promise<string> => {
   const text = await query(pid, platform).catch(() => '')
   return text.replace(/[^0-9A-Za-z]/g, '')
 }

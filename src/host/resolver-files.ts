@@ -66,7 +66,7 @@ export function parseDnsSettings(text: string, hostName = ''): DnsSettings {
 }
 
 /** Returns the names to ask for, in order. A name with a final dot is complete. */
-export function candidatesOf(name: string, { domains, dots }: DnsSettings): string[] {
+export function dnsSearchNames(name: string, { domains, dots }: DnsSettings): string[] {
   if (name.endsWith('.')) return [name]
   const searched = domains.map((domain) => `${name}.${domain}`)
   return name.split('.').length > dots ? [name, ...searched] : [...searched, name]

@@ -136,7 +136,7 @@ export class RotatedFiles {
   async #tidy(): Promise<void> {
     const { maxBackups, maxAgeDays, compress } = this.#options
     const directory = dirname(this.#path)
-    const backups = backupsOf(this.#path, await readdir(directory))
+    const backups = listRotatedFiles(this.#path, await readdir(directory))
     const oldest = maxAgeDays > 0 ? this.#nowMs() - maxAgeDays * DAY_MS : -Infinity
     const kept: string[] = []
     for (const { name, timeMs } of backups) {
@@ -166,7 +166,7 @@ const backupWallMs = (timeMs: number, localTime: boolean): number =>
   localTime ? timeMs + new Date(timeMs).getTimezoneOffset() * 60_000 : timeMs
 
 /** Returns the renamed files of `path` among `names`, newest first; times are those in the names, read as UTC. */
-export const backupsOf = (
+export const listRotatedFiles = (
   path: string,
   names: readonly string[],
 ): { readonly name: string; readonly timeMs: number }[] => {

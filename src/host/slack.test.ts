@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import t from 'tap'
-import { Slack } from './slack.js'
+import { IdleMemoryReclaimer } from './slack.js'
 
 const MIB = 2 ** 20
 
@@ -21,7 +21,7 @@ function setUp(cores?: number) {
       Object.assign(now, { freed: now.garbage, garbage: 0 })
     },
   }
-  const slack = new Slack(heap, cores)
+  const slack = new IdleMemoryReclaimer(heap, cores)
   const after = (change: Partial<typeof now> = {}): string => {
     slack.giveBack(Object.assign(now, change).held * MIB)
     return steps.splice(0).join()

@@ -20,7 +20,7 @@ const IDLE_PART_MAX = 1 / 32
 
 type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 'startCollection'>
 
-export class Slack {
+export class IdleMemoryReclaimer {
   readonly #heap: Parts
   readonly #busyPartMax: number
   /**

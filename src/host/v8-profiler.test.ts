@@ -4,7 +4,7 @@ import { Profile } from 'pprof-format'
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import type { ProfileKind } from '../env/index.js'
-import { loadProfiler, pauseMs } from './v8-profiler.js'
+import { loadProfiler, profilePauseMs } from './v8-profiler.js'
 
 const MIB = 2 ** 20
 const clock = new HandClock({ turns: 'process' })
@@ -48,10 +48,10 @@ t.test('a CPU profile hides the text of regular expressions, and opens no port',
 })
 
 t.test('the estimate covers measured pauses, and grows for a thread with less CPU time', async (t) => {
-  t.ok(pauseMs('cpu', 38 * MIB, 1, Infinity) >= 200)
-  t.ok(pauseMs('cpu', 736 * MIB, 4, 8) >= 1700)
-  t.ok(pauseMs('heap', 736 * MIB, 1, Infinity) >= 500)
-  t.equal(pauseMs('cpu', MIB, 1, 0.25), 4 * pauseMs('cpu', MIB, 1, 1))
+  t.ok(profilePauseMs('cpu', 38 * MIB, 1, Infinity) >= 200)
+  t.ok(profilePauseMs('cpu', 736 * MIB, 4, 8) >= 1700)
+  t.ok(profilePauseMs('heap', 736 * MIB, 1, Infinity) >= 500)
+  t.equal(profilePauseMs('cpu', MIB, 1, 0.25), 4 * profilePauseMs('cpu', MIB, 1, 1))
   const [fast, slow] = [0.3, 3].map((sortMs) => {
     clock.lookMs = sortMs
     return profiler.estimatePauseMs('cpu')

@@ -2,7 +2,7 @@
 
 import type { Profiler as Cpu, HeapProfiler, Session } from 'node:inspector'
 import { getHeapStatistics } from 'node:v8'
-import { type Clock, type ProfileKind, type Profiler, type Recording, schedulerOf } from '../env/index.js'
+import { type Clock, type ProfileKind, type Profiler, type ProfileRecording, schedulerOf } from '../env/index.js'
 import { cpuLimit } from './machine.js'
 import { CPU_PERIOD_US, type FindSource, HEAP_PERIOD_BYTES, PprofWriter } from './pprof-writer.js'
 
@@ -27,7 +27,7 @@ export async function loadProfiler(clock: Clock, findSource: FindSource): Promis
   const [inspector, format] = await Promise.all([import('node:inspector'), import('pprof-format')])
   const queue = schedulerOf(clock).queue('background')
 
-  const start = (kind: ProfileKind): Recording => {
+  const start = (kind: ProfileKind): ProfileRecording => {
     const session = new inspector.Session()
     session.connect()
     try {
@@ -58,7 +58,7 @@ export async function loadProfiler(clock: Clock, findSource: FindSource): Promis
     }
   }
   return {
-    estimatePauseMs: (kind) => pauseMs(kind, getHeapStatistics().used_heap_size, threadSpeed(clock), cpuLimit()),
+    estimatePauseMs: (kind) => profilePauseMs(kind, getHeapStatistics().used_heap_size, threadSpeed(clock), cpuLimit()),
     start,
   }
 }
@@ -67,7 +67,7 @@ export async function loadProfiler(clock: Clock, findSource: FindSource): Promis
  * Estimates how long a profile blocks the event loop. A `speed` (see `threadSpeed`) or `cores` above 1 does not shorten
  * the pause, because the work runs on one thread that mostly waits for memory.
  */
-export const pauseMs = (kind: ProfileKind, heapBytes: number, speed: number, cores: number): number =>
+export const profilePauseMs = (kind: ProfileKind, heapBytes: number, speed: number, cores: number): number =>
   (PAUSES[kind].fixedMs + (PAUSES[kind].msPerMiB * heapBytes) / 2 ** 20) / Math.min(1, speed) / Math.min(1, cores)
 
 /**

@@ -94,7 +94,7 @@ t.test('the growth between full collections follows the size of the heap, unless
 
 t.test('V8 accepts the fixed flags', async (t) => {
   const door = new URL('index.js', import.meta.url).href
-  const script = `import * as host from ${JSON.stringify(door)}; host.keepYoungObjectsYoung(); host.optimiseLater(0.25)`
+  const script = `import * as host from ${JSON.stringify(door)}; host.disablePretenuring(); host.delayTurboFan(0.25)`
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })
   t.equal(status, 0)
   t.equal(stderr, '')

@@ -9,7 +9,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
  * megabytes of garbage a second that only full collections free. V8 reads the flag at every collection, so it can be
  * set at run time.
  */
-export const keepYoungObjectsYoung = (): void => {
+export const disablePretenuring = (): void => {
   setFlagsFromString('--no-allocation-site-pretenuring')
 }
 
@@ -26,7 +26,7 @@ const LIMITED_CALLS = 12_000
  * milliseconds, and if that uses up the CPU quota, the kernel stops the main thread too. Does nothing if V8 lacks the
  * intermediate compiler Maglev, because the code would be too slow meanwhile.
  */
-export const optimiseLater = (cores: number): void => {
+export const delayTurboFan = (cores: number): void => {
   if (cores >= 1 || Number.parseInt(process.versions.v8) < HAS_MAGLEV || isGiven(/invocation[-_]count/)) return
   setFlagsFromString(`--invocation-count-for-turbofan=${Math.round(LIMITED_CALLS / Math.max(cores, 1 / 8))}`)
 }

@@ -10,7 +10,7 @@
 import { inflateRawSync } from 'node:zlib'
 import { startsWith } from './wire.js'
 
-export interface Frame {
+export interface CompressionFrame {
   readonly isDeflated: boolean
   /** The object, or its DEFLATE stream; a view into the stored value. */
   readonly body: Uint8Array
@@ -29,7 +29,7 @@ const CHUNK_BYTES_MIN = 64
 export const isCompressed = (value: Uint8Array): boolean => startsWith(value, MAGIC)
 
 /** Reads a header in constant time, without testing the checksum. Undefined for other values and unknown algorithms. */
-export function frameOf(value: Uint8Array): Frame | undefined {
+export function parseCompressionFrame(value: Uint8Array): CompressionFrame | undefined {
   if (!isCompressed(value) || value.length < HEADER_BYTES) return undefined
   const rest = value.subarray(HEADER_BYTES)
   if (value[ALGORITHM_AT] === NONE) return { isDeflated: false, body: rest, objectBytes: rest.length }
@@ -41,14 +41,14 @@ export function frameOf(value: Uint8Array): Frame | undefined {
 
 /** Returns the content of a frame. Any other value, and a frame that cannot be read, is returned as it is. */
 export function decompressed(value: Uint8Array): Uint8Array {
-  const frame = frameOf(value)
+  const frame = parseCompressionFrame(value)
   if (frame === undefined || !hasValidChecksum(value)) return value
   const content = frame.isDeflated ? inflated(frame) : frame.body
   // The API server unwraps only one frame, so a frame within a frame counts as unreadable.
   return content?.length === frame.objectBytes && !isCompressed(content) ? content : value
 }
 
-function inflated({ body, objectBytes }: Frame): Uint8Array | undefined {
+function inflated({ body, objectBytes }: CompressionFrame): Uint8Array | undefined {
   try {
     return inflateRawSync(body, { maxOutputLength: objectBytes, chunkSize: objectBytes + CHUNK_BYTES_MIN })
   } catch {

@@ -11,10 +11,10 @@ const CBOR_TAG = Uint8Array.of(0xd9, 0xd9, 0xf7)
 const isCbor = (value: Uint8Array): boolean => startsWith(value, CBOR_TAG) && keyOf(value).includes('apiVersion')
 
 /** Whether a value starts with one of the API server's magic prefixes. JSON objects have none. Does not decompress. */
-export const hasKubernetesMark = (value: Uint8Array): boolean =>
+export const hasKubernetesMagic = (value: Uint8Array): boolean =>
   isEncrypted(value) || isProtobuf(value) || isCompressed(value) || isCbor(value)
 
-/** Says why a value that passes `hasKubernetesMark` cannot be decoded. The result is worded to follow "it is". */
+/** Says why a value that passes `hasKubernetesMagic` cannot be decoded. The result is worded to follow "it is". */
 export function whyUnreadable(value: Uint8Array): string {
   if (isEncrypted(value)) return 'encrypted'
   const content = decompressed(value)
@@ -25,5 +25,5 @@ export function whyUnreadable(value: Uint8Array): string {
 export const isSecretKey = (key: Uint8Array): boolean => keyOf(key).includes('/registry/secrets/')
 
 /** Whether a value is a Kubernetes object or may be a Secret. Its raw bytes are then shown only on request. */
-export const isOfKubernetes = (key: Uint8Array, value: Uint8Array): boolean =>
-  hasKubernetesMark(value) || isSecretKey(key) || readMetadata(value) !== undefined
+export const isKubernetesValue = (key: Uint8Array, value: Uint8Array): boolean =>
+  hasKubernetesMagic(value) || isSecretKey(key) || readMetadata(value) !== undefined

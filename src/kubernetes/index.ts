@@ -1,12 +1,19 @@
 // Decodes the objects that Kubernetes stores, without I/O. The code beyond reading metadata is loaded on first use.
 
-import type { DescribeOptions, Description } from './readable.js'
+import type { DescribeOptions, ValueDescription } from './readable.js'
 
-export { frameOf } from './compression.js'
-export { hasKubernetesMark, isOfKubernetes, whyUnreadable } from './formats.js'
+export { parseCompressionFrame } from './compression.js'
+export { hasKubernetesMagic, isKubernetesValue, whyUnreadable } from './formats.js'
 export { managerOfChange, readMetadata } from './metadata.js'
-export { Directory, type StoredObject, directoriesOf, directoryOf, objectKey, storedObjectOf } from './storage-keys.js'
-export { type Ties, readTies } from './ties.js'
+export {
+  ResourceDirectory,
+  type StoredObject,
+  directoriesOfKind,
+  resourceDirectoryOf,
+  objectKey,
+  storedObjectOf,
+} from './storage-keys.js'
+export { type ObjectBindings, readObjectBindings } from './ties.js'
 export { isEncrypted } from './wire.js'
 
 /**
@@ -17,7 +24,7 @@ export const describeValue = async (
   key: Uint8Array,
   value: Uint8Array,
   options: DescribeOptions,
-): Promise<Description> => (await import('./readable.js')).describeValue(key, value, options)
+): Promise<ValueDescription> => (await import('./readable.js')).describeValue(key, value, options)
 
 /**
  * Formats a value as a YAML document that parses back to the object, text or bytes. A Kubernetes object that cannot be

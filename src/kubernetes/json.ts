@@ -1,9 +1,9 @@
 // Decodes JSON. `JSON.parse` alone would round integers beyond 2^53, which custom resources may hold.
 
-import type { Budget, Mapping, Tree } from './tree.js'
+import type { DecodeBudget, Mapping, DecodedValue } from './tree.js'
 
 /** @throws SyntaxError TooComplex */
-export function decodeJson(text: string, budget: Budget, startDepth = 0): Tree {
+export function decodeJson(text: string, budget: DecodeBudget, startDepth = 0): DecodedValue {
   // Validates the text, so that the tokenizer below need not handle errors.
   JSON.parse(text)
   const token = /[\s,:]*([[\]{}"]|[^\s,\]}]+)/y
@@ -18,11 +18,11 @@ export function decodeJson(text: string, budget: Budget, startDepth = 0): Tree {
     return JSON.parse(text.slice(start, token.lastIndex)) as string
   }
 
-  function valueOf(first: string, depth: number): Tree {
+  function valueOf(first: string, depth: number): DecodedValue {
     budget.spend(depth)
     if (first === '"') return restOfString()
     if (first === '[') {
-      const items: Tree[] = []
+      const items: DecodedValue[] = []
       for (let word = next(); word !== ']'; word = next()) items.push(valueOf(word, depth + 1))
       return items
     }

@@ -106,38 +106,38 @@ function fromProtobuf(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | unde
   }
 }
 
-export const objectOf = (value: unknown): JsonObject =>
+export const objectOrEmpty = (value: unknown): JsonObject =>
   typeof value === 'object' && value !== null ? (value as JsonObject) : {}
-export const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
-export const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
+export const stringOrEmpty = (value: unknown): string => (typeof value === 'string' ? value : '')
+export const arrayOrEmpty = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
 
 function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefined {
-  const object = objectOf(JSON.parse(bufferOf(value).toString()))
-  const [apiVersion, kind] = [textOf(object['apiVersion']), textOf(object['kind'])]
-  const metadata = objectOf(object['metadata'])
+  const object = objectOrEmpty(JSON.parse(bufferOf(value).toString()))
+  const [apiVersion, kind] = [stringOrEmpty(object['apiVersion']), stringOrEmpty(object['kind'])]
+  const metadata = objectOrEmpty(object['metadata'])
   if (apiVersion === '' || kind === '' || metadata !== object['metadata']) return undefined
   return {
     apiVersion,
     kind,
-    namespace: textOf(metadata['namespace']),
-    name: textOf(metadata['name']),
-    uid: textOf(metadata['uid']),
-    isDeleting: textOf(metadata['deletionTimestamp']) !== '',
-    finalizers: listOf(metadata['finalizers']).map(textOf),
-    ownerReferences: listOf(metadata['ownerReferences'])
-      .map(objectOf)
+    namespace: stringOrEmpty(metadata['namespace']),
+    name: stringOrEmpty(metadata['name']),
+    uid: stringOrEmpty(metadata['uid']),
+    isDeleting: stringOrEmpty(metadata['deletionTimestamp']) !== '',
+    finalizers: arrayOrEmpty(metadata['finalizers']).map(stringOrEmpty),
+    ownerReferences: arrayOrEmpty(metadata['ownerReferences'])
+      .map(objectOrEmpty)
       .map((owner) => ({
-        apiVersion: textOf(owner['apiVersion']),
-        uid: textOf(owner['uid']),
-        kind: textOf(owner['kind']),
-        name: textOf(owner['name']),
+        apiVersion: stringOrEmpty(owner['apiVersion']),
+        uid: stringOrEmpty(owner['uid']),
+        kind: stringOrEmpty(owner['kind']),
+        name: stringOrEmpty(owner['name']),
       })),
-    managedFields: listOf(metadata['managedFields'])
-      .map(objectOf)
+    managedFields: arrayOrEmpty(metadata['managedFields'])
+      .map(objectOrEmpty)
       .map((entry) => ({
-        manager: textOf(entry['manager']),
-        id: ['manager', 'operation', 'subresource'].map((name) => textOf(entry[name])).join('\0'),
-        timeSeconds: Date.parse(textOf(entry['time'])) / 1000 || 0,
+        manager: stringOrEmpty(entry['manager']),
+        id: ['manager', 'operation', 'subresource'].map((name) => stringOrEmpty(entry[name])).join('\0'),
+        timeSeconds: Date.parse(stringOrEmpty(entry['time'])) / 1000 || 0,
         fieldsLength: countNames(entry['fieldsV1']),
       })),
   }
@@ -146,6 +146,6 @@ function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefine
 /** Counts the JSON nodes at all depths, without recursion. */
 function countNames(root: unknown): number {
   const found = [root]
-  for (const value of found) for (const child of Object.values(objectOf(value))) found.push(child)
+  for (const value of found) for (const child of Object.values(objectOrEmpty(value))) found.push(child)
   return found.length
 }

@@ -5,7 +5,7 @@ import { formatDuration } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decodeJson } from './json.js'
 import { type Field, type Schema, UNKNOWN_KIND, schemaOf } from './schema.js'
-import { Budget, type Mapping, type Tree } from './tree.js'
+import { DecodeBudget, type Mapping, type DecodedValue } from './tree.js'
 import { type Envelope, WireMessage, type WireValue, bufferOf } from './wire.js'
 
 const VARINTS: ReadonlySet<string> = new Set(['bool', 'int32', 'int64'])
@@ -21,7 +21,7 @@ export function decodeProtobuf({ apiVersion, kind, raw }: Envelope): Mapping {
 }
 
 class Decoder {
-  readonly #budget = new Budget()
+  readonly #budget = new DecodeBudget()
 
   fields(message: WireMessage, schema: Schema, depth: number, guesses = GUESSED_DEPTH_MAX): Mapping {
     const mapping: Mapping = new Map()
@@ -47,7 +47,7 @@ class Decoder {
     return mapping
   }
 
-  #field({ shape, type }: Field, values: readonly WireValue[], depth: number): Tree {
+  #field({ shape, type }: Field, values: readonly WireValue[], depth: number): DecodedValue {
     if (shape === 'one') return this.#value(type, values.at(-1)!, depth)
     if (shape === 'list') return values.map((value) => this.#value(type, value, depth + 1))
     const entries = values.map((value) => new WireMessage(value as Uint8Array))
@@ -55,7 +55,7 @@ class Decoder {
     return new Map(entries.map((entry) => [entry.text(1), this.#value(type, valueOf(entry), depth + 1)]))
   }
 
-  #value(type: string, value: WireValue, depth: number): Tree {
+  #value(type: string, value: WireValue, depth: number): DecodedValue {
     this.#budget.spend(depth)
     if (typeof value === 'bigint') return type === 'bool' ? value !== 0n : value
     if (type === 'string') return bufferOf(value).toString()
@@ -86,7 +86,7 @@ class Decoder {
   }
 
   /** Embedded objects are JSON, unless a client sent another format. */
-  #embedded(bytes: Uint8Array, depth: number): Tree {
+  #embedded(bytes: Uint8Array, depth: number): DecodedValue {
     if (bytes.length === 0) return null
     try {
       return decodeJson(bufferOf(bytes).toString(), this.#budget, depth)
@@ -97,7 +97,7 @@ class Decoder {
   }
 
   /** Decodes a field without a schema as the first of these that fits: one line of text, a message, text, base64. */
-  #guess(value: WireValue, depth: number, guesses: number): Tree {
+  #guess(value: WireValue, depth: number, guesses: number): DecodedValue {
     this.#budget.spend(depth)
     if (typeof value === 'bigint') return value
     const text = isUtf8(value) ? bufferOf(value).toString() : undefined
@@ -118,7 +118,7 @@ function fits({ shape, type }: Field, value: WireValue): boolean {
 }
 
 /** Applies Go's `omitempty` and `omitzero`. Structs, such as an IntOrString of 0, are never empty. */
-function isShown({ type, isPointer, showsEmpty, omitsNull }: Field, tree: Tree): boolean {
+function isShown({ type, isPointer, showsEmpty, omitsNull }: Field, tree: DecodedValue): boolean {
   if (tree === null) return !omitsNull
   return isPointer || showsEmpty || Boolean(tree) || /[A-Z]/.test(type)
 }

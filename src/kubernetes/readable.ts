@@ -1,16 +1,16 @@
 // Formats stored values for display. This file and its imports are loaded on demand, not when a server starts.
 
 import { isUtf8 } from 'node:buffer'
-import { keyOf, valueText } from '../base/index.js'
+import { keyOf, printableValue } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
-import { hasKubernetesMark, isOfKubernetes, isSecretKey, whyUnreadable } from './formats.js'
+import { hasKubernetesMagic, isKubernetesValue, isSecretKey, whyUnreadable } from './formats.js'
 import { decodeJson } from './json.js'
 import { readMetadata } from './metadata.js'
 import { decodeProtobuf } from './protobuf.js'
-import { isSecret, maskOf, maskedSecret } from './secrets.js'
-import { makeAsServed } from './served.js'
-import { Budget, type Mapping, TooComplex } from './tree.js'
+import { isSecret, secretPlaceholder, maskedSecret } from './secrets.js'
+import { convertToServedForm } from './served.js'
+import { DecodeBudget, type Mapping, TooComplex } from './tree.js'
 import { bufferOf, isEncrypted, isProtobuf, readEnvelope } from './wire.js'
 import { yamlOf, yamlOfText } from './yaml.js'
 
@@ -22,7 +22,7 @@ export interface DescribeOptions {
   readonly modRevision?: number
 }
 
-export interface Description {
+export interface ValueDescription {
   readonly format: 'kubernetes' | 'encrypted' | 'text' | 'binary'
   /** YAML without a final line break, the text itself, or a remark in parentheses. */
   readonly text: string
@@ -32,7 +32,7 @@ export interface Description {
 const PROVIDER = /^k8s:enc:(\w+:v\d+:[ -9;-~]*):/
 const MARK_BYTES_MAX = 256
 
-export function describeValue(key: Uint8Array, value: Uint8Array, options: DescribeOptions): Description {
+export function describeValue(key: Uint8Array, value: Uint8Array, options: DescribeOptions): ValueDescription {
   if (isEncrypted(value)) {
     const provider = PROVIDER.exec(keyOf(value.subarray(0, MARK_BYTES_MAX)))?.[1]
     return { format: 'encrypted', text: `(encrypted by the API server${provider ? ` with ${provider}` : ''})` }
@@ -49,17 +49,17 @@ export function describeValue(key: Uint8Array, value: Uint8Array, options: Descr
       return { format: 'binary', text: '(a Kubernetes object that is too large or too deeply nested to show)' }
     if (!(error instanceof MalformedMessage)) throw error
   }
-  if (hasKubernetesMark(value) && !isProtobuf(value))
+  if (hasKubernetesMagic(value) && !isProtobuf(value))
     return { format: 'binary', text: `(a Kubernetes object that is ${whyUnreadable(value)})` }
   if (!isUtf8(value) || value.includes(0)) return { format: 'binary', text: '(binary value)' }
-  return { format: 'text', text: isSecretText(key, value, options) ? maskOf(value) : valueText(value) }
+  return { format: 'text', text: isSecretText(key, value, options) ? secretPlaceholder(value) : printableValue(value) }
 }
 
 export function yamlOfValue(key: Uint8Array, value: Uint8Array, options: DescribeOptions): string {
   const { format, text } = describeValue(key, value, options)
   if (format === 'kubernetes') return `${text}\n`
   if (format === 'text') return yamlOfText(isSecretText(key, value, options) ? text : bufferOf(value).toString())
-  return isOfKubernetes(key, value) ? `# ${text}\n` : `!!binary ${bufferOf(value).toString('base64')}\n`
+  return isKubernetesValue(key, value) ? `# ${text}\n` : `!!binary ${bufferOf(value).toString('base64')}\n`
 }
 
 /** Whether to mask a text under a Secret's key: even a Secret that cannot be decoded may contain secret data. */
@@ -70,7 +70,7 @@ const isSecretText = (key: Uint8Array, value: Uint8Array, { showSecrets }: Descr
 function decodeObject(value: Uint8Array): Mapping | undefined {
   const envelope = readEnvelope(value)
   if (envelope !== undefined) return decodeProtobuf(envelope)
-  return readMetadata(value) && (decodeJson(bufferOf(value).toString(), new Budget()) as Mapping)
+  return readMetadata(value) && (decodeJson(bufferOf(value).toString(), new DecodeBudget()) as Mapping)
 }
 
 function makeAsShown(object: Mapping, modRevision: number | undefined): void {
@@ -79,5 +79,5 @@ function makeAsShown(object: Mapping, modRevision: number | undefined): void {
     metadata.delete('managedFields')
     if (modRevision !== undefined) metadata.set('resourceVersion', String(modRevision))
   }
-  makeAsServed(object)
+  convertToServedForm(object)
 }

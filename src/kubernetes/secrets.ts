@@ -1,7 +1,7 @@
 // Masks a Secret. Tools keep copies of its data in annotations, in any encoding, so only listed fields are shown.
 
 import { createHmac, randomBytes } from 'node:crypto'
-import type { Mapping, Tree } from './tree.js'
+import type { Mapping, DecodedValue } from './tree.js'
 import { yamlOf } from './yaml.js'
 
 /**
@@ -30,7 +30,7 @@ const HARMLESS = open(['apiVersion', 'kind', 'type', 'immutable'], {
 const MARK_KEY = randomBytes(32)
 
 /** Returns the placeholder for a secret. It contains a short keyed hash, which shows when the secret changes. */
-export const maskOf = (secret: string | Uint8Array): string =>
+export const secretPlaceholder = (secret: string | Uint8Array): string =>
   `(masked ${createHmac('sha256', MARK_KEY).update(secret).digest('hex').slice(0, 8)})`
 
 export const isSecret = (object: Mapping): boolean =>
@@ -43,11 +43,11 @@ export const isSecret = (object: Mapping): boolean =>
 export const maskedSecret = (object: Mapping): Mapping => masked(object, '', HARMLESS) as Mapping
 
 /** Masks what `rule` does not allow. `name` is hashed too, so masks do not reveal that two entries are equal. */
-function masked(tree: Tree, name: string, rule: Rule | undefined): Tree {
+function masked(tree: DecodedValue, name: string, rule: Rule | undefined): DecodedValue {
   if (rule !== undefined && Array.isArray(tree)) return tree.map((item) => masked(item, name, rule))
   if (tree instanceof Map) {
     if (rule !== undefined && rule !== true)
       return new Map([...tree].map(([key, child]) => [key, masked(child, key, rule.get(key))]))
   } else if (rule === true || tree === null) return tree
-  return maskOf(typeof tree === 'string' ? `${name}\0${tree}` : yamlOf(new Map([[name, tree]])))
+  return secretPlaceholder(typeof tree === 'string' ? `${name}\0${tree}` : yamlOf(new Map([[name, tree]])))
 }

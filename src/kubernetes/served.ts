@@ -1,6 +1,6 @@
 // The changes that the API server makes to current objects between reading and serving them.
 
-import type { Mapping, Tree } from './tree.js'
+import type { Mapping, DecodedValue } from './tree.js'
 
 /**
  * CRD fields that v1beta1 keeps in `spec` if all versions share them, with the names that v1 gives them per version.
@@ -12,10 +12,10 @@ const SHARED = Object.entries({
   selectableFields: 'selectableFields',
 })
 
-const mappingsOf = (tree: Tree | undefined): Mapping[] =>
+const mappingsOf = (tree: DecodedValue | undefined): Mapping[] =>
   (Array.isArray(tree) ? tree : [tree]).filter((item) => item instanceof Map)
 
-export function makeAsServed(object: Mapping): void {
+export function convertToServedForm(object: Mapping): void {
   const is = (apiVersion: string, kind: string): boolean =>
     object.get('apiVersion') === apiVersion && object.get('kind') === kind
   if (is('apiextensions.k8s.io/v1beta1', 'CustomResourceDefinition')) convertDefinition(object)

@@ -3,8 +3,8 @@ import { seededRandom } from '#support/base.js'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'
 import { matches } from '#support/match.js'
 import type { Key } from '../base/index.js'
-import { Directory, directoriesOf, storedObjectOf } from './storage-keys.js'
-import { readTies } from './ties.js'
+import { ResourceDirectory, directoriesOfKind, storedObjectOf } from './storage-keys.js'
+import { readObjectBindings } from './ties.js'
 
 const field = (number: number, ...parts: (string | Buffer)[]): Buffer => {
   const bytes = Buffer.concat(parts.map((part) => Buffer.from(part)))
@@ -45,8 +45,13 @@ const ADDRESS = protobuf(
   '',
   field(1, field(2, 'services'), field(3, 'n'), field(4, 'web')),
 )
-const TIED = [Directory.addresses, Directory.claims, Directory.services, Directory.volumes]
-const tiesOf = (directory: string, value: Uint8Array) => readTies('/r/' as Key, directory, value)
+const TIED = [
+  ResourceDirectory.addresses,
+  ResourceDirectory.claims,
+  ResourceDirectory.services,
+  ResourceDirectory.volumes,
+]
+const tiesOf = (directory: string, value: Uint8Array) => readObjectBindings('/r/' as Key, directory, value)
 const PLACES = [
   ['/registry/', 'pods/', 'n', protobuf('v1', 'Pod', 'n'), undefined],
   ['/registry/', 'namespaces/', '', protobuf('v1', 'Namespace', ''), undefined],
@@ -94,10 +99,10 @@ t.test('the directory of a kind follows from its name, but for the special ones'
     'apps/v1 Deployment': 'deployments/',
     'a.example/v1 Node': 'a.example/nodes/',
     'gateway.networking.k8s.io/v1 Gateway': 'gateway.networking.k8s.io/gateways/',
-    'apiextensions.k8s.io/v1 CustomResourceDefinition': Directory.definitions,
+    'apiextensions.k8s.io/v1 CustomResourceDefinition': ResourceDirectory.definitions,
   }
   for (const [name, directory] of Object.entries(directories)) {
-    const found = directoriesOf(...(name.split(' ') as [string, string]))
+    const found = directoriesOfKind(...(name.split(' ') as [string, string]))
     t.same(
       Object.values(directories).filter((one) => found.includes(one)),
       [directory],
@@ -112,15 +117,15 @@ t.test('ties are the same in protobuf and JSON, compressed or not', async (t) =>
   const service = { ports: [{ nodePort: 80 }, {}], healthCheckNodePort: 81, clusterIP: '10.0.0.1', clusterIPs: ['::1'] }
   const parentRef = { resource: 'services', namespace: 'n', name: 'web' }
   for (const [directory, value, spec, ties] of [
-    [Directory.claims, CLAIM, { volumeName: 'disk' }, { volume: '/r/persistentvolumes/disk' }],
-    [Directory.volumes, VOLUME, { claimRef: claim, persistentVolumeReclaimPolicy: 'Delete' }, ofVolume],
-    [Directory.services, SERVICE, service, { addresses: ['10.0.0.1', '::1'], nodePorts: [80, 81] }],
-    [Directory.addresses, ADDRESS, { parentRef }, { service: '/r/services/specs/n/web' }],
+    [ResourceDirectory.claims, CLAIM, { volumeName: 'disk' }, { volume: '/r/persistentvolumes/disk' }],
+    [ResourceDirectory.volumes, VOLUME, { claimRef: claim, persistentVolumeReclaimPolicy: 'Delete' }, ofVolume],
+    [ResourceDirectory.services, SERVICE, service, { addresses: ['10.0.0.1', '::1'], nodePorts: [80, 81] }],
+    [ResourceDirectory.addresses, ADDRESS, { parentRef }, { service: '/r/services/specs/n/web' }],
   ] as const) {
     for (const form of [value, json('v1', '', spec), compressed(value)]) t.strictSame(tiesOf(directory, form), ties)
     t.equal(tiesOf(directory, ENCRYPTED), undefined)
   }
-  t.same(tiesOf(Directory.services, json('v1', '', { clusterIP: 'None' })), { addresses: [], nodePorts: [] })
+  t.same(tiesOf(ResourceDirectory.services, json('v1', '', { clusterIP: 'None' })), { addresses: [], nodePorts: [] })
 })
 
 t.test('damaged keys and values never throw, and the parts of a key are parts of it', async (t) => {

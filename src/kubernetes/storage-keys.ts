@@ -8,7 +8,7 @@
 
 import { type Key, keyOf } from '../base/index.js'
 import { decompressed } from './compression.js'
-import { hasKubernetesMark } from './formats.js'
+import { hasKubernetesMagic } from './formats.js'
 import { type ObjectMetadata, readMetadata } from './metadata.js'
 
 export interface StoredObject {
@@ -24,7 +24,7 @@ export interface StoredObject {
   readonly metadata: ObjectMetadata | undefined
 }
 
-export const Directory = {
+export const ResourceDirectory = {
   addresses: 'ipaddresses/',
   claims: 'persistentvolumeclaims/',
   definitions: 'apiextensions.k8s.io/customresourcedefinitions/',
@@ -36,11 +36,11 @@ export const Directory = {
 
 /** Kinds whose directory is not named after their resource (SpecialDefaultResourcePrefixes of kube-apiserver). */
 const SPECIAL_DIRECTORIES: ReadonlyMap<string, string> = new Map([
-  ['Endpoints', Directory.endpoints],
+  ['Endpoints', ResourceDirectory.endpoints],
   ['Ingress', 'ingress/'],
   ['Node', 'minions/'],
   ['ReplicationController', 'controllers/'],
-  ['Service', Directory.services],
+  ['Service', ResourceDirectory.services],
 ])
 
 const OPEN_BRACE = 0x7b
@@ -54,23 +54,23 @@ export function storedObjectOf(key: Key, stored: Uint8Array): StoredObject | und
   const value = decompressed(stored)
   const metadata = readMetadata(value)
   const root = metadata === undefined ? guessedRootOf(key, stored) : rootOf(key, metadata)
-  const directory = root === undefined ? undefined : directoryOf(key.slice(root.length))
+  const directory = root === undefined ? undefined : resourceDirectoryOf(key.slice(root.length))
   if (root === undefined || directory === undefined) return undefined
   const rest = key.slice(root.length + directory.length).split('/')
   if (rest.length > 2) return undefined
   const [group, plural] = directory.split('/') as [string, string]
   const isCustom =
     group.includes('.') && !BUILT_IN.test(directory) && (metadata === undefined || value[0] === OPEN_BRACE)
-  const definition = isCustom ? (`${root}${Directory.definitions}${plural}.${group}` as Key) : undefined
+  const definition = isCustom ? (`${root}${ResourceDirectory.definitions}${plural}.${group}` as Key) : undefined
   return { root: root as Key, directory, namespace: rest.length === 2 ? rest[0]! : '', definition, metadata }
 }
 
 /** Returns the directory, such as `pods/`, at the start of `path`, which is a key with its root removed. */
-export const directoryOf = (path: string): string | undefined =>
+export const resourceDirectoryOf = (path: string): string | undefined =>
   /^(?:(?:services|[^/.]*\.[^/]*)\/[^/]+|[^/]+)\//.exec(path)?.[0]
 
 /** Returns the directories that may hold a kind, by its name alone. The plural of a custom resource is a guess. */
-export function directoriesOf(apiVersion: string, kind: string): string[] {
+export function directoriesOfKind(apiVersion: string, kind: string): string[] {
   const name = kind.toLowerCase()
   const plurals = [name, `${name}s`, `${name}es`, name.replace(/y$/, 'ies'), name.replace(/fe?$/, 'ves')]
   const group = apiVersion.slice(0, apiVersion.indexOf('/') + 1)
@@ -85,7 +85,7 @@ export const objectKey = (root: Key, directory: string, namespace: string, name:
 
 /** Guesses the root if the value cannot be decoded: the key up to "/registry/", or else its first path segment. */
 const guessedRootOf = (key: Key, value: Uint8Array): string | undefined =>
-  hasKubernetesMark(value) ? (/^.*?\/registry\//.exec(key) ?? /^\/[^/]+\//.exec(key))?.[0] : undefined
+  hasKubernetesMagic(value) ? (/^.*?\/registry\//.exec(key) ?? /^\/[^/]+\//.exec(key))?.[0] : undefined
 
 function rootOf(key: Key, { apiVersion, namespace, name, uid }: ObjectMetadata): string | undefined {
   const tail = objectKey('/' as Key, '', namespace, name)

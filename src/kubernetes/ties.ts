@@ -3,11 +3,11 @@
 import type { Key } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decompressed } from './compression.js'
-import { listOf, objectOf, textOf } from './metadata.js'
-import { Directory, objectKey } from './storage-keys.js'
+import { arrayOrEmpty, objectOrEmpty, stringOrEmpty } from './metadata.js'
+import { ResourceDirectory, objectKey } from './storage-keys.js'
 import { WireMessage, bufferOf, readEnvelope } from './wire.js'
 
-export interface Ties {
+export interface ObjectBindings {
   /** Key of the volume to which a PersistentVolumeClaim is bound. */
   readonly volume?: Key
   /** The claim of a PersistentVolume. The uid is empty if the volume is only reserved for a claim of that name. */
@@ -30,20 +30,20 @@ interface Fields {
   messages(number: number, name: string): Fields[]
 }
 
-const NO_TIES: Ties = {}
+const NO_TIES: ObjectBindings = {}
 
-const READERS: ReadonlyMap<string, (spec: Fields, root: Key) => Ties> = new Map([
-  [Directory.addresses, tiesOfAddress],
-  [Directory.claims, tiesOfClaim],
-  [Directory.services, tiesOfService],
-  [Directory.volumes, tiesOfVolume],
+const READERS: ReadonlyMap<string, (spec: Fields, root: Key) => ObjectBindings> = new Map([
+  [ResourceDirectory.addresses, tiesOfAddress],
+  [ResourceDirectory.claims, tiesOfClaim],
+  [ResourceDirectory.services, tiesOfService],
+  [ResourceDirectory.volumes, tiesOfVolume],
 ])
 
 /**
  * Reads the ties of an object. Undefined if its kind is in `READERS` but it cannot be decoded. Never throws; `value` is
  * borrowed.
  */
-export function readTies(root: Key, directory: string, value: Uint8Array): Ties | undefined {
+export function readObjectBindings(root: Key, directory: string, value: Uint8Array): ObjectBindings | undefined {
   const read = READERS.get(directory)
   if (read === undefined) return NO_TIES
   try {
@@ -59,22 +59,22 @@ export function readTies(root: Key, directory: string, value: Uint8Array): Ties 
   }
 }
 
-function tiesOfClaim(spec: Fields, root: Key): Ties {
+function tiesOfClaim(spec: Fields, root: Key): ObjectBindings {
   const name = spec.text(3, 'volumeName')
-  return name === '' ? NO_TIES : { volume: objectKey(root, Directory.volumes, '', name) }
+  return name === '' ? NO_TIES : { volume: objectKey(root, ResourceDirectory.volumes, '', name) }
 }
 
-function tiesOfVolume(spec: Fields, root: Key): Ties {
+function tiesOfVolume(spec: Fields, root: Key): ObjectBindings {
   const claim = spec.message(4, 'claimRef')
   const [namespace, name, uid] = [claim.text(2, 'namespace'), claim.text(3, 'name'), claim.text(4, 'uid')]
   if (name === '') return NO_TIES
   return {
-    claim: { key: objectKey(root, Directory.claims, namespace, name), namespace, name, uid },
+    claim: { key: objectKey(root, ResourceDirectory.claims, namespace, name), namespace, name, uid },
     isDeletedWithClaim: uid !== '' && spec.text(5, 'persistentVolumeReclaimPolicy') === 'Delete',
   }
 }
 
-function tiesOfService(spec: Fields): Ties {
+function tiesOfService(spec: Fields): ObjectBindings {
   const addresses = [spec.text(3, 'clusterIP'), ...spec.texts(18, 'clusterIPs')]
   const ports = spec.messages(1, 'ports').map((port) => port.integer(5, 'nodePort'))
   return {
@@ -83,10 +83,10 @@ function tiesOfService(spec: Fields): Ties {
   }
 }
 
-function tiesOfAddress(spec: Fields, root: Key): Ties {
+function tiesOfAddress(spec: Fields, root: Key): ObjectBindings {
   const parent = spec.message(1, 'parentRef')
   if (parent.text(1, 'group') !== '' || parent.text(2, 'resource') !== 'services') return NO_TIES
-  return { service: objectKey(root, Directory.services, parent.text(3, 'namespace'), parent.text(4, 'name')) }
+  return { service: objectKey(root, ResourceDirectory.services, parent.text(3, 'namespace'), parent.text(4, 'name')) }
 }
 
 const ofProtobuf = (message: WireMessage): Fields => ({
@@ -98,12 +98,12 @@ const ofProtobuf = (message: WireMessage): Fields => ({
 })
 
 function ofJson(value: unknown): Fields {
-  const object = objectOf(value)
+  const object = objectOrEmpty(value)
   return {
-    text: (_, name) => textOf(object[name]),
-    texts: (_, name) => listOf(object[name]).map(textOf),
+    text: (_, name) => stringOrEmpty(object[name]),
+    texts: (_, name) => arrayOrEmpty(object[name]).map(stringOrEmpty),
     integer: (_, name) => (typeof object[name] === 'number' ? object[name] : 0),
     message: (_, name) => ofJson(object[name]),
-    messages: (_, name) => listOf(object[name]).map(ofJson),
+    messages: (_, name) => arrayOrEmpty(object[name]).map(ofJson),
   }
 }

@@ -1,8 +1,8 @@
 // A decoded object, and the bounds on decoding one.
 
 /** A decoded value. Integers are `bigint`. Mappings are `Map`s, so that a key such as `__proto__` is not special. */
-export type Tree = null | boolean | bigint | number | string | Tree[] | Mapping
-export type Mapping = Map<string, Tree>
+export type DecodedValue = null | boolean | bigint | number | string | DecodedValue[] | Mapping
+export type Mapping = Map<string, DecodedValue>
 
 /** Maximum nesting of an object. The schemas of the largest custom resources are about 50 levels deep. */
 const DEPTH_MAX = 200
@@ -15,7 +15,7 @@ export class TooComplex extends Error {
 }
 
 /** Counts the nodes of one object. */
-export class Budget {
+export class DecodeBudget {
   #nodes = 0
 
   /** @throws TooComplex */

@@ -1,7 +1,7 @@
 // Writes a tree as YAML with the order, quotes and line breaks of `kubectl get -o yaml`, so that the two can be compared.
 // Differs: characters that a terminal acts on or hides, such as direction marks, are always escaped.
 
-import { type Mapping, TooComplex, type Tree } from './tree.js'
+import { type Mapping, TooComplex, type DecodedValue } from './tree.js'
 
 /** Maximum length of an object's YAML. For a longer one, a short note is shown instead. */
 const CHARACTERS_MAX = 16 * 1024 * 1024
@@ -52,7 +52,7 @@ class YamlWriter {
   #characters = 0
 
   /** `head` is the start of the first line, `indent` the column of the lines below. */
-  node(tree: Tree, head: string, indent: number): void {
+  node(tree: DecodedValue, head: string, indent: number): void {
     if (typeof tree === 'string') this.#text(tree, head, indent)
     else if (!hasChildren(tree)) this.#line(head + scalarText(tree))
     else {
@@ -62,7 +62,7 @@ class YamlWriter {
     }
   }
 
-  #entry(key: string, value: Tree, head: string, indent: number): void {
+  #entry(key: string, value: DecodedValue, head: string, indent: number): void {
     const margin = ' '.repeat(indent)
     if (key.includes('\n') || Buffer.byteLength(key) > KEY_BYTES_MAX) {
       this.#text(key, `${head}? `, indent + 2)
@@ -113,10 +113,10 @@ class YamlWriter {
   }
 }
 
-const hasChildren = (tree: Tree): tree is Tree[] | Mapping =>
+const hasChildren = (tree: DecodedValue): tree is DecodedValue[] | Mapping =>
   tree instanceof Map ? tree.size > 0 : Array.isArray(tree) && tree.length > 0
 
-function scalarText(tree: Exclude<Tree, string>): string {
+function scalarText(tree: Exclude<DecodedValue, string>): string {
   if (tree instanceof Map) return '{}'
   if (Array.isArray(tree)) return '[]'
   if (typeof tree !== 'number') return String(tree)

@@ -1,20 +1,20 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
-import { type Steps, finish } from '../core/mvcc/index.js'
+import { type Steps, runStepsToEnd } from '../core/mvcc/index.js'
 import type { Status } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { Admission, type Guards, isCheck } from './admission.js'
-import { ownGuards } from './own-guards.js'
+import { Admission, type AdmissionGuards, isUnfinishedCheck } from './admission.js'
+import { storageGuards } from './own-guards.js'
 
-function setup(guards: Guards) {
+function setup(guards: AdmissionGuards) {
   const metrics = new MetricsRegistry(new Map())
   const seen = { hurried: 0, why: undefined as string | undefined }
   const store = { hurryCompaction: () => void seen.hurried++ }
   const admission = new Admission({ guards, store, metrics, eventHistory: { waits: (_, why) => (seen.why = why) } })
   const verdict = (): Status | undefined => {
     const found = admission.check(new etcdserverpb.InternalRaftRequest(), { kind: 'anonymous' })
-    return found !== undefined && isCheck(found) ? finish(found) : found
+    return found !== undefined && isUnfinishedCheck(found) ? runStepsToEnd(found) : found
   }
   const raised = (): string[] => String(metrics.render()).match(/^quorate_admission_.* [1-9]$/gm) ?? []
   return { admission, seen, verdict, raised }
@@ -50,7 +50,7 @@ t.test('a lasting refusal is reported until it ends, and a shortage hurries the 
   const facts = { hasAlarm: false, isIndexShort: false }
   const throttle = { isActive: false, admits: () => true, tick: () => undefined }
   const space = { ...throttle, isShort: false }
-  const own = ownGuards({ alarms: { has: () => facts.hasAlarm }, throttle, space })
+  const own = storageGuards({ alarms: { has: () => facts.hasAlarm }, throttle, space })
   const { admission, seen, raised } = setup({ ...own, key_index: { isShort: () => facts.isIndexShort } })
   admission.tick()
   t.same([seen, raised()], [{ hurried: 0, why: undefined }, []])

@@ -22,8 +22,8 @@ const REASONS = {
   compaction: 'wait',
   disk: 'wait',
 } as const
-export type Reason = keyof typeof REASONS
-const ORDER = Object.keys(REASONS) as Reason[]
+export type AdmissionReason = keyof typeof REASONS
+const ORDER = Object.keys(REASONS) as AdmissionReason[]
 
 /** Task in the event history, by which `quorate status` and the status page find a member that refuses writes. */
 const TASK = 'accept writes'
@@ -52,7 +52,7 @@ export interface Throttle {
   tick(): void
 }
 
-export interface Guard {
+export interface AdmissionGuard {
   /**
    * Returns undefined to admit the write, or a status to refuse it. A check that takes long returns a generator
    * instead, which ends with one of these results.
@@ -66,24 +66,24 @@ export interface Guard {
   isShort?(): boolean
 }
 
-export type Guards = Readonly<Partial<Record<Reason, Guard | undefined>>>
+export type AdmissionGuards = Readonly<Partial<Record<AdmissionReason, AdmissionGuard | undefined>>>
 
 export interface AdmissionOptions {
-  readonly guards: Guards
+  readonly guards: AdmissionGuards
   readonly store: { hurryCompaction(): void }
   readonly metrics: LabelledMetrics
   readonly eventHistory: Pick<EventHistory, 'waits'>
 }
 
-export const isCheck = (verdict: Status | Check): verdict is Check => 'next' in verdict
+export const isUnfinishedCheck = (verdict: Status | Check): verdict is Check => 'next' in verdict
 
 export class Admission {
   /** The guards that make writes wait, in order. */
-  readonly throttles: readonly (readonly [Reason, Throttle])[]
+  readonly throttles: readonly (readonly [AdmissionReason, Throttle])[]
   readonly #options: AdmissionOptions
-  readonly #guards: readonly (readonly [Reason, Guard])[]
-  readonly #counts = new Map<Reason, Counter>()
-  readonly #refusing = new Map<Reason, Gauge>()
+  readonly #guards: readonly (readonly [AdmissionReason, AdmissionGuard])[]
+  readonly #counts = new Map<AdmissionReason, Counter>()
+  readonly #refusing = new Map<AdmissionReason, Gauge>()
 
   constructor(options: AdmissionOptions) {
     const { guards, metrics } = options
@@ -102,13 +102,13 @@ export class Admission {
       if (guard.refusal !== undefined) this.#refusing.set(reason, refusing(reason))
   }
 
-  /** Runs `Guard.check` of the guards from position `from` on, and stops at the first refusal. */
+  /** Runs `AdmissionGuard.check` of the guards from position `from` on, and stops at the first refusal. */
   check(request: etcdserverpb.InternalRaftRequest, caller: Caller, from = 0): Status | Check | undefined {
     for (let i = from; i < this.#guards.length; i++) {
       const entry = this.#guards[i]!
       const verdict = entry[1].check?.(request, caller)
       if (verdict === undefined) continue
-      if (isCheck(verdict)) return this.#checkSteps(request, caller, i, verdict)
+      if (isUnfinishedCheck(verdict)) return this.#checkSteps(request, caller, i, verdict)
       this.count(entry[0])
       return verdict
     }
@@ -116,7 +116,7 @@ export class Admission {
   }
 
   /** Counts a write that was not admitted. */
-  count(reason: Reason): void {
+  count(reason: AdmissionReason): void {
     this.#counts.get(reason)!.inc()
   }
 
@@ -142,6 +142,6 @@ export class Admission {
       return refusal
     }
     const rest = this.check(request, caller, pos + 1)
-    return rest !== undefined && isCheck(rest) ? yield* rest : rest
+    return rest !== undefined && isUnfinishedCheck(rest) ? yield* rest : rest
   }
 }

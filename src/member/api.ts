@@ -22,7 +22,7 @@ export interface MemberObserver {
   onResult(index: Index, outcome: ApplyOutcome): void
 }
 
-export interface Headed {
+export interface ResponseWithHeader {
   header: etcdserverpb.ResponseHeader | undefined
 }
 
@@ -133,7 +133,7 @@ export interface MemberApi {
 
   /** Returns the members in no particular order; owned. */
   members(): etcdserverpb.Member[]
-  status(): OwnStatus
+  status(): LocalMemberStatus
   /** Returns a checksum of the whole backend, for tests of clusters. */
   hash(): Promise<number>
   /** Hashes the keys at `revision`; 0 is the newest. */
@@ -237,7 +237,7 @@ export interface MemberClusterApi {
    * Replaces a member that lost its data by a new one. Never forwarded, like `promoteHere`. Returns undefined once the
    * new member exists.
    */
-  replaceHere(replacement: Replacement): Promise<Status | undefined>
+  replaceHere(replacement: MemberReplacement): Promise<Status | undefined>
   /**
    * Admits a member that starts without data, or promotes it when it runs. Never forwarded, like `promoteHere`.
    * Refused with `errors.memberNotFound` when its id was removed.
@@ -275,7 +275,7 @@ export interface JoinRequest {
   readonly hasToken: boolean
 }
 
-export interface Replacement {
+export interface MemberReplacement {
   readonly oldId: MemberId
   readonly newId: MemberId
   /** Sorted peer URLs, which the new member takes over from the old one. */
@@ -328,7 +328,7 @@ export interface WatchRequests {
 }
 
 /** Fields of the response to `Maintenance.Status`. */
-export interface OwnStatus {
+export interface LocalMemberStatus {
   /** `major.minor.patch` of the server. */
   readonly version: string
   /** Size of the backend, and the part of it in use. */

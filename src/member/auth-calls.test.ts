@@ -3,8 +3,8 @@ import t from 'tap'
 import { type ApplyOutcome, RowBuffer } from '../core/apply/index.js'
 import {
   AuthStore,
-  type Checked,
-  type Grant,
+  type TokenIdentity,
+  type TokenGrant,
   PasswordRefused,
   addUser,
   enableAuth,
@@ -33,7 +33,7 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
   add('bot', true)
   grantRole(authStore, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'root', role: 'root' }))
   if (isEnabled) enableAuth(authStore)
-  const tokens = new Map<string, Checked | Promise<Checked | undefined>>()
+  const tokens = new Map<string, TokenIdentity | Promise<TokenIdentity | undefined>>()
   const proposals: etcdserverpb.InternalRaftRequest[] = []
   const state = {
     isOldCluster: undefined as Status | undefined,
@@ -50,7 +50,7 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
     proposals.push(request)
     state.beforeApply()
     const response = new etcdserverpb.AuthenticateResponse()
-    const grant: Grant = { user: 'ann', authRevision: authStore.revision, prefix: 'p', index: proposals.length }
+    const grant: TokenGrant = { user: 'ann', authRevision: authStore.revision, prefix: 'p', index: proposals.length }
     return { response, status: undefined, swept: undefined, ...(request.authenticate !== undefined && { grant }) }
   }
   const logged: string[] = []

@@ -2,10 +2,10 @@
 // the log.
 
 import { createHash } from 'node:crypto'
-import { type ApplyOutcome, refused } from '../core/apply/index.js'
+import { type ApplyOutcome, refusedOutcome } from '../core/apply/index.js'
 import {
   type AuthStore,
-  FIRST_REVISION,
+  FIRST_AUTH_REVISION,
   PasswordRefused,
   hasWiderPermission,
   keepsWiderPermission,
@@ -20,7 +20,7 @@ import {
   type Status,
   UNKNOWN,
   type Requester,
-  behindEdge,
+  markExceptionsFatal,
 } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { MemberAuthApi, MemberApi } from './api.js'
@@ -53,7 +53,7 @@ const THROUGH_GATEWAY = 'grpcgateway-accept'
 
 export class AuthCalls implements MemberAuthApi {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly #host: AuthHost
@@ -178,7 +178,7 @@ export class AuthCalls implements MemberAuthApi {
     requester?: Requester,
   ): Promise<ApplyOutcome> {
     const refusal = await this.#whyNot(request)
-    if (refusal !== undefined) return refused(refusal)
+    if (refusal !== undefined) return refusedOutcome(refusal)
     if (request.authRoleGrantPermission !== undefined)
       return this.#grant(request.authRoleGrantPermission, caller, requester)
     const { authUserAdd: added, authUserChangePassword: changed } = request
@@ -192,7 +192,7 @@ export class AuthCalls implements MemberAuthApi {
         changed.password = ''
       }
     } catch (error) {
-      if (error instanceof PasswordRefused) return refused(error.status)
+      if (error instanceof PasswordRefused) return refusedOutcome(error.status)
       throw error
     }
     return this.#propose(request, caller, requester)
@@ -219,7 +219,7 @@ export class AuthCalls implements MemberAuthApi {
         reordersPermissions(authStore, grant, mustRevoke) &&
         (await cluster.whyNot('supported')) === errors.notCapable
       )
-        return refused(errors.notCapable)
+        return refusedOutcome(errors.notCapable)
       // The result is not awaited: if the revocation fails, `hasWiderPermission` below finds the permission still
       // there.
       if (mustRevoke) void this.#propose(revocationOf(grant), caller, requester)
@@ -228,7 +228,7 @@ export class AuthCalls implements MemberAuthApi {
       const outcome = await this.#propose(request, caller, requester)
       if (outcome.status !== undefined || !hasWiderPermission(authStore, grant)) return outcome
     }
-    return refused(errors.authRevisionOld)
+    return refusedOutcome(errors.authRevisionOld)
   }
 
   /**
@@ -239,7 +239,7 @@ export class AuthCalls implements MemberAuthApi {
     const { authStore, cluster } = this.#host
     const reads =
       request.authStatus ?? request.authUserGet ?? request.authUserList ?? request.authRoleGet ?? request.authRoleList
-    return reads === undefined && authStore.revision <= FIRST_REVISION ? cluster.whyNot('hasAccounts') : undefined
+    return reads === undefined && authStore.revision <= FIRST_AUTH_REVISION ? cluster.whyNot('hasAccounts') : undefined
   }
 
   async #hash(password: string): Promise<string> {

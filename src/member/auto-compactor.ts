@@ -20,14 +20,17 @@ const HOUR_MS = 3_600_000
 const SAMPLES_PER_INTERVAL = 10
 const REVISION_CHECK_MS = 5 * 60_000
 
-export interface Retention {
+export interface AutoCompactionSettings {
   readonly mode: 'periodic' | 'revision'
   /** History to keep, in milliseconds or revisions. */
   readonly retention: number
 }
 
 /** Starts automatic compaction, and returns the timer that stops it; undefined when it is turned off. */
-export function startCompactor(settings: Retention | undefined, options: CompactorOptions): Timer | undefined {
+export function startCompactor(
+  settings: AutoCompactionSettings | undefined,
+  options: CompactorOptions,
+): Timer | undefined {
   if (settings === undefined) return undefined
   return (settings.mode === 'periodic' ? periodicCompactor : revisionCompactor)(settings.retention, options)
 }

@@ -5,16 +5,16 @@ export type {
   DowngradeApi,
   DowngradeOutcome,
   HashKvResponse,
-  Headed,
+  ResponseWithHeader,
   JoinRequest,
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
-  OwnStatus,
+  LocalMemberStatus,
   MembersOutcome,
   ProposalWaiter,
   ReadWaiter,
-  Replacement,
+  MemberReplacement,
   ReportActivity,
   ResultWaiter,
   ClientSnapshotBlob,
@@ -22,55 +22,60 @@ export type {
 } from './api.js'
 export type { ApplyOutcome } from '../core/apply/index.js'
 export type { WatchSink } from '../core/mvcc/index.js'
-export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
-export type { LongBarrier } from './inflight/read-barrier.js'
+export { type KindDurations, RequestDurations, requestTypeLabel } from './inflight/request-durations.js'
+export type { SlowBarrierTimes } from './inflight/read-barrier.js'
 
-export type { Capture } from './state/backend-committer.js'
+export type { CapturedState } from './state/backend-committer.js'
 export {
   type FirstStart,
   type InitialMember,
-  type Started,
+  type OpenedMemberLog,
   createRestoredLog,
   initialMembers,
-  pointAfter,
+  positionAfterBootstrap,
   startLog,
 } from './state/bootstrap.js'
 export { quorumOf } from './consensus/connectivity.js'
-export type { VersionMark } from './cluster/held-version.js'
+export type { HeldVersionStorage } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
-export { isServedVoter } from './cluster/served-voters.js'
+export { isPublishedVoter } from './cluster/served-voters.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
-export { forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'
-export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './snapshot/left-database.js'
+export { forceNewCluster, withoutInterruptedForce } from './state/force-new-cluster.js'
+export {
+  type DatabaseWrite,
+  type WrittenEtcdDatabase,
+  asCompletedStore,
+  writeDatabaseForEtcd,
+} from './snapshot/left-database.js'
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
 export { tokenOf } from './auth-calls.js'
 export { queryStatus, readQueryStatus } from './cluster/query-status.js'
 
-export { type DatabaseReceipt, SnapshotUnusable } from './snapshot/arriving-rows.js'
+export { type IncomingDatabaseFile, SnapshotUnusable } from './snapshot/arriving-rows.js'
 export { buildStore } from './snapshot/copied-store.js'
 export { ClientSnapshotEnded, databaseBuckets } from './snapshot/client-snapshots.js'
 
 export type { IndexBuilder } from './snapshot/store-build.js'
 export {
-  type LogReaches,
+  type LogHasEntriesAfter,
   type OpenStore,
   SnapshotLost,
   appliedIndexOf,
   catchUpStore,
   logStartMax,
-  openNewest,
+  openNewestStore,
   completeStore,
   isSamePoint,
   receivedPointOf,
 } from './snapshot/stores.js'
 export { SwitchedBackend } from './snapshot/switched-backend.js'
-export type { ClusterFacts, KeptLog, RemovalCause } from './cluster/cluster-facts.js'
-export type { DiskRoom, DiskShortage } from './space-guard.js'
+export type { LocalClusterRecords, SurvivingLogExtent, RemovalCause } from './cluster/cluster-facts.js'
+export type { MeasuredDiskSpace, DiskShortage } from './space-guard.js'
 export { SnapshotSpace } from './snapshot/snapshot-space.js'
-export { type LogEnd, asLogEnd, covers, logEndOf } from './state/log-end.js'
-export type { Guard } from './admission.js'
-export { votersToPromote } from './cluster/reconfig-checks.js'
+export { type LogEnd, asLogEnd, hasAllAcknowledgedBy, logEndOf } from './state/log-end.js'
+export type { AdmissionGuard } from './admission.js'
+export { votersNeededForPromotion } from './cluster/reconfig-checks.js'
 export { countConnectedSince } from './consensus/connectivity.js'

@@ -6,9 +6,9 @@ import type { Permissions } from '../core/auth/index.js'
 import type { Lessor } from '../core/lease/index.js'
 import { type KeyInterval, type PinnedView, type Steps, type Store, UsageReport } from '../core/mvcc/index.js'
 import { headerAt } from '../core/apply/index.js'
-import { type Caller, type Status, behindEdge } from '../env/index.js'
+import { type Caller, type Status, markExceptionsFatal } from '../env/index.js'
 import { errors, type quoratepb } from '../proto/index.js'
-import type { Headed, InspectionApi, ReportActivity, ResultWaiter } from './api.js'
+import type { ResponseWithHeader, InspectionApi, ReportActivity, ResultWaiter } from './api.js'
 import { READ_FAILURES } from './response-reader.js'
 
 /** Limit on long-running Inspect calls at a time; further ones get "too many requests". */
@@ -32,7 +32,7 @@ interface Walk {
 
 export class Inspection implements InspectionApi {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly #parts: InspectionParts
@@ -91,7 +91,7 @@ export class Inspection implements InspectionApi {
     return store.isClosed ? errors.stopped : permissions.checkRead(caller, request)
   }
 
-  #walk<Response extends Headed>(
+  #walk<Response extends ResponseWithHeader>(
     request: { readonly prefix: Uint8Array },
     caller: Caller,
     waiter: ResultWaiter<Response>,
@@ -108,7 +108,10 @@ export class Inspection implements InspectionApi {
     this.#run(waiter, (view) => steps({ view, prefix, intervals, isPartial }))
   }
 
-  #run<Response extends Headed>(waiter: ResultWaiter<Response>, steps: (view: PinnedView) => Steps<Response>): void {
+  #run<Response extends ResponseWithHeader>(
+    waiter: ResultWaiter<Response>,
+    steps: (view: PinnedView) => Steps<Response>,
+  ): void {
     const { store } = this.#parts
     if (this.#running >= RUNNING_MAX) return waiter.onFailed(errors.tooManyRequests)
     this.#running++

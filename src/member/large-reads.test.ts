@@ -1,15 +1,15 @@
 // Large responses from the request to their bytes, on a backend whose fetches settle late and out of order.
 import t from 'tap'
-import { rangeQuery, type ResponseRead } from '../core/apply/index.js'
+import { rangeQuery, type DeferredResponseRead } from '../core/apply/index.js'
 import { BLOCK_BYTES, type Key, leaseId, NO_LEASE } from '../base/index.js'
 import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
 import { HandClock } from '#support/env.js'
-import { finish, RangeQuery, Restore, type Store } from '../core/mvcc/index.js'
+import { runStepsToEnd, RangeQuery, IndexRebuilder, type Store } from '../core/mvcc/index.js'
 import { KeyIndex } from '../core/mvcc/keys/key-index.js'
 import { BYTES_PER_PAIR } from '../core/mvcc/read/pair-batch.js'
 import { PairWindow } from '../core/mvcc/read/pair-window.js'
-import { GRACE_MS } from '../core/mvcc/read/read-pins.js'
+import { PIN_GRACE_MS } from '../core/mvcc/read/read-pins.js'
 import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { Model } from '#support/core/mvcc/model.js'
 import {
@@ -119,7 +119,7 @@ class World {
   async openStore(isSent = false): Promise<Store> {
     const { backend, clock } = this
     const options = { clock, logger: silentLogger, cacheBytes: 60_000, compactionSleepMs: 0 }
-    const restore = isSent ? new Restore(backend, { ...options, indexesAtOnce: true }) : undefined
+    const restore = isSent ? new IndexRebuilder(backend, { ...options, indexesAtOnce: true }) : undefined
     if (restore !== undefined) for await (const slice of backend.scan('key', bytes(''), undefined)) restore.add(slice)
     restore?.end()
     clock.turns = 'process'
@@ -277,7 +277,7 @@ class History extends World {
     const { random, model } = this
     const txn = this.store.beginWrite()
     const main = model.revision + 1
-    const reads: ResponseRead[] = []
+    const reads: DeferredResponseRead[] = []
     const [got, wanted] = [new pb.TxnResponse(), new pb.TxnResponse()]
     const read = (query: RangeQuery, as: 'responseRange' | 'responsePut' | 'responseDeleteRange'): void => {
       const answer = this.answer(query, main)
@@ -308,7 +308,7 @@ class History extends World {
       if (ops > 1 && random.chance(15)) {
         const end = key(`${name}5`)
         if (random.chance(50)) read(new RangeQuery(name, end), 'responseDeleteRange')
-        finish(txn.deleteSteps(name, end, (deleted) => model.delete(main, txn.changeCount - 1, deleted)))
+        runStepsToEnd(txn.deleteSteps(name, end, (deleted) => model.delete(main, txn.changeCount - 1, deleted)))
         continue
       }
       if (random.chance(15)) read(new RangeQuery(name, undefined), 'responsePut')
@@ -519,7 +519,7 @@ t.test('a list of long keys is encoded in steps, across blocks, and reads only t
   for (const sortOrder of [0, 2]) {
     const query = rangeQuery(all({ keysOnly: true, sortOrder }))
     const [read, before] = [view.range(query), backend.reads]
-    finish(read.countSteps())
+    runStepsToEnd(read.countSteps())
     const encoder = view.encoder(read, 0x12)
     const most = Math.max(...Array.from(encoder.fillSteps(Infinity), () => added().length), added().length)
     t.ok(most <= 10 && backend.reads - before <= 10, `${most} keys in a step, ${backend.reads - before} reads`)
@@ -654,9 +654,9 @@ t.test('a window of tiny pairs is limited by the memory of its lists', async (t)
   const { store } = await (await new World(1).open(10_000_000)).fill(300, 1)
   const view = store.pin(store.revision, { canceled: false, onRevoked: () => undefined })
   const read = view.range(rangeQuery(all()))
-  finish(read.countSteps())
+  runStepsToEnd(read.countSteps())
   const encoder = view.encoder(read, 0x12)
-  finish(encoder.fillSteps(100 * BYTES_PER_PAIR))
+  runStepsToEnd(encoder.fillSteps(100 * BYTES_PER_PAIR))
   t.ok(encoder.windowPairs <= 101, `${encoder.windowPairs} pairs`)
   view.release()
 })
@@ -713,9 +713,9 @@ t.test('a stalled client holds back a compaction, a snapshot and the end for a l
   }
   const first = await world.stalled()
   world.put('k1', bytes('new'))
-  await fails(first, store.compact(store.revision).swept, GRACE_MS.compaction, errors.responseOutlivedCompaction)
+  await fails(first, store.compact(store.revision).swept, PIN_GRACE_MS.compaction, errors.responseOutlivedCompaction)
   const next = await world.openStore(true)
-  await fails(await world.stalled(), store.adopt(next), GRACE_MS.snapshot, errors.responseOutlivedSnapshot)
+  await fails(await world.stalled(), store.adopt(next), PIN_GRACE_MS.snapshot, errors.responseOutlivedSnapshot)
   await fails(await world.stalled(), store.close(), 0, errors.stopped)
 })
 
@@ -732,7 +732,7 @@ t.test('a compaction waits for a client that keeps reading, but not for one that
       await world.until(() => client.isOver || client.pieces.length > count)
     }
     if (round === 2) t.notOk(stopping.isOver)
-    clock.tick(GRACE_MS.compaction / 2)
+    clock.tick(PIN_GRACE_MS.compaction / 2)
   }
   stopping.pull()
   t.same([steady.status, stopping.status], [undefined, errors.responseOutlivedCompaction])
@@ -752,7 +752,7 @@ t.test('when space is short, a compaction ends a large read even if its client i
       t.notOk(steady.isOver)
       store.hurryCompaction()
     }
-    clock.tick(GRACE_MS.compaction / 2)
+    clock.tick(PIN_GRACE_MS.compaction / 2)
   }
   t.equal(steady.status, errors.responseOutlivedCompaction)
 })
@@ -769,7 +769,7 @@ t.test('previous values outlast a compaction at the revision that deleted them',
   const before = world.range(all())
   await world.until(() => before.isOver)
   const txn = store.beginWrite()
-  finish(txn.deleteSteps(key('k'), key('l'), () => undefined))
+  runStepsToEnd(txn.deleteSteps(key('k'), key('l'), () => undefined))
   const query = Object.assign(rangeQuery(all()), { revision: txn.end(), subLimit: 0 })
   const [into, client] = [make(pb.RangeResponse, { header: headerAt(store.revision - 1) }), new Client()]
   reads.complete<pb.RangeResponse>(into, [{ query, into }], client)
@@ -809,7 +809,7 @@ t.test('the pin of the watchers expires like that of a response', async (t) => {
   const expired: unknown[] = []
   const release = store.pinHistory(2, { onExpired: (...args) => expired.push(args) })
   store.compact(5)
-  clock.tick(GRACE_MS.compaction)
+  clock.tick(PIN_GRACE_MS.compaction)
   t.same(expired, [['compaction', 5]])
   release()
 })
@@ -849,7 +849,7 @@ t.test('a sorted stream releases its read when it is canceled, and fails when th
   t.equal(world.reads.budget.heldBytes, heldBytes / 2)
   world.put('k1', bytes('new'))
   world.store.compact(world.store.revision)
-  world.clock.tick(2 * GRACE_MS.compaction)
+  world.clock.tick(2 * PIN_GRACE_MS.compaction)
   stalled.stream.onDrain()
   t.same([stalled.call.status, world.reads.budget.heldBytes], [errors.responseOutlivedCompaction, 0])
 })

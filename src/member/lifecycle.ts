@@ -5,7 +5,7 @@ import type { Timer } from '../env/index.js'
 import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
-import { advanceTicks, reachPeers } from './cluster/peers.js'
+import { advanceTicks, updatePeerConnections } from './cluster/peers.js'
 import { countConnectedSince, quorumOf } from './consensus/connectivity.js'
 import { DISK_TICK_MS } from './consensus/disk-watch.js'
 import { TickSource } from './consensus/tick-source.js'
@@ -53,7 +53,7 @@ export class Lifecycle {
     const { cluster, lag, space, driver, leadership } = this.#loop
     const { clock, membership, started } = this.#parts
     cluster.version.verify()
-    reachPeers(this.#parts)
+    updatePeerConnections(this.#parts)
     if (!started.isNew && this.#options.corruption.initialCheck) await cluster.checkBeforeServing()
     if (this.isClosing) return
     this.#ticks.open()

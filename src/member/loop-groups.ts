@@ -22,7 +22,7 @@ import { LeaderTracker } from './consensus/leadership.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
 import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
 import { StoredLog } from './consensus/stored-log.js'
-import { Placement } from './placement/placement.js'
+import { LeaderPlacement } from './placement/placement.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { QuotaThrottle } from './inflight/quota-throttle.js'
@@ -32,13 +32,13 @@ import { RequestDurations } from './inflight/request-durations.js'
 import type { RequestIds } from './inflight/request-ids.js'
 import { TimeoutCauses } from './inflight/timeout-cause.js'
 import { LeaseClock } from './leases/lease-clock.js'
-import { Revocations } from './leases/revocations.js'
+import { UnappliedRevocations } from './leases/revocations.js'
 import type { MemberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
 import { ClientSnapshots } from './snapshot/client-snapshots.js'
 import { PeerSnapshots } from './snapshot/peer-snapshots.js'
-import { ownGuards } from './own-guards.js'
+import { storageGuards } from './own-guards.js'
 import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
@@ -69,7 +69,7 @@ interface LaterParts {
   /** `StoredLog` and `CatchUp` let consensus continue when their work on the disk has ended. */
   readonly driver: RaftDriver
   /** Consensus asks which member should lead, and reports its events. */
-  readonly placement: Placement
+  readonly placement: LeaderPlacement
   /** `DiskWatch` times the running batch of the backend. */
   readonly committer: BackendCommitter
   /** Free disk space limits the entries that a follower accepts, and the segments that stay for other members. */
@@ -165,7 +165,7 @@ export function buildConsensusGroup(
     isSlow: () => later.placement.isSlow,
     tracer: { trace: (event) => later.placement.onEvent(event) },
   })
-  const revocations = new Revocations(node)
+  const revocations = new UnappliedRevocations(node)
   const isStoreFull = (): boolean => applier.isWaiting
   const bytesMax = uncommittedBytesMax(options.memory)
   const pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
@@ -205,7 +205,7 @@ export function buildConsensusGroup(
     heartbeats: new HeartbeatGaps({ clock, heartbeatMs, late: metrics.lateHeartbeats }),
   })
   const placementParts = { driver, pace, membership, network, clock, logger, eventHistory, metrics: parts.metrics }
-  const placement = new Placement(options, placementParts)
+  const placement = new LeaderPlacement(options, placementParts)
   return { storedLog, revocations, pace, catchUp, followerPace, diskWatch, driver, placement }
 }
 
@@ -290,7 +290,7 @@ export function buildWriteGroup(
       shortenLog: () => host.shortenLog(),
     })
   const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
-  const guards = { ...parts.guards, ...ownGuards({ alarms, throttle, space }) }
+  const guards = { ...parts.guards, ...storageGuards({ alarms, throttle, space }) }
   const admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory })
   const proposer = new Proposer({
     clock,

@@ -39,7 +39,7 @@ import type { raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
 import type { Admission } from './admission.js'
 import type { Cluster } from './cluster/cluster.js'
-import { reachPeers } from './cluster/peers.js'
+import { updatePeerConnections } from './cluster/peers.js'
 import type { Applier, ApplierListener } from './consensus/applier.js'
 import type { CatchUp } from './consensus/catch-up.js'
 import type { CatchUpReport } from './consensus/catch-up-report.js'
@@ -51,14 +51,14 @@ import { isLowerVersion } from './cluster/version-rules.js'
 import type { LogRetention } from './consensus/log-retention.js'
 import type { RaftDriver, RaftObserver } from './consensus/raft-driver.js'
 import type { StoredLog } from './consensus/stored-log.js'
-import type { Placement } from './placement/placement.js'
+import type { LeaderPlacement } from './placement/placement.js'
 import type { AppliedWaits } from './inflight/applied-waits.js'
 import type { Proposer } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { ReplicaLag } from './inflight/replica-lag.js'
 import { RequestIds } from './inflight/request-ids.js'
 import type { LeaseClock } from './leases/lease-clock.js'
-import type { Revocations } from './leases/revocations.js'
+import type { UnappliedRevocations } from './leases/revocations.js'
 import {
   type GroupInputs,
   type LoopHost,
@@ -87,7 +87,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly machine: StateMachine
   readonly applier: Applier
   readonly leaseClock: LeaseClock
-  readonly revocations: Revocations
+  readonly revocations: UnappliedRevocations
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
   /**
@@ -104,7 +104,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly pace: LeaderPace
   readonly followerPace: FollowerPace
   readonly diskWatch: DiskWatch
-  readonly placement: Placement
+  readonly placement: LeaderPlacement
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly admission: Admission
@@ -282,7 +282,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.logSnapshots.noteInstalled(index)
     this.cluster.onInstalled()
     this.#retention.restart(index)
-    reachPeers(this.#parts)
+    updatePeerConnections(this.#parts)
     this.barrier.onApplied(index)
     this.appliedWaits.onApplied(index)
     this.proposer.onInstalled()
@@ -339,7 +339,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     // A rejected change has no effect; consensus learns from `onApplied` that it is over.
     if (decision.kind === 'accepted') {
       this.driver.node.applyConfChange(change, this.machine.appliedIndex)
-      reachPeers(this.#parts)
+      updatePeerConnections(this.#parts)
     }
     this.cluster.onDecided(change, decision)
     return confStateJson(confStateOf(this.#parts.membership))

@@ -3,9 +3,9 @@
 import type { WatchPumpOptions } from './watch-pump.js'
 import type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
 import type { AlarmSet, Membership } from '../core/apply/index.js'
-import type { AuthStore, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
+import type { AuthStore, HashPasswordSync, PasswordHasher, AuthTokenProvider } from '../core/auth/index.js'
 import type {
-  Allowance,
+  MemoryAllowance,
   Backend,
   BusyPoll,
   Clock,
@@ -19,16 +19,16 @@ import type {
 import type { Lessor } from '../core/lease/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import type { raftpb } from '../proto/index.js'
-import type { Guards } from './admission.js'
+import type { AdmissionGuards } from './admission.js'
 import type { MemberObserver } from './api.js'
 import type { LogMemory } from './consensus/start-node.js'
 import type { CommitPacing } from './state/backend-committer.js'
-import type { Started } from './state/bootstrap.js'
-import type { ClusterFacts } from './cluster/cluster-facts.js'
+import type { OpenedMemberLog } from './state/bootstrap.js'
+import type { LocalClusterRecords } from './cluster/cluster-facts.js'
 import type { CorruptionOptions } from './cluster/corruption-checks.js'
-import type { VersionMark } from './cluster/held-version.js'
-import type { LongBarrier } from './inflight/read-barrier.js'
-import type { DiskRoom } from './space-guard.js'
+import type { HeldVersionStorage } from './cluster/held-version.js'
+import type { SlowBarrierTimes } from './inflight/read-barrier.js'
+import type { MeasuredDiskSpace } from './space-guard.js'
 import type { LoadedState } from './state/load-state.js'
 import type { SnapshotPolicy } from './state/log-snapshots.js'
 import type { ReadAllowance } from './read-budget.js'
@@ -80,7 +80,7 @@ export interface MemberOptions {
   /** Lowers `largeReadBytes` while memory is short. */
   readonly largeReadAllowance: ReadAllowance
   /** Memory for writes that wait beyond `memory.proposalBytes`. */
-  readonly proposalOverflow: Allowance
+  readonly proposalOverflow: MemoryAllowance
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number
@@ -89,9 +89,9 @@ export interface MemberOptions {
 
 /** Checks credentials and issues tokens. Owned by the caller. */
 export interface LoginParts {
-  readonly tokens: TokenKeeper
+  readonly tokens: AuthTokenProvider
   readonly hasher: PasswordHasher
-  readonly hashNow: HashNow
+  readonly hashNow: HashPasswordSync
   /** `--client-cert-auth`: without a token, the common name of the client's certificate is the user name. */
   readonly certificatesNameUsers: boolean
 }
@@ -111,7 +111,7 @@ export interface StateView {
 type StoreFigure = 'revision' | 'compactRevision' | 'liveKeys' | 'counts'
 
 export interface MemberParts extends LoadedState {
-  readonly started: Started
+  readonly started: OpenedMemberLog
   readonly backend: Backend
   /** Connections to the other members. Owned by the caller, who passes their messages to `Member.receiver`. */
   readonly network: PeerNetwork<raftpb.Message>
@@ -136,23 +136,23 @@ export interface MemberParts extends LoadedState {
    */
   readonly onDiffers: () => Promise<boolean>
   /** Saves the version at which the cluster is held so that etcd can return. If absent, a restart forgets it. */
-  readonly versionMark?: VersionMark | undefined
+  readonly versionMark?: HeldVersionStorage | undefined
   /** Reports the storage version for clients. Default: the cluster version. */
   readonly storage?: { readonly storageVersion: string | undefined } | undefined
   /** Checks cluster tokens and records removals. */
-  readonly clusterFacts: ClusterFacts
+  readonly clusterFacts: LocalClusterRecords
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment: (run: () => Promise<void>) => Promise<void>
   /** Guards that may refuse a client's write, for a limit or lack of memory. */
-  readonly guards: Guards
+  readonly guards: AdmissionGuards
   /** Free space on the member's disks; undefined without a disk. */
-  readonly disk?: DiskRoom | undefined
+  readonly disk?: MeasuredDiskSpace | undefined
   /** Checks now whether a file that the next start needs is lost or replaced. Never rejects. */
   readonly hasLostFiles?: () => Promise<boolean>
   /** Observers of writes, called in this order. */
   readonly observers: readonly MemberObserver[]
   /** Called after linearizable readers waited long. */
-  readonly onLongBarrier: (barrier: LongBarrier) => void
+  readonly onLongBarrier: (barrier: SlowBarrierTimes) => void
   /** Tokens and password hashing. */
   readonly login: LoginParts
   /** The stores and directories that are needed to send and receive Raft snapshots. */

@@ -11,29 +11,29 @@
 // such as its free memory. The state machine's checks come after the log, and must change the state of every member
 // alike. Permissions for keys belong to the second kind: a role may be revoked while the write is on its way.
 
-import { isPending } from '../core/auth/index.js'
-import { type AppliedPoint, NEWEST_RELEASE } from '../core/apply/index.js'
+import { isKeyCheckPending } from '../core/auth/index.js'
+import { type AppliedPoint, NEWEST_ETCD_MINOR } from '../core/apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import {
   type LinkProbe,
   type Caller,
   Code,
   MEMBER,
-  type SnapshotReceipt,
+  type IncomingSnapshotWriter,
   type Status,
   type TaskQueue,
   schedulerOf,
-  behindEdge,
+  markExceptionsFatal,
 } from '../env/index.js'
-import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
+import { raftRequestBody, quotaCostOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
 import type { Steps, WatchSink } from '../core/mvcc/index.js'
 import type { PeerStatus } from '../core/raft/index.js'
-import { isCheck } from './admission.js'
+import { isUnfinishedCheck } from './admission.js'
 import { AuthCalls } from './auth-calls.js'
 import type {
   HashKvResponse,
   MemberApi,
-  OwnStatus,
+  LocalMemberStatus,
   ProposalWaiter,
   ReadWaiter,
   ResultWaiter,
@@ -43,7 +43,7 @@ import type {
 import type { Cluster } from './cluster/cluster.js'
 import { memberMessage } from './cluster/member-changes.js'
 import { BriefWait } from './inflight/brief-wait.js'
-import { ResponseCompletion, mayRead } from './inflight/response-completion.js'
+import { ResponseCompletion, responseMayNeedReads } from './inflight/response-completion.js'
 import { TxnRanges, hasInvertedRange } from './inflight/txn-ranges.js'
 import { Inspection } from './inspection.js'
 import { LeaseRequests } from './leases/lease-requests.js'
@@ -51,9 +51,9 @@ import { Lifecycle } from './lifecycle.js'
 import { MemberLoop } from './member-loop.js'
 import type { MemberOptions, MemberParts, StateView } from './member-parts.js'
 import { Reads } from './reads.js'
-import type { Capture } from './state/backend-committer.js'
+import type { CapturedState } from './state/backend-committer.js'
 import { Hashes } from './state/hashes.js'
-import { CheckedWatches, type WatchPump } from './watch-pump.js'
+import { AuthorizedWatchStream, type WatchPump } from './watch-pump.js'
 
 /** Error for reads on a replica that lags too far. The code UNAVAILABLE makes clients try another endpoint. */
 const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }
@@ -61,7 +61,7 @@ const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read rep
 export class Member implements MemberApi {
   static {
     // An exception from a method may leave shared state half changed, so it ends the process, not only the call.
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly state: StateView
@@ -268,7 +268,7 @@ export class Member implements MemberApi {
     if (refusal !== undefined) return waiter.onFailed(refusal)
     const verdict = this.#loop.admission.check(request, caller)
     if (verdict === undefined) this.#submit(request, caller, waiter)
-    else if (isCheck(verdict)) this.#submitAfter(verdict, request, caller, waiter)
+    else if (isUnfinishedCheck(verdict)) this.#submitAfter(verdict, request, caller, waiter)
     else waiter.onFailed(verdict)
   }
 
@@ -296,12 +296,12 @@ export class Member implements MemberApi {
 
   /** Checks the caller's permission for a write. It runs in steps, since the write may name a lease with many keys. */
   *denialSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller): Steps<Status | undefined> {
-    const verdict = this.#loop.machine.permissions.beginCheck(caller, bodyOf(request)!)
-    return isPending(verdict) ? yield* verdict : verdict
+    const verdict = this.#loop.machine.permissions.beginCheck(caller, raftRequestBody(request)!)
+    return isKeyCheckPending(verdict) ? yield* verdict : verdict
   }
 
   #submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    if (mayRead(request)) waiter = new ResponseCompletion(this.#reads, waiter)
+    if (responseMayNeedReads(request)) waiter = new ResponseCompletion(this.#reads, waiter)
     if (request.txn !== undefined && this.#needsCheck(request.txn))
       return this.#txnRanges.propose(request, caller, waiter)
     // Compactions and alarms need root, which `#authorize` has checked, so they are logged in the member's name.
@@ -314,7 +314,7 @@ export class Member implements MemberApi {
   /** Reports whether older members could apply this transaction differently because of its ranges (txn-ranges.ts). */
   #needsCheck(txn: etcdserverpb.TxnRequest): boolean {
     const { authStore, membership } = this.#parts
-    return membership.release < NEWEST_RELEASE || (authStore.enabled && hasInvertedRange(txn))
+    return membership.etcdMinorVersion < NEWEST_ETCD_MINOR || (authStore.enabled && hasInvertedRange(txn))
   }
 
   /**
@@ -322,7 +322,7 @@ export class Member implements MemberApi {
    * request is applied.
    */
   #authorize(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | undefined {
-    const body = bodyOf(request)
+    const body = raftRequestBody(request)
     if (body !== undefined && requestKindOf(body).authorizedBy === 'receiver')
       return this.#loop.machine.permissions.checkNeed(caller, body)
     return caller.kind === 'unknown' ? errors.invalidAuthToken : undefined
@@ -370,11 +370,11 @@ export class Member implements MemberApi {
   }
 
   openWatch(sink: WatchSink, caller: Caller): WatchRequests {
-    return new CheckedWatches(this.#loop.machine.permissions, caller, this.watches.openStream(sink))
+    return new AuthorizedWatchStream(this.#loop.machine.permissions, caller, this.watches.openStream(sink))
   }
 
   hasRoomFor(request: etcdserverpb.InternalRaftRequest): boolean {
-    return this.#loop.machine.fitsQuota(costOf(request))
+    return this.#loop.machine.fitsQuota(quotaCostOf(request))
   }
 
   raiseNoSpace(done: () => void): void {
@@ -398,7 +398,7 @@ export class Member implements MemberApi {
     return this.#parts.membership.members().map(memberMessage)
   }
 
-  status(): OwnStatus {
+  status(): LocalMemberStatus {
     const { store, alarms, membership, storage } = this.#parts
     return {
       version: this.#options.serverVersion,
@@ -452,7 +452,7 @@ export class Member implements MemberApi {
    * Returns a consistent view of the whole state at one applied index, taken soon after the call. The caller closes it.
    * @throws CommitFailed
    */
-  capture(): Promise<Capture> {
+  capture(): Promise<CapturedState> {
     return this.#loop.committer.capture()
   }
 
@@ -489,7 +489,7 @@ export class Member implements MemberApi {
   }
 
   /** Prepares the store for a snapshot that is about to arrive. */
-  beginSnapshot(message: raftpb.Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined> {
+  beginSnapshot(message: raftpb.Message, sizeBytes?: number): Promise<IncomingSnapshotWriter | undefined> {
     return this.isClosing ? Promise.resolve(undefined) : this.#loop.peerSnapshots.begin(message, sizeBytes)
   }
 

@@ -2,18 +2,18 @@
 
 import type { AlarmSet } from '../core/apply/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import type { Guards, Throttle } from './admission.js'
+import type { AdmissionGuards, Throttle } from './admission.js'
 
 const NO_SPACE =
   'the alarm NOSPACE is active; delete keys, compact and defragment, or give the members more space; then disarm the alarm'
 
-export interface GuardedParts {
+export interface StorageGuardParts {
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly throttle: Throttle
   readonly space: (Throttle & { readonly isShort: boolean }) | undefined
 }
 
-export const ownGuards = ({ alarms, throttle, space }: GuardedParts): Guards => ({
+export const storageGuards = ({ alarms, throttle, space }: StorageGuardParts): AdmissionGuards => ({
   quota: { refusal: () => (alarms.has(etcdserverpb.AlarmType.NOSPACE) ? NO_SPACE : undefined) },
   compaction: { throttle },
   disk: space && { throttle: space, isShort: () => space.isShort },

@@ -23,7 +23,7 @@ import { HandClock } from '#support/env.js'
 import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
 import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
 import { AuthCalls } from './auth-calls.js'
-import { CheckedWatches, WatchPump } from './watch-pump.js'
+import { AuthorizedWatchStream, WatchPump } from './watch-pump.js'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 const DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
@@ -142,7 +142,7 @@ async function watching() {
     }
     const sink = { send, bufferedBytes: 0, onOverflow: () => told.push('overflow') }
     const caller = { kind: 'user', name, authRevision: authStore.revision } as const
-    const stream = new CheckedWatches(permissions, caller, pump.openStream(sink))
+    const stream = new AuthorizedWatchStream(permissions, caller, pump.openStream(sink))
     for (const [from, end] of ranges) {
       const createRequest = make(pb.WatchCreateRequest, { key: value(from), rangeEnd: value(end), startRevision })
       stream.onRequest(make(pb.WatchRequest, { createRequest }))

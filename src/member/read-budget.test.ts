@@ -1,11 +1,11 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
-import { type Allowance, WaitingRoom } from '../env/index.js'
+import { type MemoryAllowance, WaitingCallMemory } from '../env/index.js'
 import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.js'
 
 const CALL_BYTES = 2 ** 20
 
-function setUp(bytesMax = 100, allowance?: Allowance) {
+function setUp(bytesMax = 100, allowance?: MemoryAllowance) {
   const clock = new HandClock()
   const budget = new ReadBudget(clock, bytesMax, allowance)
   const events: string[] = []
@@ -69,7 +69,7 @@ t.test('reads wait for as long as the client of an admitted read keeps reading',
 })
 
 t.test('any number of reads wait, and a turn does not visit them all', async (t) => {
-  const waitingRoom = new WaitingRoom()
+  const waitingRoom = new WaitingCallMemory()
   const { budget } = setUp(100, { fits: () => true, waitingRoom })
   const admitted: LargeRead[] = []
   let visits = 0
@@ -94,7 +94,7 @@ t.test('any number of reads wait, and a turn does not visit them all', async (t)
 })
 
 t.test('without memory for another waiting call, the client with the most loses one', async (t) => {
-  const waitingRoom: WaitingRoom = new WaitingRoom(() => waitingRoom.heldBytes <= 20 * CALL_BYTES)
+  const waitingRoom: WaitingCallMemory = new WaitingCallMemory(() => waitingRoom.heldBytes <= 20 * CALL_BYTES)
   const { budget, ask, events } = setUp(100, { fits: () => true, waitingRoom })
   ask('h', 100)
   for (let i = 0; i <= 20; i++) ask(`a${i}`, 1)
@@ -168,7 +168,7 @@ t.test('a few small responses pass each second while others hold all memory', as
 })
 
 t.test('without memory, medium responses pass at half the rate, and leave the rest to small ones', async (t) => {
-  const allowance = { whole: { fits: () => false }, passingBytes: 1_000_000 } as unknown as Allowance
+  const allowance = { whole: { fits: () => false }, passingBytes: 1_000_000 } as unknown as MemoryAllowance
   const { clock, budget } = setUp(100, allowance)
   const passing = (sizeBytes: number): number => [...Array(50).keys()].filter(() => budget.fitsWhole(sizeBytes)).length
   t.same([300_000, 100_000, 50_000].map(passing), [0, 5, 10])

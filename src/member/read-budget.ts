@@ -6,7 +6,7 @@
 //
 // Small responses bypass the queue and are read whole, as long as their separate allowance has space.
 
-import { type Allowance, type Clock, type Timer, WaitingRoom } from '../env/index.js'
+import { type MemoryAllowance, type Clock, type Timer, WaitingCallMemory } from '../env/index.js'
 
 const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
@@ -55,9 +55,9 @@ interface QueuedRead {
   readonly sinceMs: number
 }
 
-export interface ReadAllowance extends Allowance {
+export interface ReadAllowance extends MemoryAllowance {
   /** Memory for small responses, which are read whole. `ReadBudget.wholeBytes` counts against it. */
-  readonly whole?: Allowance
+  readonly whole?: MemoryAllowance
   /**
    * Bytes of small responses per second that bypass the queue even when `whole` is used up. Otherwise slow clients that
    * fill `whole` would block clients that read little.
@@ -78,7 +78,7 @@ export class ReadBudget {
   #passed = { second: 0, bytes: 0 }
   /** Last time at which the client of an admitted read was seen to take a block. */
   #movedMs = -Infinity
-  readonly #room: WaitingRoom
+  readonly #room: WaitingCallMemory
   /** Waiting reads, oldest first: all of them, and those of each client that has some. */
   readonly #queue = new Map<LargeRead, QueuedRead>()
   readonly #queueByClient = new Map<string, Set<QueuedRead>>()
@@ -93,7 +93,7 @@ export class ReadBudget {
     this.#clock = clock
     this.#bytesMax = bytesMax
     this.#allowance = allowance
-    this.#room = allowance?.waitingRoom ?? new WaitingRoom()
+    this.#room = allowance?.waitingRoom ?? new WaitingCallMemory()
   }
 
   /** Reserved bytes; above the limit only while a single read needs more than that. */

@@ -21,9 +21,9 @@
 
 import {
   type AppliedResponse,
-  type ResponseRead,
+  type DeferredResponseRead,
   checkRevision,
-  choosePathSteps,
+  chooseTxnBranchesSteps,
   headerAt,
   rangeQuery,
 } from '../core/apply/index.js'
@@ -148,10 +148,10 @@ export class Reads {
     reader: ResponseReader,
   ): Steps<Status | undefined> {
     const { view } = reader
-    const { succeeded } = yield* choosePathSteps(view.newest(), request)
+    const { succeeded } = yield* chooseTxnBranchesSteps(view.newest(), request)
     response.header = headerAt(view.revision)
     response.succeeded = succeeded
-    const reads: ResponseRead[] = []
+    const reads: DeferredResponseRead[] = []
     for (const { requestRange } of succeeded ? request.success : request.failure) {
       const outOfReach = checkRevision(view, requestRange!.revision)
       if (outOfReach !== undefined) return outOfReach
@@ -172,20 +172,24 @@ export class Reads {
    */
   complete<Response extends AppliedResponse>(
     response: Response,
-    reads: readonly ResponseRead[],
+    reads: readonly DeferredResponseRead[],
     waiter: ResultWaiter<Response>,
   ): void {
     this.#fill(response, reads, waiter, false)
   }
 
   /** Like `complete`, but before the write is proposed, so it may be refused. The revisions must be readable. */
-  prepare<Result extends object>(result: Result, reads: readonly ResponseRead[], waiter: ResultWaiter<Result>): void {
+  prepare<Result extends object>(
+    result: Result,
+    reads: readonly DeferredResponseRead[],
+    waiter: ResultWaiter<Result>,
+  ): void {
     this.#fill(result, reads, waiter, true)
   }
 
   #fill<Result extends object>(
     result: Result,
-    reads: readonly ResponseRead[],
+    reads: readonly DeferredResponseRead[],
     waiter: ResultWaiter<Result>,
     isRefusable: boolean,
   ): void {
@@ -203,7 +207,7 @@ export class Reads {
   }
 
   /** Fast path: fills all `reads` if `#tryGet` can answer each and the result is small. Otherwise it fills none. */
-  #tryGetAll(reads: readonly ResponseRead[]): boolean {
+  #tryGetAll(reads: readonly DeferredResponseRead[]): boolean {
     let sizeBytes = 0
     for (let i = 0; i < reads.length; i++) {
       sizeBytes += this.#tryGet(reads[i]!.query, reads[i]!.into) ?? Infinity
@@ -219,7 +223,7 @@ export class Reads {
    * Reads a single key synchronously, and returns the size of its pair. Undefined if the query needs a
    * `ResponseReader`.
    */
-  #tryGet(query: RangeQuery, into: ResponseRead['into']): number | undefined {
+  #tryGet(query: RangeQuery, into: DeferredResponseRead['into']): number | undefined {
     const found = this.#store.tryGet(query)
     if (found === undefined) return undefined
     setCount(into, found)

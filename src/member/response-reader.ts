@@ -6,14 +6,14 @@
 //   answered    the waiter has the response; a failure ends the generators of its pairs
 //   ended       view and memory are released: all pairs are in the response or closed, or it has failed
 
-import type { ResponseRead } from '../core/apply/index.js'
+import type { DeferredResponseRead } from '../core/apply/index.js'
 import { BLOCK_BYTES, bytesOfKey } from '../base/index.js'
 import {
-  type Blocks,
+  type BlockGenerator,
   type Clock,
   joinParts,
-  type Produced,
-  sourceOf,
+  type ResponseGenerator,
+  createMessageSource,
   type Status,
   WAITING_CALL_BYTES,
   Wakeup,
@@ -65,13 +65,13 @@ export interface ReaderParts {
 }
 
 /** Puts KeyValues into the field that `into` has for them. */
-export function setPairs(into: ResponseRead['into'], kvs: Uint8Array[]): void {
+export function setPairs(into: DeferredResponseRead['into'], kvs: Uint8Array[]): void {
   if (into instanceof etcdserverpb.RangeResponse) into.kvs = kvs
   else if (into instanceof etcdserverpb.DeleteRangeResponse) into.prevKvs = kvs
   else into.prevKv = kvs[0]
 }
 
-export function setCount(into: ResponseRead['into'], { count, more }: { count: number; more: boolean }): void {
+export function setCount(into: DeferredResponseRead['into'], { count, more }: { count: number; more: boolean }): void {
   if (!(into instanceof etcdserverpb.RangeResponse)) return
   into.count = count
   into.more = more
@@ -142,7 +142,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
   /**
    * Executes each query, and puts its pairs into its response. A response with one pair is lazy above `pairBytesMax`.
    */
-  *fillSteps(parts: readonly ResponseRead[], pairBytesMax = Infinity): Steps<undefined> {
+  *fillSteps(parts: readonly DeferredResponseRead[], pairBytesMax = Infinity): Steps<undefined> {
     const reads = parts.map(({ query }) => this.view.range(query))
     for (const [i, read] of reads.entries()) {
       if (i > 0 && (i % BATCH_KEYS === 0 || parts[i - 1]!.query.end !== undefined)) yield
@@ -194,7 +194,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     return this.#waited()
   }
 
-  #attach(into: ResponseRead['into'], read: RangeRead): void {
+  #attach(into: DeferredResponseRead['into'], read: RangeRead): void {
     const { length: count, sizeBytes, lastKey } = read
     this.#open ??= new Map()
     const field = this.#open.size
@@ -203,14 +203,14 @@ export class ResponseReader implements ViewHolder, LargeRead {
   }
 
   #source(field: number, count: number, sizeBytes: number, lastKey: Uint8Array | undefined): PairSource {
-    const { blocks } = sourceOf(sizeBytes, this.#blocks(field, sizeBytes), () => {
+    const { blocks } = createMessageSource(sizeBytes, this.#blocks(field, sizeBytes), () => {
       if (this.#open?.delete(field) === true && this.#open.size === 0) this.#end()
     })
-    const batches = (bytesMax: number): Produced<PairSource> => this.#batches(field, count, bytesMax)
+    const batches = (bytesMax: number): ResponseGenerator<PairSource> => this.#batches(field, count, bytesMax)
     return { sizeBytes, blocks, isInMemory: false, count, lastKey, batches }
   }
 
-  *#blocks(field: number, leftBytes: number): Blocks {
+  *#blocks(field: number, leftBytes: number): BlockGenerator {
     while (leftBytes > 0) {
       while (!this.#prepare(field)) yield this.#wakeup.wait()
       if (this.#failure !== undefined) return this.#failure
@@ -221,7 +221,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     return undefined
   }
 
-  *#batches(field: number, leftPairs: number, bytesMax: number): Produced<PairSource> {
+  *#batches(field: number, leftPairs: number, bytesMax: number): ResponseGenerator<PairSource> {
     while (leftPairs > 0) {
       while (!this.#prepare(field, bytesMax)) yield this.#wakeup.wait()
       if (this.#failure !== undefined) return this.#failure

@@ -16,10 +16,10 @@ import {
   type DiskUse,
   type Logger,
   type Timer,
-  marginBytesOf,
-  writeBytesOf,
+  inFlightMarginBytes,
+  maxDiskBytesOfWrite,
 } from '../env/index.js'
-import { errors, etcdserverpb, operationsOf } from '../proto/index.js'
+import { errors, etcdserverpb, allTxnOperations } from '../proto/index.js'
 import type { Throttle } from './admission.js'
 import type { Proposer } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
@@ -32,7 +32,7 @@ const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 const CHECK_EVERY_MS = 1000
 /** A member that has headroom and writes nothing measures its disk only at one in this many checks. */
 const IDLE_CHECKS = 5
-/** On a tight disk, the log is shortened again after this many units of writes. A unit is `DiskRoom.unitBytes`. */
+/** On a tight disk, the log is shortened again after this many units of writes. A unit is `MeasuredDiskSpace.unitBytes`. */
 const SHORTEN_UNITS = 1 / 8
 /**
  * Headroom, in units, that shortening the log must leave, or NOSPACE is raised. With less, writes would at once wait
@@ -58,7 +58,7 @@ const ENTRIES_TO_RELEASE = 3
 export type DiskShortage = Readonly<{ path: string } & Record<`${'free' | 'reserve' | 'needed'}-bytes`, number>>
 
 /** The disks of a member, as last measured. */
-export interface DiskRoom {
+export interface MeasuredDiskSpace {
   /** Size of the member's largest files. The thresholds for disk space are multiples of this unit. */
   readonly unitBytes: number
   readonly isLogTight: boolean
@@ -82,11 +82,11 @@ export interface DiskRoom {
 }
 
 export interface SpaceGuardOptions {
-  readonly disk: DiskRoom
+  readonly disk: MeasuredDiskSpace
   readonly clock: Clock
   readonly logger: Logger
   readonly alarms: Pick<AlarmSet, 'has'>
-  readonly membership: Pick<Membership, 'size' | 'release'>
+  readonly membership: Pick<Membership, 'size' | 'etcdMinorVersion'>
   readonly store: Pick<Store, 'allocatedBytes' | 'tombstoneBytes' | 'bytesAddedWhileCompacting'>
   readonly committer: Pick<BackendCommitter, 'unflushedBytes' | 'landingBytes' | 'noteRows'>
   readonly barrier: Pick<ReadBarrier, 'wait'>
@@ -107,8 +107,8 @@ export interface SpaceGuardOptions {
 /** Returns an upper bound of the disk space that a request of `sizeBytes` takes. */
 export function diskBytesOf({ put, txn }: etcdserverpb.InternalRaftRequest, sizeBytes: number): number {
   let keyBytes = put?.key.length ?? 0
-  for (const { requestPut } of operationsOf(txn)) keyBytes += requestPut?.key.length ?? 0
-  return writeBytesOf(keyBytes, sizeBytes - keyBytes)
+  for (const { requestPut } of allTxnOperations(txn)) keyBytes += requestPut?.key.length ?? 0
+  return maxDiskBytesOfWrite(keyBytes, sizeBytes - keyBytes)
 }
 
 export class SpaceGuard implements Throttle {
@@ -160,13 +160,13 @@ export class SpaceGuard implements Throttle {
 
   /** Disk space set aside for the writes that are still in flight when the headroom runs out. */
   get marginBytes(): number {
-    return marginBytesOf(this.#options.disk)
+    return inFlightMarginBytes(this.#options.disk)
   }
 
   /** Reports whether the disk would still keep the log for an absent member after this many bytes of entries. */
   canKeep(logBytes: number): boolean {
     const { disk } = this.#options
-    return !disk.isLogTight && this.#headroomBytes() - writeBytesOf(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
+    return !disk.isLogTight && this.#headroomBytes() - maxDiskBytesOfWrite(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
   }
 
   roomBytesFor(use: DiskUse): number {
@@ -222,7 +222,7 @@ export class SpaceGuard implements Throttle {
     if (alarms.has(NOSPACE)) {
       // Leave these cases to the state machine. With CORRUPT it returns another error, and in a cluster before 3.6 it
       // lets some transactions pass.
-      if (alarms.has(CORRUPT) || membership.release < 6) return true
+      if (alarms.has(CORRUPT) || membership.etcdMinorVersion < 6) return true
       this.#refuseHeld()
       return false
     }

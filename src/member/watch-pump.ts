@@ -13,8 +13,8 @@
 //   entry 21   grant read on /a
 //   entry 22   put /a                        the check comes before this event, and they pass it
 
-import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
-import { type Caller, type Clock, type Random, type Timer, schedulerOf, behindEdge } from '../env/index.js'
+import { type AuthStore, type Permissions, singleKeyPermissionRange } from '../core/auth/index.js'
+import { type Caller, type Clock, type Random, type Timer, schedulerOf, markExceptionsFatal } from '../env/index.js'
 import {
   type HubStream,
   OPEN_END,
@@ -73,7 +73,7 @@ export class WatchPump {
       limits: { ...limits, ...(backlogBytes !== undefined && { backlogBytes }) },
       scheduler: schedulerOf(options.clock),
       recheck: (user, { lo, hi = OPEN_END, single }) =>
-        options.permissions.checkReader(user, single ? singleKey(lo) : { lo, hi }),
+        options.permissions.checkReader(user, single ? singleKeyPermissionRange(lo) : { lo, hi }),
     })
     options.store.onCommit({
       onTxn: (revision, changes) => {
@@ -125,9 +125,9 @@ export class WatchPump {
  * A watch stream that checks read permission when a watcher is created. It also tells the hub the watcher's user, for
  * the checks after a change of roles.
  */
-export class CheckedWatches implements WatchRequests {
+export class AuthorizedWatchStream implements WatchRequests {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly #permissions: Permissions

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { throws } from '#support/match.js'
-import { BadListenUrl, addressText, bindChoices, listenSpecOf, listenSpecs } from './address.js'
+import { BadListenUrl, addressText, hostsToBind, listenSpecOf, listenSpecs } from './address.js'
 
 t.test('converts URLs to addresses', async (t) => {
   const cases = [
@@ -41,7 +41,7 @@ t.test('http and https of one address share a listener; each port 0 has a listen
 })
 
 t.test('chooses the hosts to bind', async (t) => {
-  t.same(await bindChoices('0.0.0.0'), ['::', '0.0.0.0'])
-  t.same(await bindChoices('10.0.0.1'), ['10.0.0.1'])
-  t.match((await bindChoices('localhost'))[0], /^(127\.|::1)/)
+  t.same(await hostsToBind('0.0.0.0'), ['::', '0.0.0.0'])
+  t.same(await hostsToBind('10.0.0.1'), ['10.0.0.1'])
+  t.match((await hostsToBind('localhost'))[0], /^(127\.|::1)/)
 })

@@ -62,7 +62,7 @@ export const addressText = (address: ListenAddress): string =>
  * Returns the hosts to try in order until one can be bound. Like in Go, the wildcard covers IPv4 and IPv6 where the
  * system has both.
  */
-export async function bindChoices(host: string): Promise<string[]> {
+export async function hostsToBind(host: string): Promise<string[]> {
   if (isWildcard(host)) return ['::', '0.0.0.0']
   if (host !== 'localhost') return [host]
   const found = await lookup('localhost', { all: true }).catch(() => [])

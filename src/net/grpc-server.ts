@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Invoker } from '../api/invoker/index.js'
-import type { Allowance, Clock, Status } from '../env/index.js'
+import type { MemoryAllowance, Clock, Status } from '../env/index.js'
 
 /** Memory that the clients of a server may use now. */
 interface ClientMemory {
@@ -14,9 +14,9 @@ interface ClientMemory {
   /** Reports whether there is memory for one more connection, streaming call, or large request of a long-lived call. */
   hasRoomFor(kind: 'connection' | 'stream' | 'request'): boolean
   /** Lowers `partialRequestBytes` while memory is short. */
-  readonly partialRequests?: Allowance
+  readonly partialRequests?: MemoryAllowance
   /** Lowers `largeRequestBytes` while memory is short. */
-  readonly largeRequests?: Allowance
+  readonly largeRequests?: MemoryAllowance
 }
 
 export interface GrpcServerOptions {

@@ -5,16 +5,16 @@ import type { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { Edge } from '../env/index.js'
 import type { RequestListener } from './grpc-server.js'
-import { addressOf } from './remote.js'
+import { remoteAddressText } from './remote.js'
 
 /**
  * Closes `socket` if one of its listeners throws. An exception in a 'close' listener is not caught: the remaining
  * listeners would be skipped, and the connection would count against the memory and connection limits forever.
  */
-export function guardSocket(edge: Edge, socket: Duplex & Parameters<typeof addressOf>[0]): void {
+export function guardSocket(edge: Edge, socket: Duplex & Parameters<typeof remoteAddressText>[0]): void {
   guardEvents(socket, (error, event) => {
     if (event === 'close') throw error
-    edge.contain(error, addressOf(socket))
+    edge.contain(error, remoteAddressText(socket))
     socket.destroy()
   })
 }
@@ -28,7 +28,7 @@ export const guardRequests =
   (request, response) => {
     const { socket } = request
     const fail = (error: unknown): void => {
-      edge.contain(error, addressOf(socket))
+      edge.contain(error, remoteAddressText(socket))
       socket.destroy()
     }
     guardEvents(request, fail)

@@ -13,7 +13,7 @@ import { urlToHttpOptions } from 'node:url'
 import { memberAddress } from '../base/index.js'
 import type { Clock } from '../env/index.js'
 import { withTcpProbes } from '../host/index.js'
-import { type ServerChecks, connectTrusted } from '../trust/index.js'
+import { type ServerVerifyOptions, connectTrusted } from '../trust/index.js'
 import { memberAddresses, socketLookup } from './name-lookup.js'
 import { type Sockets, systemSockets } from './sockets.js'
 
@@ -44,9 +44,9 @@ export const plainAgent = (sockets: Sockets = systemSockets, settings?: AgentOpt
   Object.assign(new Agent(settings), { createConnection: (target: NetConnectOpts) => sockets.connect(target) })
 
 /** Returns an agent for HTTPS that verifies each new connection with `connectTrusted`, and resumes no session. */
-export const secureAgent = (settings?: AgentOptions & Pick<ServerChecks, 'ca'>): SecureAgent =>
+export const secureAgent = (settings?: AgentOptions & Pick<ServerVerifyOptions, 'ca'>): SecureAgent =>
   Object.assign(new SecureAgent(settings), {
-    createConnection: (target: ServerChecks) => withTcpProbes(connectTrusted(target)),
+    createConnection: (target: ServerVerifyOptions) => withTcpProbes(connectTrusted(target)),
   })
 
 /**

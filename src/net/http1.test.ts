@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { HttpServer } from './http1.js'
 import { until } from '#support/base.js'
 import { FAR_MS, HandClock } from '#support/env.js'
-import { RequestText } from './request-text.js'
+import { Http1RequestNormalizer } from './request-text.js'
 import { realClock } from '#support/net.js'
 
 /** Bytes of one connection, and the responses of Go's net/http to them: status and body of each. Made with Go 1.26. */
@@ -88,10 +88,10 @@ t.test('requests are served and refused as in Go, however their lines end', asyn
 
 t.test('where a request is cut into packets makes no difference', (t) => {
   for (const [sent] of CASES) {
-    const whole = new RequestText()
+    const whole = new Http1RequestNormalizer()
     const expected = whole.push(Buffer.from(sent, 'latin1')).toString('latin1')
     for (const length of [1, 2, 7]) {
-      const text = new RequestText()
+      const text = new Http1RequestNormalizer()
       let parsed = ''
       for (const piece of piecesOf(sent, length)) parsed += text.push(piece).toString('latin1')
       t.equal(parsed, expected, JSON.stringify(sent))

@@ -8,8 +8,8 @@ import type { Clock, Timer } from '../env/index.js'
 import { createAnyMethodServer } from './any-method.js'
 import type { RequestListener } from './grpc-server.js'
 import type { IdleConnections } from './idle-connections.js'
-import { PacedReader } from './paced-reader.js'
-import { HEADER_BYTES_MAX, RefusedRequest, RequestText } from './request-text.js'
+import { ThrottledSocketReader } from './paced-reader.js'
+import { HEADER_BYTES_MAX, RefusedRequest, Http1RequestNormalizer } from './request-text.js'
 
 const IDLE_CHECK_MS = 50
 /**
@@ -36,7 +36,7 @@ interface HttpServerOptions {
 
 export class HttpServer {
   readonly #options: HttpServerOptions
-  readonly #reader: PacedReader
+  readonly #reader: ThrottledSocketReader
   /** Created with the first connection: many members never get an HTTP/1 request. */
   #server: Server | undefined
   readonly #sockets = new Map<Socket, Activity>()
@@ -45,7 +45,7 @@ export class HttpServer {
 
   constructor(options: HttpServerOptions) {
     this.#options = options
-    this.#reader = new PacedReader(options.clock)
+    this.#reader = new ThrottledSocketReader(options.clock)
   }
 
   get connectionCount(): number {
@@ -58,7 +58,7 @@ export class HttpServer {
       socket.destroy()
       return
     }
-    const text = new RequestText()
+    const text = new Http1RequestNormalizer()
     const activity = new Activity(socket, text, this.#options)
     this.#sockets.set(socket, activity)
     socket.once('close', () => {
@@ -82,8 +82,8 @@ export class HttpServer {
     return server
   }
 
-  /** Replaces the 'data' listener of Node's parser, so that all input passes `PacedReader` and `RequestText` first. */
-  #readThrough(socket: Socket, server: Server, text: RequestText, activity: Activity): void {
+  /** Replaces the 'data' listener of Node's parser, so that all input passes `ThrottledSocketReader` and `Http1RequestNormalizer` first. */
+  #readThrough(socket: Socket, server: Server, text: Http1RequestNormalizer, activity: Activity): void {
     const [parse] = socket.listeners('data')
     invariant(parse !== undefined, 'the HTTP server listens for data')
     let timer: Timer | undefined
@@ -162,7 +162,7 @@ export class HttpServer {
 /** Tracks whether a connection is idle: all its requests are read to their end, and all its responses are sent. */
 class Activity {
   readonly #socket: Socket
-  readonly #text: RequestText
+  readonly #text: Http1RequestNormalizer
   readonly #options: HttpServerOptions
   #openResponses = 0
   #inUseMs = IN_USE_MS
@@ -170,7 +170,7 @@ class Activity {
   /** Runs from the first pipelined request until all responses are sent. */
   #blockedCheck: Timer | undefined
 
-  constructor(socket: Socket, text: RequestText, options: HttpServerOptions) {
+  constructor(socket: Socket, text: Http1RequestNormalizer, options: HttpServerOptions) {
     this.#socket = socket
     this.#text = text
     this.#options = options
@@ -236,7 +236,7 @@ class Activity {
 const openServer = (headerTimeoutMs: number, listener: RequestListener): Server => {
   const server = createAnyMethodServer(
     {
-      // Twice the limit, because `RequestText` may have expanded line ends from LF to CRLF.
+      // Twice the limit, because `Http1RequestNormalizer` may have expanded line ends from LF to CRLF.
       maxHeaderSize: 2 * HEADER_BYTES_MAX,
       headersTimeout: headerTimeoutMs,
       // Disable Node's idle timeout: `Activity` handles idle connections, and TCP keep-alive detects dead ones.

@@ -2,7 +2,7 @@ export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { IdleConnections } from './idle-connections.js'
 export { ServicePort } from './service-port.js'
 export { LISTEN_BACKLOG, type Sockets } from './sockets.js'
-export { PacedReader } from './paced-reader.js'
+export { ThrottledSocketReader } from './paced-reader.js'
 export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
@@ -11,17 +11,17 @@ export { guardRequests } from './guards.js'
 export { HttpServer } from './http1.js'
 
 export { socketLookup } from './name-lookup.js'
-export { addressOf } from './remote.js'
+export { remoteAddressText } from './remote.js'
 export { createPeerNetwork } from './rafthttp/index.js'
 export {
   AcceptedTunnels,
-  type KnownEntries,
+  type SupportedEntryKinds,
   type Keepalive,
   type ProxyTunnel,
   memberLinks,
   type LinkReport,
-  type LinkSurvey,
-  type Occupant,
+  type LinkInspector,
+  type PeerUrlOccupant,
   type PeerNetworkOptions,
   type RaftNetwork,
   queryPeer,
@@ -29,12 +29,12 @@ export {
   guardedQueries,
   PEER_LIMITS,
 } from './peer/index.js'
-export { opensslCiphers, suitesFit } from './tls/cipher-suites.js'
-export { systemNames } from './tls/client-names.js'
-export { type Profile, canIssue, issueCertificate } from './tls/issue.js'
-export { type PeerDialTls, peerRequestOptions, secured } from './tls/peer-tls.js'
+export { opensslCiphers, cipherSuitesMatchKey } from './tls/cipher-suites.js'
+export { systemNameLookup } from './tls/client-names.js'
+export { type CertificateProfile, canIssue, issueCertificate } from './tls/issue.js'
+export { type PeerDialTls, peerRequestOptions, startPeerTls } from './tls/peer-tls.js'
 export { selfSignedPair } from './tls/self-signed.js'
-export { type TlsMaterial, logReplaced, trustedCas, tlsFiles } from './tls/tls-files.js'
+export { type TlsMaterial, logTlsReload, trustedCas, tlsFiles } from './tls/tls-files.js'
 export { RevocationFile } from './tls/revocation-file.js'
 export { warnOfWeakKeys } from './tls/weak-keys.js'
 export { type TlsSettings, commonNameOf } from './tls/tls-settings.js'

@@ -9,12 +9,12 @@ import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
 import { type Clock, type LogFields, type Logger, schedulerOf, type Edge, NO_EDGE } from '../env/index.js'
 import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.js'
-import { type ListenSpec, addressText, bindChoices, isWildcard } from './address.js'
+import { type ListenSpec, addressText, hostsToBind, isWildcard } from './address.js'
 import { guardEvents, guardSocket } from './guards.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
-import { addressOf } from './remote.js'
-import { SetUpQueue } from './set-up-queue.js'
+import { remoteAddressText } from './remote.js'
+import { ConnectionSetupQueue } from './set-up-queue.js'
 import { protocolOf } from './sniff.js'
 import { clearSocketPath } from './socket-file.js'
 import { LISTEN_BACKLOG, type Sockets, systemSockets } from './sockets.js'
@@ -22,9 +22,9 @@ import {
   INTERNAL_ERROR_ALERT,
   NOT_TLS,
   type TlsSettings,
-  checksLate,
-  lateRefusalOf,
-  refusalOf,
+  needsAsyncCertCheck,
+  checkClientCertAsync,
+  checkClientCert,
 } from './tls/tls-settings.js'
 
 /** The servers to which the listener hands over its connections, by protocol. */
@@ -79,7 +79,7 @@ export class Listener {
   readonly #options: ListenerOptions
   readonly #edge: Edge
   readonly #server: Server
-  readonly #setUps: SetUpQueue
+  readonly #setUps: ConnectionSetupQueue
   #tlsServer: tls.Server | undefined
   /** Connections that no protocol server has taken over yet. */
   readonly #unclaimed = new Set<Socket>()
@@ -100,7 +100,7 @@ export class Listener {
   constructor(options: ListenerOptions) {
     this.#options = options
     this.#edge = options.edge ?? NO_EDGE
-    this.#setUps = new SetUpQueue(options.clock)
+    this.#setUps = new ConnectionSetupQueue(options.clock)
     invariant(!options.spec.secure || options.tls !== undefined, 'a secure listener has TLS settings')
     this.#address = addressText(options.spec.address)
     this.#server = (options.sockets ?? systemSockets).createServer(
@@ -144,7 +144,7 @@ export class Listener {
       await this.#listen({ path: address.path }, 'unix')
       return
     }
-    const choices = await bindChoices(address.host)
+    const choices = await hostsToBind(address.host)
     for (const [i, host] of choices.entries()) {
       try {
         await this.#listen({ host, port: address.port }, 'tcp')
@@ -210,7 +210,7 @@ export class Listener {
   #onConnection(socket: Socket): void {
     schedulerOf(this.#options.clock).onAccepted()
     // Ask for the remote address now, so that Node.js caches it. After a disconnect it could not be found for the log.
-    addressOf(socket)
+    remoteAddressText(socket)
     this.#claimLater(socket)
     if (this.#servers !== undefined) this.#sniff(socket, false)
   }
@@ -312,7 +312,7 @@ export class Listener {
       return
     }
     this.#trustedBy.set(socket, this.#trusted)
-    const name = addressOf(socket)
+    const name = remoteAddressText(socket)
     if (name !== UNNAMED) this.#handshakes.set(name, socket)
     socket.once('close', () => this.#forgetHandshake(name, socket))
     this.#unclaimed.delete(socket)
@@ -339,7 +339,7 @@ export class Listener {
       this.#contain(socket, error)
     })
     // `rejectUnauthorized` does two things: it sends an alert to a client without a certificate, and closes connections
-    // that OpenSSL could not verify. We want only the first, since `refusalOf` verifies by Go's rules. So the flag is
+    // that OpenSSL could not verify. We want only the first, since `checkClientCert` verifies by Go's rules. So the flag is
     // cleared in 'keylog', the only event that has the socket early enough. If a runtime ignores this, it refuses more
     // clients, never fewer.
     if (settings.requireClientCert) {
@@ -352,7 +352,7 @@ export class Listener {
       socket.destroy()
     })
     server.on('secureConnection', (socket) => {
-      this.#handshakes.delete(addressOf(socket))
+      this.#handshakes.delete(remoteAddressText(socket))
       if (this.#closing !== undefined) {
         socket.destroy()
         return
@@ -361,8 +361,8 @@ export class Listener {
       // When certificates are not required the client presented none, and etcd checks no names either.
       if (!settings.requireClientCert) return this.#sniff(socket, true)
       const cas = this.#trustedBy.get(underneath(socket)) ?? this.#trusted!
-      if (checksLate(settings)) return this.#sniffUnlessRefused(socket, cas, settings)
-      const refusal = refusalOf(socket, cas, settings)
+      if (needsAsyncCertCheck(settings)) return this.#sniffUnlessRefused(socket, cas, settings)
+      const refusal = checkClientCert(socket, cas, settings)
       if (refusal === undefined) this.#sniff(socket, true)
       else this.#reject(socket, refusal)
     })
@@ -373,7 +373,7 @@ export class Listener {
   #sniffUnlessRefused(socket: tls.TLSSocket, cas: TrustedCas, settings: TlsSettings): void {
     const timer = this.#options.clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#reject(socket, 'i/o timeout'))
     socket.once('close', () => timer.cancel())
-    const judged = lateRefusalOf(socket, cas, settings).then((refusal) => {
+    const judged = checkClientCertAsync(socket, cas, settings).then((refusal) => {
       timer.cancel()
       if (socket.destroyed) return
       if (refusal === undefined) this.#sniff(socket, true)
@@ -383,7 +383,7 @@ export class Listener {
   }
 
   #contain(socket: Socket, error: unknown): void {
-    this.#edge.contain(error, addressOf(underneath(socket)))
+    this.#edge.contain(error, remoteAddressText(underneath(socket)))
     socket.destroy()
   }
 
@@ -430,7 +430,7 @@ const UNNAMED = '@'
 const rejectedFields = (socket: Socket, error: string): LogFields => {
   const name: unknown = socket instanceof tls.TLSSocket ? (socket as { servername?: unknown }).servername : ''
   return {
-    'remote-addr': addressOf(underneath(socket)),
+    'remote-addr': remoteAddressText(underneath(socket)),
     'server-name': typeof name === 'string' ? name : '',
     ...namesOf(socket),
     error,

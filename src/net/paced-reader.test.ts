@@ -3,11 +3,11 @@ import t from 'tap'
 import { until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { TURN_MS } from '../env/index.js'
-import { PacedReader } from './paced-reader.js'
+import { ThrottledSocketReader } from './paced-reader.js'
 
 t.test('sockets share the time of a turn, and lose neither order nor bytes before their end', async (t) => {
   const clock = new HandClock({ turns: 'process' })
-  const reader = new PacedReader(clock)
+  const reader = new ThrottledSocketReader(clock)
   const ended: string[] = []
   for (let i = 0; i < 200; i++) {
     const socket = new PassThrough()

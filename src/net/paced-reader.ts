@@ -4,7 +4,7 @@
 import type { Readable } from 'node:stream'
 import { type Clock, type Scheduler, type TaskQueue, schedulerOf } from '../env/index.js'
 
-export class PacedReader {
+export class ThrottledSocketReader {
   readonly #scheduler: Scheduler
   /** One task for each paused socket. */
   readonly #tasks: TaskQueue

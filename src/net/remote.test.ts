@@ -1,9 +1,13 @@
 import t from 'tap'
-import { addressOf } from './remote.js'
+import { remoteAddressText } from './remote.js'
 
 t.test('formats peers like Go', async (t) => {
-  t.equal(addressOf({ remoteAddress: '10.0.0.1', remotePort: 5 }), '10.0.0.1:5')
-  t.equal(addressOf({ remoteAddress: '::ffff:10.0.0.1', remotePort: 5 }), '10.0.0.1:5', 'IPv4 on a dual-stack socket')
-  t.equal(addressOf({ remoteAddress: '::1', remotePort: 5 }), '[::1]:5')
-  t.equal(addressOf({ remoteAddress: undefined, remotePort: undefined }), '@')
+  t.equal(remoteAddressText({ remoteAddress: '10.0.0.1', remotePort: 5 }), '10.0.0.1:5')
+  t.equal(
+    remoteAddressText({ remoteAddress: '::ffff:10.0.0.1', remotePort: 5 }),
+    '10.0.0.1:5',
+    'IPv4 on a dual-stack socket',
+  )
+  t.equal(remoteAddressText({ remoteAddress: '::1', remotePort: 5 }), '[::1]:5')
+  t.equal(remoteAddressText({ remoteAddress: undefined, remotePort: undefined }), '@')
 })

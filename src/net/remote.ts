@@ -6,7 +6,7 @@ import { joinHostPort } from '../base/index.js'
 const MAPPED_IPV4 = '::ffff:'
 
 /** Returns `address:port` as Go prints it; `@` for unix sockets, which have no name on the client's side. */
-export function addressOf({
+export function remoteAddressText({
   remoteAddress,
   remotePort,
 }: Partial<Pick<Socket, 'remoteAddress' | 'remotePort'>>): string {

@@ -63,7 +63,7 @@ interface Head {
 type State = 'head' | 'length' | 'size' | 'chunk' | 'break' | 'trailer' | 'handed' | 'over'
 
 /** Parses and normalizes the HTTP/1 requests of one connection. */
-export class RequestText {
+export class Http1RequestNormalizer {
   #state: State = 'head'
   /** Start of an incomplete line. */
   #line = ''

@@ -1,12 +1,12 @@
 import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { HandClock } from '#support/env.js'
-import { CONNECT_MS } from '../env/index.js'
-import { SetUpQueue } from './set-up-queue.js'
+import { CONNECT_BUDGET_MS } from '../env/index.js'
+import { ConnectionSetupQueue } from './set-up-queue.js'
 
 t.test('handshakes fill their time in each turn, in order, without those whose clients have left', async (t) => {
   const clock = new HandClock({ turns: 'process' })
-  const queue = new SetUpQueue(clock)
+  const queue = new ConnectionSetupQueue(clock)
   const done: number[] = []
   const steps = Array.from({ length: 100 }, (_, i) => () => {
     done.push(i)
@@ -22,5 +22,5 @@ t.test('handshakes fill their time in each turn, in order, without those whose c
     await clock.yieldTurn()
     most = Math.max(most, done.length - before)
   }
-  t.same([most, done], [CONNECT_MS, [...steps.keys()].slice(2)])
+  t.same([most, done], [CONNECT_BUDGET_MS, [...steps.keys()].slice(2)])
 })

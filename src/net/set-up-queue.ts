@@ -2,7 +2,7 @@
 // thousands of clients that connect at once would otherwise stop Raft's heartbeats for seconds.
 
 import type { Readable } from 'node:stream'
-import { CONNECT_MS, type Clock, type TaskQueue, schedulerOf } from '../env/index.js'
+import { CONNECT_BUDGET_MS, type Clock, type TaskQueue, schedulerOf } from '../env/index.js'
 
 /**
  * A client that has waited this long and has closed its side is assumed to have given up, and is dropped. After a
@@ -10,7 +10,7 @@ import { CONNECT_MS, type Clock, type TaskQueue, schedulerOf } from '../env/inde
  */
 const LONG_WAIT_MS = 1000
 
-export class SetUpQueue {
+export class ConnectionSetupQueue {
   readonly #clock: Clock
   readonly #tasks: TaskQueue
   /** Pending set-ups, oldest first; at most one for each open connection. */
@@ -38,7 +38,7 @@ export class SetUpQueue {
 
   #schedule(): void {
     this.#isDue = true
-    this.#tasks.soon(() => process.nextTick(() => this.#runUntil(this.#clock.monotonicMs() + CONNECT_MS)))
+    this.#tasks.soon(() => process.nextTick(() => this.#runUntil(this.#clock.monotonicMs() + CONNECT_BUDGET_MS)))
   }
 
   #runUntil(endMs: number): void {

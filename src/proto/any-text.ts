@@ -12,7 +12,7 @@ const UNPAIRED = /[\udc80-\udcff]/u
 const PARTS = /[\udc80-\udcff]|[^\udc80-\udcff]+/gu
 const CHARACTER_SIZES = [1, 2, 3, 4]
 
-export function textOf(bytes: Uint8Array): string {
+export function decodeLosslessText(bytes: Uint8Array): string {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   if (isUtf8(buffer)) return buffer.toString()
   const isCharacter = (pos: number, size: number): boolean =>
@@ -27,8 +27,8 @@ export function textOf(bytes: Uint8Array): string {
   return text
 }
 
-/** Reverses `textOf`. Any other unpaired surrogate becomes U+FFFD. */
-export function bytesOfText(text: string): Buffer {
+/** Reverses `decodeLosslessText`. Any other unpaired surrogate becomes U+FFFD. */
+export function encodeLosslessText(text: string): Buffer {
   if (!UNPAIRED.test(text)) return Buffer.from(text)
   const parts = text.match(PARTS) ?? []
   return Buffer.concat(

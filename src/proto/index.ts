@@ -22,7 +22,7 @@ export * as snappb from './generated/snappb.js'
 export * as v3electionpb from './generated/v3electionpb.js'
 export * as v3lockpb from './generated/v3lockpb.js'
 export * as walpb from './generated/walpb.js'
-export { bytesOfText, textOf } from './any-text.js'
+export { encodeLosslessText, decodeLosslessText } from './any-text.js'
 export * from './key-value.js'
 export * from './lazy-response.js'
 export * from './watch-response.js'
@@ -36,17 +36,17 @@ export {
   type TracedOperation,
   type RequestKind,
   type KeyAccess,
-  bodyOf,
-  costOf,
-  fieldOf,
-  needOf,
-  operationsOf,
+  raftRequestBody,
+  quotaCostOf,
+  requestBodyField,
+  authRequirementOf,
+  allTxnOperations,
   proposalText,
   requestKindOf,
   requestText,
 } from './requests/kinds.js'
-export { type Attribute, hexLease, isReadOnly, isSerializable } from './requests/text.js'
+export { type SpanAttribute, hexLease, isReadOnly, isSerializable } from './requests/text.js'
 export { type AuditKind, methodKindOf } from './requests/methods.js'
-export { decodeLogged, readDeepRequest } from './requests/deep-txn.js'
+export { decodeLogEntryRequest, readDeepRequest } from './requests/deep-txn.js'
 export * from './downgrade-json.js'
 export * from './member-json.js'

@@ -13,7 +13,15 @@
 // any order, last one wins. Readers throw only MalformedMessage for invalid bytes; a reader of a single field checks
 // the others only as far as needed to skip them.
 
-import { EMPTY_BYTES, type Key, keyOfRange, type LeaseId, NO_LEASE, putVarint, varintSize } from '../base/index.js'
+import {
+  EMPTY_BYTES,
+  type Key,
+  keyFromByteRange,
+  type LeaseId,
+  NO_LEASE,
+  putVarint,
+  varintSize,
+} from '../base/index.js'
 import { type KeyValue, KeyValueCodec } from './generated/mvccpb.js'
 import { highWord, lowWord, splitInt64 } from './int64.js'
 import { Reader } from './reader.js'
@@ -92,7 +100,7 @@ export class KeyValueView {
 
   /** Returns the key in its in-memory form. */
   key(): Key {
-    return keyOfRange(this.bytes, this.keyStart, this.keyEnd)
+    return keyFromByteRange(this.bytes, this.keyStart, this.keyEnd)
   }
 
   keyBytes(): Uint8Array {
@@ -144,7 +152,7 @@ export const keyOfKeyValue = (bytes: Uint8Array, start = 0, end = bytes.length):
   if (found < 0) return '' as Key
   r.pos = found
   const stop = r.stop(end)
-  return keyOfRange(bytes, r.pos, stop)
+  return keyFromByteRange(bytes, r.pos, stop)
 }
 
 /** Returns a view of the key; shares memory with `bytes`. */

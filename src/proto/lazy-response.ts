@@ -8,7 +8,7 @@ import {
   joinParts,
   type MessageParts,
   type MessageSource,
-  type Produced,
+  type ResponseGenerator,
   sizeOfParts,
 } from '../env/index.js'
 import * as pb from './generated/etcdserverpb.js'
@@ -23,7 +23,7 @@ export interface PairSource extends MessageSource {
    * Alternative to `blocks`: yields the pairs in batches in memory, each of up to `bytesMax` or of one larger pair.
    * This source must still be closed. The batches themselves lack this method.
    */
-  batches?(bytesMax: number): Produced<PairSource>
+  batches?(bytesMax: number): ResponseGenerator<PairSource>
 }
 
 export type PairResponse = pb.RangeResponse | pb.DeleteRangeResponse | pb.PutResponse

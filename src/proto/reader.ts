@@ -7,7 +7,7 @@
 
 import { constants, isUtf8 } from 'node:buffer'
 import { EMPTY_BYTES } from '../base/index.js'
-import { textOf } from './any-text.js'
+import { decodeLosslessText } from './any-text.js'
 import { int64Of, uint64Of } from './int64.js'
 import { MalformedMessage } from './malformed.js'
 
@@ -44,7 +44,7 @@ export class Reader {
   readonly #takesAnyText: boolean
 
   /**
-   * With `takesAnyText`, used for data that members wrote, invalid UTF-8 is decoded by `textOf` instead of rejected.
+   * With `takesAnyText`, used for data that members wrote, invalid UTF-8 is decoded by `decodeLosslessText` instead of rejected.
    * @throws RangeError when `[start, end)` is not within `bytes`: an error of the caller, not of the sender.
    */
   constructor(bytes: Uint8Array, start: number, end: number, depth: number, takesAnyText = false) {
@@ -286,7 +286,7 @@ export class Reader {
     for (let i = pos; i < stop; i++) {
       if (bytes[i]! < 128) continue
       if (!isUtf8(bytes.subarray(i, stop))) {
-        if (this.#takesAnyText) return textOf(bytes.subarray(pos, stop))
+        if (this.#takesAnyText) return decodeLosslessText(bytes.subarray(pos, stop))
         throw new MalformedMessage(`proto: field ${field} contains invalid UTF-8`)
       }
       return utf8Slice.call(bytes, pos, stop)

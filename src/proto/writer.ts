@@ -3,7 +3,7 @@
 // message from the last to the first, and each value before its tag.
 
 import { EMPTY_BYTES, poison } from '../base/index.js'
-import { bytesOfText } from './any-text.js'
+import { encodeLosslessText } from './any-text.js'
 import { highWord, lowWord, splitInt64 } from './int64.js'
 
 const INITIAL_BYTES = 64 * 1024
@@ -145,7 +145,7 @@ export class Writer {
   }
 
   #unicode(value: string): void {
-    this.bytes(bytesOfText(value))
+    this.bytes(encodeLosslessText(value))
   }
 
   /** Writes the length of everything added since `size()` was `sizeBefore`: the head of a nested message. */

@@ -14,7 +14,7 @@ import {
   type BackupState,
   DISMISSED,
   type MemberProblem,
-  RUNNING_MS,
+  ARCHIVER_ALIVE_MS,
   durationText,
   isDismissed,
   memberProblem,
@@ -133,10 +133,10 @@ export class BackupReports implements BackupListener {
 
   #dismiss(archive: string): void {
     const last = this.#reports.find((report) => report.archive === archive)
-    if (last === undefined || isDismissed(last) || this.#ageMs(last) < RUNNING_MS) return
+    if (last === undefined || isDismissed(last) || this.#ageMs(last) < ARCHIVER_ALIVE_MS) return
     // Date the dismissal just late enough to override the last report. If it had the current time, a partitioned member
     // would also dismiss the later reports that it has missed.
-    const heard = { stamp: this.#now().stamp, atMs: last.atMs + RUNNING_MS }
+    const heard = { stamp: this.#now().stamp, atMs: last.atMs + ARCHIVER_ALIVE_MS }
     this.#keep({ archive, lagMs: undefined, reasons: [DISMISSED], ...heard, silentMs: 0, troubledMs: 0, knownMs: 0 })
   }
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { roomCheck, waitingRoomFor } from './client-room.js'
+import { clientMemoryCheck, waitingRoomFor } from './client-room.js'
 import { MemoryBudget } from './memory/memory-budget.js'
 import { WAITING_CALL_BYTES } from '../env/index.js'
 
@@ -16,7 +16,10 @@ t.test('the ledger bounds waiting calls before connections, and each kind of ref
   const room = waitingRoomFor(env, 'reads')
   while (room.heldBytes < GIB && room.hasRoom()) room.enter(WAITING_CALL_BYTES)
   t.ok(room.heldBytes > 40_000 * WAITING_CALL_BYTES && room.heldBytes < GIB / 2, `${room.heldBytes} bytes`)
-  t.same([room.hasRoom(), roomCheck(env, 'watchers')(), roomCheck(env, 'connections')()], [false, false, true])
+  t.same(
+    [room.hasRoom(), clientMemoryCheck(env, 'watchers')(), clientMemoryCheck(env, 'connections')()],
+    [false, false, true],
+  )
   t.ok(waitingRoomFor(env, 'logins').hasRoom(), 'an operator can still log in')
   matches(t, env.metrics.render().match(/^quorate_limit_refused_total.*/gm), [/"reads".* 2$/, /"watchers".* 1$/])
 })

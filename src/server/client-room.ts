@@ -1,10 +1,10 @@
 // Checks the memory budget before clients get watchers, streams or connections, and counts refusals for the metrics.
 
-import { WaitingRoom } from '../env/index.js'
+import { WaitingCallMemory } from '../env/index.js'
 import type { ServerEnvironment } from './environment.js'
 import type { ClientKind } from './memory/memory-budget.js'
 
-export type RoomEnvironment = Pick<ServerEnvironment, 'memory' | 'metrics'>
+export type ClientMemoryEnvironment = Pick<ServerEnvironment, 'memory' | 'metrics'>
 
 /**
  * Budget class of each resource. Waiting reads and logins count as watchers, which are refused first, so that some
@@ -19,7 +19,10 @@ const KINDS = {
 } as const
 
 /** Returns a function that reports whether there is memory for one more of `resource`, or of a given kind. */
-export function roomCheck(env: RoomEnvironment, resource: keyof typeof KINDS): (kind?: ClientKind) => boolean {
+export function clientMemoryCheck(
+  env: ClientMemoryEnvironment,
+  resource: keyof typeof KINDS,
+): (kind?: ClientKind) => boolean {
   const count = refusalCounter(env, 'memory', resource)
   return (kind = KINDS[resource]) => {
     if (env.memory.hasRoomFor(kind)) return true
@@ -30,7 +33,7 @@ export function roomCheck(env: RoomEnvironment, resource: keyof typeof KINDS): (
 
 /** Returns a function that counts a refusal by a built-in limit. The metric's series appears with the first refusal. */
 export function refusalCounter(
-  { metrics }: Pick<RoomEnvironment, 'metrics'>,
+  { metrics }: Pick<ClientMemoryEnvironment, 'metrics'>,
   rule: 'memory' | 'open_files' | 'flood',
   resource: keyof typeof KINDS,
 ): () => void {
@@ -44,8 +47,8 @@ export function refusalCounter(
   }
 }
 
-export function waitingRoomFor(env: RoomEnvironment, resource: 'reads' | 'logins'): WaitingRoom {
-  const room = new WaitingRoom(roomCheck(env, resource))
+export function waitingRoomFor(env: ClientMemoryEnvironment, resource: 'reads' | 'logins'): WaitingCallMemory {
+  const room = new WaitingCallMemory(clientMemoryCheck(env, resource))
   env.memory.meter('connections', () => room.heldBytes)
   return room
 }

@@ -21,7 +21,7 @@ import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 import type { PeerNetworkOptions, RaftNetwork, Sockets } from '../net/index.js'
 import type { Bcrypt } from '../core/auth/index.js'
 import type { DiskStoreOptions } from '../storage/index.js'
-import type { FetchPage } from './bootstrap/existing-cluster.js'
+import type { PeerHttpGet } from './bootstrap/existing-cluster.js'
 import type { MemoryBudget } from './memory/memory-budget.js'
 import type { MachineFacts } from './start-report.js'
 
@@ -38,7 +38,7 @@ export interface ProcessPeers {
   /** Registers the service that answers this member's peer queries. */
   answer(id: MemberId, queries: Service): void
   /** Replaces the HTTP endpoints of the peer ports. Without it no member can join. */
-  readonly fetchPage?: FetchPage
+  readonly fetchPage?: PeerHttpGet
 }
 
 /** Gives a simulation access to the member of a server. */

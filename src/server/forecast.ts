@@ -8,16 +8,23 @@ import { readLimits } from './wiring/limits.js'
 import { openClientTls, openPeerTls } from './ports/tls.js'
 import { startFailure } from './start-failed.js'
 import type { FirstStart } from '../member/index.js'
-import { NO_VOLUME, openLevelCopy, surveyLog } from '../storage/index.js'
-import { SNAP_APART, isSnapApart } from './bootstrap/directory-checks.js'
+import { NO_ROW_TOTALS, openLevelCopy, salvageLogIdentity } from '../storage/index.js'
+import { SNAP_DISK_WARNING, isSnapOnOtherDisk } from './bootstrap/directory-checks.js'
 import { DiskDataDir, type DiskEnvironment } from './bootstrap/disk-data-dir.js'
-import { bytesIn } from './bootstrap/disk-steps.js'
+import { totalFileBytes } from './bootstrap/disk-steps.js'
 import { whyNoBootstrap } from './bootstrap/formation/decide.js'
 import { readSeenCluster } from './bootstrap/formation/cluster-record.js'
 import { KnownCluster } from './bootstrap/formation/known-cluster.js'
-import { plannedClusterId, seenBefore } from './bootstrap/new-member.js'
-import { urlsBeside } from './bootstrap/replace/replace.js'
-import { type Intent, type Learnt, type StartStep, intentOf, learntAfter, nextStep } from './bootstrap/plan.js'
+import { plannedClusterId, seenClusterError } from './bootstrap/new-member.js'
+import { otherPeerUrls } from './bootstrap/replace/replace.js'
+import {
+  type StartSettings,
+  type StepResults,
+  type StartStep,
+  startSettingsOf,
+  resultsAfterStep,
+  nextStep,
+} from './bootstrap/plan.js'
 import type { ReplacementRecord } from './bootstrap/replacement-record.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './bootstrap/survey.js'
 
@@ -30,7 +37,7 @@ export interface ForecastStep {
   readonly seconds: number | undefined
 }
 
-export interface Forecast {
+export interface StartForecast {
   /** A server is running on the directory. `steps` then predicts a start after that server has stopped. */
   readonly isInUse: boolean
   /** The last step is `open` or `refuse`. */
@@ -53,16 +60,18 @@ type ForecastEnvironment = DiskEnvironment & { readonly lookup: LookupHost }
  * Predicts what a start with `config` would do. Changes nothing.
  * @throws KeyRefused for wrong keys, and errors of the disk
  */
-export async function forecastStart(config: ServerConfig, env: ForecastEnvironment): Promise<Forecast> {
+export async function forecastStart(config: ServerConfig, env: ForecastEnvironment): Promise<StartForecast> {
   const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
-  const intent = intentOf(config, true, env.clock.wallMs())
+  const intent = startSettingsOf(config, true, env.clock.wallMs())
   const found = await steadySurvey(dataDir, intent)
   const seen = await readSeenCluster(dataDir.fs, config.memberDir, config.initialClusterToken)
   const noBootstrap = whyNoBootstrap({ remembers: seen?.clusterId, onlyJoins: config.initialClusterState === 'join' })
   const steps: ForecastStep[] = []
   const isInUse = found.inUse !== undefined
-  const warnings = (await isSnapApart(config, env)) ? [`${SNAP_APART.message}; ${SNAP_APART.remedy}`] : []
-  const refused = (description: string): Forecast => ({
+  const warnings = (await isSnapOnOtherDisk(config, env))
+    ? [`${SNAP_DISK_WARNING.message}; ${SNAP_DISK_WARNING.remedy}`]
+    : []
+  const refused = (description: string): StartForecast => ({
     isInUse,
     warnings,
     steps: [...steps, { kind: 'refuse', description, space: undefined, seconds: 0 }],
@@ -70,15 +79,15 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
   const wrongFile = await fileProblem(config, env)
   if (wrongFile !== undefined) return refused(wrongFile)
   const isAlone = async (): Promise<boolean> =>
-    urlsBeside((await surveyLog(dataDir.fs, config.walDir, config.snapDir)).peerUrls, config).length === 0
-  const learnt: Learnt = isTroubled(intent, found) && (await isAlone()) ? { replacement: 'refused' } : {}
-  for (const { step, survey } of foresee(intent, { ...found, inUse: undefined }, learnt)) {
+    otherPeerUrls((await salvageLogIdentity(dataDir.fs, config.walDir, config.snapDir)).peerUrls, config).length === 0
+  const learnt: StepResults = isTroubled(intent, found) && (await isAlone()) ? { replacement: 'refused' } : {}
+  for (const { step, survey } of simulateStartSteps(intent, { ...found, inUse: undefined }, learnt)) {
     const problem = await clusterProblem(step, config, { ...env, fs: dataDir.fs })
     if (problem !== undefined) return refused(problem)
     const needs = await dataDir.needs(step, { ...survey, inUse: found.inUse })
     const { store } = survey
     const opens = step.kind === 'open' && store.kind === 'found'
-    const loadBytes = opens ? await bytesIn(env.fs, `${config.memberDir}/${store.directory}`, /\.idx$/) : 0
+    const loadBytes = opens ? await totalFileBytes(env.fs, `${config.memberDir}/${store.directory}`, /\.idx$/) : 0
     const seconds = (needs?.workBytes ?? 0) / BUILD_RATE + loadBytes / LOAD_RATE
     steps.push({
       kind: step.kind,
@@ -93,13 +102,13 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
   return { isInUse, steps, warnings }
 }
 
-const isTroubled = (intent: Intent, survey: DirectorySurvey): boolean =>
+const isTroubled = (intent: StartSettings, survey: DirectorySurvey): boolean =>
   survey.database.kind === 'corrupt' ||
-  [...foresee(intent, { ...survey, inUse: undefined })].some(({ step }) =>
+  [...simulateStartSteps(intent, { ...survey, inUse: undefined })].some(({ step }) =>
     ['refuse', 'begin replacement'].includes(step.kind),
   )
 
-async function steadySurvey(dataDir: DiskDataDir, intent: Intent): Promise<DirectorySurvey> {
+async function steadySurvey(dataDir: DiskDataDir, intent: StartSettings): Promise<DirectorySurvey> {
   for (let left = LIVE_SURVEYS; ; left--) {
     try {
       const survey = await dataDir.survey()
@@ -141,7 +150,7 @@ async function clusterProblem(
   const known = new KnownCluster(config, env, () => Promise.reject(new Error('a forecast asks no member')))
   // Tolerate a host name that does not resolve yet: it may by the time of the real start.
   const lookup: LookupHost = (host) => env.lookup(host).catch(() => host)
-  return (await newClusterProblem(config, lookup)) ?? (await seenBefore(config, plannedClusterId(config), known))
+  return (await newClusterProblem(config, lookup)) ?? (await seenClusterError(config, plannedClusterId(config), known))
 }
 
 const ASKS_OTHERS: readonly StartStep['kind'][] = [
@@ -156,17 +165,17 @@ const ASKS_OTHERS: readonly StartStep['kind'][] = [
 /**
  * Simulates a start. Yields each step with the predicted state of the directory before it, up to `open` or `refuse`.
  */
-export function* foresee(
-  intent: Intent,
+export function* simulateStartSteps(
+  intent: StartSettings,
   first: DirectorySurvey,
-  known: Learnt = {},
+  known: StepResults = {},
 ): Generator<{ readonly step: StartStep; readonly survey: DirectorySurvey }> {
   for (let [survey, learnt] = [first, known]; ;) {
     const step = nextStep(intent, survey, learnt)
     yield { step, survey }
     if (step.kind === 'open' || step.kind === 'refuse') return
     survey = { ...survey, ...effectOf(step, survey, intent) }
-    learnt = { ...learnt, ...learntAfter(step), ...RESPONSES[step.kind] }
+    learnt = { ...learnt, ...resultsAfterStep(step), ...RESPONSES[step.kind] }
   }
 }
 
@@ -186,19 +195,26 @@ const REPLACED: ReplacementRecord = {
 }
 
 /** Responses that the forecast assumes of other members. */
-const RESPONSES: Partial<Record<StartStep['kind'], Learnt>> = {
+const RESPONSES: Partial<Record<StartStep['kind'], StepResults>> = {
   bootstrap: { start: NEW_CLUSTER },
   'find cluster': { start: NEW_CLUSTER },
   join: { start: RUNNING_CLUSTER },
 }
 
 /** Returns what a successful step changes on the disk, as far as the plan depends on it. */
-function effectOf(step: StartStep, survey: DirectorySurvey, intent: Intent): Partial<DirectorySurvey> {
+function effectOf(step: StartStep, survey: DirectorySurvey, intent: StartSettings): Partial<DirectorySurvey> {
   const { store, database, record, wal, orders } = survey
   const isSealed = intent.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
   const index = 'index' in database ? database.index : NO_INDEX
-  const built = { kind: 'found', directory: 'store', index, needsUpgrade: false, isSealed, volume: NO_VOLUME } as const
+  const built = {
+    kind: 'found',
+    directory: 'store',
+    index,
+    needsUpgrade: false,
+    isSealed,
+    volume: NO_ROW_TOTALS,
+  } as const
   switch (step.kind) {
     case 'clean up':
       return { hasLeftovers: false }

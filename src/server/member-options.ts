@@ -1,7 +1,7 @@
 import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
 import { GRPC_OVERHEAD_BYTES } from './memory/memory-budget.js'
-import { type RoomEnvironment, roomCheck, waitingRoomFor } from './client-room.js'
+import { type ClientMemoryEnvironment, clientMemoryCheck, waitingRoomFor } from './client-room.js'
 
 /** Size of applied changes at which the store is committed early, which bounds the memory that they take. */
 const BATCH_BYTES = 8 * 1024 * 1024
@@ -17,7 +17,7 @@ const PASSING_BYTES = 2 * 1024 * 1024
 /**
  * Derives the member's options. `fileBytes` is the size of a value file, which one commit should not exceed by much.
  */
-export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBytes = Infinity): MemberOptions {
+export function memberOptions(config: ServerConfig, env: ClientMemoryEnvironment, fileBytes = Infinity): MemberOptions {
   const { flags } = config
   const budget = env.memory
   const { shares, accounts } = budget
@@ -94,7 +94,7 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
           return accounts.watch_backlogs.terms.floorBytes
         },
         outputBytesMax: () => accounts.watch_backlogs.bytesMax,
-        hasRoomFor: roomCheck(env, 'watchers'),
+        hasRoomFor: clientMemoryCheck(env, 'watchers'),
       },
     },
   }

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type MemberId, memberId } from '../base/index.js'
-import { type RollbackParts, rollbackWish } from './rollback.js'
+import { type RollbackParts, decideOnEtcdDatabase } from './rollback.js'
 
 type Other = 'etcd' | 'quorate' | 'absent'
 
@@ -26,6 +26,6 @@ for (const [name, clusterVersion, others, files, keep] of CASES) {
         activeSinceMs: (id: MemberId) => (kindOf(id) === 'quorate' ? 0 : undefined),
       },
     } as unknown as RollbackParts
-    t.equal((await rollbackWish({ list: async () => [...files] }, '/member', parts))?.keep, keep)
+    t.equal((await decideOnEtcdDatabase({ list: async () => [...files] }, '/member', parts))?.keep, keep)
   })
 }

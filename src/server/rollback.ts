@@ -3,7 +3,7 @@
 
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import { type Backend, type FileSystem, type PeerNetwork, STORE_DIRECTORIES } from '../env/index.js'
-import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
+import { type LoadedState, type OpenedMemberLog, isLowerVersion } from '../member/index.js'
 import { type KeepDecision, KeptDatabase, OLDEST_ETCD } from './import/index.js'
 import type { DiskSpace } from './disk/disk-space.js'
 import type { ServerEnvironment } from './environment.js'
@@ -12,7 +12,7 @@ export interface RollbackParts {
   /** Disk space of the data directory; undefined for an in-memory member. */
   readonly space: Pick<DiskSpace, 'keptFreeBytes' | 'isReplaced'> | undefined
   readonly backend: Backend
-  readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
+  readonly started: Pick<OpenedMemberLog, 'memberId' | 'log' | 'recovered'>
   readonly state: Pick<LoadedState, 'membership'>
   readonly network: Pick<PeerNetwork<never>, 'isEtcd' | 'activeSinceMs'>
 }
@@ -48,7 +48,7 @@ export async function openEtcdDatabase(
       freeBytes: (path) => directories.freeBytes(path),
       keptFreeBytes: (path) => space.keptFreeBytes('etcdDatabase', path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
-      wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),
+      wish: async () => (isAuto ? decideOnEtcdDatabase(fs, memberDir, parts) : fixed),
       // Check for the store too: `rsync --delete` of restored data leaves the directories in place, but removes the
       // store.
       isReplaced: async () => (await space.isReplaced()) || !(await hasStore(fs, memberDir)),
@@ -68,7 +68,7 @@ async function hasStore(fs: FileSystem, memberDir: string): Promise<boolean> {
 /**
  * Decides whether to keep etcd's database, because the cluster may still roll back to etcd. Undefined if unknown yet.
  */
-export async function rollbackWish(
+export async function decideOnEtcdDatabase(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
   { started, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'space'>,

@@ -1,7 +1,7 @@
 // One complete server: opens its parts in order, and closes them in reverse. Apart from main.ts, src/server is the only
 // place that knows all other modules.
 
-import { FIRST_REVISION } from '../core/auth/index.js'
+import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId } from '../base/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
@@ -24,7 +24,7 @@ import { openPorts, serveHttp } from './ports/ports.js'
 import { Resources } from './resources.js'
 import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
-import { StoreMemory } from './memory/store-memory.js'
+import { BudgetedIndexBuilder } from './memory/store-memory.js'
 
 const DIAL_CHECK_MS = 1_000
 /** Time that a restarted member waits for its peers to start, before it serves monitoring on the client port anyway. */
@@ -35,7 +35,7 @@ export class Server {
   readonly #env: ServerEnvironment
   readonly #report: StartReport
   readonly #eventHistory: LoggedEventHistory
-  readonly #indexes: StoreMemory
+  readonly #indexes: BudgetedIndexBuilder
   readonly #resources: Resources
   /** Aborts the start. */
   readonly #stop = new AbortController()
@@ -51,7 +51,7 @@ export class Server {
     this.#env = env
     this.#report = new StartReport(config, env.logger, env.clock)
     this.#eventHistory = new LoggedEventHistory(env)
-    this.#indexes = new StoreMemory(env.memory, env.logger)
+    this.#indexes = new BudgetedIndexBuilder(env.memory, env.logger)
     this.#resources = new Resources(env.logger)
     env.memory.addMetrics(env.metrics)
     this.#expiry.addMetrics(env.metrics)
@@ -97,7 +97,11 @@ export class Server {
     reportBudget(env)
     const tracing = resources.use(await openTracing(config, env))
     const audit = resources.use(await openAudit(config, env))
-    const login = await openLogin(config, env, () => this.#wiring?.member.state.authStore.revision ?? FIRST_REVISION)
+    const login = await openLogin(
+      config,
+      env,
+      () => this.#wiring?.member.state.authStore.revision ?? FIRST_AUTH_REVISION,
+    )
     resources.use(login.tokens)
     const context = { ...early, config, dial, tracing, audit, limits }
 

@@ -12,7 +12,7 @@ import type { Limits } from './limits/index.js'
 import type { Ports } from './ports/ports.js'
 import type { Resources } from './resources.js'
 import type { StartReport } from './start-report.js'
-import type { StoreMemory } from './memory/store-memory.js'
+import type { BudgetedIndexBuilder } from './memory/store-memory.js'
 
 export interface StartContext {
   /** The configuration, with port 0 replaced by the bound port, and with any members found in SRV records. */
@@ -25,7 +25,7 @@ export interface StartContext {
   readonly dial: PeerDialTls
   readonly report: StartReport
   readonly eventHistory: LoggedEventHistory
-  readonly indexes: StoreMemory
+  readonly indexes: BudgetedIndexBuilder
   readonly monitoring: MonitoringDeps
   /** Distributed tracing; undefined when it is disabled. */
   readonly tracing: Tracing | undefined

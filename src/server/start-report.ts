@@ -3,7 +3,7 @@
 import { BUILD, hexId, formatMs } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import type { Clock, Logger } from '../env/index.js'
-import type { Member, Started } from '../member/index.js'
+import type { Member, OpenedMemberLog } from '../member/index.js'
 import type { ServicePort } from '../net/index.js'
 
 /** Properties of the machine for the log line `starting an etcd server`. */
@@ -74,7 +74,7 @@ export class StartReport {
     this.#logger.info(message)
   }
 
-  bootstrapped({ isNew, clusterId, memberId, recovered }: Started, member: Member): void {
+  bootstrapped({ isNew, clusterId, memberId, recovered }: OpenedMemberLog, member: Member): void {
     this.waiting()
     const ids = { 'cluster-id': hexId(clusterId), 'local-member-id': hexId(memberId) }
     if (isNew) this.#logger.info('starting local member', ids)

@@ -1,9 +1,15 @@
 // The store on disk.
-export { BackendLocked, JournalMissing, levelDirectories, NoRoomForCopy, openLevelCopy } from './leveldb/index.js'
+export { BackendLocked, LevelLogMissing, levelDirectories, NoRoomForCopy, openLevelCopy } from './leveldb/index.js'
 export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.js'
 export { type FoundRow, SalvagedStore } from './values/salvage-store.js'
 export { openCatalogue, openDiskStore } from './values/open-store.js'
-export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStore } from './values/survey-store.js'
+export {
+  NO_ROW_TOTALS,
+  type StoreSurvey,
+  type StoreRowTotals,
+  storeBytesOf,
+  surveyStore,
+} from './values/survey-store.js'
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './format/errors.js'
@@ -11,7 +17,7 @@ export { createWal, cutTail, hasWal, inspectWal, openWal, readWal } from './wal/
 export type { TornTail } from './wal/recover.js'
 export { salvageLog, visitEntries } from './wal/salvage.js'
 export { sealLog } from './wal/seal-log.js'
-export { emptyBeginningOf, surveyLog } from './wal/survey.js'
+export { emptyBootstrapEndIndex, salvageLogIdentity } from './wal/survey.js'
 export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'
 
 export { isBrokenSegment, isSegment } from './format/segment-name.js'
@@ -34,14 +40,14 @@ export * from './bbolt/index.js'
 export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted, removeKeyring } from './encrypted-directory.js'
 export {
   OriginMismatch,
-  type StoreMark,
+  type StoreOriginMark,
   isMarkOf,
-  partText,
+  describePathOrigin,
   readMarks,
   storeMismatch,
   writeMark,
 } from './store-mark.js'
-export { writeWhole } from './whole-file.js'
+export { writeTextAtomically } from './whole-file.js'
 
 // The names of a member's files, as opposed to the operator's.
 export * from './member-files.js'

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import * as log from './format/segment-name.js'
-import { isOwnPath, movedLogName, originalName } from './member-files.js'
+import { isOwnPath, movedLogName, etcdOriginalsDirName } from './member-files.js'
 import { ARRIVING_DATABASE, receivedDatabaseName, snapFileName } from './snap/snap-directory.js'
 
 t.test('recognises each name that is made, but not with an addition or in another directory', async (t) => {
@@ -12,7 +12,7 @@ t.test('recognises each name that is made, but not with an addition or in anothe
     const segment = log.segmentName(a, b)
     const finished = [snapFileName(a, b), snapFileName(a, b, 'checkpoint'), receivedDatabaseName(a), 'db']
     const temporary = [log.removedSegmentName(segment), log.preparedSegmentName(a), log.SEALED_SEGMENT]
-    const original = `${originalName(small)}/member`
+    const original = `${etcdOriginalsDirName(small)}/member`
     const sorts = [
       {
         directory: random.pick(['wal', 'wal.damaged', 'wal/wal.damaged', movedLogName(small), `${original}/wal`]),

@@ -25,15 +25,15 @@ export const receivedDatabaseIn = (snapDir: string, index: number): string =>
   `${snapDir}/${receivedDatabaseName(index)}`
 
 /** Name of the directory with etcd's files from the import `number`, which counts from 1. */
-export const originalName = (number: number): string => (number === 1 ? 'etcd' : `etcd.${number}`)
+export const etcdOriginalsDirName = (number: number): string => (number === 1 ? 'etcd' : `etcd.${number}`)
 /** Name of the directory for etcd's original files while an import fills it. */
-export const UNFINISHED_ORIGINAL = 'etcd.tmp'
+export const ETCD_ORIGINALS_TMP_DIR = 'etcd.tmp'
 /** Name that `member/wal` gets after its log was moved to `--wal-dir`. `number` counts the moves from 1. */
 export const movedLogName = (number: number): string => (number === 1 ? 'wal.moved' : `wal.moved.${number}`)
 /** Name of the directory `member` while a restore writes it. */
 export const UNFINISHED_RESTORE = 'member.part'
 
-/** Empty marker file in `member/`. It exists while the old WAL and snapshots are being moved to `damagedPlaces`. */
+/** Empty marker file in `member/`. It exists while the old WAL and snapshots are being moved to `damagedDataDirs`. */
 export const SETTING_ASIDE_FILE = 'setting-aside'
 /**
  * Empty file in `member/` that blocks starts, because the member began empty while its cluster was restored
@@ -47,13 +47,18 @@ export const HELD_VERSION_FILE = 'held-version'
 export const REPLACEMENT_FILE = 'rebuild.json'
 
 /** Returns the two directories to which a member that replaces itself may move the old files of `directory`. */
-export const damagedPlaces = (directory: string, kind: 'wal' | 'snap'): { beside: string; inside: string } => {
+export const damagedDataDirs = (directory: string, kind: 'wal' | 'snap'): { beside: string; inside: string } => {
   const path = directory.replace(/\/+$/, '')
   return { beside: `${path}.damaged`, inside: `${path}/${kind}.damaged` }
 }
 
-export const hasUsualLog = ({ memberDir, walDir }: { readonly memberDir: string; readonly walDir: string }): boolean =>
-  resolve(walDir) === resolve(walDirIn(memberDir))
+export const usesDefaultWalDir = ({
+  memberDir,
+  walDir,
+}: {
+  readonly memberDir: string
+  readonly walDir: string
+}): boolean => resolve(walDir) === resolve(walDirIn(memberDir))
 
 /**
  * Kinds of directories in `NAMES`. `data` is a data directory, or etcd's copy in `member/etcd`; `guard` is `.touch`.
@@ -94,7 +99,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
   data: [{ name: 'member', holds: 'member' }],
   member: [
     { name: /^etcd(?:\.[1-9]\d{0,2})?$/, holds: 'data', ...KEPT, plain: 'maybe' },
-    { name: UNFINISHED_ORIGINAL, holds: 'data', use: 'other', isKept: true, plain: 'maybe' },
+    { name: ETCD_ORIGINALS_TMP_DIR, holds: 'data', use: 'other', isKept: true, plain: 'maybe' },
     { name: 'wal', holds: 'wal', use: 'log' },
     { name: 'wal.moving', holds: 'wal', use: 'log', plain: 'maybe' },
     { name: /^wal\.(?:tmp|moved(?:\.[1-9]\d{0,2})?)$/, holds: 'wal', use: 'log', isKept: true, plain: 'maybe' },
@@ -152,7 +157,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
 /** Endings of a file's lock (host/pid-lock.ts), and of its unfinished encrypted copy (encryption/kept-files.ts). */
 const COMPANION = /\.(?:lock|lock-dir|sealing)$/
 
-export interface PathFacts {
+export interface PathClassification {
   /** Whether the path is the member's. If not, `use` is that of the nearest directory above it that is. */
   readonly isOwn: boolean
   readonly use: FileUse
@@ -165,10 +170,10 @@ const fits = (rule: Row['name'], name: string): boolean =>
   typeof rule === 'string' ? rule === name : rule instanceof RegExp ? rule.test(name) : rule(name)
 
 /** Looks up each name of `path` in the table. `path` has slashes, and starts in a directory of the kind `root`. */
-export function factsOfPath(root: DirectoryKind, path: string, isDirectory = false): PathFacts {
+export function classifyMemberPath(root: DirectoryKind, path: string, isDirectory = false): PathClassification {
   const companion = isDirectory ? '' : (COMPANION.exec(path)?.[0] ?? '')
   const names = path.slice(0, path.length - companion.length).split('/')
-  let facts: PathFacts = { isOwn: true, use: 'other', plain: 'never', isKept: false, isDisposable: false }
+  let facts: PathClassification = { isOwn: true, use: 'other', plain: 'never', isKept: false, isDisposable: false }
   let kind = root
   for (const [i, name] of names.entries()) {
     const isFile = !isDirectory && i === names.length - 1
@@ -195,7 +200,7 @@ const companionOf = ({ name, use }: Row, ending: string): Row => ({
 })
 
 export const isOwnPath = (root: DirectoryKind, path: string, isDirectory = false): boolean =>
-  factsOfPath(root, path, isDirectory).isOwn
+  classifyMemberPath(root, path, isDirectory).isOwn
 
 /**
  * Tells whether an entry of `member/` or `member/snap/` may be an encrypted database or set-aside data. It accepts more
@@ -204,7 +209,7 @@ export const isOwnPath = (root: DirectoryKind, path: string, isDirectory = false
 export const mayNeedKeyring = (name: string): boolean => /^(?:etcd|db$)|\.(?:damaged|broken)$/.test(name)
 
 /** Returns `isOwnPath` for one kind of directory. */
-export const ownIn =
+export const memberPathFilter =
   (root: DirectoryKind) =>
   (path: string, isDirectory: boolean): boolean =>
     isOwnPath(root, path, isDirectory)

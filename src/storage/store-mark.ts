@@ -11,16 +11,16 @@ import { ORIGIN_RUNBOOK, type Origin, clusterId, hexId, memberId, originText, pa
 import type { FileSystem } from '../env/index.js'
 import type { Metadata } from './format/messages.js'
 
-export interface StoreMark {
+export interface StoreOriginMark {
   readonly log: Metadata
   readonly origin: Origin
 }
 
-const markName = ({ log, origin }: StoreMark): string =>
+const markName = ({ log, origin }: StoreOriginMark): string =>
   `origin.${hexId(log.clusterId)}.${hexId(log.memberId)}.${log.origin ?? 'unknown'}.${origin}`
 
 /** Parses the file name of a mark. Returns undefined for any other name. */
-export function parseMark(name: string): StoreMark | undefined {
+export function parseMark(name: string): StoreOriginMark | undefined {
   const [, cluster, member, logged, origin] = /^origin\.([\da-f]{1,16})\.([\da-f]{1,16})\.(.*)\.(.*)$/.exec(name) ?? []
   if (cluster === undefined) return undefined
   const ids = { clusterId: clusterId(BigInt(`0x${cluster}`)), memberId: memberId(BigInt(`0x${member}`)) }
@@ -29,11 +29,11 @@ export function parseMark(name: string): StoreMark | undefined {
 }
 
 /** Reads the marks that name a store's WAL. There are several if another store's files were copied over it. */
-export const readMarks = async (fs: Pick<FileSystem, 'list'>, directory: string): Promise<StoreMark[]> =>
+export const readMarks = async (fs: Pick<FileSystem, 'list'>, directory: string): Promise<StoreOriginMark[]> =>
   (await fs.list(directory)).flatMap((name) => parseMark(name) ?? [])
 
 /** Replaces the marks of a store. Durable when it resolves. */
-export async function writeMark(fs: FileSystem, directory: string, mark: StoreMark): Promise<void> {
+export async function writeMark(fs: FileSystem, directory: string, mark: StoreOriginMark): Promise<void> {
   const name = markName(mark)
   const present = (await readMarks(fs, directory)).map(markName)
   if (!present.includes(name)) await (await fs.open(`${directory}/${name}`, 'create')).close()
@@ -41,7 +41,7 @@ export async function writeMark(fs: FileSystem, directory: string, mark: StoreMa
   await fs.syncDirectory(directory)
 }
 
-export const isMarkOf = (mark: StoreMark, log: Metadata): boolean => markName(mark) === markName({ ...mark, log })
+export const isMarkOf = (mark: StoreOriginMark, log: Metadata): boolean => markName(mark) === markName({ ...mark, log })
 
 const PATH_REMEDY =
   'Correct --data-dir or --wal-dir, or mount the right disk; if the matching files are lost, move the files of both away, ' +
@@ -54,13 +54,13 @@ const PATH_REMEDY =
 export class OriginMismatch extends Error {
   override readonly name = 'OriginMismatch'
 
-  /** `one` and `other` describe the two parts, as formatted by `partText`. */
+  /** `one` and `other` describe the two parts, as formatted by `describePathOrigin`. */
   constructor(one: string, other: string, remedy = PATH_REMEDY) {
     super(`different origins: ${one}, but ${other}. Nothing was changed. ${remedy} (${ORIGIN_RUNBOOK})`)
   }
 }
 
-export const partText = (path: string, origin: Origin | undefined, ids?: Metadata): string =>
+export const describePathOrigin = (path: string, origin: Origin | undefined, ids?: Metadata): string =>
   `${path}${ids === undefined ? '' : ` (member ${hexId(ids.memberId)} of cluster ${hexId(ids.clusterId)})`} ${originText(origin)}`
 
 /** Returns the error for a store that was written with another log than the one in `walDir`. */
@@ -73,6 +73,11 @@ export async function storeMismatch(
 ): Promise<OriginMismatch | undefined> {
   const mark = (await readMarks(fs, directory)).find((each) => !isMarkOf(each, log))
   return (
-    mark && new OriginMismatch(partText(directory, mark.origin, mark.log), partText(walDir, log.origin, log), remedy)
+    mark &&
+    new OriginMismatch(
+      describePathOrigin(directory, mark.origin, mark.log),
+      describePathOrigin(walDir, log.origin, log),
+      remedy,
+    )
   )
 }

@@ -1,5 +1,5 @@
 import { type FileSystem, replaceFile } from '../env/index.js'
 
 /** Writes a small text file atomically and durably. */
-export const writeWhole = (fs: FileSystem, directory: string, name: string, text: string): Promise<void> =>
+export const writeTextAtomically = (fs: FileSystem, directory: string, name: string, text: string): Promise<void> =>
   replaceFile(fs, `${directory}/${name}`, Buffer.from(text))

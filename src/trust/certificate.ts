@@ -1,11 +1,11 @@
 // Decodes a certificate (RFC 5280, 4.1) into a record. It checks only the structure; rules.ts judges the values.
 
 import type { X509Certificate } from 'node:crypto'
-import { type DerItem, DerReader, Tag, demand, nestedField, plainField } from './der.js'
+import { type DerItem, DerReader, Tag, requireValidDer, constructedContextTag, primitiveContextTag } from './der.js'
 import { Extension, KeyType, Pss } from './oids.js'
 
 /** Subject alternative names, or the entries of a name constraint. In a constraint, each IP is followed by its mask. */
-export interface Names {
+export interface X509GeneralNames {
   readonly dns: readonly string[]
   readonly ips: readonly Buffer[]
   readonly emails: readonly string[]
@@ -48,8 +48,8 @@ export interface Certificate {
   /** Undefined if the extension is missing or has no bit set; Go treats both cases alike. */
   readonly keyUsage: { readonly maySignCertificates: boolean } | undefined
   readonly extendedUsages: readonly string[]
-  readonly names: Names
-  readonly constraints: { readonly permitted: Names; readonly excluded: Names } | undefined
+  readonly names: X509GeneralNames
+  readonly constraints: { readonly permitted: X509GeneralNames; readonly excluded: X509GeneralNames } | undefined
   readonly policies: readonly string[]
 }
 
@@ -57,7 +57,7 @@ export interface Certificate {
 export function decodeCertificate(x509: X509Certificate): Certificate {
   const whole = new DerReader(x509.raw).enter()
   const body = whole.enter()
-  const version = (body.maybeEnter(nestedField(0))?.int64() ?? 0) + 1
+  const version = (body.maybeEnter(constructedContextTag(0))?.int64() ?? 0) + 1
   const serial = body.integer()
   const signature = algorithmOf(body)
   const issuer = distinguishedNameOf(body)
@@ -65,8 +65,9 @@ export function decodeCertificate(x509: X509Certificate): Certificate {
   const subject = distinguishedNameOf(body)
   const key = keyOf(body.enter())
   // Unique identifiers of issuer and subject.
-  for (const tag of [plainField(1), plainField(2)]) if (body.has(tag)) body.item()
-  const extensions = (version === 3 ? body.maybeEnter(nestedField(3))?.enter().all(extensionOf) : undefined) ?? []
+  for (const tag of [primitiveContextTag(1), primitiveContextTag(2)]) if (body.has(tag)) body.item()
+  const extensions =
+    (version === 3 ? body.maybeEnter(constructedContextTag(3))?.enter().all(extensionOf) : undefined) ?? []
   for (const { id, value } of extensions) UNUSED_EXTENSIONS.get(id)?.(new DerReader(value))
   const read = <T>(wanted: string, decode: (value: DerReader) => T): T | undefined => {
     const found = extensions.find(({ id }) => id === wanted)
@@ -109,7 +110,7 @@ function algorithmOf(reader: DerReader): Algorithm {
 function pssOf({ id, parameters }: Algorithm): Certificate['pss'] {
   if (id !== Pss.signature || parameters === undefined) return undefined
   const fields = new DerReader(parameters.bytes).enter()
-  const [hash, mask, salt] = [0, 1, 2].map((n) => fields.maybeEnter(nestedField(n)))
+  const [hash, mask, salt] = [0, 1, 2].map((n) => fields.maybeEnter(constructedContextTag(n)))
   if (hash === undefined || mask === undefined || salt === undefined || !fields.isDone) return undefined
   const maskFields = mask.enter()
   if (maskFields.oid() !== Pss.mask) return undefined
@@ -130,7 +131,7 @@ function distinguishedNameOf(reader: DerReader): DistinguishedName {
 
 /** Decodes a validity time (RFC 5280, 4.1.2.5). Like Go, it accepts a UTCTime without seconds. */
 function timeOf({ tag, content }: DerItem): number {
-  demand(tag === Tag.utcTime || tag === Tag.generalizedTime, 'unsupported time format')
+  requireValidDer(tag === Tag.utcTime || tag === Tag.generalizedTime, 'unsupported time format')
   let text = content.toString('latin1')
   if (tag === Tag.utcTime) text = (text < '50' ? '20' : '19') + text.replace(/(?<=^\d{10})Z$/, '00Z')
   const [, year, month, day, hour, minute, second] = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(text) ?? []
@@ -143,10 +144,10 @@ function keyOf(info: DerReader): Certificate['key'] {
   const { id, parameters } = algorithm
   const curve = id === KeyType.ec && parameters?.tag === Tag.oid ? new DerReader(parameters.bytes).oid() : undefined
   const { bytes, unused } = info.bits()
-  demand(unused === 0, 'a key ends within a byte')
+  requireValidDer(unused === 0, 'a key ends within a byte')
   if (id === KeyType.rsa) {
     const numbers = new DerReader(bytes).enter()
-    demand(numbers.integer() > 0n && numbers.int64() > 0, 'invalid RSA public key')
+    requireValidDer(numbers.integer() > 0n && numbers.int64() > 0, 'invalid RSA public key')
   }
   return { ...algorithm, curve, value: bytes }
 }
@@ -172,16 +173,17 @@ function keyUsageOf(value: DerReader): Certificate['keyUsage'] {
 
 function constraintsOf(value: DerReader): Certificate['constraints'] {
   const halves = value.enter()
-  const half = (n: number): Names =>
-    namesOf(halves.maybeEnter(nestedField(n))?.all((list) => list.enter().item()) ?? [])
+  const half = (n: number): X509GeneralNames =>
+    namesOf(halves.maybeEnter(constructedContextTag(n))?.all((list) => list.enter().item()) ?? [])
   const constraints = { permitted: half(0), excluded: half(1) }
-  demand(value.isDone && halves.isDone, 'data after name constraints')
+  requireValidDer(value.isDone && halves.isDone, 'data after name constraints')
   return constraints
 }
 
 /** Groups GeneralName items by their kind (RFC 5280, 4.2.1.6). */
-function namesOf(items: readonly DerItem[]): Names {
-  const all = (n: number): Buffer[] => items.filter(({ tag }) => tag === plainField(n)).map(({ content }) => content)
+function namesOf(items: readonly DerItem[]): X509GeneralNames {
+  const all = (n: number): Buffer[] =>
+    items.filter(({ tag }) => tag === primitiveContextTag(n)).map(({ content }) => content)
   const texts = (n: number): string[] => all(n).map((bytes) => bytes.toString('latin1'))
   const names = { emails: texts(1), dns: texts(2), uris: texts(6), ips: all(7) }
   return { ...names, otherCount: items.length - Object.values(names).flat().length }
@@ -193,14 +195,14 @@ function namesOf(items: readonly DerItem[]): Names {
  */
 const UNUSED_EXTENSIONS = new Map<string, (value: DerReader) => unknown>([
   [Extension.subjectKeyId, (value) => value.item(Tag.octets)],
-  [Extension.authorityKeyId, (value) => value.enter().maybeEnter(plainField(0))],
+  [Extension.authorityKeyId, (value) => value.enter().maybeEnter(primitiveContextTag(0))],
   [Extension.inhibitAnyPolicy, (value) => value.int64()],
   [
     Extension.authorityInfoAccess,
     (value) =>
       value.enter().all((list) => {
         const access = list.enter()
-        return [access.oid(), access.maybeEnter(plainField(6))]
+        return [access.oid(), access.maybeEnter(primitiveContextTag(6))]
       }),
   ],
   [
@@ -208,15 +210,15 @@ const UNUSED_EXTENSIONS = new Map<string, (value: DerReader) => unknown>([
     (value) =>
       value.enter().all((list) => {
         // A distribution point's name must be the `fullName` alternative.
-        const names = list.enter().maybeEnter(nestedField(0))?.enter(nestedField(0))
-        while (names?.has(plainField(6)) === true) names.item()
+        const names = list.enter().maybeEnter(constructedContextTag(0))?.enter(constructedContextTag(0))
+        while (names?.has(primitiveContextTag(6)) === true) names.item()
       }),
   ],
   [
     Extension.policyConstraints,
     (value) => {
       const fields = value.enter()
-      for (const tag of [plainField(0), plainField(1)]) if (fields.has(tag)) fields.int64(tag)
+      for (const tag of [primitiveContextTag(0), primitiveContextTag(1)]) if (fields.has(tag)) fields.int64(tag)
     },
   ],
   [

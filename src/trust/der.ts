@@ -19,9 +19,9 @@ export const Tag = {
   set: 0x31,
 } as const
 
-/** Tags of the context-specific field `[n]`: primitive (`plainField`), and constructed (`nestedField`). */
-export const plainField = (n: number): number => 0x80 + n
-export const nestedField = (n: number): number => 0xa0 + n
+/** Tags of the context-specific field `[n]`: primitive (`primitiveContextTag`), and constructed (`constructedContextTag`). */
+export const primitiveContextTag = (n: number): number => 0x80 + n
+export const constructedContextTag = (n: number): number => 0xa0 + n
 
 export interface DerItem {
   readonly tag: number
@@ -51,17 +51,17 @@ export class DerReader {
   item(wanted?: number): DerItem {
     const [bytes, at] = [this.#bytes, this.#at]
     const [tag, first] = [bytes[at], bytes[at + 1]]
-    demand(tag !== undefined && first !== undefined, 'an item is missing')
-    demand((tag & 0x1f) !== 0x1f && tag === (wanted ?? tag), 'unexpected tag')
+    requireValidDer(tag !== undefined && first !== undefined, 'an item is missing')
+    requireValidDer((tag & 0x1f) !== 0x1f && tag === (wanted ?? tag), 'unexpected tag')
     let [start, length] = [at + 2, first]
     if (first >= 0x80) {
       const count = first - 0x80
-      demand(count >= 1 && count <= 4 && start + count <= bytes.length, 'invalid length')
+      requireValidDer(count >= 1 && count <= 4 && start + count <= bytes.length, 'invalid length')
       length = bytes.readUIntBE(start, count)
-      demand(length >= 0x80 && bytes[start] !== 0, 'padded length')
+      requireValidDer(length >= 0x80 && bytes[start] !== 0, 'padded length')
       start += count
     }
-    demand(start + length <= bytes.length, 'an item is cut off')
+    requireValidDer(start + length <= bytes.length, 'an item is cut off')
     this.#at = start + length
     return { tag, bytes: bytes.subarray(at, this.#at), content: bytes.subarray(start, this.#at) }
   }
@@ -86,22 +86,22 @@ export class DerReader {
   flag(): boolean {
     if (!this.has(Tag.boolean)) return false
     const { content } = this.item()
-    demand(content.length === 1 && (content[0] === 0 || content[0] === 0xff), 'invalid boolean')
+    requireValidDer(content.length === 1 && (content[0] === 0 || content[0] === 0xff), 'invalid boolean')
     return content[0] !== 0
   }
 
   integer(tag: number = Tag.integer): bigint {
     const { content } = this.item(tag)
-    demand(content.length > 0, 'empty integer')
+    requireValidDer(content.length > 0, 'empty integer')
     // DER demands the shortest form: if the first nine bits are equal, the first byte is redundant.
-    demand(content.length === 1 || ![0, -1].includes(content.readInt16BE() >> 7), 'padded integer')
+    requireValidDer(content.length === 1 || ![0, -1].includes(content.readInt16BE() >> 7), 'padded integer')
     return signedInteger(content)
   }
 
   /** Reads an integer that fits into Go's `int`. */
   int64(tag: number = Tag.integer): number {
     const value = this.integer(tag)
-    demand(value === BigInt.asIntN(64, value), 'integer too large')
+    requireValidDer(value === BigInt.asIntN(64, value), 'integer too large')
     return Number(value)
   }
 
@@ -109,20 +109,20 @@ export class DerReader {
   bits(): { readonly bytes: Buffer; readonly unused: number } {
     const { content } = this.item(Tag.bits)
     const [unused = 8, bytes] = [content[0], content.subarray(1)]
-    demand(unused < 8 && ((bytes.at(-1) ?? 0xff) & ((1 << unused) - 1)) === 0, 'invalid bit string')
+    requireValidDer(unused < 8 && ((bytes.at(-1) ?? 0xff) & ((1 << unused) - 1)) === 0, 'invalid bit string')
     return { bytes, unused }
   }
 
   /** Returns an object identifier in dotted form. Go limits its numbers to 31 bits, except in policies. */
   oid(bitsMax = 31n): string {
     const { content } = this.item(Tag.oid)
-    demand((content.at(-1) ?? 0x80) < 0x80, 'an identifier is cut off')
+    requireValidDer((content.at(-1) ?? 0x80) < 0x80, 'an identifier is cut off')
     const numbers: bigint[] = []
     let value = 0n
     for (const byte of content) {
-      demand(value !== 0n || byte !== 0x80, 'padded identifier')
+      requireValidDer(value !== 0n || byte !== 0x80, 'padded identifier')
       value = (value << 7n) | BigInt(byte & 0x7f)
-      demand(value >> bitsMax === 0n, 'identifier too large')
+      requireValidDer(value >> bitsMax === 0n, 'identifier too large')
       if (byte >= 0x80) continue
       numbers.push(value)
       value = 0n
@@ -137,6 +137,6 @@ export class DerReader {
 export const signedInteger = (content: Buffer): bigint =>
   BigInt.asIntN(8 * content.length, BigInt(`0x0${content.toString('hex')}`))
 
-export function demand(condition: boolean, problem: string): asserts condition {
+export function requireValidDer(condition: boolean, problem: string): asserts condition {
   if (!condition) throw new MalformedDer(problem)
 }

@@ -1,18 +1,18 @@
 export { MalformedDer } from './der.js'
 export { matchesHost } from './names.js'
 export { Extension, Signature, Usage } from './oids.js'
-export { serialsIn } from './revocation-list.js'
+export { revokedSerialsIn } from './revocation-list.js'
 export {
-  type ServerChecks,
+  type ServerVerifyOptions,
   clientCasOf,
-  clientRefusal,
+  clientCertificateError,
   connectTrusted,
-  serverRefusal,
-  trustingContext,
-  trustingOptions,
+  serverCertificateError,
+  deferredVerifyContext,
+  deferredVerifyOptions,
   withGoKeySizes,
 } from './sockets.js'
 export { systemCas } from './system-cas.js'
 export { type TlsInput, tlsInput } from './tls-input.js'
-export { invalidityOf } from './validity.js'
+export { certificateValidityProblem } from './validity.js'
 export { TrustedCas, certificatesIn, forbiddenHost } from './verify.js'

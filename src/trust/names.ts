@@ -1,7 +1,7 @@
 // Compares the names in a certificate with a host, and with the name constraints of a CA, as Go does.
 
 import { ipBytes } from '../base/index.js'
-import type { Certificate, Names } from './certificate.js'
+import type { Certificate, X509GeneralNames } from './certificate.js'
 
 const HOST = /^\w[\w-]*(\.\w[\w-]*)*$/
 /** A domain without empty labels, spaces or a final dot. */
@@ -10,11 +10,14 @@ const DOMAIN = /^[!-\-/-~]+(\.[!-\-/-~]+)*$/
 /** Tells whether a certificate with these alternative names is valid for a host name or address. */
 export function matchesHost({ dns, ips }: Record<'dns' | 'ips', readonly string[]>, host: string): boolean {
   const addresses = ips.map((ip) => Buffer.from(ipBytes(ip) ?? [])).filter(({ length }) => length > 0)
-  return hostRefusal({ dns, ips: addresses }, host) === undefined
+  return hostMismatchReason({ dns, ips: addresses }, host) === undefined
 }
 
 /** Returns Go's reason why `names` do not cover `host`; undefined if they do. */
-export function hostRefusal({ dns, ips }: Pick<Names, 'dns' | 'ips'>, host: string): string | undefined {
+export function hostMismatchReason(
+  { dns, ips }: Pick<X509GeneralNames, 'dns' | 'ips'>,
+  host: string,
+): string | undefined {
   const address = ipBytes(host.replace(/^\[(.*)\]$/, '$1'))
   if (address !== undefined) {
     if (ips.some((ip) => unmapped(ip).equals(unmapped(Buffer.from(address))))) return undefined
@@ -34,9 +37,9 @@ function covers(pattern: string, host: string): boolean {
 }
 
 /** Returns why a CA's constraints forbid one of a certificate's names; undefined if they allow all. */
-export function constraintRefusal(
+export function nameConstraintViolation(
   { permitted, excluded }: NonNullable<Certificate['constraints']>,
-  { dns, ips, emails, uris }: Names,
+  { dns, ips, emails, uris }: X509GeneralNames,
 ): string | undefined {
   const judge = <T>(
     label: string,

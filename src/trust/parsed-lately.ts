@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 /** Size of the cache. A process has only a few sets of TLS files: for peers, clients and backups. */
 const ENTRIES_MAX = 4
 
-export class ParsedLately<T> {
+export class PemParseCache<T> {
   /** Cached values by the hash of their inputs, least recently used first. */
   readonly #byDigest = new Map<string, T>()
 

@@ -1,6 +1,6 @@
 // Decodes the serial numbers of a revocation list (RFC 5280, 5.1). Like etcd it checks neither signature nor dates.
 
-import { DerReader, Tag, demand, nestedField, signedInteger } from './der.js'
+import { DerReader, Tag, requireValidDer, constructedContextTag, signedInteger } from './der.js'
 
 /** Formats a serial number as etcd compares and logs it: in lower-case hex, without sign and leading zeros. */
 export const serialText = (hex: string): string => hex.toLowerCase().replace(/^-?0*(?=.)/, '')
@@ -9,7 +9,7 @@ export const serialText = (hex: string): string => hex.toLowerCase().replace(/^-
  * Yields each serial number. Differs: a list of version 1 is read too.
  * @throws MalformedDer
  */
-export function* serialsIn(der: Buffer): Generator<string, void> {
+export function* revokedSerialsIn(der: Buffer): Generator<string, void> {
   const whole = new DerReader(der).enter()
   const body = whole.enter()
   whole.item(Tag.sequence) // signature algorithm
@@ -17,23 +17,23 @@ export function* serialsIn(der: Buffer): Generator<string, void> {
   if (body.has(Tag.integer)) body.item() // version
   body.item(Tag.sequence) // signature algorithm
   body.item(Tag.sequence) // issuer
-  demand(skipTime(body), 'no time of issue')
+  requireValidDer(skipTime(body), 'no time of issue')
   skipTime(body) // next update
   const entries = body.maybeEnter(Tag.sequence)
   // Only extensions may follow. Anything else could be the entries with a corrupt tag, which must not be skipped.
   if (!body.isDone) body.item(EXTENSIONS)
-  demand(body.isDone, 'data after the extensions')
+  requireValidDer(body.isDone, 'data after the extensions')
   while (entries?.isDone === false) {
     const entry = entries.enter()
     const { content } = entry.item(Tag.integer)
-    demand(content.length > 0 && skipTime(entry), 'invalid entry')
+    requireValidDer(content.length > 0 && skipTime(entry), 'invalid entry')
     entry.maybeEnter(Tag.sequence) // extensions
-    demand(entry.isDone, 'data after an entry')
+    requireValidDer(entry.isDone, 'data after an entry')
     yield serialText(content[0]! < 0x80 ? content.toString('hex') : signedInteger(content).toString(16))
   }
 }
 
-const EXTENSIONS = nestedField(0)
+const EXTENSIONS = constructedContextTag(0)
 
 function skipTime(reader: DerReader): boolean {
   const isTime = reader.has(Tag.utcTime) || reader.has(Tag.generalizedTime)

@@ -4,13 +4,13 @@
 
 import { isUtf8 } from 'node:buffer'
 import { ipBytes } from '../base/index.js'
-import type { Certificate, Names } from './certificate.js'
+import type { Certificate, X509GeneralNames } from './certificate.js'
 import { type DerItem, Tag } from './der.js'
-import { constraintRefusal, hostRefusal } from './names.js'
+import { nameConstraintViolation, hostMismatchReason } from './names.js'
 import { Curve, Extension, HASH_BYTES, KeyType, Signature, Usage } from './oids.js'
-import { outsideText } from './validity.js'
+import { validityPeriodProblem } from './validity.js'
 
-export interface Purpose {
+export interface VerificationPurpose {
   readonly usage: 'server' | 'client'
   /** The leaf must be valid for one of these hosts, if there are any. */
   readonly hosts: readonly string[]
@@ -18,8 +18,8 @@ export interface Purpose {
 }
 
 /** Position of a certificate in a path. */
-export interface Place {
-  readonly purpose: Purpose
+export interface PathPosition {
+  readonly purpose: VerificationPurpose
   /** The path from the leaf to the certificate that this one has signed. Empty for the leaf. */
   readonly below: readonly Certificate[]
   readonly isAnchor: boolean
@@ -36,7 +36,7 @@ const RSA_BITS_MIN = 1024
 const RSA_BITS_MAX = 8192
 
 /** Rules that each certificate must pass by itself, whether it was sent or is a trusted CA on the path. */
-export const FORM_RULES: readonly Rule<undefined>[] = [
+export const WELL_FORMEDNESS_RULES: readonly Rule<undefined>[] = [
   {
     name: 'version',
     // Corresponds to Go's `parseCertificate`; see RFC 5280, 4.1.2.1
@@ -153,7 +153,7 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
 ]
 
 /** Rules for each certificate of a path whose signatures are valid. */
-export const PATH_RULES: readonly Rule<Place>[] = [
+export const PATH_RULES: readonly Rule<PathPosition>[] = [
   {
     name: 'critical extensions',
     // Corresponds to Go's `isValid`; see RFC 5280, 4.2, 6.1.4 (o)
@@ -166,7 +166,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
     name: 'validity',
     // Corresponds to Go's `isValid`; see RFC 5280, 6.1.3 (a)(2)
     check: ({ notBeforeMs, notAfterMs }, { purpose: { nowMs }, below }) => {
-      const why = outsideText(notBeforeMs, notAfterMs, nowMs)
+      const why = validityPeriodProblem(notBeforeMs, notAfterMs, nowMs)
       return why && `x509: certificate has expired or is not yet valid: ${below.length > 0 ? 'its CA' : 'it'} ${why}`
     },
   },
@@ -197,7 +197,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
     name: 'host name',
     // Corresponds to Go's `VerifyHostname`; see RFC 5280, 4.2.1.6
     check: ({ names }, { below, purpose }) => {
-      const refusals = below.length === 0 ? purpose.hosts.map((host) => hostRefusal(names, host)) : []
+      const refusals = below.length === 0 ? purpose.hosts.map((host) => hostMismatchReason(names, host)) : []
       return !refusals.includes(undefined) && refusals[0]
     },
   },
@@ -236,7 +236,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
     name: 'name constraints',
     // Corresponds to Go's `checkChainConstraints`; see RFC 5280, 6.1.3 (b), (c)
     check: ({ constraints }, { below }) => {
-      const refusal = constraints && below.map(({ names }) => constraintRefusal(constraints, names)).find(Boolean)
+      const refusal = constraints && below.map(({ names }) => nameConstraintViolation(constraints, names)).find(Boolean)
       return refusal && `x509: a root or intermediate certificate is not authorized to sign for this name: ${refusal}`
     },
   },
@@ -251,9 +251,9 @@ const NEVER_CRITICAL: readonly string[] = [
 
 const isAmong = (table: Readonly<Record<string, string>>, id = ''): boolean => Object.values(table).includes(id)
 const repeats = (ids: readonly string[]): boolean => new Set(ids).size < ids.length
-const textsOf = ({ dns, emails, uris }: Names): string[] => [...dns, ...emails, ...uris]
-const knownCount = (names: Names): number => textsOf(names).length + names.ips.length
-const subtreesOf = ({ constraints }: Certificate): Names[] =>
+const textsOf = ({ dns, emails, uris }: X509GeneralNames): string[] => [...dns, ...emails, ...uris]
+const knownCount = (names: X509GeneralNames): number => textsOf(names).length + names.ips.length
+const subtreesOf = ({ constraints }: Certificate): X509GeneralNames[] =>
   constraints === undefined ? [] : [constraints.permitted, constraints.excluded]
 
 function isUnderstood(id: string, certificate: Certificate): boolean {
@@ -303,7 +303,7 @@ function isRange(range: Buffer): boolean {
   return (range.length === 8 || range.length === 32) && !mask.includes('01')
 }
 
-const hasDomains = (subtrees: Names): boolean =>
+const hasDomains = (subtrees: X509GeneralNames): boolean =>
   textsOf(subtrees).every((domain) => !/[^!-~]|\.\.|\.$/.test(domain)) &&
   subtrees.uris.every((domain) => ipBytes(domain) === undefined) &&
   subtrees.emails.every((tree) => /^([\w+-]+(\.[\w+-]+)*@[^.@])?[^@]*$/.test(tree))

@@ -23,7 +23,7 @@ type Connection = Pick<TLSSocket, 'getPeerCertificate' | 'getPeerX509Certificate
 /** A leaf, then other certificates. */
 export type Chain = readonly X509Certificate[]
 
-export interface Judge {
+export interface ChainVerifier {
   readonly cas: TrustedCas
   readonly nowMs: number
   /** Returns why the leaf is invalid whatever its chain; undefined if it may be valid. */
@@ -51,7 +51,7 @@ const WAIT_MAX_MS = 3_600_000
 const NO_ROOM =
   ' (this process reads no more alternative intermediates: restart it, add the issuing CA to the trusted file, or use the newest Node.js 24)'
 
-export class SentChains {
+export class SentChainChecker {
   /** LRU caches of accepted chains and of rejections. Both are keyed by a hash of the linked chain. */
   readonly #admitted = new Map<string, Chain>()
   readonly #refused = new Map<string, Refused>()
@@ -62,7 +62,7 @@ export class SentChains {
   }
 
   /** Returns undefined if `judge` admits the chain. Call it once for a connection that has a certificate. */
-  refusalOf(socket: Connection, judge: Judge): string | undefined {
+  refusalOf(socket: Connection, judge: ChainVerifier): string | undefined {
     const { cas, nowMs } = judge
     const leaf = new X509Certificate(socket.getPeerCertificate().raw)
     const ofLeaf = judge.leafRefusal(leaf)

@@ -7,14 +7,14 @@ import type { AddressInfo } from 'node:net'
 import tls from 'node:tls'
 import t from 'tap'
 import { CertificateLab } from '#support/net/tls/certificates.js'
-import { type ServerChecks, connectTrusted, trustingContext } from './sockets.js'
+import { type ServerVerifyOptions, connectTrusted, deferredVerifyContext } from './sockets.js'
 
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
 for (const name of ['ca', 'other']) lab.createCa(name)
 for (const name of ['one', 'two']) lab.certificate('ca', name)
 const pair = (name: string) => ({ cert: lab.text(`${name}.crt`), key: lab.text(`${name}.key`) })
-const trusting = (ca: string): ServerChecks => ({ ...pair('two'), ca: [lab.text(`${ca}.crt`)] })
+const trusting = (ca: string): ServerVerifyOptions => ({ ...pair('two'), ca: [lab.text(`${ca}.crt`)] })
 
 t.test('a repeated dial parses no file again, whether it admits or refuses the server', async (t) => {
   const server = tls.createServer(pair('one'), (socket) => socket.on('error', () => undefined).resume())
@@ -45,7 +45,7 @@ t.test('a repeated dial parses no file again, whether it admits or refuses the s
 })
 
 t.test('only equal settings share a context, and few contexts are kept', async (t) => {
-  const others: ServerChecks[] = [
+  const others: ServerVerifyOptions[] = [
     trusting('other'),
     pair('one'),
     { cert: undefined, key: undefined },
@@ -53,7 +53,7 @@ t.test('only equal settings share a context, and few contexts are kept', async (
     { maxVersion: 'TLSv1.2' },
     { ciphers: 'ECDHE-RSA-AES128-GCM-SHA256' },
   ]
-  const contextWith = (other?: ServerChecks) => trustingContext({ ...trusting('ca'), ...other })
+  const contextWith = (other?: ServerVerifyOptions) => deferredVerifyContext({ ...trusting('ca'), ...other })
   const first = contextWith()
   for (const other of others) t.same([contextWith(other) === first, contextWith() === first], [false, true])
   for (const other of others) contextWith(other)

@@ -13,15 +13,15 @@ import {
   createSecureContext,
 } from 'node:tls'
 import { asError } from '../base/index.js'
-import { ParsedLately } from './parsed-lately.js'
+import { PemParseCache } from './parsed-lately.js'
 import { serialText } from './revocation-list.js'
-import { type Purpose, UNKNOWN_CA } from './rules.js'
-import { type Chain, type Judge, SentChains } from './sent-chains.js'
+import { type VerificationPurpose, UNKNOWN_CA } from './rules.js'
+import { type Chain, type ChainVerifier, SentChainChecker } from './sent-chains.js'
 import { systemCas } from './system-cas.js'
-import { type Refusal, TrustedCas } from './verify.js'
+import { type RuleViolation, TrustedCas } from './verify.js'
 
 /** Options of `tls.connect`, with two of our own. */
-export interface ServerChecks extends ConnectionOptions {
+export interface ServerVerifyOptions extends ConnectionOptions {
   /** A second host name that the certificate may have instead of the server's name. */
   readonly otherName?: string | undefined
   /** An additional check, which runs after the certificate has been verified. */
@@ -30,12 +30,12 @@ export interface ServerChecks extends ConnectionOptions {
 
 const UNVERIFIED = 'tls: failed to verify certificate: '
 /** Shared by the whole process, because it limits a memory leak of Node.js (see sent-chains.ts). */
-const chains = new SentChains(32 * 1024 * 1024)
+const chains = new SentChainChecker(32 * 1024 * 1024)
 /**
  * Global caches, because HTTP agents and libraries pass on only a connection's options, and could not carry a cache.
  */
-const parsedCas = new ParsedLately<TrustedCas>()
-const contexts = new ParsedLately<SecureContext>()
+const parsedCas = new PemParseCache<TrustedCas>()
+const contexts = new PemParseCache<SecureContext>()
 
 const casOf = (pems: readonly (string | Buffer)[]): TrustedCas =>
   parsedCas.get(pems, () => new TrustedCas(pems.map(String)))
@@ -50,7 +50,7 @@ export const withGoKeySizes = (ciphers = DEFAULT_CIPHERS): string =>
     : // OpenSSL wants a suite of TLS 1.2 in the list. Without a pre-shared key, this one is never negotiated.
       `${ciphers}${ciphers.split(':').every((name) => name.startsWith('TLS_')) ? ':PSK-AES128-GCM-SHA256' : ''}:@SECLEVEL=1`
 
-/** Returns the CAs for the context of a listener, and for `clientRefusal`. `pems` is undefined without a CA file. */
+/** Returns the CAs for the context of a listener, and for `clientCertificateError`. `pems` is undefined without a CA file. */
 export function clientCasOf(pems: readonly string[] | undefined): { readonly ca: string[]; readonly cas: TrustedCas } {
   if (pems !== undefined) return { ca: [...pems], cas: new TrustedCas(pems) }
   const { all, extra } = systemCas()
@@ -63,7 +63,11 @@ export function clientCasOf(pems: readonly string[] | undefined): { readonly ca:
  * Verifies a client after its handshake, and sets `socket.authorized`. Returns the reason if it is rejected. As in
  * etcd's `checkCRL`, `revoked` applies to the certificates that the client sent, whoever issued them. Never throws.
  */
-export function clientRefusal(socket: TLSSocket, cas: TrustedCas, revoked?: ReadonlySet<string>): string | undefined {
+export function clientCertificateError(
+  socket: TLSSocket,
+  cas: TrustedCas,
+  revoked?: ReadonlySet<string>,
+): string | undefined {
   const isVerified = socket.authorized
   socket.authorized = false
   try {
@@ -73,7 +77,7 @@ export function clientRefusal(socket: TLSSocket, cas: TrustedCas, revoked?: Read
       const nowMs = Date.now()
       const judge = isVerified
         ? afterOpenssl(cas, nowMs, revoked)
-        : byGo(cas, { usage: 'client', hosts: [], nowMs }, revoked)
+        : goRulesVerifier(cas, { usage: 'client', hosts: [], nowMs }, revoked)
       const refusal = chains.refusalOf(socket, judge)
       if (refusal !== undefined) return refusal
     }
@@ -87,7 +91,11 @@ export function clientRefusal(socket: TLSSocket, cas: TrustedCas, revoked?: Read
 /** `getPeerCertificate` returns null for a closed socket, and an empty object if no certificate was sent. */
 const hasCertificate = (certificate: PeerCertificate | null): boolean => certificate?.raw !== undefined
 
-export const byGo = (cas: TrustedCas, purpose: Purpose, revoked?: ReadonlySet<string>): Judge => ({
+export const goRulesVerifier = (
+  cas: TrustedCas,
+  purpose: VerificationPurpose,
+  revoked?: ReadonlySet<string>,
+): ChainVerifier => ({
   cas,
   nowMs: purpose.nowMs,
   leafRefusal: (leaf) => textOf(cas.leafRefusal(leaf, purpose)),
@@ -103,7 +111,7 @@ export const byGo = (cas: TrustedCas, purpose: Purpose, revoked?: ReadonlySet<st
  * behind another certificate with the same name, so a partial chain suffices only if its signatures lead to a trusted
  * CA.
  */
-const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<string> | undefined): Judge => ({
+const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<string> | undefined): ChainVerifier => ({
   cas,
   nowMs,
   leafRefusal: () => undefined,
@@ -117,7 +125,7 @@ const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<strin
     revocationIn(sent, revoked) ?? (isExact || cas.hasSignedPath(sent, nowMs) ? undefined : UNVERIFIED + UNKNOWN_CA),
 })
 
-const textOf = (refusal: Refusal | undefined): string | undefined => refusal && UNVERIFIED + refusal.text
+const textOf = (refusal: RuleViolation | undefined): string | undefined => refusal && UNVERIFIED + refusal.text
 
 function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): string | undefined {
   const serial = chain.map(({ serialNumber }) => serialText(serialNumber)).find((one) => revoked?.has(one))
@@ -125,9 +133,9 @@ function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): s
 }
 
 /**
- * Returns TLS options with which Node.js accepts any server. The caller must call `serverRefusal` after the handshake.
+ * Returns TLS options with which Node.js accepts any server. The caller must call `serverCertificateError` after the handshake.
  */
-export const trustingOptions = <Options extends ServerChecks>(options: Options): Options => ({
+export const deferredVerifyOptions = <Options extends ServerVerifyOptions>(options: Options): Options => ({
   ...options,
   ca: forOpenssl([options.ca ?? (options.rejectUnauthorized === false ? [] : systemCas().extra)].flat()),
   ciphers: withGoKeySizes(options.ciphers),
@@ -141,19 +149,20 @@ export const trustingOptions = <Options extends ServerChecks>(options: Options):
 const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => casOf(pems).withoutCycles() ?? pems
 
 /**
- * Returns the TLS context for a handshake that `serverRefusal` will verify. It uses only the options that `contextOf`
+ * Returns the TLS context for a handshake that `serverCertificateError` will verify. It uses only the options that `contextOf`
  * lists, and is shared by connections in which those are equal.
  */
-export const trustingContext = (options: ServerChecks): SecureContext => contextOf(trustingOptions(options))
+export const deferredVerifyContext = (options: ServerVerifyOptions): SecureContext =>
+  contextOf(deferredVerifyOptions(options))
 
-function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerChecks): SecureContext {
+function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerVerifyOptions): SecureContext {
   const create = (): SecureContext => createSecureContext({ ca, cert, key, ciphers, minVersion, maxVersion })
   if (Array.isArray(cert) || Array.isArray(key)) return create()
   return contexts.get([cert, key, ciphers, minVersion, maxVersion, ...[ca].flat()], create)
 }
 
-/** Verifies a server after a handshake with `trustingOptions(options)`. Call it before sending data. Never throws. */
-export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error | undefined {
+/** Verifies a server after a handshake with `deferredVerifyOptions(options)`. Call it before sending data. Never throws. */
+export function serverCertificateError(socket: TLSSocket, options: ServerVerifyOptions): Error | undefined {
   const { ca, servername, host, otherName, rejectUnauthorized, checkCertificate } = options
   if (rejectUnauthorized === false) return undefined
   try {
@@ -163,7 +172,7 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
     const hosts = otherName === undefined ? [name] : [name, otherName]
     if (!(socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined))) {
       const cas = ca === undefined ? systemCas().all : casOf([ca].flat())
-      const refusal = chains.refusalOf(socket, byGo(cas, { usage: 'server', hosts, nowMs: Date.now() }))
+      const refusal = chains.refusalOf(socket, goRulesVerifier(cas, { usage: 'server', hosts, nowMs: Date.now() }))
       if (refusal !== undefined) return new Error(refusal)
     }
     return checkCertificate?.(certificate)
@@ -172,15 +181,15 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
   }
 }
 
-/** Like `tls.connect`, verified by `serverRefusal`. A rejected socket is destroyed before any queued data is sent. */
-export function connectTrusted(options: ServerChecks): TLSSocket {
-  const trusting = trustingOptions(options)
-  // Turns off Node's host name check, since `serverRefusal` does it. `authorized` then reflects only the chain.
+/** Like `tls.connect`, verified by `serverCertificateError`. A rejected socket is destroyed before any queued data is sent. */
+export function connectTrusted(options: ServerVerifyOptions): TLSSocket {
+  const trusting = deferredVerifyOptions(options)
+  // Turns off Node's host name check, since `serverCertificateError` does it. `authorized` then reflects only the chain.
   const socket = connect({ ...trusting, secureContext: contextOf(trusting), checkServerIdentity: () => undefined })
   // Intercepts 'secureConnect', so that no listener gets that event for a server that is rejected.
   const emit = socket.emit.bind(socket) as (event: string | symbol, ...args: unknown[]) => boolean
   socket.emit = (event: string | symbol, ...args: unknown[]): boolean => {
-    const refusal = event === 'secureConnect' ? serverRefusal(socket, options) : undefined
+    const refusal = event === 'secureConnect' ? serverCertificateError(socket, options) : undefined
     if (refusal === undefined) return emit(event, ...args)
     socket.destroy(refusal)
     return false

@@ -5,8 +5,8 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join, delimiter } from 'node:path'
 import { rootCertificates } from 'node:tls'
-import { pemText, readPem } from '../base/index.js'
-import { readOperatorFileNow } from '../files/index.js'
+import { encodePem, readPem } from '../base/index.js'
+import { readOperatorFileSync } from '../files/index.js'
 import { TrustedCas, isCertificateBlock } from './verify.js'
 
 export interface SystemCas {
@@ -50,7 +50,7 @@ function textsOf(path: string): string[] {
   try {
     // Reading a pipe would block the process.
     return statSync(path).isFile()
-      ? [pemText(readPem(readOperatorFileNow(path)).blocks.filter(isCertificateBlock))]
+      ? [encodePem(readPem(readOperatorFileSync(path)).blocks.filter(isCertificateBlock))]
       : []
   } catch {
     return []

@@ -1,7 +1,7 @@
 // Prepares the CAs, certificate or key of a command or of the client for OpenSSL.
 
-import { keyBlockOf, pemCause, pemText, readPem } from '../base/index.js'
-import { isCertificateBlock, parsedBlock } from './verify.js'
+import { firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from '../base/index.js'
+import { isCertificateBlock, parseCertificateBlock } from './verify.js'
 
 export interface TlsInput {
   /** The relevant blocks, encoded again. It is empty if there are none; as a list of CAs, that trusts nobody. */
@@ -14,13 +14,13 @@ export interface TlsInput {
 
 export function tlsInput(kind: 'ca' | 'cert' | 'key', bytes: Uint8Array): TlsInput {
   const pem = readPem(bytes)
-  const key = keyBlockOf(pem)
+  const key = firstPrivateKeyBlock(pem)
   const blocks = kind !== 'key' ? pem.blocks.filter(isCertificateBlock) : key?.isEncrypted === false ? [key] : []
-  const isUsable = blocks.some((block) => kind === 'key' || parsedBlock(block).length > 0)
+  const isUsable = blocks.some((block) => kind === 'key' || parseCertificateBlock(block).length > 0)
   const lack = kind !== 'ca' && pem.blocks.length === 0 ? 'not' : kind === 'key' ? 'no usable key' : 'no certificate'
   return {
-    pem: Buffer.from(pemText(blocks)),
+    pem: Buffer.from(encodePem(blocks)),
     skipped: pem.skipped,
-    problem: isUsable ? undefined : `${lack} in PEM format${pemCause(pem)}`,
+    problem: isUsable ? undefined : `${lack} in PEM format${pemFailureHint(pem)}`,
   }
 }

@@ -7,9 +7,9 @@ import { type TLSSocket, rootCertificates } from 'node:tls'
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
-import { hostRefusal } from './names.js'
-import { SentChains } from './sent-chains.js'
-import { byGo } from './sockets.js'
+import { hostMismatchReason } from './names.js'
+import { SentChainChecker } from './sent-chains.js'
+import { goRulesVerifier } from './sockets.js'
 import { readSystemCas } from './system-cas.js'
 import { TrustedCas } from './verify.js'
 
@@ -34,7 +34,7 @@ t.test('a wildcard stands for one whole label', async (t) => {
   const names = { dns: ['*.local', 'x*.a.test', 'B.test'], ips: [], emails: [], uris: [] }
   const hosts = ['m.local', 'local', 'a.m.local', 'xy.a.test', 'b.TEST.', '']
   t.same(
-    hosts.filter((host) => hostRefusal(names, host) === undefined),
+    hosts.filter((host) => hostMismatchReason(names, host) === undefined),
     ['m.local', 'b.TEST.'],
   )
 })
@@ -46,10 +46,10 @@ class LeakingRuntime {
   cas = casOf('ca')
   nowMs = Date.parse(read('c').validFrom)
   revoked = new Set<string>()
-  readonly #chains: SentChains
+  readonly #chains: SentChainChecker
 
   constructor(lostBytesMax: number) {
-    this.#chains = new SentChains(lostBytesMax)
+    this.#chains = new SentChainChecker(lostBytesMax)
   }
 
   verdict(...names: string[]): string {
@@ -65,7 +65,7 @@ class LeakingRuntime {
         return once.pop() ?? read(names[0]!)
       },
     }
-    const judge = byGo(this.cas, { usage: 'client', hosts: [], nowMs: this.nowMs }, this.revoked)
+    const judge = goRulesVerifier(this.cas, { usage: 'client', hosts: [], nowMs: this.nowMs }, this.revoked)
     return this.#chains.refusalOf(socket as unknown as TLSSocket, judge) ?? 'admitted'
   }
 }

@@ -3,11 +3,13 @@
 import type { X509Certificate } from 'node:crypto'
 
 /** Returns `expired at TIME` or `is not valid before TIME`; undefined while the certificate is valid. */
-export const invalidityOf = ({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined =>
-  outsideText(Date.parse(validFrom), Date.parse(validTo), nowMs)
+export const certificateValidityProblem = (
+  { validFrom, validTo }: X509Certificate,
+  nowMs: number,
+): string | undefined => validityPeriodProblem(Date.parse(validFrom), Date.parse(validTo), nowMs)
 
-/** Like `invalidityOf`, for decoded times. */
-export function outsideText(notBeforeMs: number, notAfterMs: number, nowMs: number): string | undefined {
+/** Like `certificateValidityProblem`, for decoded times. */
+export function validityPeriodProblem(notBeforeMs: number, notAfterMs: number, nowMs: number): string | undefined {
   if (nowMs > notAfterMs) return `expired at ${timeText(notAfterMs)}`
   return nowMs < notBeforeMs ? `is not valid before ${timeText(notBeforeMs)}` : undefined
 }

@@ -6,13 +6,13 @@
 // signed are used.
 
 import { X509Certificate, createHash } from 'node:crypto'
-import { type PemBlock, decodePem, ipBytes, pemText } from '../base/index.js'
+import { type PemBlock, decodePem, ipBytes, encodePem } from '../base/index.js'
 import { type Certificate, decodeCertificate } from './certificate.js'
 import { MalformedDer } from './der.js'
-import { constraintRefusal } from './names.js'
-import { FORM_RULES, PATH_RULES, type Purpose, type Rule, UNKNOWN_CA } from './rules.js'
+import { nameConstraintViolation } from './names.js'
+import { WELL_FORMEDNESS_RULES, PATH_RULES, type VerificationPurpose, type Rule, UNKNOWN_CA } from './rules.js'
 
-export interface Refusal {
+export interface RuleViolation {
   /** Name of a rule in rules.ts, or of one of the three here: `structure`, `signed path` and `steps`. */
   readonly rule: string
   readonly text: string
@@ -20,15 +20,15 @@ export interface Refusal {
 
 /** Maximum signature checks per chain, as in Go's `buildChains`. Each path needs one, so this bounds the search. */
 const STEPS_MAX = 100
-const NO_PATH: Refusal = { rule: 'signed path', text: UNKNOWN_CA }
-const TOO_MANY_STEPS: Refusal = {
+const NO_PATH: RuleViolation = { rule: 'signed path', text: UNKNOWN_CA }
+const TOO_MANY_STEPS: RuleViolation = {
   rule: 'steps',
   text: 'x509: signature check attempts limit reached while verifying certificate chain',
 }
 
 /** Returns the certificates of a PEM text, each once, without those that cannot be read. */
 export const certificatesIn = (pem: string): X509Certificate[] =>
-  blocksIn(pem).flatMap((block) => (block.type === 'CERTIFICATE' ? parsedBlock(block) : []))
+  blocksIn(pem).flatMap((block) => (block.type === 'CERTIFICATE' ? parseCertificateBlock(block) : []))
 
 /** Matches the block types that OpenSSL reads as certificates. `TrustedCas` uses only `CERTIFICATE` as anchors. */
 export const isCertificateBlock = ({ type }: PemBlock): boolean => /^(TRUSTED |X509 )?CERTIFICATE$/.test(type)
@@ -40,9 +40,9 @@ const blocksIn = (pem: string): PemBlock[] => {
 }
 
 /** Returns the block's certificate in an array, or an empty array if it cannot be parsed. */
-export function parsedBlock(block: PemBlock): X509Certificate[] {
+export function parseCertificateBlock(block: PemBlock): X509Certificate[] {
   try {
-    return [new X509Certificate(pemText([block]))]
+    return [new X509Certificate(encodePem([block]))]
   } catch {
     return []
   }
@@ -54,7 +54,7 @@ export function forbiddenHost(ca: X509Certificate, host: string, kind: 'dns' | '
   if (isRefusal(certificate) || certificate.constraints === undefined) return undefined
   const ip = kind === 'ip' ? ipBytes(host) : undefined
   const names = ip === undefined ? { dns: [host], ips: [] } : { dns: [], ips: [Buffer.from(ip)] }
-  return constraintRefusal(certificate.constraints, { ...names, emails: [], uris: [], otherCount: 0 })
+  return nameConstraintViolation(certificate.constraints, { ...names, emails: [], uris: [], otherCount: 0 })
 }
 
 export class TrustedCas {
@@ -98,7 +98,7 @@ export class TrustedCas {
     // Drops the roots, and then repeatedly each CA whose issuer is not among the remaining ones. The CAs that are left
     // at the end are in a cycle, or lead into one.
     let open = blocks.flatMap((block) =>
-      parsedBlock(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
+      parseCertificateBlock(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
     )
     for (let before = Infinity; open.length < before;) {
       before = open.length
@@ -106,12 +106,12 @@ export class TrustedCas {
       open = open.filter(({ x509 }) => subjects.has(wordsOf(x509.issuer)))
     }
     if (open.length === 0) return undefined
-    return blocks.flatMap((one) => (open.some(({ block }) => block === one) ? [] : pemText([one])))
+    return blocks.flatMap((one) => (open.some(({ block }) => block === one) ? [] : encodePem([one])))
   }
 
   /** `sent` is the other side's chain: its leaf, then the rest in any order. Returns undefined if it is valid. */
-  refusalOf(sent: readonly X509Certificate[], purpose: Purpose): Refusal | undefined {
-    let first: Refusal | undefined
+  refusalOf(sent: readonly X509Certificate[], purpose: VerificationPurpose): RuleViolation | undefined {
+    let first: RuleViolation | undefined
     for (const path of this.#paths(sent)) {
       if ('rule' in path) return path
       const refusal = pathRefusal(path, purpose, true)
@@ -124,7 +124,7 @@ export class TrustedCas {
   }
 
   /** Checks the leaf by itself. If it is rejected, no chain can make it valid. */
-  leafRefusal(leaf: X509Certificate, purpose: Purpose): Refusal | undefined {
+  leafRefusal(leaf: X509Certificate, purpose: VerificationPurpose): RuleViolation | undefined {
     return pathRefusal([leaf], purpose, this.has(leaf))
   }
 
@@ -139,7 +139,7 @@ export class TrustedCas {
   /**
    * Yields each path with valid signatures from the leaf to an anchor. Ends with a refusal after `STEPS_MAX` checks.
    */
-  *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[] | Refusal, void, void> {
+  *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[] | RuleViolation, void, void> {
     if (leaf === undefined) return
     if (this.has(leaf)) return yield [leaf]
     const children: readonly X509Certificate[] = [leaf, ...others]
@@ -194,7 +194,11 @@ function hasKey(x509: X509Certificate): boolean {
 }
 
 /** Returns the first rule that a path, leaf first, breaks. `isAnchored` says that its last certificate is trusted. */
-function pathRefusal(signed: readonly X509Certificate[], purpose: Purpose, isAnchored: boolean): Refusal | undefined {
+function pathRefusal(
+  signed: readonly X509Certificate[],
+  purpose: VerificationPurpose,
+  isAnchored: boolean,
+): RuleViolation | undefined {
   const below: Certificate[] = []
   for (const [i, x509] of signed.entries()) {
     const certificate = wellFormed(x509)
@@ -207,25 +211,26 @@ function pathRefusal(signed: readonly X509Certificate[], purpose: Purpose, isAnc
   return undefined
 }
 
-function wellFormed(x509: X509Certificate): Certificate | Refusal {
-  const malformed = (why: string): Refusal => ({ rule: 'structure', text: `x509: malformed certificate: ${why}` })
+function wellFormed(x509: X509Certificate): Certificate | RuleViolation {
+  const malformed = (why: string): RuleViolation => ({ rule: 'structure', text: `x509: malformed certificate: ${why}` })
   if (!hasKey(x509)) return malformed('unreadable public key')
   try {
     const certificate = decodeCertificate(x509)
-    return firstBroken(FORM_RULES, certificate, undefined) ?? certificate
+    return firstBroken(WELL_FORMEDNESS_RULES, certificate, undefined) ?? certificate
   } catch (error) {
     if (error instanceof MalformedDer) return malformed(error.message)
     throw error
   }
 }
 
-const isRefusal = (value: Certificate | Refusal | undefined): value is Refusal => value !== undefined && 'rule' in value
+const isRefusal = (value: Certificate | RuleViolation | undefined): value is RuleViolation =>
+  value !== undefined && 'rule' in value
 
 function firstBroken<Context>(
   rules: readonly Rule<Context>[],
   certificate: Certificate,
   context: Context,
-): Refusal | undefined {
+): RuleViolation | undefined {
   for (const { name, check } of rules) {
     const text = check(certificate, context)
     if (typeof text === 'string') return { rule: name, text }

@@ -8,8 +8,8 @@ import ts from 'typescript'
 import t from 'tap'
 import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/index.js'
 import { GATE_SPECS } from '#src/server/config/feature-gates.js'
-import type { Effect, FlagKind } from '#src/server/config/flag-row.js'
-import { FLAG_NAMES, type FlagName, rowOf } from '#src/server/config/flag-table.js'
+import type { FlagEffect, FlagKind } from '#src/server/config/flag-row.js'
+import { FLAG_NAMES, type FlagName, flagDefinition } from '#src/server/config/flag-table.js'
 import { repositoryRoot } from '../support/repository.js'
 
 /** Valid values other than the defaults, by type of the flag. */
@@ -77,7 +77,7 @@ const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
 /** Flags that have their effect within config/: it refuses, prints, or reads another source. */
 const WITHIN_CONFIG: ReadonlySet<FlagName> = new Set<FlagName>(['logger', 'config-file', 'version'])
 
-const works = (effect: Effect): boolean => effect.state === 'works'
+const works = (effect: FlagEffect): boolean => effect.state === 'works'
 
 const configOf = (argv: readonly string[]): ServerConfig => {
   const outcome = loadConfig(argv, {}, () => new Uint8Array(), UNKNOWN_PLATFORM)
@@ -207,13 +207,15 @@ t.test('every setting is read, and every option derived from one', async (t) => 
 
 t.test('every flag documented as working is read', async (t) => {
   for (const flag of FLAG_NAMES) {
-    const { kind, initial: text, effect } = rowOf(flag)
+    const { kind, initial: text, effect } = flagDefinition(flag)
     if (!works(effect) || WITHIN_CONFIG.has(flag) || kind === 'ignored') continue
     const argv = GIVEN[flag] ?? [`--${flag}=${kind === 'bool' ? String(text !== 'true') : OTHER[kind]}`]
     const changed = changedBy(argv)
     // A deprecated flag sets its successor.
     const flags = differences(initial.flags, configOf(argv).flags).map(([name]) => name as FlagName)
-    const isRead = flags.some((name) => isReadByName(name) && (name === flag || rowOf(flag).successor !== undefined))
+    const isRead = flags.some(
+      (name) => isReadByName(name) && (name === flag || flagDefinition(flag).successor !== undefined),
+    )
     t.ok(
       (isRead || changed.length > 0) && changed.every((name) => read.has(name)),
       `--${flag} changes ${changed.join(', ') || 'nothing'}`,

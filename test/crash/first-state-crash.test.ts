@@ -10,7 +10,7 @@ import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#support/env.js'
 import { matches } from '#support/match.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
-import { appliedIndexOf, catchUpStore, openNewest } from '#src/member/snapshot/stores.js'
+import { appliedIndexOf, catchUpStore, openNewestStore } from '#src/member/snapshot/stores.js'
 import { restoreMember } from '#src/server/import/index.js'
 import { directoriesIn } from '#support/server/import.js'
 import { encodeKeyValue } from '#src/proto/index.js'
@@ -113,7 +113,7 @@ class Machine {
     assert.deepEqual(await changedOf(fs, foreignInMember(this.#places)), [])
     const options = { clock: quickClock(), logger: silentLogger, segmentBytes: 8192 }
     const hadLog = await hasWal(fs, walDir)
-    const opened = await openNewest({ directories, logger: silentLogger })
+    const opened = await openNewestStore({ directories, logger: silentLogger })
     const { log } = await startLog(
       {
         exists: async () => hadLog,

@@ -7,9 +7,9 @@ import { Membership, RowBuffer, replayMembership } from '#src/core/apply/index.j
 import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { type LogEntry, type RecoveredLog, silentLogger } from '#src/env/index.js'
-import { forceNewCluster, withoutUnfinished } from '#src/member/index.js'
+import { forceNewCluster, withoutInterruptedForce } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
-import { committedByChange } from '#src/core/raft/log.js'
+import { commitImpliedByConfChanges } from '#src/core/raft/log.js'
 import { createWal, openWal } from '#src/storage/index.js'
 import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 
@@ -48,7 +48,7 @@ const prepare = async (fs: SimFileSystem): Promise<void> => {
 const force = async (fs: SimFileSystem): Promise<void> => {
   const { wal, recovered } = await openWal(fs, WAL, SNAP, OPTIONS)
   const nothing = { applied: { index: index(0), term: term(0) }, membership: new Membership(new RowBuffer(), 1) }
-  const started = withoutUnfinished({ ...IDS, log: wal, recovered, isNew: false, remotes: [] }, index(0))
+  const started = withoutInterruptedForce({ ...IDS, log: wal, recovered, isNew: false, remotes: [] }, index(0))
   await forceNewCluster(started, nothing, silentLogger)
   await wal.close()
 }
@@ -59,7 +59,7 @@ const force = async (fs: SimFileSystem): Promise<void> => {
  */
 const clusterIn = ({ entries, hardState }: RecoveredLog): number => {
   const membership = new Membership(new RowBuffer(), 1)
-  const commit = Math.max(hardState.commit, committedByChange(entries))
+  const commit = Math.max(hardState.commit, commitImpliedByConfChanges(entries))
   const committed = entries.filter((entry) => entry.index <= commit)
   replayMembership(membership, committed, silentLogger)
   return membership.size
@@ -68,7 +68,7 @@ const clusterIn = ({ entries, hardState }: RecoveredLog): number => {
 const read = async (fs: SimFileSystem): Promise<RecoveredLog> => {
   const { wal, recovered } = await openWal(fs, WAL, SNAP, OPTIONS)
   await wal.close()
-  return withoutUnfinished({ ...IDS, log: wal, recovered, isNew: false, remotes: [] }, index(0)).recovered
+  return withoutInterruptedForce({ ...IDS, log: wal, recovered, isNew: false, remotes: [] }, index(0)).recovered
 }
 
 t.test('survives a crash at any step', async (t) => {

@@ -7,7 +7,7 @@ import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { type Backend, BUCKETS, type BackendDirectories, silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
+import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#support/member/snapshot.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
 import { quickClock } from '#support/env.js'
@@ -91,7 +91,7 @@ class Machine {
       if (!DATABASE_BYTES.equals(this.fs.content(DATABASE))) return 'the original has changed'
       return (await this.fs.exists(`${MEMBER}/etcd`)) ? 'the original is in two places' : undefined
     }
-    const store = await openNewest({ directories: this.directories, logger: silentLogger })
+    const store = await openNewestStore({ directories: this.directories, logger: silentLogger })
     return (await dumpRows(store.backend)).includes('authUsers') ? undefined : 'neither original nor store'
   }
 
@@ -107,7 +107,7 @@ class Machine {
     const { wal, recovered } = await openWal(this.fs, `${kept}/wal`, `${kept}/snap`, WAL_OPTIONS)
     await wal.close()
     if (recovered.entries.length !== APPLIED + 1) return `the kept log has ${recovered.entries.length} entries`
-    const store = await openNewest({ directories: this.directories, logger: silentLogger })
+    const store = await openNewestStore({ directories: this.directories, logger: silentLogger })
     if (appliedIndexOf(store.backend) !== APPLIED) return `applied ${appliedIndexOf(store.backend)}`
     return (await dumpRows(store.backend)) === expected ? undefined : 'the rows are others'
   }
@@ -117,7 +117,7 @@ const expectedRows = async (): Promise<string> => {
   const machine = new Machine(0)
   await machine.prepare()
   await machine.import()
-  return dumpRows((await openNewest({ directories: machine.directories, logger: silentLogger })).backend)
+  return dumpRows((await openNewestStore({ directories: machine.directories, logger: silentLogger })).backend)
 }
 
 t.test(

@@ -4,8 +4,8 @@
 import t from 'tap'
 import { index, term } from '#src/base/index.js'
 import type { FileSystem } from '#src/env/index.js'
-import { leaveDatabase } from '#src/member/index.js'
-import { LOG_BYTES } from '#src/server/import/refresh-schedule.js'
+import { writeDatabaseForEtcd } from '#src/member/index.js'
+import { REFRESH_LOG_BYTES } from '#src/server/import/refresh-schedule.js'
 import { planPlainFile } from '#src/storage/index.js'
 import { matches, rejects } from '#support/match.js'
 import { DATABASE, Disk, INTERVAL_MS, KEPT_FREE_BYTES, KeepingMember, PLACES, settled } from './kept-member.js'
@@ -140,7 +140,7 @@ t.test('a write checks the free space before and while it runs, and reports path
     const write = { fs, planFile: planPlainFile, freeBytes: async () => free.shift()!, reserveBytes: 700 }
     const message =
       /^\/snap\/db needs 178\d{5} bytes, and 700 bytes must stay free for the log, but the disk has \d+ bytes/
-    await rejects(t, leaveDatabase(write, '/snap', rows), message)
+    await rejects(t, writeDatabaseForEtcd(write, '/snap', rows), message)
     t.equal(written === 0, isAtStart)
   }
 })
@@ -166,15 +166,15 @@ t.test('a long log starts a refresh early, and removes a file whose refresh does
     t.throws(() => member.database.log.append(undefined, [entry]), /follows entry/)
   }
   await member.write(1)
-  grow(LOG_BYTES)
+  grow(REFRESH_LOG_BYTES)
   await member.wait(1000)
   t.equal(await disk.indexOf(), 4)
   let goOn = (): void => undefined
   member.captureDelay = new Promise((resolve) => (goOn = resolve))
   await member.write(1)
-  grow(LOG_BYTES)
+  grow(REFRESH_LOG_BYTES)
   await member.wait(1000)
-  grow(3 * LOG_BYTES)
+  grow(3 * REFRESH_LOG_BYTES)
   await member.wait(1000)
   goOn()
   await settled()

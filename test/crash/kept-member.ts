@@ -4,13 +4,19 @@ import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
 import { seededRandom } from '#support/base.js'
 import { type BackendRow, type LogSnapshot, type RecoveredLog, silentLogger } from '#src/env/index.js'
 import { HandClock, quickClock } from '#support/env.js'
-import { type Capture, type OpenStore, SwitchedBackend, appliedIndexOf, completeStore } from '#src/member/index.js'
+import {
+  type CapturedState,
+  type OpenStore,
+  SwitchedBackend,
+  appliedIndexOf,
+  completeStore,
+} from '#src/member/index.js'
 import {
   RECEIVED_INDEX,
   catchUpStore,
-  discard,
+  discardStore,
   logStartMax,
-  openNewest,
+  openNewestStore,
   otherDirectory,
 } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#support/member/snapshot.js'
@@ -31,7 +37,7 @@ import {
 } from '#src/storage/index.js'
 import { RecordType } from '#src/storage/wal/frame.js'
 import { decodeEntry, decodeHardState } from '#src/storage/format/messages.js'
-import { newestRun, segmentsOf } from '#src/storage/format/segment-name.js'
+import { newestConsecutiveSegments, segmentsOf } from '#src/storage/format/segment-name.js'
 import { readSegment } from '#src/storage/wal/segment-reader.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
 import { runDiskSteps } from '../support/disk-steps.js'
@@ -134,7 +140,7 @@ export class Disk {
       if (type === RecordType.state) log.commit = decodeHardState(bytes, start, end).commit
       if (type === RecordType.snapshot) log.records.push(walpb.SnapshotCodec.decode(bytes, start, end).index)
     }
-    const segments = newestRun(segmentsOf(await this.fs.list(PLACES.walDir)))
+    const segments = newestConsecutiveSegments(segmentsOf(await this.fs.list(PLACES.walDir)))
     let crc = 0
     for (const segment of segments) {
       const isLast = segment === segments.at(-1)
@@ -177,7 +183,7 @@ export class KeepingMember {
     return this.logger.lines.filter((line) => line.startsWith('warn cannot keep the database of etcd')).length
   }
 
-  async capture(): Promise<Capture> {
+  async capture(): Promise<CapturedState> {
     this.captures++
     const captured = { snapshot: snapshotAt(this.applied.index), view: this.backend.view() }
     await this.captureDelay
@@ -220,7 +226,7 @@ export class KeepingMember {
     const old = this.#store
     this.#store = store
     await this.backend.switchTo(store.backend).idle()
-    await discard(directories, old)
+    await discardStore(directories, old)
   }
 
   /** Moves the time, and waits for the work of each tick. */
@@ -246,7 +252,7 @@ export class KeepingMember {
     const parts = { fs, directories, logger: silentLogger, clock: this.clock }
     await fs.makeDirectory(snapDir)
     await runDiskSteps(PLACES, fs, directories, { keepsDatabase: true })
-    const opened = await openNewest(parts)
+    const opened = await openNewestStore(parts)
     if (!(await hasWal(fs, walDir))) await (await createWal(fs, walDir, snapDir, IDS, OPTIONS)).close()
     const { wal, recovered } = await openWal(fs, walDir, snapDir, OPTIONS, await logStartMax(directories, opened))
     this.recovered = recovered

@@ -9,14 +9,14 @@ import { loadConfig } from '#src/server/config/index.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
 import { computeClusterId, computeMemberId } from '#src/proto/index.js'
-import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'
-import { type Bootstrap, clusterIdOf } from '#src/server/bootstrap/formation/decide.js'
+import type { PeerHttpGet } from '#src/server/bootstrap/existing-cluster.js'
+import { type BootstrapAgreement, clusterIdOf } from '#src/server/bootstrap/formation/decide.js'
 import { readClusterRecord, readSeenCluster } from '#src/server/bootstrap/formation/cluster-record.js'
 import { KnownCluster, REMOVALS_MAX } from '#src/server/bootstrap/formation/known-cluster.js'
 import { type ClusterRecord, encodeBootstrap, encodeClusterRecord } from '#src/server/bootstrap/formation/codec.js'
-import { writeRecord } from '#src/server/bootstrap/replacement-record.js'
+import { writeReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
 import { recordingLogger } from '#support/server.js'
-import { writeWhole } from '#src/storage/index.js'
+import { writeTextAtomically } from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 
 const DIR = '/data/member'
@@ -38,7 +38,7 @@ const start = (fs: SimFileSystem, token: string, peers: Peer[] = []) => {
   const list = [`--initial-advertise-peer-urls=${urlOf(1n)}`, `--initial-cluster=m1=${urlOf(1n)},m2=${urlOf(2n)}`]
   const outcome = loadConfig([...flags, ...list], {}, () => new Uint8Array())
   if (outcome.kind !== 'run') throw new Error('the flags are valid')
-  const fetch: FetchPage = async (url) => {
+  const fetch: PeerHttpGet = async (url) => {
     const peer = peers[Number(new URL(url).port) - 2] ?? 'down'
     if (peer === 'down') throw new Error('connection refused')
     if (peer === 'old') return { status: 404, headers: {}, body: '' }
@@ -117,8 +117,8 @@ t.test(
 t.test('the cluster and its token are read from the files of an earlier release', async (t) => {
   const fs = await newDisk()
   const plan = { token: 'prod', initialMembers: [urlOf(1n)], expected: 1, from: '' }
-  const beginning: Bootstrap = { plan, initialMembers: [{ name: 'm1', slot: urlOf(1n), nonce: 'n' }] }
-  await writeWhole(fs, DIR, 'place.json', encodeBootstrap(beginning))
+  const beginning: BootstrapAgreement = { plan, initialMembers: [{ name: 'm1', slot: urlOf(1n), nonce: 'n' }] }
+  await writeTextAtomically(fs, DIR, 'place.json', encodeBootstrap(beginning))
   t.equal(await seenBy(fs, 'prod'), undefined, 'a bootstrap that was not finished')
   const clusterId = BigInt(`0x${clusterIdOf(beginning)}`) as ClusterId
   const { known, lines } = start(fs, 'changed')
@@ -127,7 +127,7 @@ t.test('the cluster and its token are read from the files of an earlier release'
   matches(t, lines, [{ level: 'warn', fields: { 'cluster-token': 'prod' } }])
 
   const ids = { clusterId, oldId: OWN.memberId, newId: NO_MEMBER }
-  await writeRecord(fs, DIR, {
+  await writeReplacementRecord(fs, DIR, {
     ...ids,
     stage: 'done',
     reason: 'empty',

@@ -6,7 +6,7 @@ import t from 'tap'
 import { index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
+import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
 import { quickClock } from '#support/env.js'
 import { rejects } from '#support/match.js'
@@ -75,7 +75,7 @@ class Machine {
     if ((await changedOf(this.fs, [NOTES, `${MEMBER}/wal.moved/notes.wal`])).length > 1) return `${NOTES} is lost`
     const left = (await this.fs.list(MEMBER)).filter((name) => name.startsWith('wal.mov'))
     if (left.includes('wal.moving')) return 'the move is not over'
-    const { backend } = await openNewest({ directories: this.#directories, logger: silentLogger })
+    const { backend } = await openNewestStore({ directories: this.#directories, logger: silentLogger })
     return appliedIndexOf(backend) === 2 ? undefined : `applied ${appliedIndexOf(backend)}`
   }
 }

@@ -6,13 +6,19 @@ import t from 'tap'
 import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { type Backend, type BackendDirectories, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, catchUpStore, discard, openNewest, otherDirectory } from '#src/member/snapshot/stores.js'
+import {
+  appliedIndexOf,
+  catchUpStore,
+  discardStore,
+  openNewestStore,
+  otherDirectory,
+} from '#src/member/snapshot/stores.js'
 import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { appliedRows, chunksOf, snapshotMessageAt } from '#support/member/snapshot.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
 import { createWal, openWal } from '#src/storage/index.js'
-import { Installation } from '#src/member/snapshot/installation.js'
+import { SnapshotInstallation } from '#src/member/snapshot/installation.js'
 import { SimDirectories } from '../support/sim-directories.js'
 import { SimFileSystem, isSimCrash } from '../support/sim-file-system.js'
 
@@ -111,7 +117,7 @@ class Machine {
   /** Installs the snapshot like a running member. */
   async take(): Promise<void> {
     const { wal } = await openWal(this.fs, WAL, SNAP, OPTIONS)
-    const opened = await openNewest(this.parts)
+    const opened = await openNewestStore(this.parts)
     const log = async (): Promise<void> => {
       const snapshot = { ...POINT, confState: CONF, data: Buffer.from('members') }
       await wal.install(snapshot, { term: term(2), vote: 0n as MemberId, commit: index(NEW) }, [entry(NEW + 1, 2)])
@@ -121,7 +127,7 @@ class Machine {
       directories: this.directories,
       logger: silentLogger,
       clusterId: IDS.clusterId,
-      installation: new Installation(),
+      installation: new SnapshotInstallation(),
       freeSlot: async () => otherDirectory(opened.directory),
       driver: { node, step: () => void (node.committed = index(NEW)) },
       machine: { applied: { index: index(OLD), term: term(1) } },
@@ -133,7 +139,7 @@ class Machine {
     if (this.plants.takesFirst === true) await receiver.take(POINT)
     if (this.plants.logsFirst !== true) await log()
     if (this.plants.takesFirst !== true) await receiver.take(POINT)
-    await discard(this.directories, opened)
+    await discardStore(this.directories, opened)
     await wal.close()
   }
 
@@ -141,7 +147,7 @@ class Machine {
   async recover(): Promise<string | undefined> {
     const { wal, recovered } = await openWal(this.fs, WAL, SNAP, OPTIONS)
     await wal.close()
-    const store = await catchUpStore(this.parts, await openNewest(this.parts), recovered.snapshot)
+    const store = await catchUpStore(this.parts, await openNewestStore(this.parts), recovered.snapshot)
     const applied: Index = appliedIndexOf(store.backend)
     if (recovered.snapshot === undefined) {
       if (applied !== OLD || recovered.entries.length !== 6)

@@ -10,7 +10,7 @@ import { testKey } from '#support/storage/encryption.js'
 import { IDS, WAL_OPTIONS } from '#support/server/import.js'
 import { deleteRange, key } from '#support/core/mvcc.js'
 import { matches, rejects } from '#support/match.js'
-import { createWal, writeWhole } from '#src/storage/index.js'
+import { createWal, writeTextAtomically } from '#src/storage/index.js'
 import { MEMBER, STORE, SpaceMachine } from './space-machine.js'
 
 const FILE_BYTES = 256 * 1024
@@ -194,8 +194,8 @@ t.test('an old data key is kept for the log, for kept files, and when its use is
   for (const directory of ['etcd', 'store.broken', 'store.next']) await fs.makeDirectory(`${MEMBER}/${directory}`)
   const kept = await sealed.open(`${MEMBER}/etcd/db`, 'create')
   await kept.writeDurably(Buffer.of(1), 0).finally(() => kept.close())
-  await writeWhole(fs, `${MEMBER}/store.broken`, '000005.ldb', '')
-  await writeWhole(fs, STORE, '000007.log.broken', '')
+  await writeTextAtomically(fs, `${MEMBER}/store.broken`, '000005.ldb', '')
+  await writeTextAtomically(fs, STORE, '000007.log.broken', '')
   await machine.rotate()
   await machine.defragment()
   const holders: string[] = []

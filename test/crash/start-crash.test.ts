@@ -17,19 +17,19 @@ import { hintOf } from '#src/core/mvcc/index.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
-import { writeRecord } from '#src/server/bootstrap/replacement-record.js'
+import { writeReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
 import { bootstrap } from '#src/server/bootstrap/run.js'
 import { recordOf } from '#support/server/bootstrap.js'
 import { MemoryBudget } from '#src/server/memory/memory-budget.js'
 import { Resources } from '#src/server/resources.js'
-import { StoreMemory } from '#src/server/memory/store-memory.js'
+import { BudgetedIndexBuilder } from '#src/server/memory/store-memory.js'
 import {
   type LeafRow,
   encodeMemberRow,
   encodeRevisionKey,
   isEncrypted,
   openDiskStore,
-  writeWhole,
+  writeTextAtomically,
 } from '#src/storage/index.js'
 import { simCatalogues } from '../support/sim-catalogues.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
@@ -97,7 +97,7 @@ class Machine {
     const parts = {
       dataDir,
       report: { step: () => undefined },
-      indexes: new StoreMemory(memory, logger),
+      indexes: new BudgetedIndexBuilder(memory, logger),
       onRows: () => undefined,
       fetch: alone,
       rebuild: new SelfReplacement(config, env, { fetch: alone, ask: alone, eventHistory }),
@@ -115,7 +115,7 @@ class Machine {
   }
 
   async setDatabase(bytes: Uint8Array): Promise<void> {
-    await writeWhole(this.fs, snapDir, 'db', '')
+    await writeTextAtomically(this.fs, snapDir, 'db', '')
     this.fs.replace(`${snapDir}/db`, bytes)
   }
 }
@@ -188,12 +188,14 @@ const SCENES: Readonly<Record<string, Scene>> = {
   'format 1': { set: ofFormat1, flags: [], steps: 'upgrade' },
   'format 1 with keys': { set: ofFormat1, flags: [KEYS], steps: 'create keyring, encrypt' },
   'a replaced member with keys': {
-    set: after(ofQuorate, ({ fs }) => writeRecord(fs, memberDir, replaced)),
+    set: after(ofQuorate, ({ fs }) => writeReplacementRecord(fs, memberDir, replaced)),
     flags: [KEYS],
     steps: 'set data aside, create keyring',
   },
   'a replaced member with --wal-dir': {
-    set: after(ofEtcd, (machine) => machine.start([WAL_DIR]).then(() => writeRecord(machine.fs, memberDir, replaced))),
+    set: after(ofEtcd, (machine) =>
+      machine.start([WAL_DIR]).then(() => writeReplacementRecord(machine.fs, memberDir, replaced)),
+    ),
     flags: [WAL_DIR],
     steps: 'set data aside',
   },
@@ -205,7 +207,7 @@ const foreignOf = (flags: readonly string[]): string[] =>
 async function machineOf({ set, flags }: Scene, options: SimFileSystemOptions): Promise<Machine> {
   const machine = new Machine()
   await machine.fs.makeDirectory('/keys')
-  await writeWhole(machine.fs, '/keys', 'file', keyFileText(testKey('a')))
+  await writeTextAtomically(machine.fs, '/keys', 'file', keyFileText(testKey('a')))
   await set(machine)
   if (options.random.below(7) === 0) machine.foreign = foreignOf(flags)
   await plant(machine.fs, machine.foreign)

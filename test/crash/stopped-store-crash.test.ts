@@ -2,7 +2,7 @@
 //
 // Runs: computing
 import t from 'tap'
-import { defragmentStopped, hashStopped } from '#src/backup/snapshot/index.js'
+import { defragmentStoppedMember, hashStoppedMember } from '#src/backup/snapshot/index.js'
 import { offlineLoadOptions } from '#src/backup/snapshot/verify.js'
 import { NO_LEASE, index, keyOf, term } from '#src/base/index.js'
 import { collectBatch } from '#src/core/apply/index.js'
@@ -50,12 +50,17 @@ t.test('after a crash the state is the same, and a second run frees the space', 
     const { member, hash, open, random } = await stoppedMember(crashAt)
     const { fs } = member
     const bytesBefore = fs.usedBytes
-    isDone = await untilCrash(defragmentStopped(member))
+    isDone = await untilCrash(defragmentStoppedMember(member))
     fs.crash({ random })
-    const afterCrash = await hashStopped(member, 0)
-    await defragmentStopped(member)
+    const afterCrash = await hashStoppedMember(member, 0)
+    await defragmentStoppedMember(member)
     const backend = await open()
-    const found = [afterCrash, await hashStopped(member, 0), appliedIndexOf(backend), fs.usedBytes < bytesBefore / 2]
+    const found = [
+      afterCrash,
+      await hashStoppedMember(member, 0),
+      appliedIndexOf(backend),
+      fs.usedBytes < bytesBefore / 2,
+    ]
     await backend.close()
     t.same(found, [hash, hash, APPLIED.index, true], `crash at operation ${crashAt}`)
   }

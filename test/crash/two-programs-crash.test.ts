@@ -12,8 +12,8 @@ import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'
 import { type Backend, type LogSnapshot, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#support/env.js'
-import { leaveDatabase } from '#src/member/index.js'
-import { appliedIndexOf, catchUpStore, logStartMax, openNewest } from '#src/member/snapshot/stores.js'
+import { writeDatabaseForEtcd } from '#src/member/index.js'
+import { appliedIndexOf, catchUpStore, logStartMax, openNewestStore } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#support/member/snapshot.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
 import {
@@ -91,7 +91,7 @@ class Directory {
   async quorate(): Promise<void> {
     const parts = { fs: this.fs, directories: this.#directories, logger: silentLogger }
     await runDiskSteps(PLACES, this.fs, this.#directories, { keepsDatabase: this.#random.chance(50) })
-    const opened = await openNewest(parts)
+    const opened = await openNewestStore(parts)
     const startMax = await logStartMax(this.#directories, opened)
     const { wal, recovered } = await openWal(this.fs, PLACES.walDir, PLACES.snapDir, WAL_OPTIONS, startMax)
     const { backend } = await catchUpStore(parts, opened, recovered.snapshot)
@@ -109,7 +109,11 @@ class Directory {
     if (this.#random.chance(40) && applied === last) await this.#shorten(wal, last)
     await wal.close()
     const view = backend.view()
-    await leaveDatabase({ fs: this.fs, planFile: planPlainFile, freeBytes: async () => Infinity }, PLACES.snapDir, view)
+    await writeDatabaseForEtcd(
+      { fs: this.fs, planFile: planPlainFile, freeBytes: async () => Infinity },
+      PLACES.snapDir,
+      view,
+    )
     await view.close()
     await backend.close()
   }

@@ -10,7 +10,7 @@ import { HandClock } from '#support/env.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { matches, rejects, throws } from '#support/match.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
-import { PIECE_BYTES, ValueFile } from '#src/storage/values/value-file.js'
+import { BYTES_PER_IO_CALL, ValueFile } from '#src/storage/values/value-file.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -232,7 +232,7 @@ t.test('frees dead files as fast as continuous writes create them', async (t) =>
 
 t.test('moves live records in batches that grow with those of the writers', async (t) => {
   const machine = new Machine(4)
-  const store = await machine.open({ fileBytes: 8 * PIECE_BYTES })
+  const store = await machine.open({ fileBytes: 8 * BYTES_PER_IO_CALL })
   const row = (name: number, value: Uint8Array | undefined): BackendRow => ({
     bucket: 'key',
     key: Buffer.of(0, name),
@@ -266,7 +266,7 @@ t.test('a defragmentation that fills the disk rolls back its moves and its parti
   await first.write(rows)
   await first.close()
   // Without recent writes a move takes four pieces, and a write for its index.
-  const store = await machine.open({ fileBytes: 8 * PIECE_BYTES })
+  const store = await machine.open({ fileBytes: 8 * BYTES_PER_IO_CALL })
   await store.write([{ ...rows[0]!, value: undefined }])
   const [beforeBytes, { length }] = [await machine.valueBytes(), machine.catalogue.batches]
   disk.writesLeft = 6
@@ -300,7 +300,7 @@ t.test('a truncated file accepts new records after a restart', async (t) => {
 
 t.test('values beyond a piece are durable between small ones', async (t) => {
   const machine = new Machine(6)
-  const sizes = [10, PIECE_BYTES, PIECE_BYTES + 7, 10]
+  const sizes = [10, BYTES_PER_IO_CALL, BYTES_PER_IO_CALL + 7, 10]
   const rows = sizes.map((size, i) => ({ key: Buffer.of(0, i), value: Buffer.alloc(size, i + 1) }))
   const store = await machine.open()
   await store.write(rows.map((row) => ({ bucket: 'key', ...row })))
@@ -341,7 +341,7 @@ t.test('syncs batches and moves in parts on a slow disk, and whole on a fast one
   const syncsAt = async (bytesPerMs: number, flushMs = 0): Promise<number[]> => {
     const machine = new Machine(1)
     const syncs = timeSyncs(machine, (bytes) => flushMs + bytes / bytesPerMs)
-    const store = await machine.open({ fileBytes: 64 * PIECE_BYTES })
+    const store = await machine.open({ fileBytes: 64 * BYTES_PER_IO_CALL })
     await store.write([{ bucket: 'key', key: ALL_KEYS[0]!, value: Buffer.of(1) }])
     for (const _ of ['dead', 'live']) await store.write(largeRows(12))
     await store.reclaim()
@@ -396,7 +396,7 @@ t.test('writes the index of a large batch in pieces', async (t) => {
   const rows = Array.from({ length: 30 }, (_, i) => ({ key: Buffer.of(0, i), value: Buffer.alloc(100_000, i) }))
   await store.write(rows.map((row) => ({ bucket: 'key', ...row })))
   await store.close()
-  t.ok(writeBytesMax <= 2 * PIECE_BYTES, `${writeBytesMax} bytes at once`)
+  t.ok(writeBytesMax <= 2 * BYTES_PER_IO_CALL, `${writeBytesMax} bytes at once`)
   const again = await machine.open(options)
   t.ok(rows.every(({ key, value }) => value.equals(again.get('key', key)!)))
   t.same(machine.warnings, [], 'the index is whole')

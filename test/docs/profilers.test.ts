@@ -3,7 +3,7 @@
 // internal/component/pyroscope/scrape/target.go.
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { Profiles } from '#src/api/http/profiles.js'
+import { PprofHandler } from '#src/api/http/profiles.js'
 import { silentLogger } from '#src/env/index.js'
 import { serve } from '#support/api/http.js'
 import { until } from '#support/base.js'
@@ -55,7 +55,7 @@ async function replay(t: Test, { intervalSeconds, paths }: Scrapes): Promise<num
     return { stop: async () => Buffer.from('profile'), close: () => undefined }
   }
   const loadProfiler = async () => ({ estimatePauseMs: () => PAUSE_MS, start })
-  const profiles = new Profiles({ loadProfiler, clock, logger: silentLogger, heartbeatMs: 100, electionMs: 1000 })
+  const profiles = new PprofHandler({ loadProfiler, clock, logger: silentLogger, heartbeatMs: 100, electionMs: 1000 })
   const ask = await serve(t, profiles.respond)
   const statuses: number[] = []
   for (const round of [1, 2]) {

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { leaseId } from '#src/base/index.js'
 import { Proposer } from '#src/member/inflight/proposer.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { StoreMemory } from '#src/server/memory/store-memory.js'
+import { BudgetedIndexBuilder } from '#src/server/memory/store-memory.js'
 import { KV, LEASE, MAINTENANCE, rpcsOf } from './server/client.js'
 import { keyValueOf } from './server/ledger.js'
 import type { Machine } from './server/machine.js'
@@ -87,7 +87,7 @@ async function reopenAfterForce(stage: Stage): Promise<void> {
   for (const link of links) world.network.cut.add(link)
   for (let i = 0; i < 100; i++) await stage.put(others[0]!, `k/${i}`)
   const { server } = forced.process!
-  const restore = patch(StoreMemory.prototype, 'check', () => () => false)
+  const restore = patch(BudgetedIndexBuilder.prototype, 'check', () => () => false)
   try {
     for (const link of links) world.network.cut.delete(link)
     world.network.retransmit()

@@ -3,7 +3,7 @@
 // Runs: long, computing
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.js'
-import { ATTEMPT_MS } from '#src/client/failover/probes.js'
+import { FAILOVER_DELAY_MS } from '#src/client/failover/probes.js'
 import { runSeed, seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
 import { raftpb } from '#src/proto/index.js'
@@ -107,7 +107,7 @@ t.test('followers and learners catch up for a serializable read, briefly, and on
 
     cluster.cut(follower, leader, followers[1]!, learner)
     const cutOff = await cluster.drive(catchUp(follower))
-    t.ok(cutOff.ms > 0 && cutOff.ms < ATTEMPT_MS, `a member that is cut off gives up after ${cutOff.ms} ms`)
+    t.ok(cutOff.ms > 0 && cutOff.ms < FAILOVER_DELAY_MS, `a member that is cut off gives up after ${cutOff.ms} ms`)
     await clock.advance(20_000)
     t.equal(cutOff.revisions.length, 1, 'the timeout of the barrier does not repeat the read')
     t.same([follower.member.leader, (await cluster.drive(catchUp(follower))).ms], [NO_MEMBER, 0])

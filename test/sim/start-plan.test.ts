@@ -3,8 +3,13 @@
 // Runs: long, computing
 import t from 'tap'
 import { FileLocked } from '#src/env/index.js'
-import { foresee } from '#src/server/forecast.js'
-import { type Intent, type Learnt, type StartStep, seals } from '#src/server/bootstrap/plan.js'
+import { simulateStartSteps } from '#src/server/forecast.js'
+import {
+  type StartSettings,
+  type StepResults,
+  type StartStep,
+  writesEncryptedData,
+} from '#src/server/bootstrap/plan.js'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
 import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
 
@@ -24,14 +29,14 @@ function product<T>(fields: { [K in keyof T]: readonly T[K][] }): T[] {
   return all as T[]
 }
 
-const INTENTS = product<Omit<Intent, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs' | 'forceOrder'>>({
+const INTENTS = product<Omit<StartSettings, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs' | 'forceOrder'>>({
   initialClusterState: ['new', 'existing', 'auto', 'join'],
   forceNewCluster: BOTH,
   selfHealing: BOTH,
   hasKeys: BOTH,
   restores: BOTH,
   canBeReplaced: BOTH,
-}).map((flags, i): Intent => ({ ...PLAIN_FLAGS, ...flags, forceOrder: i % 3 === 0 ? 'order.1' : undefined }))
+}).map((flags, i): StartSettings => ({ ...PLAIN_FLAGS, ...flags, forceOrder: i % 3 === 0 ? 'order.1' : undefined }))
 
 /** Leaves out what no survey reports. */
 function isPossible({ log, store, database, keyring, isImportUnfinished }: DirectorySurvey): boolean {
@@ -77,7 +82,7 @@ const SURVEYS = STATES.flatMap((state, i): DirectorySurvey[] => {
   return [LOGS.whole, ...others.filter((_, n) => (n + i) % 2 === 0)].map((wal) => ({ ...state, wal }))
 })
 
-const FAILURES: readonly Learnt[] = [
+const FAILURES: readonly StepResults[] = [
   {},
   { corruption: STORES.corrupt.error },
   { corruption: DATABASES.unknown.error, replacement: 'refused' },
@@ -88,9 +93,14 @@ const REMEDY = /: start |; start |needs the --wal-dir|start it with that --wal-d
 const CONVERSIONS: readonly StartStep['kind'][] = ['create keyring', 'import', 'cut tail', 'upgrade', 'encrypt']
 
 /** Returns the first rule that the plan breaks. */
-function problemOf(intent: Intent, first: DirectorySurvey, learnt: Learnt, seen: Set<string>): string | undefined {
+function problemOf(
+  intent: StartSettings,
+  first: DirectorySurvey,
+  learnt: StepResults,
+  seen: Set<string>,
+): string | undefined {
   const kinds: StartStep['kind'][] = []
-  for (const { step, survey } of foresee(intent, first, learnt)) {
+  for (const { step, survey } of simulateStartSteps(intent, first, learnt)) {
     const { kind } = step
     const { store, database, log, wal, keyring, record } = survey
     seen.add(kind)
@@ -103,7 +113,7 @@ function problemOf(intent: Intent, first: DirectorySurvey, learnt: Learnt, seen:
     if (survey.inUse !== undefined) return 'works beside another process'
     if (!intent.hasKeys && keyring !== 'missing' && kind !== 'remove keyring') return 'works without the keys'
     if (kind === 'remove keyring' && keyring !== 'unused') return 'removes a keyring that is in use'
-    if (intent.hasKeys && seals(intent, step) && keyring === 'missing') return 'seals without a keyring'
+    if (intent.hasKeys && writesEncryptedData(intent, step) && keyring === 'missing') return 'seals without a keyring'
     if (kind === 'set data aside' && record?.stage !== 'replaced') return 'drops the data of a member of the cluster'
     if (kind === 'begin replacement' && (!intent.selfHealing || intent.forceNewCluster))
       return 'heals against the flags'

@@ -3,9 +3,9 @@ import { EMPTY_BYTES, equalBytes } from '#src/base/index.js'
 import { type BackendDirectories, type FileSystem, type StoreDirectory, silentLogger } from '#src/env/index.js'
 import type { EtcdDirectory } from '#src/server/import/index.js'
 import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.js'
-import { type DiskStep, type Intent, nextStep } from '#src/server/bootstrap/plan.js'
+import { type DiskStep, type StartSettings, nextStep } from '#src/server/bootstrap/plan.js'
 import { surveyDirectory } from '#src/server/bootstrap/survey.js'
-import { NO_VOLUME, type LeafRow } from '#src/storage/index.js'
+import { NO_ROW_TOTALS, type LeafRow } from '#src/storage/index.js'
 
 /** Resolves when the data could be opened or a cluster bootstrapped. Rejects with a refusal. */
 export async function runDiskSteps(
@@ -14,7 +14,7 @@ export async function runDiskSteps(
   directories: BackendDirectories,
   options: Partial<DiskParts> = {},
 ): Promise<void> {
-  const intent: Intent = {
+  const intent: StartSettings = {
     ...directory,
     initialClusterState: 'new',
     forceNewCluster: false,
@@ -43,7 +43,7 @@ export async function runDiskSteps(
     for await (const slice of backend.scan('meta', EMPTY_BYTES, undefined)) rows.push(...slice)
     await backend.close()
     const meta = (key: Uint8Array) => rows.find((row) => equalBytes(row.key, key))?.value
-    return { needsUpgrade: false, isSealed: false, meta, volume: NO_VOLUME }
+    return { needsUpgrade: false, isSealed: false, meta, volume: NO_ROW_TOTALS }
   }
   for (let isImported = false; ;) {
     const survey = await surveyDirectory(directory, { fs, encryption: undefined, surveyStore })

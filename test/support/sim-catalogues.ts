@@ -2,7 +2,7 @@
 // renames. Each batch is a durable write that takes space until the next `sync`.
 import type { Backend } from '#src/env/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
-import { writeWhole } from '#src/storage/index.js'
+import { writeTextAtomically } from '#src/storage/index.js'
 import type { SimFileSystem } from './sim-file-system.js'
 
 export function simCatalogues(
@@ -12,7 +12,7 @@ export function simCatalogues(
   return async (directory) => {
     const path = `${directory}/CURRENT`
     if (!(await fs.exists(path)))
-      await writeWhole(fs, directory, 'CURRENT', `${catalogues.push(new MemoryBackend()) - 1} `)
+      await writeTextAtomically(fs, directory, 'CURRENT', `${catalogues.push(new MemoryBackend()) - 1} `)
     const rows = catalogues[Number.parseInt(Buffer.from(fs.content(path).subarray(0, 16)).toString())]!
     const nothing = async (): Promise<void> => undefined
     return {

@@ -1,9 +1,9 @@
 // etcdserverpb.Auth: users, roles and permissions. Every call goes through the Raft log, even reads (as in etcd).
 
 import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import type { Headed, MemberApi } from '../../member/index.js'
+import type { ResponseWithHeader, MemberApi } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, completeResponse, whenDone } from './responses.js'
+import { ProposalResponder, completeResponse, respondWhenDone } from './responses.js'
 import { checkGrant } from './validate.js'
 
 const { AuthService, InternalRaftRequest } = etcdserverpb
@@ -12,11 +12,11 @@ const { methods } = AuthService
 export function authService(member: MemberApi): Service {
   /** Creates a handler that proposes its request. `fieldOf` places the request in the `InternalRaftRequest`. */
   const submit =
-    <Req, Res extends Headed>(fieldOf: (request: Req) => Partial<etcdserverpb.InternalRaftRequest>) =>
+    <Req, Res extends ResponseWithHeader>(fieldOf: (request: Req) => Partial<etcdserverpb.InternalRaftRequest>) =>
     (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
       const answer = new ProposalResponder(member, call)
       const proposal = Object.assign(new InternalRaftRequest(), fieldOf(request))
-      whenDone(call, member.auth.submit(proposal, caller, call), (outcome) => answer.onApplied(outcome))
+      respondWhenDone(call, member.auth.submit(proposal, caller, call), (outcome) => answer.onApplied(outcome))
     }
   const grantPermission = submit((authRoleGrantPermission: etcdserverpb.AuthRoleGrantPermissionRequest) => ({
     authRoleGrantPermission,
@@ -70,7 +70,7 @@ function authenticate(
 ): void {
   const gaveUp = new AbortController()
   call.onCancel(() => gaveUp.abort())
-  whenDone(call, member.auth.authenticate(name, password, gaveUp.signal), (answer) => {
+  respondWhenDone(call, member.auth.authenticate(name, password, gaveUp.signal), (answer) => {
     if ('code' in answer) call.fail(answer)
     else call.respond(completeResponse(member, answer))
   })

@@ -1,11 +1,11 @@
 // etcdserverpb.Cluster: lists and changes the members.
 
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { type Headed, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
+import { type ResponseWithHeader, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { REPORT_HEADER } from '../status/index.js'
 import type { BackupListener } from './backup-listener.js'
-import { checked, whenDone } from './responses.js'
+import { withPermissionCheck, respondWhenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 
 const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
@@ -20,12 +20,12 @@ export interface ClusterServiceOptions {
 }
 
 export function clusterService({ member, backups, parsePeerUrls }: ClusterServiceOptions): Service {
-  const listChecked = checked(
+  const listChecked = withPermissionCheck(
     member,
     (_: etcdserverpb.MemberListRequest, call: UnaryCall<etcdserverpb.MemberListResponse>) =>
       call.respond(complete(member, new MemberListResponse(), member.members())),
   )
-  const updateChecked = checked(
+  const updateChecked = withPermissionCheck(
     member,
     ({ id, peerUrls }: etcdserverpb.MemberUpdateRequest, call: UnaryCall<etcdserverpb.MemberUpdateResponse>) =>
       respondAfter(member, member.cluster.update(id, peerUrls, call), new MemberUpdateResponse(), call),
@@ -45,7 +45,7 @@ export function clusterService({ member, backups, parsePeerUrls }: ClusterServic
       }),
       unaryMethod({
         ...methods.memberRemove,
-        handle: checked(member, ({ id }, call) =>
+        handle: withPermissionCheck(member, ({ id }, call) =>
           respondAfter(member, member.cluster.remove(id, call), new MemberRemoveResponse(), call),
         ),
       }),
@@ -72,7 +72,7 @@ export function clusterService({ member, backups, parsePeerUrls }: ClusterServic
       }),
       unaryMethod({
         ...methods.memberPromote,
-        handle: checked(member, ({ id }, call) =>
+        handle: withPermissionCheck(member, ({ id }, call) =>
           respondAfter(member, member.cluster.promote(id, tokenOf(call), call), new MemberPromoteResponse(), call),
         ),
       }),
@@ -80,7 +80,7 @@ export function clusterService({ member, backups, parsePeerUrls }: ClusterServic
   }
 }
 
-interface ListsMembers extends Headed {
+interface ListsMembers extends ResponseWithHeader {
   members: etcdserverpb.Member[]
 }
 
@@ -90,7 +90,7 @@ function add(
   isLearner: boolean,
   call: UnaryCall<etcdserverpb.MemberAddResponse>,
 ): void {
-  whenDone(call, member.cluster.add(peerUrls, isLearner, call), (outcome) => {
+  respondWhenDone(call, member.cluster.add(peerUrls, isLearner, call), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
     call.respond(complete(member, messageOf(MemberAddResponse, { member: outcome.member }), outcome.members))
   })
@@ -103,7 +103,7 @@ function respondAfter<Res extends ListsMembers>(
   response: Res,
   call: UnaryCall<Res>,
 ): void {
-  whenDone(call, change, (outcome) => {
+  respondWhenDone(call, change, (outcome) => {
     if (outcome.kind === 'refused') call.fail(outcome.status)
     else call.respond(complete(member, response, outcome.members))
   })

@@ -4,11 +4,11 @@
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type Caller, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import { errors, messageOf, v3electionpb } from '../../proto/index.js'
-import { InnerCalls, respondWith } from './inner-calls.js'
+import { InProcessClient, respondWith } from './inner-calls.js'
 import { leaderCodec, readLeader } from './leader-response.js'
-import { Observation } from './observe.js'
-import { createdAt, deletion, onlyIf, put, queueOf } from './queue-requests.js'
-import { Participant, type QueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
+import { ElectionObserveStream } from './observe.js'
+import { createRevisionEquals, deleteKeyOp, conditionalTxn, put, lockQueueRange } from './queue-requests.js'
+import { LockContender, type LockQueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
 
 const { CampaignResponse, ElectionService, LeaderKey } = v3electionpb
 const { ProclaimResponse, ResignResponse } = v3electionpb
@@ -27,7 +27,7 @@ export function electionService(options: LockQueueOptions): Service {
       }),
       unaryMethod({
         ...methods.proclaim,
-        handle: (request, call) => respondWith(call, () => proclaim(new InnerCalls(channel, call), request)),
+        handle: (request, call) => respondWith(call, () => proclaim(new InProcessClient(channel, call), request)),
       }),
       unaryMethod({
         ...methods.leader,
@@ -38,11 +38,11 @@ export function electionService(options: LockQueueOptions): Service {
         ...methods.observe,
         response: leaderCodec,
         endless: true,
-        open: (call) => new Observation(channel, call),
+        open: (call) => new ElectionObserveStream(channel, call),
       }),
       unaryMethod({
         ...methods.resign,
-        handle: (request, call) => respondWith(call, () => resign(new InnerCalls(channel, call), request)),
+        handle: (request, call) => respondWith(call, () => resign(new InProcessClient(channel, call), request)),
       }),
     ],
   }
@@ -59,36 +59,41 @@ async function campaign(
   caller: Caller,
   signal: AbortSignal,
 ): Promise<v3electionpb.CampaignResponse> {
-  const participant = new Participant(options, call, caller, name, signal)
+  const participant = new LockContender(options, call, caller, name, signal)
   const queued = await participant.acquire(lease, value)
   // Differs: etcd elects a candidate whose key was deleted during the wait.
   if (queued === undefined) throw new CallFailed(errors.electionNotLeader)
   return messageOf(CampaignResponse, { header: queued.header, leader: leaderKeyOf(participant, queued) })
 }
 
-const leaderKeyOf = ({ name }: Participant, { key, createRevision, session }: QueueEntry): v3electionpb.LeaderKey =>
-  messageOf(LeaderKey, { name, key, rev: createRevision, lease: session.lease })
+const leaderKeyOf = (
+  { name }: LockContender,
+  { key, createRevision, session }: LockQueueEntry,
+): v3electionpb.LeaderKey => messageOf(LeaderKey, { name, key, rev: createRevision, lease: session.lease })
 
 async function proclaim(
-  calls: InnerCalls,
+  calls: InProcessClient,
   { leader: leaderKey, value }: v3electionpb.ProclaimRequest,
 ): Promise<v3electionpb.ProclaimResponse> {
   const { key, rev, lease } = await withLease(calls, leaderKey)
-  const { succeeded, header } = await calls.txn(onlyIf(createdAt(key, rev), put(key, value, lease)))
+  const { succeeded, header } = await calls.txn(conditionalTxn(createRevisionEquals(key, rev), put(key, value, lease)))
   if (!succeeded) throw new CallFailed(errors.electionNotLeader)
   return messageOf(ProclaimResponse, { header })
 }
 
 /** Resigning a lost leadership is a no-op; only the revision in the response shows it. */
-async function resign(calls: InnerCalls, request: v3electionpb.ResignRequest): Promise<v3electionpb.ResignResponse> {
+async function resign(
+  calls: InProcessClient,
+  request: v3electionpb.ResignRequest,
+): Promise<v3electionpb.ResignResponse> {
   const { key, rev } = await withLease(calls, request.leader)
-  const { header } = await calls.txn(onlyIf(createdAt(key, rev), deletion(key)))
+  const { header } = await calls.txn(conditionalTxn(createRevisionEquals(key, rev), deleteKeyOp(key)))
   return messageOf(ResignResponse, { header })
 }
 
 /** Grants a lease for a leader key without one, even where it is not needed (as in etcd). */
 async function withLease(
-  calls: InnerCalls,
+  calls: InProcessClient,
   leaderKey: v3electionpb.LeaderKey | undefined,
 ): Promise<v3electionpb.LeaderKey> {
   if (leaderKey === undefined) throw new CallFailed(errors.missingLeaderKey)
@@ -102,7 +107,7 @@ async function leader(
   call: UnaryCall<v3electionpb.LeaderResponse>,
   signal: AbortSignal,
 ): Promise<v3electionpb.LeaderResponse> {
-  const response = await readLeader(new InnerCalls(channel, call), queueOf(name), signal)
+  const response = await readLeader(new InProcessClient(channel, call), lockQueueRange(name), signal)
   if ((response.kv ?? response.lazyKv) === undefined) throw new CallFailed(errors.electionNoLeader)
   return response
 }

@@ -14,7 +14,7 @@ const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcds
 const { WatchRequest, WatchService } = etcdserverpb
 
 /** The methods take ownership of their requests, return responses that the caller owns, and throw `CallFailed`. */
-export class InnerCalls {
+export class InProcessClient {
   readonly #channel: LocalChannel
   readonly #origin: ServerCall
   readonly #reader: Caller | undefined

@@ -9,7 +9,7 @@ import {
   type UnaryMethod,
   unaryMethod,
 } from '../../env/index.js'
-import type { Headed, MemberApi, ReportActivity, ResultWaiter } from '../../member/index.js'
+import type { ResponseWithHeader, MemberApi, ReportActivity, ResultWaiter } from '../../member/index.js'
 import { quoratepb } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
 import { ReadCall } from './responses.js'
@@ -29,7 +29,9 @@ type Read<Req, Res> = (request: Req, caller: Caller, waiter: ResultWaiter<Res>) 
 export function inspectService(member: MemberApi, reportActivity: ReportActivity): Service {
   const { inspection } = member
   const read =
-    <Req extends InspectRequest, Res extends Headed>(run: Read<Req, Res>): UnaryMethod<Req, Res>['handle'] =>
+    <Req extends InspectRequest, Res extends ResponseWithHeader>(
+      run: Read<Req, Res>,
+    ): UnaryMethod<Req, Res>['handle'] =>
     (request, call, caller) => {
       const refusal = validate(request)
       if (refusal !== undefined) return call.fail(refusal)
@@ -63,7 +65,7 @@ function validate(request: InspectRequest): Status | undefined {
   return (request.depth ?? 0) > DEPTH_MAX ? TOO_DEEP : undefined
 }
 
-class InspectCall<Req, Res extends Headed> extends ReadCall<Req, Res> {
+class InspectCall<Req, Res extends ResponseWithHeader> extends ReadCall<Req, Res> {
   readonly #run: Read<Req, Res>
 
   constructor(member: MemberApi, request: Req, call: UnaryCall<Res>, caller: Caller, run: Read<Req, Res>) {

@@ -4,8 +4,8 @@
 
 import { type Codec, joinParts } from '../../env/index.js'
 import { type PairSource, lazyPairsOf, messageOf, v3electionpb } from '../../proto/index.js'
-import type { InnerCalls } from './inner-calls.js'
-import { type Queue, oldestIn } from './queue-requests.js'
+import type { InProcessClient } from './inner-calls.js'
+import { type LockQueueRange, oldestPairRequest } from './queue-requests.js'
 
 const { LeaderResponse, LeaderResponseCodec } = v3electionpb
 
@@ -20,8 +20,12 @@ export const leaderCodec: Codec<LazyLeader> = {
 }
 
 /** Reads the current leader's key and value. If there is no leader, the response has only a header. */
-export async function readLeader(calls: InnerCalls, queue: Queue, signal: AbortSignal): Promise<LazyLeader> {
-  const range = await calls.range(oldestIn(queue), signal, (response) => lazyPairsOf(response) !== undefined)
+export async function readLeader(
+  calls: InProcessClient,
+  queue: LockQueueRange,
+  signal: AbortSignal,
+): Promise<LazyLeader> {
+  const range = await calls.range(oldestPairRequest(queue), signal, (response) => lazyPairsOf(response) !== undefined)
   const response = messageOf(LeaderResponse, { header: range.header, kv: range.kvs[0] })
   return Object.assign(response, { lazyKv: lazyPairsOf(range) })
 }

@@ -14,7 +14,7 @@ import type { MemberApi } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { ProposalResponder, failForSpace } from './responses.js'
 import { KeepAliveCall } from './keep-alive.js'
-import { type ListField, LongLists } from './long-lists.js'
+import { type ListField, LongListResponder } from './long-lists.js'
 
 const { InternalRaftRequest, LeaseService, LeaseStatus } = etcdserverpb
 const { LeaseLeasesResponse, LeaseTimeToLiveResponse } = etcdserverpb
@@ -35,8 +35,8 @@ const LEASES: ListField<etcdserverpb.LeaseLeasesResponse, LeaseId> = {
 }
 
 export function leaseService(member: MemberApi, clock: Clock): Service {
-  const keyLists = new LongLists(KEYS, clock)
-  const leaseLists = new LongLists(LEASES, clock)
+  const keyLists = new LongListResponder(KEYS, clock)
+  const leaseLists = new LongListResponder(LEASES, clock)
   const tasks = schedulerOf(clock).queue('request')
   return {
     name: LeaseService.name,
@@ -88,7 +88,7 @@ function revoke(
 
 function timeToLive(
   member: MemberApi,
-  lists: LongLists<etcdserverpb.LeaseTimeToLiveResponse, Key>,
+  lists: LongListResponder<etcdserverpb.LeaseTimeToLiveResponse, Key>,
   request: etcdserverpb.LeaseTimeToLiveRequest,
   call: UnaryCall<etcdserverpb.LeaseTimeToLiveResponse>,
   caller: Caller,
@@ -105,7 +105,7 @@ function timeToLive(
 
 function leases(
   member: MemberApi,
-  lists: LongLists<etcdserverpb.LeaseLeasesResponse, LeaseId>,
+  lists: LongListResponder<etcdserverpb.LeaseLeasesResponse, LeaseId>,
   call: UnaryCall<etcdserverpb.LeaseLeasesResponse>,
   caller: Caller,
 ): void {

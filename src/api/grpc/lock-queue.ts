@@ -18,20 +18,20 @@ import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import type { Caller, Clock, UnaryCall } from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
 import { createRevisionOf, type etcdserverpb, keyBytesOf, modRevisionOf, valueOf, mvccpb } from '../../proto/index.js'
-import { InnerCalls, throwIfDisconnected } from './inner-calls.js'
+import { InProcessClient, throwIfDisconnected } from './inner-calls.js'
 import {
-  type Queue,
-  createdAt,
-  entry,
-  exactly,
-  keyIn,
-  newestBefore,
-  onlyIf,
+  type LockQueueRange,
+  createRevisionEquals,
+  enterQueueTxn,
+  singleKeyRequest,
+  lockKeyForLease,
+  predecessorRequest,
+  conditionalTxn,
   put,
-  queueOf,
+  lockQueueRange,
   watchAfter,
 } from './queue-requests.js'
-import type { KeyUse, KeysInUse } from './keys-in-use.js'
+import type { LockKeyUse, LockKeysInUse } from './keys-in-use.js'
 
 /** TTL of leases that the server grants to clients without one; it does not renew them. */
 const LEASE_TTL_SECONDS = 60
@@ -46,7 +46,7 @@ export interface LockQueueOptions {
   readonly channel: LocalChannel
   readonly clock: Clock
   readonly member: Pick<MemberApi, 'auth' | 'check'>
-  readonly keysInUse: KeysInUse
+  readonly keysInUse: LockKeysInUse
 }
 
 /** The lease of a client in the queue. */
@@ -56,14 +56,14 @@ export interface LockSession {
   readonly isShared: boolean
 }
 
-export async function openSession(calls: InnerCalls, lease: LeaseId): Promise<LockSession> {
+export async function openSession(calls: InProcessClient, lease: LeaseId): Promise<LockSession> {
   if (lease !== NO_LEASE) return { lease, isShared: true }
   return { lease: await calls.grant(LEASE_TTL_SECONDS), isShared: false }
 }
 
 /** One Lock or Campaign call, from entering the queue until it is first in the queue or gives up. */
-export class Participant {
-  readonly calls: InnerCalls
+export class LockContender {
+  readonly calls: InProcessClient
   readonly name: Uint8Array
   readonly #user: Caller | undefined
   readonly #signal: AbortSignal
@@ -80,7 +80,7 @@ export class Participant {
     // A call that starts before `auth enable` has no user. Its inner calls are then identified one by one, because its
     // certificate may name a user once authentication is on.
     this.#user = caller.kind === 'user' ? options.member.auth.lasting(caller) : undefined
-    this.calls = new InnerCalls(options.channel, call, this.#user)
+    this.calls = new InProcessClient(options.channel, call, this.#user)
     // Copy the name: a view would keep the whole request in memory, and the call may wait for hours.
     this.name = copyBytes(name)
     this.#signal = signal
@@ -92,14 +92,14 @@ export class Participant {
    * key keeps its value. Returns undefined if the key was deleted during the wait.
    * @throws CallFailed; the key is then withdrawn, unless it is unknown whether it was written.
    */
-  async acquire(lease: LeaseId, value?: Uint8Array): Promise<QueueEntry | undefined> {
+  async acquire(lease: LeaseId, value?: Uint8Array): Promise<LockQueueEntry | undefined> {
     const { keysInUse } = this.#options
     const session = await openSession(this.calls, lease)
-    const queue = queueOf(this.name)
-    const key = keyIn(queue, session.lease)
+    const queue = lockQueueRange(this.name)
+    const key = lockKeyForLease(queue, session.lease)
     const use = keysInUse.begin(key)
     try {
-      let queued: QueueEntry | undefined
+      let queued: LockQueueEntry | undefined
       while (queued === undefined) {
         throwIfDisconnected(this.#signal)
         queued = await this.#enter(queue, key, session, value, use)
@@ -121,16 +121,16 @@ export class Participant {
    * newer call holds.
    */
   async #enter(
-    queue: Queue,
+    queue: LockQueueRange,
     key: Uint8Array,
     session: LockSession,
     value: Uint8Array | undefined,
-    use: KeyUse,
-  ): Promise<QueueEntry | undefined> {
+    use: LockKeyUse,
+  ): Promise<LockQueueEntry | undefined> {
     const { clock, keysInUse } = this.#options
     const startedMs = clock.monotonicMs()
-    const response = await this.calls.txn(entry(queue, key, value ?? EMPTY_BYTES, session.lease))
-    const queued = new QueueEntry(queue, key, session, response)
+    const response = await this.calls.txn(enterQueueTxn(queue, key, value ?? EMPTY_BYTES, session.lease))
+    const queued = new LockQueueEntry(queue, key, session, response)
     const { createRevision, found } = queued
     if (found === undefined) {
       const isSlow = this.#signal.aborted && clock.monotonicMs() - startedMs > SLOW_ENTRY_MS
@@ -144,7 +144,10 @@ export class Participant {
     const modRevision = modRevisionOf(found)
     const isSafe = keysInUse.isKept(use, modRevision) || (queued.isFirst && modRevision !== createRevision)
     if (isSafe && (value === undefined || equalBytes(value, valueOf(found)))) return queued
-    const rewrite = onlyIf(createdAt(key, createRevision), put(key, value ?? valueOf(found), session.lease))
+    const rewrite = conditionalTxn(
+      createRevisionEquals(key, createRevision),
+      put(key, value ?? valueOf(found), session.lease),
+    )
     const { succeeded, header } = await this.calls.txn(rewrite)
     if (!succeeded) return undefined
     use.written = { queue, key, createRevision, modRevision: header?.revision ?? 0, reuse: 'now' }
@@ -152,18 +155,18 @@ export class Participant {
   }
 
   /** Waits until all older keys of the queue are gone. Returns false if the call's own key was deleted meanwhile. */
-  async #waitUntilFirst(queued: QueueEntry): Promise<boolean> {
+  async #waitUntilFirst(queued: LockQueueEntry): Promise<boolean> {
     const { calls } = this
     const signal = this.#signal
     for (;;) {
-      const { header, kvs } = await calls.range(newestBefore(queued.queue, queued.createRevision), signal)
+      const { header, kvs } = await calls.range(predecessorRequest(queued.queue, queued.createRevision), signal)
       const before = kvs[0]
       if (before === undefined) break
       const create = watchAfter(header, keyBytesOf(before))
       // If a compaction cancels the watch, this loop just ends, and the outer loop reads the queue again.
       for await (const { events } of calls.watch(create, signal)) if (events.some(isDeletion)) break
     }
-    const { header, kvs } = await calls.range(exactly(queued.key), signal)
+    const { header, kvs } = await calls.range(singleKeyRequest(queued.key), signal)
     throwIfDisconnected(signal)
     // The user may have lost the write permission during the wait. The reads above checked only the read permission.
     const refusal =
@@ -175,8 +178,8 @@ export class Participant {
 }
 
 /** A call's key in the queue, with what the transaction that created or found the key has returned. */
-export class QueueEntry {
-  readonly queue: Queue
+export class LockQueueEntry {
+  readonly queue: LockQueueRange
   readonly key: Uint8Array
   readonly session: LockSession
   readonly createRevision: number
@@ -188,7 +191,7 @@ export class QueueEntry {
   /** Header of the read that found no older key. Its revision includes the previous holder's unlock. */
   acquiredHeader: etcdserverpb.ResponseHeader | undefined
 
-  constructor(queue: Queue, key: Uint8Array, session: LockSession, response: etcdserverpb.TxnResponse) {
+  constructor(queue: LockQueueRange, key: Uint8Array, session: LockSession, response: etcdserverpb.TxnResponse) {
     this.queue = queue
     this.key = key
     this.session = session

@@ -3,8 +3,8 @@
 import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
 import { errors, messageOf, v3lockpb } from '../../proto/index.js'
-import { InnerCalls, respondWith } from './inner-calls.js'
-import { Participant, type LockQueueOptions } from './lock-queue.js'
+import { InProcessClient, respondWith } from './inner-calls.js'
+import { LockContender, type LockQueueOptions } from './lock-queue.js'
 
 const { LockResponse, LockService, UnlockResponse } = v3lockpb
 const { methods } = LockService
@@ -22,7 +22,7 @@ export function lockService(options: LockQueueOptions): Service {
         ...methods.unlock,
         handle: ({ key }, call) =>
           respondWith(call, async () => {
-            const { header } = await new InnerCalls(options.channel, call).delete(key)
+            const { header } = await new InProcessClient(options.channel, call).delete(key)
             return messageOf(UnlockResponse, { header })
           }),
       }),
@@ -37,7 +37,7 @@ async function lock(
   caller: Caller,
   signal: AbortSignal,
 ): Promise<v3lockpb.LockResponse> {
-  const queued = await new Participant(options, call, caller, name, signal).acquire(lease)
+  const queued = await new LockContender(options, call, caller, name, signal).acquire(lease)
   if (queued === undefined) throw new CallFailed(errors.sessionExpired)
   return messageOf(LockResponse, { key: queued.key, header: queued.acquiredHeader })
 }

@@ -3,13 +3,13 @@ import type { UnaryCall } from '../../env/index.js'
 import { Puller } from '#support/api/invoker.js'
 import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { LongLists } from './long-lists.js'
+import { LongListResponder } from './long-lists.js'
 
 const { LeaseTimeToLiveResponse: Response, LeaseTimeToLiveResponseCodec: codec } = etcdserverpb
 
 t.test('a list of any length arrives as the bytes of the whole response, in small pieces', async (t) => {
   const clock = new HandClock()
-  const lists = new LongLists<etcdserverpb.LeaseTimeToLiveResponse, Uint8Array>(
+  const lists = new LongListResponder<etcdserverpb.LeaseTimeToLiveResponse, Uint8Array>(
     { codec, create: () => new Response(), set: (to, keys) => (to.keys = [...keys]), bytesOf: ({ length }) => length },
     clock,
   )

@@ -2,7 +2,14 @@
 // protobuf encodings decode as one message, so the list can be encoded in slices: once to compute the total size, and
 // again as the client reads.
 
-import { type Clock, type Codec, type MessageSource, type UnaryCall, schedulerOf, sourceOf } from '../../env/index.js'
+import {
+  type Clock,
+  type Codec,
+  type MessageSource,
+  type UnaryCall,
+  schedulerOf,
+  createMessageSource,
+} from '../../env/index.js'
 
 /** A slice has at most this many items, and ends at about this size. */
 const SLICE_ITEMS = 2048
@@ -17,7 +24,7 @@ export interface ListField<Response, Item> {
   bytesOf(item: Item): number
 }
 
-export class LongLists<Response extends object, Item> {
+export class LongListResponder<Response extends object, Item> {
   /** Response codec that the gRPC method must use. It finds the lazy encoding that `respond` has prepared. */
   readonly codec: Codec<Response>
   readonly #field: ListField<Response, Item>
@@ -44,7 +51,7 @@ export class LongLists<Response extends object, Item> {
       await schedulerOf(this.#clock).pause('large')
       if (call.canceled) break
     }
-    this.#sources.set(response, sourceOf(sizeBytes, this.#pieces(response, items)))
+    this.#sources.set(response, createMessageSource(sizeBytes, this.#pieces(response, items)))
     call.respond(response)
   }
 

@@ -2,10 +2,10 @@
 
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod, type Requester } from '../../env/index.js'
-import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
+import type { DowngradeOutcome, MemberApi, LocalMemberStatus } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import type { BackupListener } from './backup-listener.js'
-import { ProposalResponder, checked, whenDone } from './responses.js'
+import { ProposalResponder, withPermissionCheck, respondWhenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { checkAlarm } from './validate.js'
@@ -28,12 +28,18 @@ export function maintenanceService(member: MemberApi, backups?: BackupListener):
           member.propose(proposal, caller, new ProposalResponder(member, call))
         },
       }),
-      unaryMethod({ ...methods.status, handle: checked(member, (_, call) => call.respond(statusResponse(member))) }),
-      unaryMethod({ ...methods.defragment, handle: checked(member, (_, call) => defragment(member, call)) }),
-      unaryMethod({ ...methods.hash, handle: checked(member, (_, call) => hashStore(member, call)) }),
+      unaryMethod({
+        ...methods.status,
+        handle: withPermissionCheck(member, (_, call) => call.respond(statusResponse(member))),
+      }),
+      unaryMethod({
+        ...methods.defragment,
+        handle: withPermissionCheck(member, (_, call) => defragment(member, call)),
+      }),
+      unaryMethod({ ...methods.hash, handle: withPermissionCheck(member, (_, call) => hashStore(member, call)) }),
       unaryMethod({
         ...methods.hashKv,
-        handle: checked(member, ({ revision }, call) => hashKv(member, revision, call)),
+        handle: withPermissionCheck(member, ({ revision }, call) => hashKv(member, revision, call)),
       }),
       streamMethod({
         ...methods.snapshot,
@@ -42,11 +48,11 @@ export function maintenanceService(member: MemberApi, backups?: BackupListener):
       }),
       unaryMethod({
         ...methods.moveLeader,
-        handle: checked(member, ({ targetId }, call) => moveLeader(member, targetId, call)),
+        handle: withPermissionCheck(member, ({ targetId }, call) => moveLeader(member, targetId, call)),
       }),
       unaryMethod({
         ...methods.downgrade,
-        handle: checked(member, (request, call) => downgrade(member, request, call)),
+        handle: withPermissionCheck(member, (request, call) => downgrade(member, request, call)),
       }),
     ],
   }
@@ -78,7 +84,7 @@ function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
   return response
 }
 
-function statusErrors(member: MemberApi, { alarms }: OwnStatus): string[] {
+function statusErrors(member: MemberApi, { alarms }: LocalMemberStatus): string[] {
   const found = member.leader === NO_MEMBER ? [errors.noLeader.message] : []
   for (const { memberId, alarm } of alarms) found.push(`memberID:${memberId} alarm:${alarmName(alarm)}`)
   if (member.diskStall !== undefined) found.push(member.diskStall)
@@ -90,16 +96,18 @@ const alarmName = (alarm: number): string =>
 
 function defragment(member: MemberApi, call: UnaryCall<etcdserverpb.DefragmentResponse>): void {
   // etcd sends an empty message without header.
-  whenDone(call, member.defragment(), () => call.respond(new etcdserverpb.DefragmentResponse()))
+  respondWhenDone(call, member.defragment(), () => call.respond(new etcdserverpb.DefragmentResponse()))
 }
 
 function hashStore(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>): void {
-  whenDone(call, member.hash(), (hash) => call.respond(messageOf(HashResponse, { header: member.header(), hash })))
+  respondWhenDone(call, member.hash(), (hash) =>
+    call.respond(messageOf(HashResponse, { header: member.header(), hash })),
+  )
 }
 
 /** Differs: for a `revision` beyond ±(2^53 - 1), `hash_revision` shows that limit instead of the requested number. */
 function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
-  whenDone(call, member.hashKv(revision), (outcome) => {
+  respondWhenDone(call, member.hashKv(revision), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
     const { hash, compactRevision, hashRevision } = outcome
     call.respond(
@@ -112,7 +120,7 @@ function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverp
 function moveLeader(member: MemberApi, target: MemberId, call: UnaryCall<etcdserverpb.MoveLeaderResponse>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())
-  whenDone(call, member.cluster.moveLeader(target, gone.signal), (refusal) =>
+  respondWhenDone(call, member.cluster.moveLeader(target, gone.signal), (refusal) =>
     refusal === undefined ? call.respond(new etcdserverpb.MoveLeaderResponse()) : call.fail(refusal),
   )
 }
@@ -124,7 +132,7 @@ function downgrade(
 ): void {
   const answer = runDowngrade(member, request, call)
   if (answer === undefined) return call.fail(errors.unknownMethod)
-  whenDone(call, answer, (outcome) => {
+  respondWhenDone(call, answer, (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
     call.respond(messageOf(DowngradeResponse, { header: member.header(), version: outcome.version }))
   })

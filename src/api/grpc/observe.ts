@@ -6,29 +6,29 @@ import { copyBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import type { StreamCall, StreamHandler } from '../../env/index.js'
 import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
-import { InnerCalls } from './inner-calls.js'
+import { InProcessClient } from './inner-calls.js'
 import { readLeader } from './leader-response.js'
-import { type Queue, oldestKeyIn, queueOf, watchAfter } from './queue-requests.js'
+import { type LockQueueRange, oldestKeyRequest, lockQueueRange, watchAfter } from './queue-requests.js'
 import { isDeletion } from './lock-queue.js'
 
 const { LeaderResponse } = v3electionpb
 type Header = etcdserverpb.ResponseHeader | undefined
 
-export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
-  readonly #calls: InnerCalls
+export class ElectionObserveStream implements StreamHandler<v3electionpb.LeaderRequest> {
+  readonly #calls: InProcessClient
   readonly #call: StreamCall<v3electionpb.LeaderResponse>
   readonly #gone = new AbortController()
   #onDrain: (() => void) | undefined
 
   constructor(channel: LocalChannel, call: StreamCall<v3electionpb.LeaderResponse>) {
-    this.#calls = new InnerCalls(channel, call)
+    this.#calls = new InProcessClient(channel, call)
     this.#call = call
   }
 
   onMessage({ name }: v3electionpb.LeaderRequest): void {
     const end = (error: unknown): void => this.#call.end(error instanceof CallFailed ? error.status : undefined)
     // Any inner failure ends the stream with OK: clients then observe again (as in etcd).
-    this.#observe(queueOf(name)).then(end, end)
+    this.#observe(lockQueueRange(name)).then(end, end)
   }
 
   onHalfClose(): void {
@@ -46,7 +46,7 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
   }
 
   /** Follows one leader after another, until the client disconnects or a compaction cancels the watch. */
-  async #observe(queue: Queue): Promise<void> {
+  async #observe(queue: LockQueueRange): Promise<void> {
     const { signal } = this.#gone
     while (!signal.aborted) {
       const leader = await this.#sendLeader(queue)
@@ -58,12 +58,12 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
    * Sends the current leader's value, waiting for a leader if necessary. Returns undefined if a compaction cancels that
    * wait.
    */
-  async #sendLeader(queue: Queue): Promise<{ key: Uint8Array; header: Header } | undefined> {
+  async #sendLeader(queue: LockQueueRange): Promise<{ key: Uint8Array; header: Header } | undefined> {
     const { signal } = this.#gone
     const current = await readLeader(this.#calls, queue, signal)
     const { header, kv, lazyKv } = current
     if (lazyKv !== undefined) {
-      const keyRequest = Object.assign(oldestKeyIn(queue), { revision: header!.revision })
+      const keyRequest = Object.assign(oldestKeyRequest(queue), { revision: header!.revision })
       const [{ kvs }] = await Promise.all([this.#calls.range(keyRequest, signal), this.#send(current)])
       return { key: keyBytesOf(kvs[0]!), header }
     }
@@ -78,7 +78,7 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
    * Waits for the first put in the queue after the revision of `after`, and returns it with its own revision in the
    * header. Returns undefined if a compaction cancels the watch.
    */
-  async #firstPut(queue: Queue, after: Header): Promise<Announcement | undefined> {
+  async #firstPut(queue: LockQueueRange, after: Header): Promise<Announcement | undefined> {
     const create = watchAfter(after, queue.prefix)
     create.rangeEnd = queue.end
     create.filters = [etcdserverpb.FilterType.NODELETE]

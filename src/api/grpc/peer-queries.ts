@@ -5,7 +5,7 @@ import { type Service, type Status, type UnaryCall, unaryMethod } from '../../en
 import { type MemberApi, type MembersOutcome, queryStatus } from '../../member/index.js'
 import { errors, messageOf, quoratepeer } from '../../proto/index.js'
 import type { BackupListener } from './backup-listener.js'
-import { whenDone } from './responses.js'
+import { respondWhenDone } from './responses.js'
 
 const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildResponse, ReplaceMemberResponse } =
   quoratepeer
@@ -65,7 +65,7 @@ export function peerQueryService(member: MemberApi, backups: Pick<BackupListener
       unaryMethod({
         ...methods.rebuild,
         handle: (_request, call) =>
-          whenDone(call, member.cluster.rebuildHere(), (refusal) =>
+          respondWhenDone(call, member.cluster.rebuildHere(), (refusal) =>
             call.respond(messageOf(RebuildResponse, { status: queryStatus(refusal) })),
           ),
       }),
@@ -93,7 +93,7 @@ function respondWithMembers<Res extends quoratepeer.PromoteMemberResponse | quor
   change: Promise<MembersOutcome>,
   response: Res,
 ): void {
-  whenDone(call, change, (outcome) => {
+  respondWhenDone(call, change, (outcome) => {
     response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status, errors.memberNotFound)
     if (outcome.kind === 'ok') response.members = outcome.members
     call.respond(response)
@@ -105,7 +105,7 @@ function hashKv(
   { revision }: quoratepeer.HashKVRequest,
   call: UnaryCall<quoratepeer.HashKVResponse>,
 ): void {
-  whenDone(call, member.hashKv(revision), (outcome) => {
+  respondWhenDone(call, member.hashKv(revision), (outcome) => {
     const response = new quoratepeer.HashKVResponse()
     response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status)
     if (outcome.kind === 'ok') {
@@ -123,7 +123,7 @@ function replaceMember(
   { oldId, newId, peerUrls }: quoratepeer.ReplaceMemberRequest,
   call: UnaryCall<quoratepeer.ReplaceMemberResponse>,
 ): void {
-  whenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) =>
+  respondWhenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) =>
     call.respond(messageOf(ReplaceMemberResponse, { status: queryStatus(refusal, errors.memberNotFound) })),
   )
 }

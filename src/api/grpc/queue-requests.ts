@@ -9,41 +9,49 @@ const { SortOrder, SortTarget, TxnRequest, WatchCreateRequest } = etcdserverpb
 const SLASH = 0x2f
 
 /** Range of all keys in a queue: `[prefix, end)`. */
-export interface Queue {
+export interface LockQueueRange {
   readonly prefix: Uint8Array
   readonly end: Uint8Array
 }
 
-export const queueOf = (name: Uint8Array): Queue => ({
+export const lockQueueRange = (name: Uint8Array): LockQueueRange => ({
   prefix: concatBytes([name, Uint8Array.of(SLASH)]),
   end: concatBytes([name, Uint8Array.of(SLASH + 1)]),
 })
 
 /** Returns the queue's key for `lease`: the prefix and the ID in unpadded hex. A client-chosen ID may be negative. */
-export const keyIn = ({ prefix }: Queue, lease: LeaseId): Uint8Array =>
+export const lockKeyForLease = ({ prefix }: LockQueueRange, lease: LeaseId): Uint8Array =>
   concatBytes([prefix, Buffer.from(lease.toString(16), 'latin1')])
 
 /** Creates the key if it is missing, otherwise reads it; reads the oldest key of the queue in both cases. */
-export const entry = (queue: Queue, key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.TxnRequest =>
+export const enterQueueTxn = (
+  queue: LockQueueRange,
+  key: Uint8Array,
+  value: Uint8Array,
+  lease: LeaseId,
+): etcdserverpb.TxnRequest =>
   messageOf(TxnRequest, {
-    compare: [createdAt(key, 0)],
-    success: [put(key, value, lease), operation({ requestRange: oldestKeyIn(queue) })],
-    failure: [operation({ requestRange: exactly(key) }), operation({ requestRange: oldestKeyIn(queue) })],
+    compare: [createRevisionEquals(key, 0)],
+    success: [put(key, value, lease), requestOpWith({ requestRange: oldestKeyRequest(queue) })],
+    failure: [
+      requestOpWith({ requestRange: singleKeyRequest(key) }),
+      requestOpWith({ requestRange: oldestKeyRequest(queue) }),
+    ],
   })
 
-export const onlyIf = (compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp): etcdserverpb.TxnRequest =>
+export const conditionalTxn = (compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp): etcdserverpb.TxnRequest =>
   messageOf(TxnRequest, { compare: [compare], success: [op] })
 
 /** Returns a compare that holds when `key` was created at `revision`; with 0, when it does not exist. */
-export const createdAt = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
+export const createRevisionEquals = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
   messageOf(Compare, { target: CompareTarget.CREATE, result: CompareResult.EQUAL, key, createRevision: revision })
 
-export const modifiedAt = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
+export const modRevisionEquals = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
   messageOf(Compare, { target: CompareTarget.MOD, result: CompareResult.EQUAL, key, modRevision: revision })
 
 /** Reads the key whose owner holds the lock or leads. */
-export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
-  const request = exactly(prefix)
+export function oldestPairRequest({ prefix, end }: LockQueueRange): etcdserverpb.RangeRequest {
+  const request = singleKeyRequest(prefix)
   request.rangeEnd = end
   request.limit = 1
   request.sortTarget = SortTarget.CREATE
@@ -51,26 +59,26 @@ export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
   return request
 }
 
-/** Like `oldestIn`, but without the value, of which every waiting call would otherwise keep a copy in memory. */
-export const oldestKeyIn = (queue: Queue): etcdserverpb.RangeRequest =>
-  Object.assign(oldestIn(queue), { keysOnly: true })
+/** Like `oldestPairRequest`, but without the value, of which every waiting call would otherwise keep a copy in memory. */
+export const oldestKeyRequest = (queue: LockQueueRange): etcdserverpb.RangeRequest =>
+  Object.assign(oldestPairRequest(queue), { keysOnly: true })
 
-export function newestBefore(queue: Queue, createRevision: number): etcdserverpb.RangeRequest {
-  const request = oldestKeyIn(queue)
+export function predecessorRequest(queue: LockQueueRange, createRevision: number): etcdserverpb.RangeRequest {
+  const request = oldestKeyRequest(queue)
   request.sortOrder = SortOrder.DESCEND
   request.maxCreateRevision = createRevision - 1
   return request
 }
 
-export const exactly = (key: Uint8Array): etcdserverpb.RangeRequest => messageOf(RangeRequest, { key })
+export const singleKeyRequest = (key: Uint8Array): etcdserverpb.RangeRequest => messageOf(RangeRequest, { key })
 
 export const put = (key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.RequestOp =>
-  operation({ requestPut: messageOf(PutRequest, { key, value, lease }) })
+  requestOpWith({ requestPut: messageOf(PutRequest, { key, value, lease }) })
 
-export const deletion = (key: Uint8Array): etcdserverpb.RequestOp =>
-  operation({ requestDeleteRange: messageOf(DeleteRangeRequest, { key }) })
+export const deleteKeyOp = (key: Uint8Array): etcdserverpb.RequestOp =>
+  requestOpWith({ requestDeleteRange: messageOf(DeleteRangeRequest, { key }) })
 
-export const operation = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp =>
+export const requestOpWith = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp =>
   messageOf(RequestOp, fields)
 
 /** Returns a request to watch `key` for changes after the revision in `header`. */

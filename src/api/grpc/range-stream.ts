@@ -13,7 +13,7 @@ import {
   type CancelCause,
   type Clock,
   MEMBER,
-  type Produced,
+  type ResponseGenerator,
   type Status,
   type StreamCall,
   type StreamHandler,
@@ -43,7 +43,7 @@ const FIRST_CHUNK_KEYS = 10
 /** A range that is not sorted by key: the result of its single read, and the chunks that are still to be sent. */
 interface SortedRange {
   readonly whole: etcdserverpb.RangeResponse
-  readonly chunks: Produced<Chunk>
+  readonly chunks: ResponseGenerator<Chunk>
 }
 
 interface Chunk {
@@ -179,7 +179,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
 }
 
 /** Cuts the pairs of `whole` into chunks of about `targetBytes`; there is at least one. */
-function* chunksOf(whole: etcdserverpb.RangeResponse, targetBytes: number): Produced<Chunk> {
+function* chunksOf(whole: etcdserverpb.RangeResponse, targetBytes: number): ResponseGenerator<Chunk> {
   const batches = lazyPairsOf(whole)?.batches?.(targetBytes)
   const count = pairCount(whole)
   for (let sent = 0, isLast = false; !isLast;) {

@@ -1,19 +1,26 @@
 // Turns the member's results into gRPC responses. To stay cheap, a call allocates one small object and no closures.
 
 import type { Caller, Status, UnaryCall } from '../../env/index.js'
-import type { Headed, MemberApi, ApplyOutcome, ProposalWaiter, ReadWaiter, ResultWaiter } from '../../member/index.js'
+import type {
+  ResponseWithHeader,
+  MemberApi,
+  ApplyOutcome,
+  ProposalWaiter,
+  ReadWaiter,
+  ResultWaiter,
+} from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
 /** Fills in the header's cluster ID, member ID and Raft term. The revision is left as it is. */
-export function completeResponse<Res extends Headed>(member: MemberApi, response: Res): Res {
+export function completeResponse<Res extends ResponseWithHeader>(member: MemberApi, response: Res): Res {
   const header = response.header ?? new etcdserverpb.ResponseHeader()
   response.header = member.completeHeader(header, header.revision)
   return response
 }
 
 /** Responds to a call with the result of its proposal. */
-export class ProposalResponder<Res extends Headed> implements ProposalWaiter {
+export class ProposalResponder<Res extends ResponseWithHeader> implements ProposalWaiter {
   readonly #member: MemberApi
   readonly call: UnaryCall<Res>
 
@@ -42,7 +49,7 @@ export class ProposalResponder<Res extends Headed> implements ProposalWaiter {
 }
 
 /** Serves a call only if its caller has the permission. */
-export const checked =
+export const withPermissionCheck =
   <Req extends object, Res>(member: MemberApi, handle: (request: Req, call: UnaryCall<Res>) => void) =>
   (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
     const refusal = member.check(request, caller)
@@ -51,7 +58,7 @@ export const checked =
   }
 
 /** Passes the result of `work` to `respond`, or fails the call with its error. */
-export function whenDone<T>(
+export function respondWhenDone<T>(
   call: Pick<UnaryCall<never>, 'fail'>,
   work: Promise<T>,
   respond: (result: T) => void,
@@ -74,7 +81,7 @@ export function whenReadable(member: MemberApi, serializable: boolean, revision:
 }
 
 /** A call that reads local state, at once or when it has caught up with the read barrier. */
-export abstract class ReadCall<Req, Res extends Headed> implements ReadWaiter, ResultWaiter<Res> {
+export abstract class ReadCall<Req, Res extends ResponseWithHeader> implements ReadWaiter, ResultWaiter<Res> {
   protected readonly member: MemberApi
   protected readonly request: Req
   protected readonly caller: Caller

@@ -6,13 +6,13 @@ import { authService } from './auth.js'
 import { type ClusterServiceOptions, clusterService } from './cluster.js'
 import { electionService } from './election.js'
 import { type HealthState, healthService } from './health.js'
-import { KeysInUse } from './keys-in-use.js'
+import { LockKeysInUse } from './keys-in-use.js'
 import { type KvOptions, kvService } from './kv.js'
 import { leaseService } from './lease.js'
 import { lockService } from './lock.js'
 import { maintenanceService } from './maintenance.js'
 import { watchService } from './watch.js'
-import { Withdrawals } from './withdrawals.js'
+import { LockKeyRemover } from './withdrawals.js'
 
 export interface ServicesOptions extends KvOptions, ClusterServiceOptions {
   readonly health: HealthState
@@ -36,7 +36,7 @@ export interface CoordinationOptions extends Pick<ServicesOptions, 'member'> {
 
 /** Creates the services that are built on other services: Lock and Election. */
 export function coordinationServices({ member, clock, channel }: CoordinationOptions): readonly Service[] {
-  const keysInUse = new KeysInUse(new Withdrawals(channel, clock))
+  const keysInUse = new LockKeysInUse(new LockKeyRemover(channel, clock))
   const options = { member, channel, clock, keysInUse }
   return [lockService(options), electionService(options)]
 }

@@ -1,15 +1,15 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import type { LocalChannel } from '../invoker/index.js'
-import { queueOf } from './queue-requests.js'
-import { Withdrawals } from './withdrawals.js'
+import { lockQueueRange } from './queue-requests.js'
+import { LockKeyRemover } from './withdrawals.js'
 
 t.test('every key is removed, however many waiters leave at once', async (t) => {
   let removals = 0
   const channel = { unary: async () => removals++ }
-  const withdrawals = new Withdrawals(channel as unknown as LocalChannel, new HandClock())
+  const withdrawals = new LockKeyRemover(channel as unknown as LocalChannel, new HandClock())
   const key = Buffer.from('a')
-  const left = { queue: queueOf(key), key, createRevision: 2, modRevision: 2, reuse: 'never' } as const
+  const left = { queue: lockQueueRange(key), key, createRevision: 2, modRevision: 2, reuse: 'never' } as const
   await Promise.all(Array.from({ length: 11_000 }, () => withdrawals.withdraw(left)))
   t.equal(removals, 11_000)
 })

@@ -13,7 +13,14 @@
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.js'
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
-import { type Queue, createdAt, deletion, modifiedAt, onlyIf, operation } from './queue-requests.js'
+import {
+  type LockQueueRange,
+  createRevisionEquals,
+  deleteKeyOp,
+  modRevisionEquals,
+  conditionalTxn,
+  requestOpWith,
+} from './queue-requests.js'
 
 const { CompareResult, KVService } = etcdserverpb
 
@@ -25,8 +32,8 @@ const RETRIES_MAX = 10_000
 /** Time between a failed removal and the next attempt. */
 const RETRY_MS = 1000
 
-export interface LeftKey {
-  readonly queue: Queue
+export interface AbandonedLockKey {
+  readonly queue: LockQueueRange
   readonly key: Uint8Array
   readonly createRevision: number
   readonly modRevision: number
@@ -39,7 +46,7 @@ export interface LeftKey {
 
 const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
 
-export class Withdrawals {
+export class LockKeyRemover {
   readonly #channel: LocalChannel
   readonly #clock: Clock
   /** Number of removals that are being retried in the background. First attempts do not count. */
@@ -54,12 +61,12 @@ export class Withdrawals {
    * Resolves when the key is removed or the first attempt has failed; later attempts continue in the background. Never
    * rejects.
    */
-  async withdraw(left: LeftKey): Promise<void> {
+  async withdraw(left: AbandonedLockKey): Promise<void> {
     const isDone = await this.#tryRemove(left, left.reuse === 'now')
     if (!isDone && this.#retries < RETRIES_MAX) void this.#retry(left)
   }
 
-  async #retry(left: LeftKey): Promise<void> {
+  async #retry(left: AbandonedLockKey): Promise<void> {
     this.#retries++
     do await sleep(this.#clock, RETRY_MS)
     while (!(await this.#tryRemove(left, left.reuse !== 'never')))
@@ -67,7 +74,7 @@ export class Withdrawals {
   }
 
   /** Returns false when another attempt is needed. */
-  async #tryRemove(left: LeftKey, sparesOldest: boolean): Promise<boolean> {
+  async #tryRemove(left: AbandonedLockKey, sparesOldest: boolean): Promise<boolean> {
     const request = sparesOldest ? removalUnlessOldest(left) : removal(left)
     try {
       await this.#channel.unary(KVService, KVService.methods.txn, request, { origin: ORIGIN, caller: MEMBER })
@@ -79,15 +86,15 @@ export class Withdrawals {
   }
 }
 
-const removal = ({ key, modRevision }: LeftKey): etcdserverpb.TxnRequest =>
-  onlyIf(modifiedAt(key, modRevision), deletion(key))
+const removal = ({ key, modRevision }: AbandonedLockKey): etcdserverpb.TxnRequest =>
+  conditionalTxn(modRevisionEquals(key, modRevision), deleteKeyOp(key))
 
-function removalUnlessOldest(left: LeftKey): etcdserverpb.TxnRequest {
-  const isOldest = createdAt(left.queue.prefix, left.createRevision - 1)
+function removalUnlessOldest(left: AbandonedLockKey): etcdserverpb.TxnRequest {
+  const isOldest = createRevisionEquals(left.queue.prefix, left.createRevision - 1)
   isOldest.result = CompareResult.GREATER
   isOldest.rangeEnd = left.queue.end
   return messageOf(etcdserverpb.TxnRequest, {
     compare: [isOldest],
-    failure: [operation({ requestTxn: removal(left) })],
+    failure: [requestOpWith({ requestTxn: removal(left) })],
   })
 }

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Logger } from '../../env/index.js'
-import { type Respond, sendError } from './respond.js'
+import { type HttpHandler, sendError } from './respond.js'
 
 export interface AccessOptions {
   /** Allowed origins; `['*']` or empty allows all. */
@@ -13,7 +13,7 @@ export interface AccessOptions {
 }
 
 /** Adds the checks and headers that come before every response of the client port. */
-export const withAccess = (options: AccessOptions, respond: Respond): Respond => {
+export const withHostAndCorsChecks = (options: AccessOptions, respond: HttpHandler): HttpHandler => {
   const { corsOrigins, hostWhitelist, logger } = options
   const anyOrigin = corsOrigins.length === 0 || corsOrigins.includes('*')
   const origins = new Set(corsOrigins)

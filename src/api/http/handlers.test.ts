@@ -4,7 +4,7 @@ import { silentLogger } from '../../env/index.js'
 import { type ClientHttpDeps, createClientHandler, createMetricsHandler } from './handlers.js'
 import type { HealthSource } from './health.js'
 import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.js'
-import { type Respond, notFound } from './respond.js'
+import { type HttpHandler, notFound } from './respond.js'
 import { serve } from '#support/api/http.js'
 import { containing, matches } from '#support/match.js'
 
@@ -308,7 +308,7 @@ t.test('checks host names on plain connections', async (t) => {
 
 t.test('the gateway serves /v3/, also under its old name', async (t) => {
   const seen: string[] = []
-  const gateway: Respond = (request, response) => {
+  const gateway: HttpHandler = (request, response) => {
     seen.push(`${request.method} ${request.url}`)
     response.end('{}')
   }

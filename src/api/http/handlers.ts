@@ -2,14 +2,14 @@
 
 import { BUILD } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
-import { type AccessOptions, withAccess } from './access.js'
+import { type AccessOptions, withHostAndCorsChecks } from './access.js'
 import { type HealthSource, healthPaths } from './health.js'
 import { metricsPage } from './metrics-page.js'
 import { PROFILES_PATH } from './profiles.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import {
-  type Respond,
-  type RespondAt,
+  type HttpHandler,
+  type HttpPathHandler,
   goJson,
   notFound,
   onlyGet,
@@ -18,7 +18,7 @@ import {
   send,
   sendError,
   sendJson,
-  targetOf,
+  parseRequestTarget,
   failRequest,
 } from './respond.js'
 import type { StatusPageOptions } from './status-page.js'
@@ -46,11 +46,11 @@ export interface ClientHttpDeps extends MonitoringDeps {
   readonly access: AccessOptions
   readonly debugVars: () => DebugVars
   /** Handles everything under `/v3/`; undefined without a gateway. */
-  readonly gateway: RespondAt | undefined
+  readonly gateway: HttpPathHandler | undefined
   /** Options of the status page under `/ui`; undefined disables it. */
   readonly statusPage: StatusPageOptions | undefined
   /** Handles everything under `/debug/pprof`; undefined disables it. */
-  readonly profiles?: Respond | undefined
+  readonly profiles?: HttpHandler | undefined
 }
 
 const GATEWAY_PREFIX = '/v3/'
@@ -66,8 +66,8 @@ interface DebugVars {
 }
 
 /** Loads the status page on the first request. */
-const lateStatusPage = (options: StatusPageOptions): RespondAt => {
-  let loading: Promise<RespondAt> | undefined
+const lateStatusPage = (options: StatusPageOptions): HttpPathHandler => {
+  let loading: Promise<HttpPathHandler> | undefined
   return (request, response, path) => {
     loading ??= import('./status-page.js').then(({ openStatusPage }) => openStatusPage(options))
     loading
@@ -83,21 +83,21 @@ const lateStatusPage = (options: StatusPageOptions): RespondAt => {
 }
 
 /** Creates the listener for plain HTTP on the client port. */
-export const createClientHandler = (deps: ClientHttpDeps): Respond => {
+export const createClientHandler = (deps: ClientHttpDeps): HttpHandler => {
   const paths = monitoringPaths(deps)
   paths.set('/version', onlyGet(versionHandler(deps.versions)))
   paths.set('/debug/vars', onlyGet(varsHandler(deps.debugVars)))
   const { gateway, statusPage, profiles } = deps
   const ui = statusPage === undefined ? undefined : lateStatusPage(statusPage)
   const respond = route(paths, (request, response) => {
-    const path = targetOf(request)?.path
+    const path = parseRequestTarget(request)?.path
     if (gateway !== undefined && path?.startsWith(GATEWAY_PREFIX) === true) gateway(request, response, path)
     else if (gateway !== undefined && `${path}/` === GATEWAY_PREFIX) redirect(request, response, GATEWAY_PREFIX)
     else if (ui !== undefined && (path === '/ui' || path?.startsWith('/ui/') === true)) ui(request, response, path)
     else if (profiles !== undefined && `${path}/`.startsWith(`${PROFILES_PATH}/`)) profiles(request, response)
     else notFound(request, response)
   })
-  const checked = withAccess(deps.access, respond)
+  const checked = withHostAndCorsChecks(deps.access, respond)
   return (request, response) => {
     // Old clients call the JSON gateway under /v3beta/.
     if (request.url?.startsWith('/v3beta/') === true)
@@ -107,7 +107,7 @@ export const createClientHandler = (deps: ClientHttpDeps): Respond => {
 }
 
 /** Creates the listener for `--listen-metrics-urls`: monitoring only, open to every host and origin. */
-export const createMetricsHandler = (deps: MonitoringDeps): Respond => route(monitoringPaths(deps), notFound)
+export const createMetricsHandler = (deps: MonitoringDeps): HttpHandler => route(monitoringPaths(deps), notFound)
 
 /**
  * Creates the HTTP handler for the client port of a member that is still starting. Monitoring paths are served. `held`
@@ -117,19 +117,19 @@ export const createMetricsHandler = (deps: MonitoringDeps): Respond => route(mon
 export const createWaitingHandler = (
   deps: MonitoringDeps,
   access: AccessOptions,
-  hold: Respond,
+  hold: HttpHandler,
   held: 'all' | 'calls',
-): Respond =>
-  withAccess(
+): HttpHandler =>
+  withHostAndCorsChecks(
     access,
     route(monitoringPaths(deps), (request, response) => {
-      const path = targetOf(request)?.path ?? ''
+      const path = parseRequestTarget(request)?.path ?? ''
       if (held === 'all' ? !`${path}/`.startsWith('/ui/') : /^\/v3(?:beta)?\//.test(path)) hold(request, response)
       else sendError(response, 503, 'the member is starting')
     }),
   )
 
-const monitoringPaths = (deps: MonitoringDeps): Map<string, Respond> => {
+const monitoringPaths = (deps: MonitoringDeps): Map<string, HttpHandler> => {
   const { health, metrics, logger, eventHistory, requestTimeoutMs } = deps
   const paths = healthPaths({ source: health, metrics, logger, requestTimeoutMs })
   paths.set('/metrics', metricsPage(metrics))
@@ -143,7 +143,7 @@ const monitoringPaths = (deps: MonitoringDeps): Map<string, Respond> => {
 }
 
 export const versionHandler =
-  (versions: VersionSource): Respond =>
+  (versions: VersionSource): HttpHandler =>
   (_request, response) => {
     const body = {
       etcdserver: versions.server(),
@@ -154,7 +154,7 @@ export const versionHandler =
   }
 
 const varsHandler =
-  (read: () => DebugVars): Respond =>
+  (read: () => DebugVars): HttpHandler =>
   (_request, response) => {
     const { commandLine, fileDescriptorLimit, memory, raft } = read()
     const vars = {

@@ -4,7 +4,16 @@ import type { IncomingMessage } from 'node:http'
 import { errorText } from '../../base/index.js'
 import type { Counter, Gauge, Logger } from '../../env/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type Respond, goJson, onlyGet, sendError, sendGuessed, sendText, targetOf, failRequest } from './respond.js'
+import {
+  type HttpHandler,
+  goJson,
+  onlyGet,
+  sendError,
+  sendSniffableText,
+  sendText,
+  parseRequestTarget,
+  failRequest,
+} from './respond.js'
 
 /** The member, as seen by the health checks. Failed reads reject; the client gets the error's message. */
 export interface HealthSource {
@@ -29,9 +38,9 @@ export interface HealthOptions {
 }
 
 /** Returns the handlers of all paths. */
-export const healthPaths = (options: HealthOptions): Map<string, Respond> => {
+export const healthPaths = (options: HealthOptions): Map<string, HttpHandler> => {
   const checks = new Checks(options)
-  const paths = new Map<string, Respond>([['/health', onlyGet(health(options))]])
+  const paths = new Map<string, HttpHandler>([['/health', onlyGet(health(options))]])
   for (const type of ['livez', 'readyz'] as const) {
     const names = type === 'livez' ? LIVEZ : READYZ
     paths.set(`/${type}`, onlyGet(checks.endpoint(type, names, true)))
@@ -43,11 +52,11 @@ export const healthPaths = (options: HealthOptions): Map<string, Respond> => {
 /** Alarm types that /health reports by name. Any other type is reported as UNKNOWN. */
 const ALARMS = new Set(['NOSPACE', 'CORRUPT'])
 
-const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): Respond => {
+const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): HttpHandler => {
   const successes = metrics.counter('etcd_server_health_success', '')
   const failures = metrics.counter('etcd_server_health_failures', '')
   const failureReason = async (request: IncomingMessage): Promise<string> => {
-    const query = targetOf(request)?.query
+    const query = parseRequestTarget(request)?.query
     const excluded = new Set(query?.getAll('exclude') ?? [])
     const alarm = source.alarms().find((kind) => !excluded.has(kind))
     if (alarm !== undefined) return `ALARM ${ALARMS.has(alarm) ? alarm : 'UNKNOWN'}`
@@ -68,7 +77,7 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
       if (reason === '') {
         successes.inc()
         logger.debug('/health OK', { 'status-code': 200 })
-        sendGuessed(response, body)
+        sendSniffableText(response, body)
         return
       }
       failures.inc()
@@ -96,12 +105,12 @@ class Checks {
   }
 
   /** Creates a handler that runs the checks `names`. `root` means /livez or /readyz itself, which accepts `exclude`. */
-  endpoint(type: 'livez' | 'readyz', names: readonly CheckName[], root: boolean): Respond {
+  endpoint(type: 'livez' | 'readyz', names: readonly CheckName[], root: boolean): HttpHandler {
     const path = root ? `/${type}` : `/${type}/${names.join()}`
     /** The previous result. Probes repeat every few seconds, so a failure is logged as an error only if it differs. */
     let logged = ''
     return (request, response) => {
-      const query = targetOf(request)?.query
+      const query = parseRequestTarget(request)?.query
       const excluded = new Set(root ? query?.getAll('exclude') : [])
       for (const name of excluded) {
         if (names.some((known) => known === name)) continue

@@ -10,16 +10,16 @@ export {
 export { type HealthSource } from './health.js'
 export { metricsPage } from './metrics-page.js'
 export { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
-export { PROFILES_PATH, Profiles } from './profiles.js'
+export { PROFILES_PATH, PprofHandler } from './profiles.js'
 export {
-  type Respond,
-  type RespondAt,
+  type HttpHandler,
+  type HttpPathHandler,
   notFound,
   onlyGet,
   route,
   send,
   failRequest,
   sendError,
-  sendGuessed,
+  sendSniffableText,
   sendJson,
 } from './respond.js'

@@ -2,12 +2,12 @@ import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { errorText } from '../../base/index.js'
 import { METRICS_CONTENT_TYPE, type MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type Respond, send, sendError, failRequest } from './respond.js'
+import { type HttpHandler, send, sendError, failRequest } from './respond.js'
 
 const CODES = ['200', '500', '503'] as const
 
 /** Serves /metrics for any method, compressed if the client accepts it. */
-export const metricsPage = (registry: MetricsRegistry): Respond => {
+export const metricsPage = (registry: MetricsRegistry): HttpHandler => {
   const requests = registry.counters('promhttp_metric_handler_requests_total', '', ['code'])
   const byCode = new Map(CODES.map((code) => [code, requests(code)]))
   let inFlight = 0

@@ -10,8 +10,8 @@ import { type VersionSource, versionHandler } from './handlers.js'
 import { withTimeout } from './health.js'
 import {
   type Headers,
-  type Respond,
-  type RespondAt,
+  type HttpHandler,
+  type HttpPathHandler,
   goJson,
   notFound,
   onlyGet,
@@ -19,7 +19,7 @@ import {
   send,
   sendError,
   sendJson,
-  targetOf,
+  parseRequestTarget,
   failRequest,
 } from './respond.js'
 
@@ -39,7 +39,7 @@ export interface PeerHttpDeps {
   readonly requestTimeoutMs: number
   readonly logger: Logger
   /** Endpoints of the peer protocol by exact path. */
-  readonly pages?: ReadonlyMap<string, Respond>
+  readonly pages?: ReadonlyMap<string, HttpHandler>
 }
 
 const PROMOTE = '/members/promote/'
@@ -51,12 +51,12 @@ const PROTOBUF: Headers = { 'Content-Type': 'application/protobuf' }
 const JSON_TYPE: Headers = { 'Content-Type': 'application/json' }
 
 /** Creates the listener for plain HTTP on the peer port. */
-export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
+export const createPeerHandler = (deps: PeerHttpDeps): HttpHandler => {
   const { member } = deps
   const clusterHeader: Headers = { 'X-Etcd-Cluster-ID': hexId(member.clusterId) }
   const listHeaders: Headers = { ...clusterHeader, 'X-Quorate-Origin': deps.origin ?? 'unknown' }
-  const members: Respond = (_request, response) => sendJson(response, membersJson(deps.members()), listHeaders)
-  const downgrade: Respond = (_request, response) => {
+  const members: HttpHandler = (_request, response) => sendJson(response, membersJson(deps.members()), listHeaders)
+  const downgrade: HttpHandler = (_request, response) => {
     withTimeout(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded')
       .then(
         (enabled) => send(response, 200, { ...clusterHeader, 'Content-Type': 'text/plain' }, String(enabled)),
@@ -64,7 +64,7 @@ export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
       )
       .catch(failRequest(response))
   }
-  const paths = new Map<string, Respond>([
+  const paths = new Map<string, HttpHandler>([
     ['/version', onlyGet(versionHandler(deps.versions))],
     ['/members', onlyGet(members)],
     ['/members/hashkv', onlyGet(hashKv(deps, clusterHeader))],
@@ -75,7 +75,7 @@ export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
   ])
   const promoting = promote(deps, clusterHeader)
   return route(paths, (request, response) => {
-    const path = targetOf(request)?.path ?? ''
+    const path = parseRequestTarget(request)?.path ?? ''
     if (path.startsWith(PROMOTE)) promoting(request, response, path.slice(PROMOTE.length))
     else notFound(request, response)
   })
@@ -91,7 +91,7 @@ const membersJson = (members: readonly MemberRecord[]): string => {
  * Handles a forwarded lease renewal. 404 tells the client that its lease and keys are gone, which only the leader can
  * know. So `renewHere` fails on every other member.
  */
-const renew = ({ member }: PeerHttpDeps): Respond => {
+const renew = ({ member }: PeerHttpDeps): HttpHandler => {
   const decode = (bytes: Buffer): LeaseId => etcdserverpb.LeaseKeepAliveRequestCodec.decode(bytes).id
   return withBody(decode, (id, response) => {
     member.leases.renewHere(id, {
@@ -105,7 +105,7 @@ const renew = ({ member }: PeerHttpDeps): Respond => {
   })
 }
 
-const timeToLive = ({ member }: PeerHttpDeps): Respond => {
+const timeToLive = ({ member }: PeerHttpDeps): HttpHandler => {
   const decode = (bytes: Buffer): etcdserverpb.LeaseTimeToLiveRequest => {
     const { leaseTimeToLiveRequest: asked } = leasepb.LeaseInternalRequestCodec.decode(bytes)
     // Differs: etcd closes the connection if the inner request is missing. We respond with 400.
@@ -136,7 +136,7 @@ const sendLeaseError = (response: ServerResponse, code: number, status: Status):
   } else sendError(response, code, status === errors.leaderChanged ? errors.notPrimaryLessor.message : status.message)
 }
 
-const hashKv = ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): Respond => {
+const hashKv = ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): HttpHandler => {
   const respond = withBody(parseHashRequest, (revision, response) => {
     member
       .hashKv(revision)
@@ -178,7 +178,7 @@ const hashJson = ({ hash, compactRevision, hashRevision, revision }: HashKvRespo
  * Handles /members/promote/ID, with a decimal ID. A follower does not forward it: the caller finds the leader itself.
  */
 const promote =
-  ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): RespondAt =>
+  ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): HttpPathHandler =>
   (request, response, digits) => {
     if (request.method !== 'POST') return sendError(response, 405, 'Method Not Allowed', { Allow: 'POST' })
     const id = /^\d{1,20}$/.test(digits) ? BigInt(digits) : 1n << 64n
@@ -222,7 +222,7 @@ const PROMOTE_ERRORS: ReadonlyMap<string, readonly [code: number, text: string]>
 
 /** Refuses every method but POST. Like etcd's lease endpoints, it sends no `Allow` header. */
 const onlyPost =
-  (respond: Respond): Respond =>
+  (respond: HttpHandler): HttpHandler =>
   (request, response) => {
     if (request.method === 'POST') respond(request, response)
     else sendError(response, 405, 'Method Not Allowed')
@@ -230,7 +230,7 @@ const onlyPost =
 
 /** Reads and decodes the body first; `decode` throws for a malformed one. */
 const withBody =
-  <T>(decode: (bytes: Buffer) => T, respond: (body: T, response: ServerResponse) => void): Respond =>
+  <T>(decode: (bytes: Buffer) => T, respond: (body: T, response: ServerResponse) => void): HttpHandler =>
   (request, response) => {
     const parts: Buffer[] = []
     let bytes = 0

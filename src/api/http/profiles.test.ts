@@ -4,8 +4,8 @@ import { serve } from '#support/api/http.js'
 import { seededRandom, until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
-import { type ProfileKind, type Profiler, type Recording, silentLogger } from '../../env/index.js'
-import { Profiles } from './profiles.js'
+import { type ProfileKind, type Profiler, type ProfileRecording, silentLogger } from '../../env/index.js'
+import { PprofHandler } from './profiles.js'
 
 class FakeProfiler implements Profiler {
   readonly clock = new HandClock({ turns: 'process' })
@@ -15,7 +15,7 @@ class FakeProfiler implements Profiler {
 
   estimatePauseMs = (): number => this.pauseMs
 
-  start(kind: ProfileKind): Recording {
+  start(kind: ProfileKind): ProfileRecording {
     if (this.failure !== undefined) throw this.failure
     this.calls.push('start')
     if (kind === 'cpu') this.clock.skip(this.pauseMs)
@@ -34,7 +34,7 @@ async function setUp(t: Test) {
   const profiler = new FakeProfiler()
   const { clock, calls } = profiler
   const loadProfiler = async () => profiler
-  const profiles = new Profiles({ loadProfiler, clock, logger: silentLogger, heartbeatMs: 100, electionMs: 1000 })
+  const profiles = new PprofHandler({ loadProfiler, clock, logger: silentLogger, heartbeatMs: 100, electionMs: 1000 })
   const ask = await serve(t, profiles.respond)
   const get = (path: string) => ask('GET', `/debug/pprof/${path}`)
   const started = () => until(() => clock.timers === 1)

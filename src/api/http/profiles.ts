@@ -6,7 +6,7 @@
 
 import type { ServerResponse } from 'node:http'
 import { type Clock, type Logger, type ProfileKind, type Profiler, sleep } from '../../env/index.js'
-import { type Headers, type Respond, onlyGet, send, sendError, targetOf } from './respond.js'
+import { type Headers, type HttpHandler, onlyGet, send, sendError, parseRequestTarget } from './respond.js'
 
 export interface ProfilesOptions {
   readonly loadProfiler: () => Promise<Profiler>
@@ -28,7 +28,7 @@ const SECONDS_MAX = 300
 const COOLDOWN_FACTOR = 20
 const COOLDOWN_MS_MIN = 1000
 
-export class Profiles {
+export class PprofHandler {
   readonly #options: ProfilesOptions
   /** Ends the profile that is running. */
   #running: AbortController | undefined
@@ -41,8 +41,8 @@ export class Profiles {
     this.#options = options
   }
 
-  readonly respond: Respond = onlyGet((request, response) => {
-    const target = targetOf(request)
+  readonly respond: HttpHandler = onlyGet((request, response) => {
+    const target = parseRequestTarget(request)
     const kind = KINDS.get(target?.path ?? '')
     if (kind === undefined) return refuse(response, 404, `quorate has two profiles: ${[...KINDS.keys()].join(' and ')}`)
     const text = target?.query.get('seconds') || String(SECONDS_DEFAULT)

@@ -3,10 +3,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { asError } from '../../base/index.js'
 
-export type Respond = (request: IncomingMessage, response: ServerResponse) => void
+export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void
 
 /** A request handler that also gets the request's percent-decoded path. */
-export type RespondAt = (request: IncomingMessage, response: ServerResponse, path: string) => void
+export type HttpPathHandler = (request: IncomingMessage, response: ServerResponse, path: string) => void
 
 export type Headers = Readonly<Record<string, string | number>>
 
@@ -32,7 +32,7 @@ export const sendText = (response: ServerResponse, text: string): void => {
 }
 
 /** Sends plain text with the headers that Go sends when a handler sets no content type. */
-export const sendGuessed = (response: ServerResponse, text: string): void => {
+export const sendSniffableText = (response: ServerResponse, text: string): void => {
   send(response, 200, PLAIN, text)
 }
 
@@ -49,13 +49,13 @@ export const failRequest =
   (error: unknown): void =>
     void response.emit('error', asError(error))
 
-export const notFound: Respond = (_request, response) => {
+export const notFound: HttpHandler = (_request, response) => {
   sendError(response, 404, '404 page not found')
 }
 
 /** Refuses every method but GET. */
 export const onlyGet =
-  (respond: Respond): Respond =>
+  (respond: HttpHandler): HttpHandler =>
   (request, response) => {
     if (request.method === 'GET') respond(request, response)
     else sendError(response, 405, 'Method Not Allowed', { Allow: 'GET' })
@@ -74,7 +74,7 @@ export interface RequestTarget {
 }
 
 /** Parses path and query of a request with any form of target; undefined when it is malformed. */
-export const targetOf = (request: IncomingMessage): RequestTarget | undefined => {
+export const parseRequestTarget = (request: IncomingMessage): RequestTarget | undefined => {
   let url = request.url ?? '/'
   if (!url.startsWith('/')) url = url.replace(/^[a-zA-Z][a-zA-Z0-9+.-]*:\/\/[^/?#]*/, '') // absolute form
   const cut = url.indexOf('?')
@@ -88,9 +88,9 @@ export const targetOf = (request: IncomingMessage): RequestTarget | undefined =>
 }
 
 /** Dispatches by exact path; a path that is not clean is redirected to its clean form, like in Go's router. */
-export const route = (paths: ReadonlyMap<string, Respond>, otherwise: Respond): Respond => {
+export const route = (paths: ReadonlyMap<string, HttpHandler>, otherwise: HttpHandler): HttpHandler => {
   return (request, response) => {
-    const target = targetOf(request)
+    const target = parseRequestTarget(request)
     if (target === undefined) {
       sendError(response, 400, '400 Bad Request')
       return

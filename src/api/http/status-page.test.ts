@@ -1,8 +1,9 @@
 import t from 'tap'
-import { policyFor } from './status-page.js'
+import { contentSecurityPolicy } from './status-page.js'
 
 t.test('the page may connect to members, and no URL can end the directive', async (t) => {
-  const connections = (...urls: string[]): string | undefined => /connect-src ([^;]*);/.exec(policyFor(urls))?.[1]
+  const connections = (...urls: string[]): string | undefined =>
+    /connect-src ([^;]*);/.exec(contentSecurityPolicy(urls))?.[1]
   t.equal(connections(), "'self'")
   t.equal(
     connections('https://a.example:2379', 'http://10.0.0.1:2379/'),

@@ -7,14 +7,14 @@ import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { embeddedFiles } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
-import type { RecentFigures } from '../../telemetry/metrics/index.js'
-import { type RespondAt, notFound, send, sendError } from './respond.js'
+import type { ChartHistory } from '../../telemetry/metrics/index.js'
+import { type HttpPathHandler, notFound, send, sendError } from './respond.js'
 
 export interface StatusPageOptions {
   readonly logger: Logger
   /** Client URLs of all members: the page may connect to these only. */
   readonly clientUrls: () => readonly string[]
-  readonly recentFigures: RecentFigures
+  readonly recentFigures: ChartHistory
 }
 
 const HISTORY = '/ui/history.json'
@@ -30,7 +30,7 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Directories of the page: next to the bundled program, or relative to the compiled sources. */
 const DIRECTORIES = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
 
-export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<RespondAt> {
+export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<HttpPathHandler> {
   const files = new Map((await readPage()).map(([name, bytes]) => [pathOf(name), bytes]))
   return (request, response, path) => {
     const body = path === HISTORY ? JSON.stringify(recentFigures) : files.get(path)
@@ -41,7 +41,8 @@ export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOp
     else {
       const headers = {
         'Content-Type': TYPES[extname(path)] ?? 'text/html; charset=utf-8',
-        'Content-Security-Policy': policyFor(clientUrls()) + (path.startsWith(MANUAL) ? "; img-src 'self'" : ''),
+        'Content-Security-Policy':
+          contentSecurityPolicy(clientUrls()) + (path.startsWith(MANUAL) ? "; img-src 'self'" : ''),
         'X-Content-Type-Options': 'nosniff',
         'Referrer-Policy': 'no-referrer',
         'Cache-Control': 'no-cache',
@@ -69,7 +70,7 @@ const pathOf = (name: string): string =>
   name === 'page.html' ? '/ui' : `/ui/${name.replaceAll('\\', '/').replace(/\.html$/, '')}`
 
 /** Content security policy: scripts and styles of the page, and connections to the members. */
-export function policyFor(clientUrls: readonly string[]): string {
+export function contentSecurityPolicy(clientUrls: readonly string[]): string {
   const members = [...new Set(clientUrls.flatMap((url) => sourceOf(url) ?? []))]
   return [
     "default-src 'none'",

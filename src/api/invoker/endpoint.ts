@@ -2,7 +2,7 @@
 
 import { invariant } from '../../base/index.js'
 import type {
-  AnswerWatcher,
+  ResponseWatcher,
   Method,
   MethodInfo,
   RequestWatcher,
@@ -17,7 +17,7 @@ interface EndpointOf<M extends Method> {
   /** Whether the method is served without identifying its caller. */
   readonly isPublic: boolean
   /** Returns the observer that is told how `request` was answered. It may return the same object for many calls. */
-  readonly watch: ((request: unknown) => AnswerWatcher) | undefined
+  readonly watch: ((request: unknown) => ResponseWatcher) | undefined
 }
 
 export type UnaryEndpoint = EndpointOf<UnaryMethod<unknown, unknown>>
@@ -27,7 +27,7 @@ export type Endpoint = UnaryEndpoint | StreamEndpoint
 export const isUnary = (endpoint: Endpoint): endpoint is UnaryEndpoint => endpoint.method.kind === 'unary'
 
 /** Returns the methods of all `services` by their gRPC path, `/service/method`. */
-export function endpointsOf(
+export function endpointsByPath(
   services: readonly Service[],
   requests: RequestWatcher | undefined,
 ): ReadonlyMap<string, Endpoint> {

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { ANONYMOUS, type Caller, type Status, type StreamHandler } from '../../env/index.js'
-import { IdentifiedStream, WAITING_REQUESTS_MAX } from './identified-stream.js'
+import { AuthenticatingStream, WAITING_REQUESTS_MAX } from './identified-stream.js'
 
 const user = (name: string): Caller => ({ kind: 'user', name, authRevision: 1 })
 const nameOf = (caller: Caller | undefined): string => (caller?.kind === 'user' ? caller.name : (caller?.kind ?? '-'))
@@ -17,7 +17,7 @@ const setUp = (first?: Caller) => {
     onCancel: (cause) => seen.push(cause),
     onDrain: () => seen.push('drain'),
   }
-  const stream = new IdentifiedStream({
+  const stream = new AuthenticatingStream({
     callerNow: () => state.caller,
     callerLater: (gaveUp) => new Promise((tell) => pending.push({ tell, gaveUp })),
     open: (caller) => {

@@ -29,7 +29,7 @@ const TOO_MANY_WAIT: Status = Object.freeze({
   message: 'too many requests wait for the token of their stream',
 })
 
-export class IdentifiedStream implements StreamHandler<unknown> {
+export class AuthenticatingStream implements StreamHandler<unknown> {
   readonly #identity: StreamIdentity
   #handler: StreamHandler<unknown> | undefined
   /** Events that wait until the caller is identified. */

@@ -7,9 +7,9 @@ export {
   type InvokerOptions,
   NOT_STARTED,
 } from './invoker.js'
-export type { LargeReceiver } from './large-response.js'
+export type { LargeResponseReceiver } from './large-response.js'
 export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.js'
 export { LocalChannel, type MethodDescriptor } from './local-channel.js'
-export { type LocalRequests, LocalStream } from './local-stream.js'
+export { type LocalClientStream, LocalStream } from './local-stream.js'
 export { LocalUnary } from './local-unary.js'
 export { SourceReader } from './source-reader.js'

@@ -8,7 +8,7 @@
 
 import {
   ANONYMOUS,
-  type AnswerWatcher,
+  type ResponseWatcher,
   type ServerCall,
   type CallGate,
   type CallLimiter,
@@ -33,8 +33,8 @@ import {
   NO_EDGE,
   asFatal,
 } from '../../env/index.js'
-import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsOf } from './endpoint.js'
-import { IdentifiedStream } from './identified-stream.js'
+import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsByPath } from './endpoint.js'
+import { AuthenticatingStream } from './identified-stream.js'
 
 /** `startedMs` of a call that has not reached a service. */
 export const NOT_STARTED = -1
@@ -60,7 +60,7 @@ interface Invoked extends MeasuredCall {
 export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
   startedMs: number
   /** Observer that is told how the call was answered. Set and cleared by the invoker; undefined at first. */
-  watcher: AnswerWatcher | undefined
+  watcher: ResponseWatcher | undefined
 }
 
 export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {
@@ -120,7 +120,7 @@ export class Invoker {
   readonly #identifyLater: ((call: ServerCall, gaveUp: AbortSignal) => Promise<Caller>) | undefined
 
   constructor(options: InvokerOptions) {
-    this.#endpoints = endpointsOf(options.services, options.requests)
+    this.#endpoints = endpointsByPath(options.services, options.requests)
     this.#services = new Set(options.services.map(({ name }) => name))
     this.#clock = options.clock
     this.slices = schedulerOf(options.clock).queue('large')
@@ -192,7 +192,7 @@ export class Invoker {
 
   #callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
     const found = this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
-    // Identifying reads the member's auth state, so an exception in it is fatal. `behindEdge` marks only synchronous
+    // Identifying reads the member's auth state, so an exception in it is fatal. `markExceptionsFatal` marks only synchronous
     // exceptions as fatal, so a rejection is marked here.
     return found.catch((error: unknown) => Promise.reject(asFatal(error)))
   }
@@ -228,7 +228,7 @@ export class Invoker {
     }
     if (this.#identifyLater === undefined || endpoint.isPublic)
       return open(this.#callerNow(endpoint, call) ?? ANONYMOUS)
-    const stream = new IdentifiedStream({
+    const stream = new AuthenticatingStream({
       callerNow: () => this.#callerNow(endpoint, call),
       callerLater: (gaveUp) => this.#callerLater(call, gaveUp),
       open,

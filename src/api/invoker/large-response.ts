@@ -14,20 +14,20 @@ import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-d
 import { type PullListener, SourceReader } from './source-reader.js'
 
 /** Takes a large response part by part, instead of the whole message. */
-export interface LargeReceiver extends PartReceiver {
+export interface LargeResponseReceiver extends PartReceiver {
   /** Called each time that a portion of the response has been decoded, except after the last one. */
   onSliceEnd(): void
   /** Called after the last part; never for a response that failed or was abandoned. */
   onComplete(): void
 }
 
-export interface LargeOwner {
+export interface LargeResponseOwner {
   /** Whether delivery is paused. The owner calls `LargeResponse.resume` when the pause ends. */
   readonly isPaused: boolean
   /** Returns the status for an unexpected exception of the decoder or the receiver. */
   contain(error: unknown): Status
   /** Called once when delivery ends, but not after `close`. On success the owner calls `receiver.onComplete`. */
-  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void
+  onLargeEnd(receiver: LargeResponseReceiver, failure: Status | undefined): void
 }
 
 const MALFORMED: Status = { code: Code.internal, message: 'response is malformed' }
@@ -39,7 +39,11 @@ const MALFORMED: Status = { code: Code.internal, message: 'response is malformed
  * Even in-process calls encode and decode their responses, because a service's response may point into reused memory,
  * and may have lazy fields that only its codec understands.
  */
-export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts: boolean): Uint8Array | MessageSource {
+export function encodeToBytesOrSource(
+  codec: Codec<unknown>,
+  message: unknown,
+  prefersParts: boolean,
+): Uint8Array | MessageSource {
   const source = codec.source?.(message)
   if (source !== undefined) return source
   const bytes = codec.encode(message)
@@ -47,7 +51,7 @@ export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts
 }
 
 /** Collects the whole message for `onMessage`. */
-export class WholeReceiver extends PartJoiner implements LargeReceiver {
+export class WholeMessageReceiver extends PartJoiner implements LargeResponseReceiver {
   readonly #onMessage: (message: unknown) => void
 
   constructor(codec: Codec<unknown>, onMessage: (message: unknown) => void) {
@@ -67,9 +71,9 @@ export class WholeReceiver extends PartJoiner implements LargeReceiver {
 export class LargeResponse implements PullListener {
   readonly #reader: SourceReader
   readonly #decoder: PartDecoder
-  readonly #receiver: LargeReceiver
+  readonly #receiver: LargeResponseReceiver
   readonly #slices: TaskQueue
-  readonly #owner: LargeOwner
+  readonly #owner: LargeResponseOwner
   #isDue = false
   #isRunning = false
   #isClosed = false
@@ -78,9 +82,9 @@ export class LargeResponse implements PullListener {
   constructor(
     source: MessageSource,
     codec: Codec<unknown>,
-    receiver: LargeReceiver,
+    receiver: LargeResponseReceiver,
     slices: TaskQueue,
-    owner: LargeOwner,
+    owner: LargeResponseOwner,
   ) {
     this.#reader = new SourceReader(source, this)
     this.#decoder = new PartDecoder(codec, receiver)

@@ -5,7 +5,7 @@ import { type Clock, Code, type Codec, type Method, type Status } from '../../en
 import { isUnary } from './endpoint.js'
 import type { Invoker } from './invoker.js'
 import { CallFailed, type LocalCallOptions } from './local-call.js'
-import { type LocalRequests, LocalStream, type StreamReceiver } from './local-stream.js'
+import { type LocalClientStream, LocalStream, type StreamReceiver } from './local-stream.js'
 import { LocalUnary } from './local-unary.js'
 
 interface ServiceName {
@@ -59,7 +59,7 @@ export class LocalChannel {
     method: MethodDescriptor<Req, Res, 'server_stream' | 'bidi_stream'>,
     receiver: StreamReceiver<Res>,
     options: LocalCallOptions,
-  ): LocalRequests<Req> {
+  ): LocalClientStream<Req> {
     const endpoint = this.#invoker.find(`/${service.name}/${method.name}`)
     if (endpoint === undefined || isUnary(endpoint)) throw notServed(service, method)
     const stream = new LocalStream(this.#invoker, endpoint, this.#clock, options, {
@@ -98,12 +98,12 @@ export class LocalChannel {
 
 /** Reads a stream message by message, on demand. */
 class ResponseIterator<Res> implements StreamReceiver<Res> {
-  #stream: LocalRequests<never> | undefined
+  #stream: LocalClientStream<never> | undefined
   #resolve: ((message: Res | undefined) => void) | undefined
   #reject: ((failure: CallFailed) => void) | undefined
 
   /** Attaches the stream and pauses it until `next`. Call it once, before the stream has delivered anything. */
-  begin(stream: LocalRequests<never>): void {
+  begin(stream: LocalClientStream<never>): void {
     this.#stream = stream
     stream.pause()
   }

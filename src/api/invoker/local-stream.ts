@@ -17,7 +17,13 @@ import {
 } from '../../env/index.js'
 import type { StreamEndpoint } from './endpoint.js'
 import type { InvokedStream, Invoker } from './invoker.js'
-import { type LargeOwner, type LargeReceiver, LargeResponse, WholeReceiver, encodingOf } from './large-response.js'
+import {
+  type LargeResponseOwner,
+  type LargeResponseReceiver,
+  LargeResponse,
+  WholeMessageReceiver,
+  encodeToBytesOrSource,
+} from './large-response.js'
 import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** Buffered bytes above which the service has to stop; the same as for a connection. */
@@ -27,7 +33,7 @@ export interface StreamReceiver<Res> {
   /** Called in order; the receiver owns the message. */
   onMessage(message: Res): void
   /** Returns a receiver that takes a large message in parts, in place of `onMessage`. `onEnd` may come mid-message. */
-  receiveLarge?(): LargeReceiver
+  receiveLarge?(): LargeResponseReceiver
   /**
    * Called once after the last message, unless the receiver itself canceled the stream. `status.code` is 0 for a
    * successful end.
@@ -36,7 +42,7 @@ export interface StreamReceiver<Res> {
 }
 
 /** Client side of a stream. */
-export interface LocalRequests<Req> {
+export interface LocalClientStream<Req> {
   /** Takes ownership of `message`. */
   request(message: Req): void
   /** Ends the requests; responses continue. */
@@ -48,7 +54,7 @@ export interface LocalRequests<Req> {
   cancel(): void
 }
 
-export class LocalStream extends LocalCall implements InvokedStream, LocalRequests<unknown>, LargeOwner {
+export class LocalStream extends LocalCall implements InvokedStream, LocalClientStream<unknown>, LargeResponseOwner {
   onlyRequest: unknown = undefined
   readonly #invoker: Invoker
   readonly #endpoint: StreamEndpoint
@@ -118,7 +124,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     }
     let encoding: Uint8Array | MessageSource
     try {
-      encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)
+      encoding = encodeToBytesOrSource(response, message, this.#receiver?.receiveLarge !== undefined)
     } catch (error) {
       this.abort(this.contain(error))
       return true
@@ -176,7 +182,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     return this.#invoker.edge.contain(error, this.peer)
   }
 
-  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
+  onLargeEnd(receiver: LargeResponseReceiver, failure: Status | undefined): void {
     if (failure !== undefined) return this.cut('canceled', failure)
     this.#large = undefined
     this.#bufferedBytes -= sizeOfPart(this.#waiting.shift()!)
@@ -260,7 +266,8 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     if (this.#large === undefined) {
       const { response } = this.#endpoint.method
       const receiver =
-        this.#receiver?.receiveLarge?.() ?? new WholeReceiver(response, (whole) => this.#receiver?.onMessage(whole))
+        this.#receiver?.receiveLarge?.() ??
+        new WholeMessageReceiver(response, (whole) => this.#receiver?.onMessage(whole))
       this.#large = new LargeResponse(source, response, receiver, this.#invoker.slices, this)
     }
     this.#large.resume()

@@ -1,7 +1,7 @@
 // Unary call from inside the process.
 
 import {
-  type AnswerWatcher,
+  type ResponseWatcher,
   type CancelCause,
   type Clock,
   type Status,
@@ -11,7 +11,13 @@ import {
 } from '../../env/index.js'
 import type { UnaryEndpoint } from './endpoint.js'
 import type { InvokedUnary, Invoker } from './invoker.js'
-import { type LargeOwner, type LargeReceiver, LargeResponse, WholeReceiver, encodingOf } from './large-response.js'
+import {
+  type LargeResponseOwner,
+  type LargeResponseReceiver,
+  LargeResponse,
+  WholeMessageReceiver,
+  encodeToBytesOrSource,
+} from './large-response.js'
 import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** Receives the result once, possibly before `start` returns. */
@@ -19,13 +25,13 @@ export interface UnaryReceiver {
   /** The receiver owns `response`. */
   resolve(response: unknown): void
   /** Returns a receiver that takes a large response in parts, in place of `resolve`. `reject` may still follow. */
-  receiveLarge?(): LargeReceiver
+  receiveLarge?(): LargeResponseReceiver
   reject(failure: CallFailed): void
 }
 
-export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
+export class LocalUnary extends LocalCall implements InvokedUnary, LargeResponseOwner {
   /** Watcher of the response; set by the invoker. */
-  watcher: AnswerWatcher | undefined = undefined
+  watcher: ResponseWatcher | undefined = undefined
   isPaused = false
   readonly requester: Requester | undefined
   readonly #invoker: Invoker
@@ -91,7 +97,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
     return this.#invoker.edge.contain(error, this.peer)
   }
 
-  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
+  onLargeEnd(receiver: LargeResponseReceiver, failure: Status | undefined): void {
     if (failure !== undefined) this.#finish(failure)
     else if (this.#succeed()) receiver.onComplete()
   }
@@ -115,10 +121,10 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
       this.#succeed()
       return outcome.resolve(message)
     }
-    let encoding: ReturnType<typeof encodingOf>
+    let encoding: ReturnType<typeof encodeToBytesOrSource>
     let copy: unknown
     try {
-      encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
+      encoding = encodeToBytesOrSource(response, message, outcome.receiveLarge !== undefined)
       if (encoding instanceof Uint8Array) copy = response.decode(encoding, 0, encoding.length)
     } catch (error) {
       // Fail only this call. The member's code has called us, and an exception that reached it would stop the process.
@@ -130,7 +136,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
       outcome.resolve(copy)
       return
     }
-    const receiver = outcome.receiveLarge?.() ?? new WholeReceiver(response, (whole) => outcome.resolve(whole))
+    const receiver = outcome.receiveLarge?.() ?? new WholeMessageReceiver(response, (whole) => outcome.resolve(whole))
     this.#large = new LargeResponse(encoding, response, receiver, this.#invoker.slices, this)
     this.#large.resume()
   }

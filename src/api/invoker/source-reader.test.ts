@@ -2,11 +2,11 @@ import t from 'tap'
 import { ProbeSource, Puller } from '#support/api/invoker.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { matches } from '#support/match.js'
-import { type Blocks, closeSource, Code, joinParts, sourceOf } from '../../env/index.js'
+import { type BlockGenerator, closeSource, Code, joinParts, createMessageSource } from '../../env/index.js'
 
 const FAILED = { code: Code.unavailable, message: 'failed' }
 
-function* blocksOf(...sizes: number[]): Blocks {
+function* blocksOf(...sizes: number[]): BlockGenerator {
   for (const size of sizes) yield Buffer.alloc(size)
   return undefined
 }
@@ -45,7 +45,7 @@ t.test('a source that does not keep its size fails', async (t) => {
     [4, /shorter/],
     [6, /longer/],
   ] as const) {
-    const puller = new Puller(sourceOf(10, blocksOf(5, size)))
+    const puller = new Puller(createMessageSource(10, blocksOf(5, size)))
     t.same(puller.pullAll(), [])
     matches(t, puller.failure, { code: Code.internal, message })
   }
@@ -53,11 +53,11 @@ t.test('a source that does not keep its size fails', async (t) => {
 
 t.test('a reader may be closed from within its generator', async (t) => {
   let released = 0
-  function* closing(): Blocks {
+  function* closing(): BlockGenerator {
     puller.close()
     return yield* blocksOf(10)
   }
-  const puller = new Puller(sourceOf(10, closing(), () => released++))
+  const puller = new Puller(createMessageSource(10, closing(), () => released++))
   puller.pull()
   t.same([puller.pieces, puller.failure, released], [[], undefined, 1])
 })

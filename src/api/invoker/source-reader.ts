@@ -1,7 +1,7 @@
 // The consumer's side of a `MessageSource`: runs its generator one pull at a time, keeps the pulled bytes until they
 // are taken, and closes the source.
 
-import { BLOCK_BYTES, EMPTY_BYTES, type LentBytes, RingQueue } from '../../base/index.js'
+import { BLOCK_BYTES, EMPTY_BYTES, type PooledBytes, RingQueue } from '../../base/index.js'
 import { closeSource, Code, type MessageSource, type Status } from '../../env/index.js'
 
 /** Receives the result of each pull, possibly before `pull` returns. It is not called after `close`. */
@@ -32,7 +32,7 @@ export class SourceReader {
   /** The source; undefined once it is closed. */
   #source: MessageSource | undefined
   readonly #listener: PullListener
-  readonly #pieces = new RingQueue<LentBytes>(4)
+  readonly #pieces = new RingQueue<PooledBytes>(4)
   /** Bytes of the first piece that were taken. */
   #offset = 0
   /** Size of the prefix, as long as it is not counted in `readyBytes`; 0 after the first bytes were pulled. */

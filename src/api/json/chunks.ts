@@ -1,19 +1,19 @@
 // Frames the messages of a stream as HTTP/1.1 chunks, one for each message as in etcd: clients such as etcd3gw parse
 // chunk by chunk. A chunk begins with its length, so the parts of a large message are gathered until it is complete.
 
-import type { Allowance } from '../../env/index.js'
+import type { MemoryAllowance } from '../../env/index.js'
 
 /** Memory limit, shared by all streams, for large messages that are buffered until they are complete. */
-export interface GatherBudget {
+export interface ChunkBufferBudget {
   gatheredBytes: number
   readonly gatheredBytesMax: number
-  readonly gatheredAllowance?: Allowance | undefined
+  readonly gatheredAllowance?: MemoryAllowance | undefined
 }
 
 const LINE_END = Buffer.from('\r\n')
 
-export class MessageChunks {
-  readonly #budget: GatherBudget
+export class HttpChunkFramer {
+  readonly #budget: ChunkBufferBudget
   #parts: Buffer[] = []
   #partBytes = 0
   /** Bytes counted against the budget: the parts, and chunks that the client has not taken. */
@@ -21,7 +21,7 @@ export class MessageChunks {
   /** Set while a message that exceeded the budget is sent as several chunks. */
   #isSplitting = false
 
-  constructor(budget: GatherBudget) {
+  constructor(budget: ChunkBufferBudget) {
     this.#budget = budget
   }
 

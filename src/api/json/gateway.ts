@@ -2,16 +2,16 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Invoker } from '../invoker/index.js'
-import type { Allowance, ServerCall, Clock, Status } from '../../env/index.js'
+import type { MemoryAllowance, ServerCall, Clock, Status } from '../../env/index.js'
 import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
-import type { GatherBudget } from './chunks.js'
+import type { ChunkBufferBudget } from './chunks.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
-import { HttpOutlet } from './http-outlet.js'
-import { InOrder } from './in-order.js'
-import { type CallSetup, type SharedBudget, JsonCall } from './json-call.js'
+import { HttpResponseSink } from './http-outlet.js'
+import { PipelinedRequestQueue } from './in-order.js'
+import { type CallSetup, type PartialRequestBudget, JsonCall } from './json-call.js'
 import { GATEWAY_LIMITS } from './limits.js'
-import { HttpOrigin, parseDeadline } from './origin.js'
-import type { Outlet } from './outlet.js'
+import { HttpCallContext, parseDeadline } from './origin.js'
+import type { JsonResponseSink } from './outlet.js'
 import { Websockets, isUpgradeRequest } from './websockets.js'
 
 export interface GatewayOptions {
@@ -24,7 +24,7 @@ export interface GatewayOptions {
   /** Replaces `GATEWAY_LIMITS.gatheredBytes`. */
   readonly gatheredBytes?: number | undefined
   /** Lowers `partialRequestBytes` and `gatheredBytes` while memory is short. */
-  readonly memory?: { readonly partialRequests: Allowance; readonly gathered: Allowance } | undefined
+  readonly memory?: { readonly partialRequests: MemoryAllowance; readonly gathered: MemoryAllowance } | undefined
   /** Status with which open-ended calls, such as watches, fail when the server stops. */
   readonly stoppedStatus: Status
   /** Returns address and port of a client, for logs. */
@@ -45,8 +45,8 @@ interface RequestHead {
 export class Gateway {
   readonly #options: GatewayOptions
   readonly #routes: ReadonlyMap<string, GatewayRoute>
-  readonly #budget: SharedBudget & GatherBudget
-  readonly #inOrder = new InOrder()
+  readonly #budget: PartialRequestBudget & ChunkBufferBudget
+  readonly #inOrder = new PipelinedRequestQueue()
   readonly #websockets: Websockets
   /** Calls in progress. */
   readonly #calls = new Set<JsonCall>()
@@ -103,7 +103,7 @@ export class Gateway {
 
   #serveHttp(request: IncomingMessage, response: ServerResponse, path: string): void {
     const { headers, method, socket } = request
-    const outlet = new HttpOutlet(response, this.#options.clock, this.#budget, () => call?.drained())
+    const outlet = new HttpResponseSink(response, this.#options.clock, this.#budget, () => call?.drained())
     const errorForm = errorFormFor(headers['user-agent'])
     const head = { path, method, headers, origin: this.#origin(headers, socket), errorForm }
     const call = this.#open(head, outlet, request)
@@ -136,11 +136,11 @@ export class Gateway {
 
   #origin(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): ServerCall {
     const { peerOf, commonNameOf } = this.#options
-    return new HttpOrigin(headers, peerOf(socket), () => commonNameOf?.(socket))
+    return new HttpCallContext(headers, peerOf(socket), () => commonNameOf?.(socket))
   }
 
   /** Starts a call, or sends the refusal and returns undefined. */
-  #open(head: RequestHead, outlet: Outlet, source: CallSetup['source']): JsonCall | undefined {
+  #open(head: RequestHead, outlet: JsonResponseSink, source: CallSetup['source']): JsonCall | undefined {
     const { invoker, clock, receiveBytesMax, stoppedStatus } = this.#options
     const { errorForm, headers, origin } = head
     const refuse = (status: Status): undefined => {

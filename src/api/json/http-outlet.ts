@@ -1,12 +1,12 @@
 // Writes responses over HTTP as fast as the client reads them.
 
 import type { ServerResponse } from 'node:http'
-import { piecesOf } from '../../base/index.js'
+import { splitBytes } from '../../base/index.js'
 import { type Clock, Code, type Status } from '../../env/index.js'
-import { type GatherBudget, MessageChunks } from './chunks.js'
+import { type ChunkBufferBudget, HttpChunkFramer } from './chunks.js'
 import { toHttpStatus } from './failures.js'
 import { GATEWAY_LIMITS } from './limits.js'
-import type { Outlet } from './outlet.js'
+import type { JsonResponseSink } from './outlet.js'
 
 const JSON_TYPE = { 'Content-Type': 'application/json' } as const
 /** Headers of a successful response. etcd's gateway also passes on gRPC's content type, so we do too. */
@@ -15,13 +15,13 @@ const MESSAGE_FIELDS = { ...JSON_TYPE, 'Grpc-Metadata-Content-Type': 'applicatio
 /** A message below this size is joined with its chunk framing, so that it takes one write instead of three. */
 const SMALL_MAX = 16 * 1024
 
-export class HttpOutlet implements Outlet {
+export class HttpResponseSink implements JsonResponseSink {
   readonly #response: ServerResponse
   readonly #clock: Clock
   readonly #onDrain: () => void
   /** Pieces not passed to the response yet. */
   readonly #pieces: Uint8Array[] = []
-  readonly #chunks: MessageChunks
+  readonly #chunks: HttpChunkFramer
   /** Set once this outlet writes the chunk framing itself: Node.js would make a chunk of each piece. */
   #isFraming = false
   #isAwaitingDrain = false
@@ -30,11 +30,11 @@ export class HttpOutlet implements Outlet {
   #isMidMessage = false
 
   /** `onDrain` is called when another message may follow, after `part` or `message` returned false. */
-  constructor(response: ServerResponse, clock: Clock, budget: GatherBudget, onDrain: () => void) {
+  constructor(response: ServerResponse, clock: Clock, budget: ChunkBufferBudget, onDrain: () => void) {
     this.#response = response
     this.#clock = clock
     this.#onDrain = onDrain
-    this.#chunks = new MessageChunks(budget)
+    this.#chunks = new HttpChunkFramer(budget)
     response.once('close', () => this.#chunks.close())
   }
 
@@ -117,7 +117,7 @@ export class HttpOutlet implements Outlet {
 
   /** Writes `parts` in pieces, after those that wait. Returns false if the client must read some first. */
   #write(parts: readonly Uint8Array[]): boolean {
-    for (const part of parts) for (const piece of piecesOf(part, GATEWAY_LIMITS.pieceBytes)) this.#pieces.push(piece)
+    for (const part of parts) for (const piece of splitBytes(part, GATEWAY_LIMITS.pieceBytes)) this.#pieces.push(piece)
     return !this.#isAwaitingDrain && this.#writePending()
   }
 

@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { GATEWAY_LIMITS } from './limits.js'
 
-export class InOrder {
+export class PipelinedRequestQueue {
   /** Number of requests that wait, by connection. */
   readonly #waiting = new WeakMap<IncomingMessage['socket'], number>()
 

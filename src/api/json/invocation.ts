@@ -4,7 +4,7 @@ import {
   CANCELED,
   type Endpoint,
   type Invoker,
-  type LargeReceiver,
+  type LargeResponseReceiver,
   type LocalCallOptions,
   LocalStream,
   LocalUnary,
@@ -13,7 +13,7 @@ import {
 import { type Clock, Code } from '../../env/index.js'
 import { type GatewayRoute, escapeHtml } from '../../proto/json/index.js'
 import { type ErrorForm, failureJson, streamFailureJson } from './failures.js'
-import type { Outlet } from './outlet.js'
+import type { JsonResponseSink } from './outlet.js'
 
 export interface InvocationSetup {
   readonly invoker: Invoker
@@ -21,7 +21,7 @@ export interface InvocationSetup {
   readonly route: GatewayRoute
   readonly endpoint: Endpoint
   readonly options: LocalCallOptions
-  readonly outlet: Outlet
+  readonly outlet: JsonResponseSink
   readonly errorForm: ErrorForm
   /** Called when the client stops reading. No response follows until `resume`. */
   readonly onBlocked: () => void
@@ -106,7 +106,7 @@ function jsonReceiver(
   route: GatewayRoute,
   sendPart: (json: string) => void,
   sendLast: (json: () => string) => void,
-): LargeReceiver {
+): LargeResponseReceiver {
   const writer = route.response.partWriter()
   return {
     onFields: (fields) => writer.onFields(fields),

@@ -2,7 +2,7 @@
 // same path as requests of gRPC clients.
 
 import { CallFailed } from '../invoker/index.js'
-import { type Allowance, Code, type Status } from '../../env/index.js'
+import { type MemoryAllowance, Code, type Status } from '../../env/index.js'
 import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
 import { failureJson } from './failures.js'
 import { type Invocation, type InvocationSetup, startInvocation } from './invocation.js'
@@ -12,17 +12,17 @@ import { GATEWAY_LIMITS } from './limits.js'
 const SMALL_REQUEST_BYTES = 64 * 1024
 
 /** Memory used by all calls of a gateway. */
-export interface SharedBudget {
+export interface PartialRequestBudget {
   /** Bytes of incomplete requests. */
   partialBytes: number
   readonly partialBytesMax: number
-  readonly partialAllowance?: Allowance | undefined
+  readonly partialAllowance?: MemoryAllowance | undefined
 }
 
 export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
   /** Maximum size of a request in gRPC's encoding. */
   readonly receiveBytesMax: number
-  readonly budget: SharedBudget
+  readonly budget: PartialRequestBudget
   /** The client's input, paused while the client reads no responses. */
   readonly source: { pause(): unknown; resume(): unknown }
 }

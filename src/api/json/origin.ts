@@ -25,7 +25,7 @@ class HeaderMetadata implements CallMetadata {
 }
 
 /** The client of an HTTP request. */
-export class HttpOrigin implements ServerCall {
+export class HttpCallContext implements ServerCall {
   readonly via = 'gateway'
   readonly deadlineMs = undefined
   readonly metadata: CallMetadata

@@ -2,7 +2,7 @@
 
 import type { Status } from '../../env/index.js'
 
-export interface Outlet {
+export interface JsonResponseSink {
   /** Bytes that the client's socket has not taken. */
   readonly queuedBytes: number
   /**

@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { WebSocket, WebSocketServer } from 'ws'
 import type { Clock } from '../../env/index.js'
 import { GATEWAY_LIMITS } from './limits.js'
-import type { Outlet } from './outlet.js'
+import type { JsonResponseSink } from './outlet.js'
 
 const NOTHING = Buffer.alloc(0)
 const LINE_END = Buffer.from('\n')
@@ -71,7 +71,7 @@ function authHeaders({ headers }: IncomingMessage): IncomingHttpHeaders {
   return token === undefined ? {} : { authorization: `${BEARER} ${token.trim()}` }
 }
 
-export class JsonSocket implements Outlet {
+export class JsonSocket implements JsonResponseSink {
   readonly headers: IncomingHttpHeaders
   readonly #socket: WebSocket
   readonly #clock: Clock

@@ -19,24 +19,28 @@ export interface Progress {
  * Returns the cluster's newest log index. Uncommitted entries count too: while most followers are stuck, the commit
  * index stands still, and they would seem to have caught up.
  */
-export const markOf = (members: readonly Progress[]): number =>
+export const newestClusterIndex = (members: readonly Progress[]): number =>
   Math.max(0, ...members.flatMap(({ status, matched }) => [status?.committed ?? 0, matched ?? 0]))
 
 /**
- * Returns how many entries a member lacks up to `mark`, an earlier result of `markOf`; undefined if that is unknown.
+ * Returns how many entries a member lacks up to `mark`, an earlier result of `newestClusterIndex`; undefined if that is unknown.
  */
-export function lackOf({ status, matched }: Progress, mark: number, members: readonly Progress[]): number | undefined {
+export function missingEntryCount(
+  { status, matched }: Progress,
+  mark: number,
+  members: readonly Progress[],
+): number | undefined {
   if (status === undefined && matched === undefined) return undefined
   // The log may now end before `mark`, because a new leader can drop uncommitted entries.
-  const goal = Math.min(mark, markOf(members))
+  const goal = Math.min(mark, newestClusterIndex(members))
   return Math.max(0, goal - Math.max(status?.applied ?? 0, matched ?? 0))
 }
 
 /** Describes a member that still lacks `entries` after `CATCH_UP_MS`. */
-export const lackText = (entries: number): string =>
+export const missingEntriesText = (entries: number): string =>
   `it lacks ${entries.toLocaleString('en')} ${entries === 1 ? 'entry' : 'entries'} that the cluster had ${CATCH_UP_MS / 1000} s ago. ` +
   'If that lasts, check its disk, and whether large packets reach it (MTU)'
 
 /** Finds a member's report of a stalled disk among its errors. Such a member has not caught up, whatever its indexes. */
-export const stallIn = (errors: readonly string[]): string | undefined =>
+export const findDiskStall = (errors: readonly string[]): string | undefined =>
   /disk stalled: .*/.exec(errors.join('\n'))?.[0]

@@ -25,7 +25,7 @@ export interface ArchiverReport {
  */
 export const DISMISSED = 'dismissed'
 /** An archiver that has reported within this time counts as running, and cannot be dismissed. */
-export const RUNNING_MS = 60_000
+export const ARCHIVER_ALIVE_MS = 60_000
 
 export const isDismissed = ({ reasons }: Pick<ArchiverReport, 'reasons'>): boolean => reasons.includes(DISMISSED)
 

@@ -4,13 +4,19 @@ export {
   type ArchiverReport,
   DISMISSED,
   REPORT_HEADER,
-  RUNNING_MS,
+  ARCHIVER_ALIVE_MS,
   dismissalText,
   isDismissed,
   parseDismissal,
   parseReport,
   reportText,
 } from './archiver-report.js'
-export { type MemberProblem, QUOTA_SHARE, memberProblem, problemsFrom, refusesWrites } from './problems.js'
-export { type BackupState, type Findings, backupLines, clusterProblems, findingsIn } from './summary.js'
+export { type MemberProblem, QUOTA_WARNING_RATIO, memberProblem, problemsFrom, refusesWrites } from './problems.js'
+export {
+  type BackupState,
+  type ProblemsAndBackup,
+  backupLines,
+  clusterProblems,
+  parseProblemsAndBackup,
+} from './summary.js'
 export { type Release, bytesText, durationText, versionText } from './words.js'

@@ -46,7 +46,7 @@ export const refusesWrites = ({ name }: Pick<MemberProblem, 'name'>): boolean =>
   name === 'no-space' || name === 'no-memory'
 
 /** Share of the quota from which a store counts as nearly full. */
-export const QUOTA_SHARE = 0.8
+export const QUOTA_WARNING_RATIO = 0.8
 const EXPIRY_WARNING_MS = 14 * 86_400_000
 
 interface MemberFacts {
@@ -62,7 +62,7 @@ export function problemsFrom(facts: MemberFacts, nowMs: number): MemberProblem[]
   const found = waits
     .filter(({ task }) => task === 'accept writes')
     .map(({ why }) => memberProblem(why.includes('NOSPACE') ? 'no-space' : 'no-memory', why))
-  if (quotaBytes > 0 && sizeBytes >= quotaBytes * QUOTA_SHARE) {
+  if (quotaBytes > 0 && sizeBytes >= quotaBytes * QUOTA_WARNING_RATIO) {
     const left = `${bytesText(Math.max(0, quotaBytes - sizeBytes))} of the quota of ${bytesText(quotaBytes)} left`
     found.push(memberProblem('quota-low', `${left}; delete keys, compact and defragment, or raise the quota`))
   }

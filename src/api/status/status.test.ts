@@ -2,7 +2,7 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { parseReport, reportText } from './archiver-report.js'
 import { memberProblem, problemsFrom } from './problems.js'
-import { backupLines, clusterProblems, findingsIn } from './summary.js'
+import { backupLines, clusterProblems, parseProblemsAndBackup } from './summary.js'
 
 t.test('finds problems in the facts that older members report', async (t) => {
   for (const [facts, names] of [
@@ -88,7 +88,9 @@ t.test('any JSON can be shown as a journal, and each text is cleaned', async (t)
   const damage = (_key: string, value: unknown): unknown =>
     random.chance(10) ? random.pick<unknown>([null, undefined, -1, '\x1b', [], [null], { toString: 1 }]) : value
   const shown = Array.from({ length: 2000 }, () => {
-    const members = [{ name: 'a', ...findingsIn(JSON.parse(page, damage), (text) => text.replace('\x1b', '?')) }]
+    const members = [
+      { name: 'a', ...parseProblemsAndBackup(JSON.parse(page, damage), (text) => text.replace('\x1b', '?')) },
+    ]
     return JSON.stringify([members, clusterProblems(members), backupLines(members)])
   })
   t.same(

@@ -21,7 +21,7 @@ export interface BackupState {
 }
 
 /** The problems and the backup state in a member's /quorate/journal. Older releases report neither. */
-export interface Findings {
+export interface ProblemsAndBackup {
   /** Problems that need an operator, although the member may be healthy now. */
   readonly problems?: readonly MemberProblem[]
   readonly backup?: BackupState
@@ -34,7 +34,7 @@ interface ClusterProblem extends Omit<MemberProblem, 'text'> {
 }
 
 /** Extracts the well-formed findings from a /quorate/journal response. `clean` sanitizes each text for display. */
-export function findingsIn(page: unknown, clean: (text: string) => string = String): Findings {
+export function parseProblemsAndBackup(page: unknown, clean: (text: string) => string = String): ProblemsAndBackup {
   const textOf = (value: unknown): string => (typeof value === 'string' ? clean(value) : '')
   const { problems, backup } = recordOf(page)
   const { archives, snapshotAgeSeconds } = recordOf(backup)
@@ -63,7 +63,7 @@ export function findingsIn(page: unknown, clean: (text: string) => string = Stri
 /**
  * Groups the members' problems by title. Backup problems concern the whole cluster, so they come from one member only.
  */
-export function clusterProblems(members: readonly (Findings & { readonly name: string })[]): ClusterProblem[] {
+export function clusterProblems(members: readonly (ProblemsAndBackup & { readonly name: string })[]): ClusterProblem[] {
   const isOfBackup = ({ name }: MemberProblem): boolean => name.startsWith('backup-')
   const own = members.flatMap(({ name, problems = [] }) => problems.map((problem) => ({ ...problem, who: name })))
   const { problems = [], backup } = bestInformed(members) ?? {}
@@ -85,7 +85,7 @@ export function clusterProblems(members: readonly (Findings & { readonly name: s
 }
 
 /** Returns one line for each archive, and one for the last snapshot; at least one line. */
-export function backupLines(members: readonly Findings[]): string[] {
+export function backupLines(members: readonly ProblemsAndBackup[]): string[] {
   const archives = (bestInformed(members)?.backup?.archives ?? []).filter((archive) => !isDismissed(archive))
   const lines = archives.map(
     (one) => `Last backup${archives.length > 1 ? ` to archive ${one.id}` : ''}: ${lagText(one)}`,
@@ -103,7 +103,7 @@ function lagText({ reportAgeSeconds, lagSeconds, reasons }: ArchiveState): strin
 }
 
 /** Returns the member with the newest report of an archiver. Others may be cut off, or have just restarted. */
-function bestInformed(members: readonly Findings[]): Findings | undefined {
+function bestInformed(members: readonly ProblemsAndBackup[]): ProblemsAndBackup | undefined {
   const ages = members.map(({ backup }) => Math.min(...(backup?.archives ?? []).map((one) => one.reportAgeSeconds)))
   return members[ages.indexOf(Math.min(...ages))]
 }

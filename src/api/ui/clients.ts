@@ -10,7 +10,7 @@ import {
   textField,
 } from './gateway.js'
 import { plainText } from './key-text.js'
-import { type Listed, askMember } from './members.js'
+import { type MemberListRow, askMember } from './members.js'
 
 const CLIENTS_PER_MEMBER = 50
 
@@ -43,7 +43,7 @@ export class ClientsReader {
    * Sums the load per client over the member that served the page and `others`, the other quorate members. Returns
    * undefined if the member that served the page does not report its load.
    */
-  async read(others: readonly Listed[]): Promise<ClientLoads | undefined> {
+  async read(others: readonly MemberListRow[]): Promise<ClientLoads | undefined> {
     const { session } = this.#gateway
     if (session === this.#deniedSession) return undefined
     const request = { depth: 2, limit: CLIENTS_PER_MEMBER }

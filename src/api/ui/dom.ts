@@ -1,6 +1,6 @@
 // Helpers for the page's elements. Text is always inserted as text, never as HTML.
 
-import { type Address, fragmentOf } from './location.js'
+import { type PageAddress, toUrlFragment } from './location.js'
 
 type Child = Node | string
 
@@ -11,21 +11,21 @@ export function element(tag: string, className = '', ...children: readonly Child
   return made
 }
 
-export function linkTo(text: Child, address: Partial<Address>): HTMLElement {
+export function linkTo(text: Child, address: Partial<PageAddress>): HTMLElement {
   const link = element('a', 'key', text)
-  link.setAttribute('href', fragmentOf(address))
+  link.setAttribute('href', toUrlFragment(address))
   return link
 }
 
 /** Returns an element of the page by its id. */
-export function part(id: string): HTMLElement {
+export function elementById(id: string): HTMLElement {
   const found = document.getElementById(id)
   if (found === null) throw new Error(`the page has no #${id}`)
   return found
 }
 
-export function input(id: string): HTMLInputElement {
-  const found = part(id)
+export function inputById(id: string): HTMLInputElement {
+  const found = elementById(id)
   if (found instanceof HTMLInputElement) return found
   throw new TypeError(`#${id} is not an input`)
 }

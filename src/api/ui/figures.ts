@@ -6,20 +6,20 @@ import type { Buckets, MetricsText } from './metrics-text.js'
 /** Rates and latencies are computed over this period, which ends at the newest reading. */
 const WINDOW_MS = 10_000
 
-export interface Reading {
+export interface MetricsReading {
   readonly atMs: number
   readonly metrics: MetricsText
 }
 
-export interface KindFigures extends Latency {
+export interface RequestKindStats extends Latency {
   readonly kind: string
   readonly perSecond: number
 }
 
-export interface Figures {
-  readonly kinds: readonly KindFigures[]
+export interface RatesAndLatencies {
+  readonly kinds: readonly RequestKindStats[]
   /** Sum of all kinds. */
-  readonly requests: KindFigures
+  readonly requests: RequestKindStats
   readonly logSync: Latency
   /** Committed log entries. */
   readonly commitsPerSecond: number
@@ -35,15 +35,15 @@ const DURATIONS = 'etcd_server_request_duration_seconds'
 const SERVER_FAILURES = ['Unknown', 'ResourceExhausted', 'Internal', 'Unavailable', 'DataLoss', 'DeadlineExceeded']
 
 /** A sliding window of /metrics readings that covers the last `WINDOW_MS`. */
-export class Readings {
-  #readings: Reading[] = []
+export class MetricsWindow {
+  #readings: MetricsReading[] = []
 
-  get newest(): Reading | undefined {
+  get newest(): MetricsReading | undefined {
     return this.#readings.at(-1)
   }
 
   /** Adds a reading, and returns the window's figures; undefined until there are two readings of the same process. */
-  add(reading: Reading): Figures | undefined {
+  add(reading: MetricsReading): RatesAndLatencies | undefined {
     if (startOf(this.newest) !== startOf(reading)) this.#readings = []
     this.#readings.push(reading)
     while ((this.#readings[1]?.atMs ?? Infinity) <= reading.atMs - WINDOW_MS) this.#readings.shift()
@@ -52,16 +52,16 @@ export class Readings {
   }
 }
 
-const startOf = (reading: Reading | undefined): number | undefined =>
+const startOf = (reading: MetricsReading | undefined): number | undefined =>
   reading?.metrics.total('process_start_time_seconds')
 
-export function figuresBetween(earlier: Reading, later: Reading): Figures {
+export function figuresBetween(earlier: MetricsReading, later: MetricsReading): RatesAndLatencies {
   const seconds = (later.atMs - earlier.atMs) / 1000
   const grown = (name: string, labels?: Record<string, string>): number =>
     later.metrics.total(name, labels) - earlier.metrics.total(name, labels)
   const latency = (read: (metrics: MetricsText) => Buckets): Latency =>
     latencyBetween(read(earlier.metrics), read(later.metrics))
-  const ofKind = (kind: string): KindFigures => {
+  const ofKind = (kind: string): RequestKindStats => {
     const answered = latency((metrics) => metrics.histogram(DURATIONS, { type: kind }))
     return { kind, ...answered, perSecond: answered.count / seconds }
   }

@@ -1,6 +1,6 @@
 // Calls etcd's API through the JSON gateway. The only place that holds the user's token.
 
-export type Obstacle =
+export type GatewayFailureKind =
   /** The member did not respond. */
   | 'lost'
   /** The member has no JSON gateway. */
@@ -13,9 +13,9 @@ export type Obstacle =
 
 export class GatewayRefused extends Error {
   override readonly name = 'GatewayRefused'
-  readonly obstacle: Obstacle
+  readonly obstacle: GatewayFailureKind
 
-  constructor(obstacle: Obstacle, message: string) {
+  constructor(obstacle: GatewayFailureKind, message: string) {
     super(message)
     this.obstacle = obstacle
   }
@@ -23,7 +23,7 @@ export class GatewayRefused extends Error {
 
 const TIMEOUT_MS = 4000
 /** Long timeout for reads that the user starts. They are not retried, and scanning millions of keys takes seconds. */
-export const PATIENT_MS = 60_000
+export const USER_READ_TIMEOUT_MS = 60_000
 
 /** Reports whether the URL has a loopback or wildcard host, which reaches a member only from its own machine. */
 const isLocal = (url: string): boolean => /^(localhost|127\..*|\[::1\]|0\.0\.0\.0|\[::\])$/.test(new URL(url).hostname)
@@ -40,7 +40,7 @@ export async function fetchText(path: string): Promise<string> {
 }
 
 /** Returns why this member's /health fails, alarms aside; empty if it passes or does not respond. */
-export const fetchIllness = (): Promise<string> =>
+export const fetchHealthFailure = (): Promise<string> =>
   ask('health?exclude=NOSPACE&exclude=CORRUPT', {})
     .then(({ text }) => textField(JSON.parse(text), 'reason'))
     .catch(() => '')

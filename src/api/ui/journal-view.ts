@@ -1,15 +1,15 @@
 // The lists of what members wait for and of their automatic actions, newest first.
 
-import { DomRows, element, part, setText } from './dom.js'
+import { DomRows, element, elementById, setText } from './dom.js'
 import type { HistoryStep, HistoryWait } from './journal.js'
-import type { Picture } from './picture.js'
+import type { PageModel } from './picture.js'
 import { durationText, timeText } from './words.js'
 
 const STEPS_SHOWN = 10
 
 export class EventHistoryView {
   #atMs = 0
-  readonly #waits = new DomRows<HistoryWait>(part('waits'), () => {
+  readonly #waits = new DomRows<HistoryWait>(elementById('waits'), () => {
     const [title, why] = [element('strong'), element('span')]
     const show = ({ member, task, sinceMs, why: reason }: HistoryWait): void => {
       setText(title, `${member} waits to ${task}, for ${durationText(this.#atMs - sinceMs)}:`)
@@ -17,7 +17,7 @@ export class EventHistoryView {
     }
     return { root: element('li', '', title, ' ', why), show }
   })
-  readonly #steps = new DomRows<HistoryStep>(part('steps'), () => {
+  readonly #steps = new DomRows<HistoryStep>(elementById('steps'), () => {
     const [time, text, details] = [element('span', 'note'), element('span'), element('small')]
     const folded = element('details', '', element('summary', '', time, ' ', text), details)
     const show = (step: HistoryStep): void => {
@@ -28,7 +28,7 @@ export class EventHistoryView {
     return { root: element('li', '', folded), show }
   })
 
-  show({ eventHistories, atMs }: Picture): void {
+  show({ eventHistories, atMs }: PageModel): void {
     this.#atMs = atMs
     const waits = eventHistories.flatMap((eventHistory) => eventHistory.waits)
     const steps = eventHistories.flatMap((eventHistory) => eventHistory.steps).sort((a, b) => b.atMs - a.atMs)
@@ -42,6 +42,6 @@ export class EventHistoryView {
       }),
     )
     this.#steps.show([...keys.keys()], (step) => keys.get(step) ?? '')
-    part('journal').hidden = waits.length + steps.length === 0
+    elementById('journal').hidden = waits.length + steps.length === 0
   }
 }

@@ -1,6 +1,6 @@
 // Reads the problems, actions, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
-import { type Findings, findingsIn, problemsFrom } from '../status/index.js'
+import { type ProblemsAndBackup, parseProblemsAndBackup, problemsFrom } from '../status/index.js'
 import { fetchText, fieldOf, isReachable, listField, textField } from './gateway.js'
 import type { Release } from './words.js'
 
@@ -29,7 +29,7 @@ interface BrokenLink {
   readonly works: boolean
 }
 
-export interface ShownHistory extends Findings {
+export interface MemberEventHistory extends ProblemsAndBackup {
   readonly name: string
   readonly clusterId: string
   /** Member ID in hex; empty without a response. */
@@ -46,16 +46,16 @@ export interface ShownHistory extends Findings {
  * Returns an empty history if the member does not respond. `urls` are its client URLs; an empty text stands for the
  * member that served the page.
  */
-export async function readEventHistory(urls: readonly string[]): Promise<ShownHistory> {
+export async function readEventHistory(urls: readonly string[]): Promise<MemberEventHistory> {
   const reachable = urls.filter((url) => url === '' || isReachable(url, location.href))
-  const read = async (url: string): Promise<ShownHistory> => {
+  const read = async (url: string): Promise<MemberEventHistory> => {
     const base = url === '' || url.endsWith('/') ? url : `${url}/`
     return eventHistoryOf(JSON.parse(await fetchText(`${base}quorate/journal`)))
   }
   return Promise.any(reachable.map(read)).catch(() => eventHistoryOf({}))
 }
 
-export function eventHistoryOf(page: unknown): ShownHistory {
+export function eventHistoryOf(page: unknown): MemberEventHistory {
   const member = textField(page, 'name')
   const broken = listField(page, 'links').filter((link) => textField(link, 'dialError') !== '')
   const build = fieldOf(page, 'build')
@@ -69,7 +69,7 @@ export function eventHistoryOf(page: unknown): ShownHistory {
     unreadableCrls: texts('unreadableCrls', 'file', 'error'),
     waits: texts('waits', 'task', 'why'),
   }
-  const findings = findingsIn(page)
+  const findings = parseProblemsAndBackup(page)
   return {
     ...findings,
     problems: findings.problems ?? problemsFrom(facts, Date.now()),

@@ -17,9 +17,9 @@ export interface Comparison {
 }
 
 /** Renders a key's value, and its diff against `other` if that is given. `value` is undefined for a deletion. */
-export async function contentOf(key: string, value: string | undefined, other?: Comparison): Promise<HTMLElement> {
-  const { readable, diffLines } = await import('./readable.js')
-  const [now, before] = await Promise.all([readable(key, value ?? ''), readable(key, other?.value ?? '')])
+export async function renderKeyValue(key: string, value: string | undefined, other?: Comparison): Promise<HTMLElement> {
+  const { toReadableValue, diffLines } = await import('./readable.js')
+  const [now, before] = await Promise.all([toReadableValue(key, value ?? ''), toReadableValue(key, other?.value ?? '')])
   // `tabIndex` makes the text boxes focusable, so that the keyboard can scroll them.
   const pre = (id: string): HTMLElement => Object.assign(element('pre'), { id, tabIndex: 0 })
   const [diff, text, cut] = [pre('diff'), pre('value'), element('p', 'note')]

@@ -4,7 +4,7 @@
 import { element, linkTo } from './dom.js'
 import {
   type GatewayClient,
-  PATIENT_MS,
+  USER_READ_TIMEOUT_MS,
   bytesField,
   fieldOf,
   listField,
@@ -12,10 +12,10 @@ import {
   problemText,
   textField,
 } from './gateway.js'
-import { type Comparison, contentOf } from './key-content.js'
+import { type Comparison, renderKeyValue } from './key-content.js'
 import { leaseText } from './key-list.js'
 import { keyText, shortKeyText } from './key-text.js'
-import { type Address, fragmentOf } from './location.js'
+import { type PageAddress, toUrlFragment } from './location.js'
 import { bytesText, countText, durationText } from './words.js'
 
 const REVISIONS_SHOWN = 50
@@ -34,7 +34,7 @@ interface History {
   readonly compactRevision: number
 }
 
-export async function readKeyDetails(gateway: GatewayClient, at: Address): Promise<HTMLElement[]> {
+export async function readKeyDetails(gateway: GatewayClient, at: PageAddress): Promise<HTMLElement[]> {
   const { key, revision } = at
   const newest = await readHistory(gateway, key, 0)
   const isOlder = revision > 0 && revision <= (newest.changes[REVISIONS_SHOWN]?.revision ?? 0)
@@ -56,7 +56,9 @@ export async function readKeyDetails(gateway: GatewayClient, at: Address): Promi
   // A key's oldest change may precede the compact revision. A read there would fail, so read at the compact revision.
   const read = async ({ revision: of, isDeleted }: Change): Promise<unknown> => {
     const request = { key: btoa(key), revision: Math.max(of, compactRevision), serializable: true }
-    return isDeleted ? undefined : listField(await gateway.call('', 'kv/range', request, PATIENT_MS), 'kvs')[0]
+    return isDeleted
+      ? undefined
+      : listField(await gateway.call('', 'kv/range', request, USER_READ_TIMEOUT_MS), 'kvs')[0]
   }
   const others = changes.filter((change) => change !== chosen)
   const base =
@@ -73,7 +75,7 @@ export async function readKeyDetails(gateway: GatewayClient, at: Address): Promi
     base === undefined && at.against > 0 ? `There is no revision ${countText(at.against)} to compare with.` : '',
     base === undefined ? compacted : '',
   ]
-  const content = await contentOf(key, kv === undefined ? undefined : bytesField(kv, 'value'), comparison).catch(
+  const content = await renderKeyValue(key, kv === undefined ? undefined : bytesField(kv, 'value'), comparison).catch(
     (error: unknown) => element('p', 'note', `The value cannot be shown. Reload the page. (${problemText(error)})`),
   )
   return [...head, element('p', 'note', notes.join(' ')), content]
@@ -82,7 +84,7 @@ export async function readKeyDetails(gateway: GatewayClient, at: Address): Promi
 /** Returns the key's changes up to `revision`; 0 means the current revision. */
 async function readHistory(gateway: GatewayClient, key: string, revision: number): Promise<History> {
   const request = { key: btoa(key), revision, limit: REVISIONS_SHOWN + 1, serializable: true }
-  const body = await gateway.call('', 'quorate/history', request, PATIENT_MS)
+  const body = await gateway.call('', 'quorate/history', request, USER_READ_TIMEOUT_MS)
   const changes = listField(body, 'revisions').map((found) => ({
     revision: numberField(found, 'revision'),
     isDeleted: fieldOf(found, 'deleted') === true,
@@ -91,21 +93,21 @@ async function readHistory(gateway: GatewayClient, key: string, revision: number
   return { changes, compactRevision: numberField(body, 'compact_revision') }
 }
 
-function linkOf(at: Address, { revision, isDeleted, sizeBytes }: Change, isChosen: boolean): HTMLElement {
+function linkOf(at: PageAddress, { revision, isDeleted, sizeBytes }: Change, isChosen: boolean): HTMLElement {
   const link = linkTo(countText(revision), { ...at, revision, against: 0 })
   link.append(element('small', '', isDeleted ? 'deleted' : bytesText(sizeBytes)))
   return Object.assign(link, { id: `revision-${revision}`, ariaCurrent: isChosen ? 'true' : null })
 }
 
 /** Returns the list from which the user chooses the revision to compare with. */
-function choiceOf(at: Address, chosen: Change, base: Change, others: readonly Change[]): HTMLElement {
+function choiceOf(at: PageAddress, chosen: Change, base: Change, others: readonly Change[]): HTMLElement {
   const list = Object.assign(document.createElement('select'), { id: 'against' })
   const listed = others.some(({ revision }) => revision === base.revision) ? others : [...others, base]
   for (const { revision, isDeleted } of listed)
     list.add(new Option(`revision ${countText(revision)}${isDeleted ? ' (deleted)' : ''}`, String(revision)))
   list.value = String(base.revision)
   list.addEventListener('change', () => {
-    location.hash = fragmentOf({ ...at, revision: chosen.revision, against: Number(list.value) })
+    location.hash = toUrlFragment({ ...at, revision: chosen.revision, against: Number(list.value) })
   })
   return element('label', 'note', 'Compared with ', list)
 }

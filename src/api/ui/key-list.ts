@@ -1,10 +1,18 @@
 // One page of the keys below a prefix, or of the results of a search, with their leases and the holders of locks.
 
 import { element, linkTo, tableRow } from './dom.js'
-import { type GatewayClient, PATIENT_MS, bytesField, fieldOf, listField, numberField, textField } from './gateway.js'
-import { type Found, searchKeys } from './key-search.js'
+import {
+  type GatewayClient,
+  USER_READ_TIMEOUT_MS,
+  bytesField,
+  fieldOf,
+  listField,
+  numberField,
+  textField,
+} from './gateway.js'
+import { type KeySearchResult, searchKeys } from './key-search.js'
 import { shortKeyText } from './key-text.js'
-import type { Address } from './location.js'
+import type { PageAddress } from './location.js'
 import { bytesText, countText } from './words.js'
 
 const PAGE_KEYS = 50
@@ -19,7 +27,7 @@ export interface KeyPage {
 /** Returns a lease ID of the gateway as etcdctl prints it; empty for none. */
 export const leaseText = (id: string): string => (id === '' ? '' : BigInt.asUintN(64, BigInt(id)).toString(16))
 
-export async function readKeyPage(gateway: GatewayClient, at: Address, signal: AbortSignal): Promise<KeyPage> {
+export async function readKeyPage(gateway: GatewayClient, at: PageAddress, signal: AbortSignal): Promise<KeyPage> {
   const { prefix, search, deleted, from } = at
   const found = await (search === '' ? readLevel(gateway, at) : searchKeys(gateway, at, PAGE_KEYS, signal))
   const entries = found.entries.map((entry) => ({
@@ -50,10 +58,10 @@ export async function readKeyPage(gateway: GatewayClient, at: Address, signal: A
   return { rows, next: found.next, note: found.note }
 }
 
-async function readLevel(gateway: GatewayClient, { prefix, from, deleted }: Address): Promise<Found> {
+async function readLevel(gateway: GatewayClient, { prefix, from, deleted }: PageAddress): Promise<KeySearchResult> {
   const range = { prefix: btoa(prefix), from: btoa(from), limit: PAGE_KEYS }
   const request = { ...range, folded: true, deleted, serializable: true }
-  const body = await gateway.call('', 'quorate/keys', request, PATIENT_MS)
+  const body = await gateway.call('', 'quorate/keys', request, USER_READ_TIMEOUT_MS)
   const entries = listField(body, 'entries')
   return { entries, next: bytesField(body, 'next'), note: entries.length === 0 ? 'No keys.' : '' }
 }

@@ -1,16 +1,16 @@
 // Searches the names of keys. The browser pages through Inspect.Keys and matches the names itself. So the member needs
 // no search API, and the results hold only keys that the user may read.
 
-import { type GatewayClient, PATIENT_MS, bytesField, listField } from './gateway.js'
+import { type GatewayClient, USER_READ_TIMEOUT_MS, bytesField, listField } from './gateway.js'
 import { shortKeyText } from './key-text.js'
-import type { Address } from './location.js'
+import type { PageAddress } from './location.js'
 import { countText } from './words.js'
 
 const REQUEST_KEYS = 1000
 /** Requests after which a search stops, until the user lets it go on. */
 const REQUESTS_MAX = 20
 
-export interface Found {
+export interface KeySearchResult {
   /** KeyEntry messages. */
   readonly entries: readonly unknown[]
   /** First key that was not looked at; empty if there is none. */
@@ -24,17 +24,17 @@ const lowerCase = (bytes: string): string => bytes.replace(/[A-Z]+/g, (letters) 
 /** Returns up to `limit` keys below the prefix that contain all words of the search. */
 export async function searchKeys(
   gateway: GatewayClient,
-  at: Address,
+  at: PageAddress,
   limit: number,
   signal: AbortSignal,
-): Promise<Found> {
+): Promise<KeySearchResult> {
   const words = lowerCase(at.search).split(' ')
   const request = { prefix: btoa(at.prefix), limit: REQUEST_KEYS, deleted: at.deleted, serializable: true }
   const entries: unknown[] = []
   let [searched, next] = [0, at.from]
   for (let requests = 0; requests < REQUESTS_MAX; requests++) {
     signal.throwIfAborted()
-    const body = await gateway.call('', 'quorate/keys', { ...request, from: btoa(next) }, PATIENT_MS)
+    const body = await gateway.call('', 'quorate/keys', { ...request, from: btoa(next) }, USER_READ_TIMEOUT_MS)
     next = bytesField(body, 'next')
     for (const entry of listField(body, 'entries')) {
       const key = bytesField(entry, 'key')

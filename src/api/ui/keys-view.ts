@@ -1,14 +1,19 @@
 // The view of the keys: a list or the results of a search, and beside it the details of one key.
 
-import { element, input, part, setText } from './dom.js'
+import { element, inputById, elementById, setText } from './dom.js'
 import type { GatewayClient } from './gateway.js'
 import { readKeyDetails } from './key-details.js'
 import { type KeyPage, readKeyPage } from './key-list.js'
-import { type Address, fragmentOf, parseAddress } from './location.js'
+import { type PageAddress, toUrlFragment, parseAddress } from './location.js'
 import { Pane } from './pane.js'
 
 /** Returns the part of an address that selects the list. */
-const listOf = ({ prefix, search, deleted, from }: Address): Partial<Address> => ({ prefix, search, deleted, from })
+const listOf = ({ prefix, search, deleted, from }: PageAddress): Partial<PageAddress> => ({
+  prefix,
+  search,
+  deleted,
+  from,
+})
 
 export class KeysView {
   readonly #gateway: GatewayClient
@@ -21,17 +26,17 @@ export class KeysView {
   readonly #list = new Pane<KeyPage>((page, note) => {
     const { from, search } = this.#at
     this.#next = page?.next ?? ''
-    part('key-rows').replaceChildren(...(page?.rows ?? []))
-    part('key-table').hidden = !page?.rows.length
-    setText(part('key-note'), page?.note ?? note)
-    setText(part('keys-previous'), this.#earlier.length === 0 ? 'First page' : 'Previous')
-    setText(part('keys-next'), search === '' ? 'Next' : 'Search further')
-    part('keys-previous').hidden = from === ''
-    part('keys-next').hidden = this.#next === ''
+    elementById('key-rows').replaceChildren(...(page?.rows ?? []))
+    elementById('key-table').hidden = !page?.rows.length
+    setText(elementById('key-note'), page?.note ?? note)
+    setText(elementById('keys-previous'), this.#earlier.length === 0 ? 'First page' : 'Previous')
+    setText(elementById('keys-next'), search === '' ? 'Next' : 'Search further')
+    elementById('keys-previous').hidden = from === ''
+    elementById('keys-next').hidden = this.#next === ''
     this.#markKey()
   })
   readonly #details = new Pane<HTMLElement[]>((parts, note) => {
-    const details = part('key-details')
+    const details = elementById('key-details')
     if (details.contains(document.activeElement)) this.#focused = document.activeElement?.id ?? ''
     details.replaceChildren(...(parts ?? [element('p', 'note', note)]))
     details.hidden = parts === undefined && note === ''
@@ -45,19 +50,21 @@ export class KeysView {
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
-    const go = (change: Partial<Address>): void => void (location.hash = fragmentOf({ ...this.#at, ...change }))
-    part('keys-deleted').addEventListener('change', () => go({ deleted: input('keys-deleted').checked, from: '' }))
-    part('keys-previous').addEventListener('click', () => go({ from: this.#earlier.at(-1) ?? '' }))
-    part('keys-next').addEventListener('click', () => go({ from: this.#next }))
+    const go = (change: Partial<PageAddress>): void => void (location.hash = toUrlFragment({ ...this.#at, ...change }))
+    elementById('keys-deleted').addEventListener('change', () =>
+      go({ deleted: inputById('keys-deleted').checked, from: '' }),
+    )
+    elementById('keys-previous').addEventListener('click', () => go({ from: this.#earlier.at(-1) ?? '' }))
+    elementById('keys-next').addEventListener('click', () => go({ from: this.#next }))
   }
 
   /**
    * Shows the address `at`. `shown` is the previous address; the key list is not reloaded if both select the same one.
    */
-  open(at: Address, shown: Address | undefined): void {
+  open(at: PageAddress, shown: PageAddress | undefined): void {
     this.#at = at
-    input('keys-deleted').checked = at.deleted
-    if (shown === undefined || fragmentOf(listOf(shown)) !== fragmentOf(listOf(at))) {
+    inputById('keys-deleted').checked = at.deleted
+    if (shown === undefined || toUrlFragment(listOf(shown)) !== toUrlFragment(listOf(at))) {
       const isNext = shown !== undefined && at.from !== '' && at.from === this.#next
       const kept = Math.max(0, this.#earlier.indexOf(at.from))
       this.#earlier = isNext ? [...this.#earlier, shown.from] : this.#earlier.slice(0, kept)
@@ -74,8 +81,8 @@ export class KeysView {
   }
 
   #markKey(): void {
-    const fragment = fragmentOf({ ...listOf(this.#at), key: this.#at.key })
-    for (const link of part('key-rows').querySelectorAll('a'))
+    const fragment = toUrlFragment({ ...listOf(this.#at), key: this.#at.key })
+    for (const link of elementById('key-rows').querySelectorAll('a'))
       link.ariaCurrent = this.#at.key !== '' && link.getAttribute('href') === fragment ? 'true' : null
   }
 }

@@ -8,7 +8,7 @@ import { parseKey, urlText } from './key-text.js'
 
 export const VIEWS = ['cluster', 'space', 'keys'] as const
 
-export interface Address {
+export interface PageAddress {
   readonly view: (typeof VIEWS)[number]
   readonly prefix: string
   /** Words that listed keys must contain; empty lists one level of the prefix. */
@@ -26,7 +26,7 @@ export interface Address {
 }
 
 /** Parses a URL fragment. Never fails: unknown or malformed parts get their defaults. */
-export function parseAddress(fragment: string): Address {
+export function parseAddress(fragment: string): PageAddress {
   const [, name = '', query = ''] = /^#?(?:(\w+)(?:\?|$))?(.*)/s.exec(fragment) ?? []
   const fields = new Map(query.split('&').map((field) => [field.split('=', 1)[0], field.replace(/^[^=]*=?/, '')]))
   const bytes = (field: string): string => parseKey(fields.get(field) ?? '')
@@ -46,7 +46,7 @@ export function parseAddress(fragment: string): Address {
 const FIELDS = ['prefix', 'search', 'deleted', 'from', 'key', 'revision', 'against'] as const
 
 /** Formats an address as a URL fragment. Fields with default values are omitted, and the view defaults to `keys`. */
-export function fragmentOf(address: Partial<Address>): string {
+export function toUrlFragment(address: Partial<PageAddress>): string {
   const fields = FIELDS.flatMap((field) => {
     const value = address[field]
     return value ? `${field}=${typeof value === 'string' ? urlText(value) : Number(value)}` : []

@@ -1,20 +1,20 @@
 // The table of members.
 
-import { type DomRow, DomRows, element, part, setText } from './dom.js'
+import { type DomRow, DomRows, element, elementById, setText } from './dom.js'
 import type { MemberView } from './members.js'
-import type { Picture } from './picture.js'
-import { behindOf, isDown, leaderOf, nameOf, whyBehind } from './problems.js'
-import { NOTHING, bytesText, countText, versionText } from './words.js'
+import type { PageModel } from './picture.js'
+import { unappliedEntryCount, isDown, leaderOf, nameOf, whyBehind } from './problems.js'
+import { NO_VALUE_TEXT, bytesText, countText, versionText } from './words.js'
 
 interface Shown {
   readonly member: MemberView
-  readonly picture: Picture
+  readonly picture: PageModel
 }
 
 export class MembersView {
-  readonly #rows = new DomRows<Shown>(part('members'), makeRow)
+  readonly #rows = new DomRows<Shown>(elementById('members'), makeRow)
 
-  show(picture: Picture): void {
+  show(picture: PageModel): void {
     this.#rows.show(
       picture.members.map((member) => ({ member, picture })),
       ({ member }) => member.id,
@@ -26,7 +26,7 @@ export class MembersView {
     const held = picture.eventHistories.find(({ heldVersion }) => heldVersion !== '')?.heldVersion
     const version = held === undefined ? '' : `; the cluster version is held at ${held}`
     setText(
-      part('raft'),
+      elementById('raft'),
       statuses.length === 0
         ? ''
         : `${terms}${term === 0 ? 'C' : 'c'}ommitted up to index ${countText(committed)}${version}`,
@@ -52,12 +52,12 @@ function makeRow(): DomRow<Shown> {
     const word = whyBehind(member, picture) === undefined ? healthOf(member) : 'unhealthy'
     health.dataset['kind'] = isLeader && word === 'ok' ? 'leader' : word
     setText(health, word)
-    const entries = behindOf(member, picture)
-    setText(lag, entries === undefined ? NOTHING : countText(entries))
-    setText(size, status === undefined ? NOTHING : bytesText(status.storeBytes))
+    const entries = unappliedEntryCount(member, picture)
+    setText(lag, entries === undefined ? NO_VALUE_TEXT : countText(entries))
+    setText(size, status === undefined ? NO_VALUE_TEXT : bytesText(status.storeBytes))
     const history = picture.eventHistories.find(({ id }) => id === member.id)
     const program = history !== undefined ? 'quorate' : member.isEtcd ? 'etcd' : undefined
-    setText(version, versionText({ program, build: history?.build, version: status?.version }) || NOTHING)
+    setText(version, versionText({ program, build: history?.build, version: status?.version }) || NO_VALUE_TEXT)
   }
   return { root, show }
 }

@@ -1,7 +1,7 @@
 // The members of the cluster, combined from this member's list, the status of each member that the browser reaches, and
 // this member's metrics about the others.
 
-import { stallIn } from '../progress/index.js'
+import { findDiskStall } from '../progress/index.js'
 import {
   type GatewayClient,
   GatewayRefused,
@@ -13,7 +13,7 @@ import {
 } from './gateway.js'
 import type { MetricsText } from './metrics-text.js'
 
-export interface ShownStatus {
+export interface ReportedMemberStatus {
   readonly version: string
   readonly term: number
   /** ID of the leader in hex; undefined when the member knows none. */
@@ -34,7 +34,7 @@ export interface MemberView {
   readonly clientUrls: readonly string[]
   readonly isSelf: boolean
   /** Status that the member reported; undefined when the browser got none. */
-  readonly status: ShownStatus | undefined
+  readonly status: ReportedMemberStatus | undefined
   /** Whether the member that served the page is connected to this one; undefined when unknown. */
   readonly isLinked: boolean | undefined
   /** Whether it is an etcd member. */
@@ -43,7 +43,7 @@ export interface MemberView {
   readonly matched: number | undefined
 }
 
-export interface Listed {
+export interface MemberListRow {
   readonly id: string
   readonly name: string
   readonly isLearner: boolean
@@ -53,7 +53,7 @@ export interface Listed {
 const hexOf = (id: string): string => BigInt(id === '' ? 0 : id).toString(16)
 
 /** Lists the members, sorted by name. */
-export async function listMembers(gateway: GatewayClient): Promise<readonly Listed[]> {
+export async function listMembers(gateway: GatewayClient): Promise<readonly MemberListRow[]> {
   const body = await gateway.call('', 'cluster/member/list')
   const members = listField(body, 'members').map((member) => ({
     id: hexOf(textField(member, 'ID')),
@@ -65,13 +65,13 @@ export async function listMembers(gateway: GatewayClient): Promise<readonly List
 }
 
 /** Lists the members from /metrics, for when the JSON gateway is unavailable. Only their IDs are known. */
-export const membersOfMetrics = (metrics: MetricsText): readonly Listed[] =>
+export const membersOfMetrics = (metrics: MetricsText): readonly MemberListRow[] =>
   metrics
     .samples('etcd_network_known_peers')
     .filter(({ value }) => value === 1)
     .map(({ labels }) => ({ id: labels['Remote'] ?? '', name: '', isLearner: false, clientUrls: [] }))
 
-export const selfOf = (metrics: MetricsText): string =>
+export const localIdFromMetrics = (metrics: MetricsText): string =>
   metrics.samples('etcd_server_id').find(({ value }) => value === 1)?.labels['server_id'] ?? ''
 
 /** Returns the response of the member with this id; undefined when it does not respond, or another server does. */
@@ -97,7 +97,7 @@ export async function askStatus(
   gateway: GatewayClient,
   urls: readonly string[],
   id: string,
-): Promise<ShownStatus | undefined> {
+): Promise<ReportedMemberStatus | undefined> {
   const body = await askMember(gateway, urls, id, 'maintenance/status')
   if (body === undefined) return undefined
   const leader = hexOf(textField(body, 'leader'))
@@ -108,12 +108,12 @@ export async function askStatus(
     committed: numberField(body, 'raftIndex'),
     applied: numberField(body, 'raftAppliedIndex'),
     storeBytes: numberField(body, 'dbSize'),
-    stall: stallIn(listField(body, 'errors').map(String)),
+    stall: findDiskStall(listField(body, 'errors').map(String)),
   }
 }
 
 /** Returns this member's status from its metrics, which do not include the term. */
-export const statusOfMetrics = (metrics: MetricsText, self: string): ShownStatus => ({
+export const statusOfMetrics = (metrics: MetricsText, self: string): ReportedMemberStatus => ({
   version: metrics.samples('etcd_server_version')[0]?.labels['server_version'] ?? '',
   term: 0,
   leader: metrics.total('etcd_server_is_leader') === 1 ? self : undefined,
@@ -123,7 +123,10 @@ export const statusOfMetrics = (metrics: MetricsText, self: string): ShownStatus
 })
 
 /** Returns what the serving member's metrics say about member `id`: connected or not, etcd or not, its match index. */
-export function seenBySelf(metrics: MetricsText, id: string): Pick<MemberView, 'isLinked' | 'isEtcd' | 'matched'> {
+export function peerStateFromMetrics(
+  metrics: MetricsText,
+  id: string,
+): Pick<MemberView, 'isLinked' | 'isEtcd' | 'matched'> {
   const [link] = metrics.samples('etcd_network_active_peers', { Remote: id })
   const matched = metrics.total('quorate_raft_match_index', { To: id })
   return {

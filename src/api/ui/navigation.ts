@@ -1,12 +1,12 @@
 // Shows the view that the address names. The space and the keys are read when the user navigates, signs in or presses
 // Show, never by a timer: measuring a large store is work for the member.
 
-import { input, linkTo, part } from './dom.js'
+import { inputById, linkTo, elementById } from './dom.js'
 import type { GatewayClient } from './gateway.js'
 import { keyText, parseKey, shortKeyText } from './key-text.js'
 import { KeysView } from './keys-view.js'
-import { type Address, VIEWS, fragmentOf, parseAddress } from './location.js'
-import type { Picture } from './picture.js'
+import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from './location.js'
+import type { PageModel } from './picture.js'
 import { SpaceView } from './space-view.js'
 
 const LEVELS_SHOWN = 16
@@ -22,18 +22,18 @@ export class Navigation {
     this.#gateway = gateway
     this.#browsers = { space: new SpaceView(gateway), keys: new KeysView(gateway) }
     window.addEventListener('hashchange', () => this.#open(this.#at))
-    part('prefix-form').addEventListener('submit', (event) => {
+    elementById('prefix-form').addEventListener('submit', (event) => {
       event.preventDefault()
       const { view, deleted } = this.#at
-      const search = view === 'keys' ? parseKey(input('search').value.trim()) : ''
-      const fragment = fragmentOf({ view, deleted, search, prefix: parseKey(input('prefix').value) })
-      if (fragment === fragmentOf(this.#at)) this.#open()
+      const search = view === 'keys' ? parseKey(inputById('search').value.trim()) : ''
+      const fragment = toUrlFragment({ view, deleted, search, prefix: parseKey(inputById('prefix').value) })
+      if (fragment === toUrlFragment(this.#at)) this.#open()
       else location.hash = fragment
     })
     this.#open()
   }
 
-  show({ refused, lost, session: asked }: Picture): void {
+  show({ refused, lost, session: asked }: PageModel): void {
     // A slow or stopped member leaves the views as they are, unless the user has signed out.
     if ((lost !== undefined || refused?.obstacle === 'lost') && this.#session === this.#gateway.session) return
     const session = asked === this.#gateway.session && (lost ?? refused) === undefined ? asked : undefined
@@ -43,17 +43,17 @@ export class Navigation {
   }
 
   /** Shows the view that the URL names. Data already loaded for `before`, the previous address, is reused. */
-  #open(before?: Address): void {
+  #open(before?: PageAddress): void {
     const at = (this.#at = parseAddress(location.hash))
     const shown = before?.view === at.view ? before : undefined
     const isBrowsing = at.view !== 'cluster' && this.#session !== undefined
     document.documentElement.dataset['view'] = at.view
-    part('browser').hidden = !isBrowsing
+    elementById('browser').hidden = !isBrowsing
     for (const view of VIEWS) {
-      const tab = part(`${view}-tab`)
-      tab.setAttribute('href', fragmentOf({ view, prefix: view === 'cluster' ? '' : at.prefix }))
+      const tab = elementById(`${view}-tab`)
+      tab.setAttribute('href', toUrlFragment({ view, prefix: view === 'cluster' ? '' : at.prefix }))
       tab.ariaCurrent = view === at.view ? 'page' : null
-      part(`${view}-view`).hidden = view !== at.view
+      elementById(`${view}-view`).hidden = view !== at.view
     }
     if (before !== undefined && shown === undefined) window.scrollTo(0, 0)
     if (shown?.prefix !== at.prefix || shown.search !== at.search || shown.deleted !== at.deleted)
@@ -66,15 +66,15 @@ export class Navigation {
 }
 
 /** Fills the form and the links to the levels of the prefix. */
-function showPrefix(at: Address | undefined): void {
-  input('prefix').value = keyText(at?.prefix ?? '')
-  input('search').value = keyText(at?.search ?? '')
-  if (at === undefined) return part('levels').replaceChildren()
+function showPrefix(at: PageAddress | undefined): void {
+  inputById('prefix').value = keyText(at?.prefix ?? '')
+  inputById('search').value = keyText(at?.search ?? '')
+  if (at === undefined) return elementById('levels').replaceChildren()
   const { view, prefix, deleted } = at
   const links = [...prefix.matchAll(/.[^/]*\/?/gs)]
     .slice(0, LEVELS_SHOWN)
     .map(({ 0: name, index }) =>
       linkTo(shortKeyText(name), { view, deleted, prefix: prefix.slice(0, index + name.length) }),
     )
-  part('levels').replaceChildren(linkTo('All keys', { view, deleted }), ...links)
+  elementById('levels').replaceChildren(linkTo('All keys', { view, deleted }), ...links)
 }

@@ -2,26 +2,26 @@
 
 import { AccessView } from './access-view.js'
 import { ClientsView } from './clients-view.js'
-import { part } from './dom.js'
+import { elementById } from './dom.js'
 import { GatewayClient } from './gateway.js'
 import { fetchHistory } from './history.js'
 import { EventHistoryView } from './journal-view.js'
-import { OwnView } from './member-view.js'
+import { LocalMemberView } from './member-view.js'
 import { MembersView } from './members-view.js'
 import { Navigation } from './navigation.js'
-import { Observer } from './picture.js'
-import { VerdictView } from './verdict-view.js'
+import { PageModelLoader } from './picture.js'
+import { HealthSummaryView } from './verdict-view.js'
 
 const INTERVAL_MS = 2000
 /** After a gap between refreshes longer than this, the charts are reloaded from the member's history. */
 const SILENCE_MS = 10_000
 
 const gateway = new GatewayClient()
-const observer = new Observer(gateway)
+const observer = new PageModelLoader(gateway)
 let wake = (): void => undefined
-const own = new OwnView()
+const own = new LocalMemberView()
 const views = [
-  new VerdictView(),
+  new HealthSummaryView(),
   new AccessView(gateway, () => wake()),
   new MembersView(),
   new EventHistoryView(),
@@ -49,7 +49,7 @@ for (;;) {
     heardMs = picture.heardMs
   }
   for (const view of views) view.show(picture)
-  part('main').hidden = false
+  elementById('main').hidden = false
   await pause(Math.max(0, startedMs + INTERVAL_MS - performance.now()))
   while (document.hidden) await pause(undefined)
 }

@@ -1,34 +1,40 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
-import { CATCH_UP_MS, markOf, stallIn } from '../progress/index.js'
+import { CATCH_UP_MS, newestClusterIndex, findDiskStall } from '../progress/index.js'
 import { type ClientLoads, ClientsReader } from './clients.js'
-import { type Figures, Readings } from './figures.js'
-import { type GatewayClient, type Obstacle, GatewayRefused, fetchIllness, fetchText } from './gateway.js'
-import { type ShownHistory, readEventHistory } from './journal.js'
+import { type RatesAndLatencies, MetricsWindow } from './figures.js'
 import {
-  type Listed,
+  type GatewayClient,
+  type GatewayFailureKind,
+  GatewayRefused,
+  fetchHealthFailure,
+  fetchText,
+} from './gateway.js'
+import { type MemberEventHistory, readEventHistory } from './journal.js'
+import {
+  type MemberListRow,
   type MemberView,
-  type ShownStatus,
+  type ReportedMemberStatus,
   askStatus,
   listMembers,
   membersOfMetrics,
-  seenBySelf,
-  selfOf,
+  peerStateFromMetrics,
+  localIdFromMetrics,
   statusOfMetrics,
 } from './members.js'
 import { MetricsText } from './metrics-text.js'
 import { isShortOfSpace } from './space-advice.js'
-import { type Space, readSpace } from './usage.js'
+import { type SpaceUsageTree, readSpace } from './usage.js'
 
 /** Time after which the space of a full store is measured again. */
 const SPACE_EVERY_MS = 20_000
 
 interface Trouble {
-  readonly obstacle: Obstacle
+  readonly obstacle: GatewayFailureKind
   readonly text: string
 }
 
-export interface Picture {
+export interface PageModel {
   readonly atMs: number
   /** Why this member does not respond now; its data is then as of `heardMs`. */
   readonly lost: Trouble | undefined
@@ -41,25 +47,25 @@ export interface Picture {
   /** Index that each member should have stored by now; 0 in the first seconds. */
   readonly mark: number
   /** Event history of each member that was asked; the first is that of the member that served the page. */
-  readonly eventHistories: readonly ShownHistory[]
+  readonly eventHistories: readonly MemberEventHistory[]
   /** Metrics of this member; undefined before its first response. */
   readonly metrics: MetricsText | undefined
   /** Rates and latencies of this member; undefined before its second response. */
-  readonly figures: Figures | undefined
+  readonly figures: RatesAndLatencies | undefined
   /** The login session (`GatewayClient.session`) in which this refresh began. */
   readonly session: number
   /** Load by client; undefined for a user without root. */
   readonly loads: ClientLoads | undefined
   /** Space usage by prefix. It is measured only while the store is full or nearly full. */
-  readonly space: Space | undefined
+  readonly space: SpaceUsageTree | undefined
 }
 
-export class Observer {
+export class PageModelLoader {
   readonly #gateway: GatewayClient
-  readonly #readings = new Readings()
-  #figures: Figures | undefined
+  readonly #readings = new MetricsWindow()
+  #figures: RatesAndLatencies | undefined
   /** The member list that the gateway returned last. */
-  #listed: readonly Listed[] = []
+  #listed: readonly MemberListRow[] = []
   /**
    * The cluster's newest index at each refresh, and the time by which all members should have stored it. The first
    * entry is the latest one that is due.
@@ -68,14 +74,14 @@ export class Observer {
   readonly #clients: ClientsReader
   /** Whether the last request for the member list failed. */
   #isRefused = true
-  #space: { readonly session: number; atMs: number; result: Space | undefined } | undefined
+  #space: { readonly session: number; atMs: number; result: SpaceUsageTree | undefined } | undefined
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
     this.#clients = new ClientsReader(gateway)
   }
 
-  async observe(): Promise<Picture> {
+  async observe(): Promise<PageModel> {
     const { session } = this.#gateway
     while ((this.#marks[1]?.dueMs ?? Infinity) <= performance.now()) this.#marks.shift()
     const mark = this.#marks[0]!.index
@@ -90,14 +96,15 @@ export class Observer {
     this.#isRefused = refused !== undefined
     const newest = this.#readings.newest
     const metrics = newest?.metrics
-    const self = metrics === undefined ? '' : selfOf(metrics)
+    const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
     const listed = this.#listed.length > 0 || metrics === undefined ? this.#listed : membersOfMetrics(metrics)
     // The status of newly listed members was not requested yet.
     const missing = listed.filter(({ id }) => !statuses.has(id))
     for (const [id, status] of refused === undefined ? await this.#askAll(missing) : []) statuses.set(id, status)
     // Ask /health whether the disk has stalled. Status may need a login, which is a write and fails on a stalled disk.
     const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
-    const stall = isWriteOld && statuses.get(self) === undefined ? stallIn([await fetchIllness()]) : undefined
+    const stall =
+      isWriteOld && statuses.get(self) === undefined ? findDiskStall([await fetchHealthFailure()]) : undefined
     const members = listed.map((member): MemberView => {
       const { id } = member
       const isSelf = id === self
@@ -105,9 +112,9 @@ export class Observer {
       if (lost !== undefined || metrics === undefined)
         return { ...known, status: statuses.get(id), isLinked: undefined, isEtcd: false, matched: undefined }
       const own = isSelf ? { ...statusOfMetrics(metrics, self), stall } : undefined
-      return { ...known, status: statuses.get(id) ?? own, ...seenBySelf(metrics, id) }
+      return { ...known, status: statuses.get(id) ?? own, ...peerStateFromMetrics(metrics, id) }
     })
-    this.#marks.push({ dueMs: performance.now() + CATCH_UP_MS, index: markOf(members) })
+    this.#marks.push({ dueMs: performance.now() + CATCH_UP_MS, index: newestClusterIndex(members) })
     return {
       atMs: Date.now(),
       heardMs: newest?.atMs ?? 0,
@@ -126,7 +133,7 @@ export class Observer {
   }
 
   /** Returns the last measured space usage, and measures again in the background if that is old. */
-  #spaceFor(isNeeded: boolean): Space | undefined {
+  #spaceFor(isNeeded: boolean): SpaceUsageTree | undefined {
     const { session } = this.#gateway
     if (!isNeeded || this.#space?.session !== session) this.#space = undefined
     if (!isNeeded) return undefined
@@ -150,16 +157,16 @@ export class Observer {
   }
 
   /** Returns the other members, except those that run etcd: they report neither an event history nor their clients. */
-  #otherQuorateMembers(): readonly Listed[] {
+  #otherQuorateMembers(): readonly MemberListRow[] {
     const metrics = this.#readings.newest?.metrics
-    const self = metrics === undefined ? '' : selfOf(metrics)
-    return this.#listed.filter(({ id }) => id !== self && !(metrics && seenBySelf(metrics, id).isEtcd))
+    const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
+    return this.#listed.filter(({ id }) => id !== self && !(metrics && peerStateFromMetrics(metrics, id).isEtcd))
   }
 
-  async #askAll(members: readonly Listed[]): Promise<Map<string, ShownStatus | undefined>> {
+  async #askAll(members: readonly MemberListRow[]): Promise<Map<string, ReportedMemberStatus | undefined>> {
     const metrics = this.#readings.newest?.metrics
-    const self = metrics === undefined ? '' : selfOf(metrics)
-    const ask = async ({ id, clientUrls }: Listed) =>
+    const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
+    const ask = async ({ id, clientUrls }: MemberListRow) =>
       [id, await askStatus(this.#gateway, id === self ? [''] : clientUrls, id)] as const
     return new Map(await Promise.all(members.map(ask)))
   }

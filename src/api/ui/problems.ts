@@ -1,10 +1,10 @@
 // Lists problems, the worst first: the members' own, and those that show only across members or over time.
 // Thresholds are those of etcd's alert rules where they exist.
 
-import { lackOf, lackText } from '../progress/index.js'
+import { missingEntryCount, missingEntriesText } from '../progress/index.js'
 import { clusterProblems, refusesWrites } from '../status/index.js'
 import type { MemberView } from './members.js'
-import type { Picture } from './picture.js'
+import type { PageModel } from './picture.js'
 import { isFull, spaceAdvice } from './space-advice.js'
 import { capitalized, countText, listText, quantileText } from './words.js'
 
@@ -38,7 +38,7 @@ export const isDown = (member: MemberView): boolean => member.status === undefin
 export const nameOf = ({ name, id }: Pick<MemberView, 'name' | 'id'>): string => (name === '' ? id : name)
 
 /** Returns the leader according to the response with the newest term. */
-export function leaderOf({ members }: Picture): string | undefined {
+export function leaderOf({ members }: PageModel): string | undefined {
   const statuses = members.flatMap(({ status }) => status ?? [])
   const newest = Math.max(...statuses.map(({ term }) => term))
   return statuses.find(({ term, leader }) => term === newest && leader !== undefined)?.leader
@@ -48,7 +48,7 @@ export function leaderOf({ members }: Picture): string | undefined {
  * Returns the number of entries that a member has not applied yet; undefined when unknown. Entries committed within the
  * last second do not count.
  */
-export function behindOf(member: MemberView, { members, figures }: Picture): number | undefined {
+export function unappliedEntryCount(member: MemberView, { members, figures }: PageModel): number | undefined {
   const reached = member.status?.applied ?? member.matched
   if (reached === undefined) return undefined
   const committed = Math.max(...members.map(({ status }) => status?.committed ?? 0))
@@ -57,26 +57,26 @@ export function behindOf(member: MemberView, { members, figures }: Picture): num
 }
 
 /** Returns why a running member has not caught up; undefined if it has, or if its progress is unknown. */
-export function whyBehind(member: MemberView, { members, mark }: Picture): string | undefined {
-  const lack = isDown(member) ? undefined : lackOf(member, mark, members)
-  return member.status?.stall ?? (lack ? lackText(lack) : undefined)
+export function whyBehind(member: MemberView, { members, mark }: PageModel): string | undefined {
+  const lack = isDown(member) ? undefined : missingEntryCount(member, mark, members)
+  return member.status?.stall ?? (lack ? missingEntriesText(lack) : undefined)
 }
 
 /** Returns the number of further voters that the cluster can lose; negative without a majority that stores writes. */
-function spareOf(picture: Picture): number {
+function spareOf(picture: PageModel): number {
   const voters = picture.members.filter(({ isLearner }) => !isLearner)
   const failed = voters.filter((voter) => isDown(voter) || whyBehind(voter, picture) !== undefined)
   return Math.ceil(voters.length / 2) - 1 - failed.length
 }
 
-export function problemsOf(picture: Picture): readonly Problem[] {
+export function problemsOf(picture: PageModel): readonly Problem[] {
   const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture), ...lagging(picture)]
   all.push(...listed(picture))
   if (picture.lost === undefined) all.push(...links(picture), ...pace(picture))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
-function contact({ lost, members, self }: Picture): Problem[] {
+function contact({ lost, members, self }: PageModel): Problem[] {
   if (lost === undefined) return []
   const others = members.filter(({ status, id }) => status !== undefined && id !== self)
   const own = members.find(({ id }) => id === self)
@@ -103,13 +103,13 @@ function contact({ lost, members, self }: Picture): Problem[] {
 }
 
 /** Reports whether a leader is known to this member or to any that responds. */
-function hasLeader(picture: Picture): boolean {
+function hasLeader(picture: PageModel): boolean {
   const { metrics, lost, members } = picture
   if (lost === undefined) return metrics?.total('etcd_server_has_leader') === 1
   return leaderOf(picture) !== undefined || !members.some(({ status }) => status !== undefined)
 }
 
-function leadership(picture: Picture): Problem[] {
+function leadership(picture: PageModel): Problem[] {
   if (hasLeader(picture)) return []
   const down = picture.members.filter(isDown)
   const advice =
@@ -119,7 +119,7 @@ function leadership(picture: Picture): Problem[] {
   return [critical('No leader', advice, MANUAL.lostMajority)]
 }
 
-function alarms({ metrics, members, space }: Picture): Problem[] {
+function alarms({ metrics, members, space }: PageModel): Problem[] {
   const known: Readonly<Record<string, readonly [string, string, ManualLink]>> = {
     NOSPACE: [
       'is out of space',
@@ -146,7 +146,7 @@ function alarms({ metrics, members, space }: Picture): Problem[] {
 }
 
 /** Returns the problems that members report themselves. During a NOSPACE alarm, `alarms` covers the lack of space. */
-function listed({ eventHistories, metrics, space }: Picture): Problem[] {
+function listed({ eventHistories, metrics, space }: PageModel): Problem[] {
   return clusterProblems(eventHistories)
     .filter(({ name }) => !isFull(metrics) || (name !== 'no-space' && name !== 'quota-low'))
     .map(({ name, title, texts, manual }) => {
@@ -158,7 +158,7 @@ function listed({ eventHistories, metrics, space }: Picture): Problem[] {
     })
 }
 
-function absent(picture: Picture): Problem[] {
+function absent(picture: PageModel): Problem[] {
   const { members, lost } = picture
   const down = members.filter(isDown)
   if (down.length === 0 || lost !== undefined) return []
@@ -178,7 +178,7 @@ function absent(picture: Picture): Problem[] {
   return [warning(title, `${start}, or replace ${down.length === 1 ? 'it' : 'them'}.${left}`, MANUAL.replace)]
 }
 
-function lagging(picture: Picture): Problem[] {
+function lagging(picture: PageModel): Problem[] {
   const spare = spareOf(picture)
   return picture.members.flatMap((member) => {
     const why = whyBehind(member, picture)
@@ -194,7 +194,7 @@ function lagging(picture: Picture): Problem[] {
 }
 
 /** Returns the broken links between members, except links to a member that is down, which `absent` reports. */
-function links({ eventHistories, members }: Picture): Problem[] {
+function links({ eventHistories, members }: PageModel): Problem[] {
   const isUp = (id: string): boolean => members.some((member) => member.id === id && member.status !== undefined)
   return eventHistories
     .flatMap((eventHistory) => eventHistory.links)
@@ -207,7 +207,7 @@ function links({ eventHistories, members }: Picture): Problem[] {
     })
 }
 
-function pace(picture: Picture): Problem[] {
+function pace(picture: PageModel): Problem[] {
   const { figures } = picture
   const found: Problem[] = []
   if (figures === undefined) return found

@@ -2,7 +2,7 @@
 // when the first key is opened. Decoding in the browser costs the member nothing, and needs only the permission for
 // Range.
 
-import { describeValue, frameOf, isOfKubernetes } from '../../kubernetes/index.js'
+import { describeValue, parseCompressionFrame, isKubernetesValue } from '../../kubernetes/index.js'
 import { valueText } from './key-text.js'
 import { inflateAhead } from './node-stand-ins.js'
 
@@ -17,13 +17,13 @@ export interface ReadableValue {
 
 const arrayOf = (bytes: string): Uint8Array => Uint8Array.from(bytes, (byte) => byte.charCodeAt(0))
 
-export async function readable(key: string, value: string): Promise<ReadableValue> {
+export async function toReadableValue(key: string, value: string): Promise<ReadableValue> {
   const [keyBytes, valueBytes] = [arrayOf(key), arrayOf(value)]
-  const frame = frameOf(valueBytes)
+  const frame = parseCompressionFrame(valueBytes)
   if (frame?.isDeflated === true) await inflateAhead(frame.body, frame.objectBytes)
   const { format, text } = await describeValue(keyBytes, valueBytes, { showSecrets: false })
   if (format !== 'binary')
     return { masked: text, open: (await describeValue(keyBytes, valueBytes, { showSecrets: true })).text }
   const open = valueText(value)
-  return { masked: isOfKubernetes(keyBytes, valueBytes) ? text : open, open }
+  return { masked: isKubernetesValue(keyBytes, valueBytes) ? text : open, open }
 }

@@ -1,9 +1,9 @@
 // Advice for a store that is full or nearly so: which prefix fills it, and whether a compaction helps.
 
-import { QUOTA_SHARE } from '../status/index.js'
+import { QUOTA_WARNING_RATIO } from '../status/index.js'
 import { shortKeyText } from './key-text.js'
 import type { MetricsText } from './metrics-text.js'
-import type { Space } from './usage.js'
+import type { SpaceUsageTree } from './usage.js'
 import { bytesText, countText } from './words.js'
 
 /** The advice names a second-level prefix instead of its parent if it holds at least this fraction of all bytes. */
@@ -21,12 +21,12 @@ export const isFull = (metrics: MetricsText | undefined): boolean =>
 const dbSizeOf = (metrics: MetricsText | undefined): number => metrics?.total('etcd_mvcc_db_total_size_in_bytes') ?? 0
 
 const isNearQuota = (metrics: MetricsText | undefined): boolean =>
-  dbSizeOf(metrics) >= (quotaOf(metrics) ?? Infinity) * QUOTA_SHARE
+  dbSizeOf(metrics) >= (quotaOf(metrics) ?? Infinity) * QUOTA_WARNING_RATIO
 
 export const isShortOfSpace = (metrics: MetricsText | undefined): boolean => isFull(metrics) || isNearQuota(metrics)
 
 /** Returns advice on how to free space. `space` is the usage of the whole key space; undefined while it is unknown. */
-export function spaceAdvice(space: Space | undefined, metrics: MetricsText | undefined): string {
+export function spaceAdvice(space: SpaceUsageTree | undefined, metrics: MetricsText | undefined): string {
   const quotaBytes = quotaOf(metrics)
   const inUseBytes = metrics?.total('etcd_mvcc_db_total_size_in_use_in_bytes') ?? 0
   if (space === undefined || space.isPartial) return 'Compact and defragment, or raise the quota'
@@ -35,15 +35,15 @@ export function spaceAdvice(space: Space | undefined, metrics: MetricsText | und
   // NOSPACE can be active although this member is below its quota: a disk is full, or another member is at its quota.
   if (quotaBytes === undefined || !isNearQuota(metrics))
     return `${named}A compaction frees ${freed}. This member is below its quota: check the disks, compact and defragment`
-  if (inUseBytes < quotaBytes * QUOTA_SHARE && space.reclaimableBytes < inUseBytes / 2)
+  if (inUseBytes < quotaBytes * QUOTA_WARNING_RATIO && space.reclaimableBytes < inUseBytes / 2)
     return `${named}Only ${bytesText(inUseBytes)} are in use: defragment`
-  if (inUseBytes - space.reclaimableBytes < quotaBytes * QUOTA_SHARE)
+  if (inUseBytes - space.reclaimableBytes < quotaBytes * QUOTA_WARNING_RATIO)
     return `${named}A compaction will help: it frees ${freed}. Compact and defragment`
   return `${named}A compaction alone will not help: it frees ${freed}. Delete keys, compact and defragment, or raise the quota`
 }
 
 /** Returns a sentence on what takes the most space: the largest prefix, or the keys outside all listed prefixes. */
-function largestText({ children, bytes }: Space): string {
+function largestText({ children, bytes }: SpaceUsageTree): string {
   const share = (part: number): string => `${bytesText(part)} (${countText((100 * part) / bytes)} %)`
   const [first] = children
   const restBytes = children.reduce((rest, child) => rest - child.bytes, bytes)

@@ -1,11 +1,11 @@
 // Shows the space usage under a prefix: a block diagram of the next two prefix levels, and a table of the first level.
 
-import { element, linkTo, part, setText, tableRow } from './dom.js'
+import { element, linkTo, elementById, setText, tableRow } from './dom.js'
 import type { GatewayClient } from './gateway.js'
 import { shortKeyText } from './key-text.js'
-import type { Address } from './location.js'
+import type { PageAddress } from './location.js'
 import { Pane } from './pane.js'
-import { type PrefixSpace, type Space, readSpace } from './usage.js'
+import { type PrefixSpace, type SpaceUsageTree, readSpace } from './usage.js'
 import { bytesText, countText } from './words.js'
 
 const ROWS_SHOWN = 20
@@ -18,11 +18,11 @@ export class SpaceView {
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
-    new ResizeObserver(fitLabels).observe(part('space-picture'))
+    new ResizeObserver(fitLabels).observe(elementById('space-picture'))
   }
 
   /** Loads the usage of `prefix`, unless `shown`, the previous address, has the same prefix. */
-  open({ prefix }: Address, shown: Address | undefined): void {
+  open({ prefix }: PageAddress, shown: PageAddress | undefined): void {
     if (prefix !== shown?.prefix) this.#pane.load(() => readSpace(this.#gateway, prefix))
   }
 
@@ -32,21 +32,21 @@ export class SpaceView {
 }
 
 /** Without `space`, shows only `note`. */
-function showSpace(space: Space | undefined, note: string): void {
-  part('space-figure').hidden = !space?.children.length
-  part('space-picture').replaceChildren(...(space === undefined ? [] : withRest(space)))
-  part('space-rows').replaceChildren(...(space === undefined ? [] : rowsOf(space)))
-  setText(part('space-summary'), space === undefined ? note : summaryOf(space))
-  if (space !== undefined) part('space-summary').append(' ', linkTo('List the keys', { prefix: space.prefix }))
+function showSpace(space: SpaceUsageTree | undefined, note: string): void {
+  elementById('space-figure').hidden = !space?.children.length
+  elementById('space-picture').replaceChildren(...(space === undefined ? [] : withRest(space)))
+  elementById('space-rows').replaceChildren(...(space === undefined ? [] : rowsOf(space)))
+  setText(elementById('space-summary'), space === undefined ? note : summaryOf(space))
+  if (space !== undefined) elementById('space-summary').append(' ', linkTo('List the keys', { prefix: space.prefix }))
   fitLabels()
 }
 
-const summaryOf = ({ keys, liveBytes, historyBytes, reclaimableBytes, isPartial }: Space): string =>
+const summaryOf = ({ keys, liveBytes, historyBytes, reclaimableBytes, isPartial }: SpaceUsageTree): string =>
   `${countText(keys)} key${keys === 1 ? '' : 's'}, ${bytesText(liveBytes)} live, ${bytesText(historyBytes)} of history. ` +
   `A compaction would free ${bytesText(reclaimableBytes)}.${isPartial ? ' Only keys that you may read are counted.' : ''}`
 
 /** Returns the rows of the largest prefixes, and one for all other keys, so that they add up to the total. */
-function rowsOf(space: Space): HTMLElement[] {
+function rowsOf(space: SpaceUsageTree): HTMLElement[] {
   const shown = space.children.slice(0, ROWS_SHOWN)
   const row = (title: Node | string, keys: number, liveBytes: number, historyBytes: number): HTMLElement => {
     const bar = element('span', 'share')
@@ -66,7 +66,7 @@ function rowsOf(space: Space): HTMLElement[] {
 }
 
 /** Returns a column for each large first-level prefix, and one for all other keys. */
-function withRest(space: Space): HTMLElement[] {
+function withRest(space: SpaceUsageTree): HTMLElement[] {
   const restBytes = space.bytes - shownOf(space, space.bytes).reduce((sum, { bytes }) => sum + bytes, 0)
   const block = element('span', '', labelOf('other keys', restBytes))
   block.title = `other keys: ${bytesText(restBytes)}`
@@ -95,7 +95,7 @@ const labelOf = (name: string, bytes: number): HTMLElement =>
 
 /** Shows only the labels that fit into their blocks. The other blocks still have a tooltip. */
 function fitLabels(): void {
-  const labels = [...part('space-picture').querySelectorAll<HTMLElement>('.label')]
+  const labels = [...elementById('space-picture').querySelectorAll<HTMLElement>('.label')]
   const fits = labels.map((label) => label.offsetWidth <= (label.parentElement?.clientWidth ?? 0))
   for (const [i, label] of labels.entries()) label.classList.toggle('fits', fits[i])
 }

@@ -1,6 +1,6 @@
 // The space by prefix, as Inspect.Usage reports it.
 
-import { type GatewayClient, PATIENT_MS, bytesField, fieldOf, listField, numberField } from './gateway.js'
+import { type GatewayClient, USER_READ_TIMEOUT_MS, bytesField, fieldOf, listField, numberField } from './gateway.js'
 
 const PREFIXES_MAX = 200
 
@@ -15,19 +15,19 @@ export interface PrefixSpace {
   readonly children: PrefixSpace[]
 }
 
-export interface Space extends PrefixSpace {
+export interface SpaceUsageTree extends PrefixSpace {
   readonly reclaimableBytes: number
   /** Whether the user may read only a part of the prefix. */
   readonly isPartial: boolean
 }
 
 /** Reads two levels below `prefix`. */
-export async function readSpace(gateway: GatewayClient, prefix: string): Promise<Space> {
+export async function readSpace(gateway: GatewayClient, prefix: string): Promise<SpaceUsageTree> {
   const body = await gateway.call(
     '',
     'quorate/usage',
     { prefix: btoa(prefix), depth: 2, limit: PREFIXES_MAX },
-    PATIENT_MS,
+    USER_READ_TIMEOUT_MS,
   )
   const space = {
     ...prefixSpaceOf(fieldOf(body, 'total')),

@@ -7,20 +7,20 @@ export { type Release, bytesText, durationText, versionText } from '../status/in
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const precise = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 })
 
-export const NOTHING = '–'
+export const NO_VALUE_TEXT = '–'
 
 export const countText = (value: number): string => whole.format(value)
 
 /** Formats a number with two significant digits below 10, and as a whole number otherwise. */
-export const shortText = (value: number): string => (value < 10 ? precise.format(value) : whole.format(value))
+export const shortNumberText = (value: number): string => (value < 10 ? precise.format(value) : whole.format(value))
 
 export const secondsText = (seconds: number): string =>
-  seconds < 1 ? `${shortText(seconds * 1000)} ms` : `${shortText(seconds)} s`
+  seconds < 1 ? `${shortNumberText(seconds * 1000)} ms` : `${shortNumberText(seconds)} s`
 
 const SIGNS = { below: '< ', within: '', above: '> ' } as const
 
 export const quantileText = (quantile: Quantile | undefined): string =>
-  quantile === undefined ? NOTHING : SIGNS[quantile.side] + secondsText(quantile.seconds)
+  quantile === undefined ? NO_VALUE_TEXT : SIGNS[quantile.side] + secondsText(quantile.seconds)
 
 export const clockText = (atMs: number): string => new Date(atMs).toLocaleTimeString([], { hour12: false })
 

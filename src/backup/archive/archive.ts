@@ -2,8 +2,8 @@
 // cover. A log is scanned when it is first needed, and the result is cached.
 
 import { KeyRefused } from '../../env/index.js'
-import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
-import { type FullFile, type ArchiveLog, type Timeline, timelinesOf } from './names.js'
+import { type LogScan, type RevisionAtTime, readRevisionTimes, scanLog } from './log-scan.js'
+import { type FullSnapshotFile, type ArchiveLog, type Timeline, timelinesOf } from './names.js'
 import { openAhead } from './open-ahead.js'
 import { isCorruption, readRecords } from './records.js'
 import type { ArchiveSource } from './store.js'
@@ -15,7 +15,7 @@ export interface TimelineEnd {
 }
 
 /** End of a timeline whose newest logs may be impossible to decrypt. */
-export interface TimelineReach extends TimelineEnd {
+export interface BestEffortTimelineEnd extends TimelineEnd {
   /** Set if the encryption key of the newest logs is missing. `revision` is then unknown, and given as Infinity. */
   readonly refusal?: KeyRefused
 }
@@ -64,7 +64,7 @@ export class Archive {
   }
 
   /** Like `endOf`, but finds the end time even if an encryption key is missing: record times are not encrypted. */
-  async reachOf(timeline: Timeline): Promise<TimelineReach> {
+  async reachOf(timeline: Timeline): Promise<BestEffortTimelineEnd> {
     try {
       return await this.endOf(timeline)
     } catch (refusal) {
@@ -117,7 +117,7 @@ export class Archive {
    * Logs that may hold events after the snapshot, by archiver. The logs of one archiver follow each other without a
    * gap.
    */
-  logsAfter({ logs }: Timeline, { revision, timeMs: fullMs }: FullFile): readonly (readonly ArchiveLog[])[] {
+  logsAfter({ logs }: Timeline, { revision, timeMs: fullMs }: FullSnapshotFile): readonly (readonly ArchiveLog[])[] {
     // The time in the snapshot's name is too late if the clock was ahead then. So the start of the first log after the
     // snapshot counts instead, if that is earlier.
     const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs()
@@ -151,10 +151,10 @@ export class Archive {
     return 2 * this.store.logAgeMaxMs
   }
 
-  async *#marks({ name }: ArchiveLog): AsyncGenerator<Mark, void, undefined> {
+  async *#marks({ name }: ArchiveLog): AsyncGenerator<RevisionAtTime, void, undefined> {
     const reader = await this.store.open(name)
     try {
-      for await (const marks of readMarks(reader)) yield* marks
+      for await (const marks of readRevisionTimes(reader)) yield* marks
     } finally {
       await reader.close()
     }

@@ -1,11 +1,11 @@
 // Lists and verifies the contents of an archive.
 
 import type { KeyRefused } from '../../env/index.js'
-import { type Finding, examine } from '../snapshot/index.js'
+import { type VerifyFinding, runVerifyCheck } from '../snapshot/index.js'
 import type { Archive } from './archive.js'
-import { cover, findPointInTime, NotInArchive } from './point-in-time.js'
-import type { FullFile, ArchiveLog, Timeline } from './names.js'
-import { openFull } from './restore.js'
+import { findCoveringLogs, findPointInTime, NotInArchive } from './point-in-time.js'
+import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.js'
+import { openFullSnapshot } from './restore.js'
 
 /** Number of logs that are scanned as one batch, before their results are reported. */
 const LOGS_AHEAD = 32
@@ -55,23 +55,24 @@ export const listTimelines = async (
  * Verifies every byte of the archive, and yields a finding for each file and each timeline ("span ID"). A log that ends
  * in the middle of a record, as a killed archiver leaves it, is valid if no events are missing after it.
  */
-export async function* verifyArchive(archive: Archive): AsyncGenerator<Finding, void, undefined> {
+export async function* verifyArchive(archive: Archive): AsyncGenerator<VerifyFinding, void, undefined> {
   for (const timeline of archive.timelines) {
-    for (const full of timeline.fulls) yield await examine(full.name, () => factsOfFull(archive, full))
+    for (const full of timeline.fulls) yield await runVerifyCheck(full.name, () => factsOfFull(archive, full))
     for (let at = 0; at < timeline.logs.length; at += LOGS_AHEAD) {
       const logs = timeline.logs.slice(at, at + LOGS_AHEAD)
       // This only fills the cache. An error occurs again below, where it is reported with the name of its log.
       await archive.scanAll(logs).catch(() => undefined)
-      for (const log of logs) yield await examine(log.name, () => factsOfLog(archive, log))
+      for (const log of logs) yield await runVerifyCheck(log.name, () => factsOfLog(archive, log))
     }
-    if (timeline.fulls.length > 0) yield await examine(`span ${timeline.id}`, () => factsOfTimeline(archive, timeline))
+    if (timeline.fulls.length > 0)
+      yield await runVerifyCheck(`span ${timeline.id}`, () => factsOfTimeline(archive, timeline))
   }
 }
 
-const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<Finding['facts']> => {
+const factsOfFull = async ({ store }: Archive, full: FullSnapshotFile): Promise<VerifyFinding['facts']> => {
   const file = await store.open(full.name)
   try {
-    const database = await openFull(full, file)
+    const database = await openFullSnapshot(full, file)
     await database.file.check(() => undefined)
     let rows = 0
     for await (const slice of database.revisions()) rows += slice.length
@@ -81,7 +82,7 @@ const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<Finding[
   }
 }
 
-const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<Finding['facts']> => {
+const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<VerifyFinding['facts']> => {
   const { runs, corruptions, events } = await archive.scan(log)
   const problems = corruptions.filter(({ isCut }) => !isCut)
   if (problems.length > 0) {
@@ -93,11 +94,11 @@ const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<Finding['f
   return cut === undefined ? facts : { ...facts, 'cut off': cut }
 }
 
-const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<Finding['facts']> => {
+const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<VerifyFinding['facts']> => {
   const { revision, bases } = await findPointInTime(archive, { kind: 'newest' }, timeline.id)
   const first = timeline.fulls[0]!
-  await cover(archive, timeline, first, revision)
+  await findCoveringLogs(archive, timeline, first, revision)
   // Check from the last snapshot too: a restore of the newest state starts there, and may select other logs.
-  await cover(archive, timeline, bases[0]!, revision)
+  await findCoveringLogs(archive, timeline, bases[0]!, revision)
   return { from: first.revision, to: revision }
 }

@@ -5,9 +5,9 @@ import t from 'tap'
 import { TestingArchive } from '#support/backup/archive/archive.js'
 import { forSeeds, hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
 import { JoinedFiles } from './joined-files.js'
-import { logName, partName } from './names.js'
+import { logName, logPartName } from './names.js'
 import type { S3Bucket } from './s3/bucket.js'
-import { BucketLog, Sweeper } from './s3/log.js'
+import { BucketLog, LogPartRemover } from './s3/log.js'
 
 const NAME = logName(1, 0, '0000000a', '0000000b')
 const FAILURE = new Error('the request failed')
@@ -82,7 +82,7 @@ class FlakyBucket {
 async function writeAndRead(random: SeededRandom): Promise<void> {
   const failurePercent = random.pick([0, 10, 40])
   const bucket = new FlakyBucket(random, failurePercent)
-  const sweeper = new Sweeper(bucket as unknown as S3Bucket, (error) => assert.equal(error, FAILURE))
+  const sweeper = new LogPartRemover(bucket as unknown as S3Bucket, (error) => assert.equal(error, FAILURE))
   const log = new BucketLog(bucket as unknown as S3Bucket, NAME, sweeper)
   // The 65th part replaces those before it.
   const content = random.bytes(random.pick([10, 10, 170, 300]))
@@ -116,7 +116,7 @@ async function readAnyParts(random: SeededRandom): Promise<void> {
   for (let i = 0; i < 12; i++) {
     const start = i === 0 ? 0 : random.below(50)
     const end = start + 1 + random.below(10)
-    await bucket.put(partName(NAME, start, end), content.subarray(start, end))
+    await bucket.put(logPartName(NAME, start, end), content.subarray(start, end))
     for (let at = start; at < end; at++) stored.add(at)
   }
   assert.equal(await bucket.listedBytes(), Math.max(...stored) + 1)

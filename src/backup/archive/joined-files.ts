@@ -6,7 +6,7 @@
 
 import { concatBytes } from '../../base/index.js'
 import { memorySource } from '../../storage/index.js'
-import { partOf } from './names.js'
+import { parseLogPartName } from './names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore } from './store.js'
 
 /** Parts that are opened or removed at the same time. */
@@ -41,7 +41,7 @@ export class JoinedFiles {
     const sizes = new Map<string, number>()
     const found = new Map<string, Extent[]>()
     for (const { name, sizeBytes } of await this.#stored.list()) {
-      const part = partOf(name)
+      const part = parseLogPartName(name)
       if (part === undefined) sizes.set(name, sizeBytes)
       else {
         if (!found.has(part.log)) found.set(part.log, [])

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { leaseId } from '../../base/index.js'
-import { decodeLeases, encodeLeases, leasesAt, type LeaseListing, ttlOf } from './lease-log.js'
+import { decodeLeases, encodeLeases, leasesAt, type LeaseListing, grantedTtlAt } from './lease-log.js'
 
 const ids = (...pairs: [number, number][]) => new Map(pairs.map(([id, ttl]) => [leaseId(BigInt(id)), ttl]))
 const listing = (timeMs: number, previousMs: number, isWhole: boolean, ...pairs: [number, number][]): LeaseListing =>
@@ -30,7 +30,7 @@ t.test('finds the leases that existed both before and after the point in time', 
 })
 
 t.test('takes the TTL from the last listing before the point in time, else from the first after it', async (t) => {
-  const of = (id: number, pointMs: number) => ttlOf(listings, leaseId(BigInt(id)), pointMs)
+  const of = (id: number, pointMs: number) => grantedTtlAt(listings, leaseId(BigInt(id)), pointMs)
   t.same([of(1, 5), of(1, 12), of(1, 99), of(4, 0), of(9, 99)], [5, 5, 5, 7, undefined])
 })
 

@@ -84,7 +84,7 @@ export const leasesAt = (listings: readonly LeaseListing[], pointMs: number): Le
  * Returns the granted TTL of a lease. Uses the last listing up to `pointMs` that contains the lease, or else the first
  * later listing that does.
  */
-export const ttlOf = (listings: readonly LeaseListing[], id: LeaseId, pointMs: number): number | undefined => {
+export const grantedTtlAt = (listings: readonly LeaseListing[], id: LeaseId, pointMs: number): number | undefined => {
   let found: number | undefined
   for (const { timeMs, ttls } of listings) {
     const ttl = ttls.get(id)

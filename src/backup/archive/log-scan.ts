@@ -1,13 +1,13 @@
 // Scans a change log to find which revisions it holds, when they arrived, and which bytes are corrupt.
 //
 // A server sends a large revision in several watch responses (fragments). In archives of releases up to 0.6.0, a new
-// log may begin between two of them. Only the end of the earlier log shows such a split revision; `readRun` joins it.
+// log may begin between two of them. Only the end of the earlier log shows such a split revision; `readRevisionRun` joins it.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { decodeLeases, type LeaseListing } from './lease-log.js'
 import {
-  decodeStart,
+  decodeStartRecord,
   isCorruption,
   type LogItem,
   type LogSource,
@@ -26,22 +26,22 @@ export interface RevisionRun {
 }
 
 /** Maps a time to a revision: at `timeMs`, the archiver had received every revision up to `revision`. */
-export interface Mark {
+export interface RevisionAtTime {
   readonly timeMs: number
   readonly revision: number
 }
 
 /** Longest time between two records of a running archiver. For an idle cluster it writes one about every 10 s. */
-export const MARKS_APART_MAX_MS = 15_000
+export const RECORD_INTERVAL_MAX_MS = 15_000
 
 /**
  * A period in which the archiver followed the cluster without interruption: its records are at most
- * `MARKS_APART_MAX_MS` apart. A start record does not count, since it has the revision of the archive, which the
+ * `RECORD_INTERVAL_MAX_MS` apart. A start record does not count, since it has the revision of the archive, which the
  * cluster may have passed long ago.
  */
-export interface Stretch {
-  readonly first: Mark
-  last: Mark
+export interface CoveredPeriod {
+  readonly first: RevisionAtTime
+  last: RevisionAtTime
 }
 
 /**
@@ -60,10 +60,10 @@ export interface LogScan {
   readonly runs: readonly RevisionRun[]
   /** Where the log ends; undefined if it has neither new events nor a second start record. */
   readonly ending: LogEnding | undefined
-  /** First and last pair of time and revision. The others, up to one per event, are left to `readMarks`. */
-  readonly firstMark: Mark | undefined
-  readonly lastMark: Mark | undefined
-  readonly stretches: readonly Stretch[]
+  /** First and last pair of time and revision. The others, up to one per event, are left to `readRevisionTimes`. */
+  readonly firstMark: RevisionAtTime | undefined
+  readonly lastMark: RevisionAtTime | undefined
+  readonly stretches: readonly CoveredPeriod[]
   readonly listings: readonly LeaseListing[]
   readonly corruptions: readonly CorruptBytes[]
   readonly events: number
@@ -82,8 +82,10 @@ export const scanLog = async (source: LogSource): Promise<LogScan> => {
 }
 
 /** Yields the log's pairs of time and revision. Neither ever decreases, even if the archiver's clock was set back. */
-export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mark[], void, undefined> {
-  let marks: Mark[] = []
+export async function* readRevisionTimes(
+  source: LogSource,
+): AsyncGenerator<readonly RevisionAtTime[], void, undefined> {
+  let marks: RevisionAtTime[] = []
   const scanner = new LogScanner((mark) => marks.push(mark))
   for await (const items of readRecords(source)) {
     for (const item of items) scanner.take(item)
@@ -96,7 +98,7 @@ export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mar
  * Changes of the revisions `(after, to]` of a run, in slices, oldest first. `earlier` are the logs in which the first
  * of these revisions begins, if it is split.
  */
-export async function* readRun(
+export async function* readRevisionRun(
   source: LogSource,
   { position }: RevisionRun,
   after: number,
@@ -127,19 +129,19 @@ const revisionOf = (event: Uint8Array): number => modRevisionOf(mvccpb.EventCode
 class LogScanner implements LogScan {
   readonly runs: RevisionRun[] = []
   ending: LogEnding | undefined
-  firstMark: Mark | undefined
-  lastMark: Mark | undefined
-  readonly stretches: Stretch[] = []
+  firstMark: RevisionAtTime | undefined
+  lastMark: RevisionAtTime | undefined
+  readonly stretches: CoveredPeriod[] = []
   readonly listings: LeaseListing[] = []
   readonly corruptions: CorruptBytes[] = []
   events = 0
   cluster: string | undefined
   firstMs: number | undefined
   lastMs: number | undefined
-  readonly #onMark: ((mark: Mark) => void) | undefined
+  readonly #onMark: ((mark: RevisionAtTime) => void) | undefined
   #revisions: RevisionJoiner | undefined
 
-  constructor(onMark?: (mark: Mark) => void) {
+  constructor(onMark?: (mark: RevisionAtTime) => void) {
     this.#onMark = onMark
   }
 
@@ -190,7 +192,7 @@ class LogScanner implements LogScan {
   }
 
   #start(payload: Uint8Array, position: number, timeMs: number): void {
-    const start = decodeStart(payload)
+    const start = decodeStartRecord(payload)
     if (start === undefined) throw new MalformedMessage('invalid start record')
     this.cluster = start.cluster
     // Only a start record inside a log means a new watch. The one at position 0 continues the previous log's watch.
@@ -235,7 +237,7 @@ class LogScanner implements LogScan {
     if (joined !== 'ok') throw new MalformedMessage(`revisions do not follow each other: ${joined}`)
   }
 
-  #mark(timeMs: number, revision: number): Mark {
+  #mark(timeMs: number, revision: number): RevisionAtTime {
     const last = this.lastMark
     const mark = { timeMs: Math.max(timeMs, last?.timeMs ?? 0), revision: Math.max(revision, last?.revision ?? 0) }
     this.firstMark ??= mark
@@ -244,9 +246,9 @@ class LogScanner implements LogScan {
     return mark
   }
 
-  #follow(mark: Mark): void {
+  #follow(mark: RevisionAtTime): void {
     const stretch = this.stretches.at(-1)
-    if (stretch !== undefined && mark.timeMs - stretch.last.timeMs <= MARKS_APART_MAX_MS) stretch.last = mark
+    if (stretch !== undefined && mark.timeMs - stretch.last.timeMs <= RECORD_INTERVAL_MAX_MS) stretch.last = mark
     else this.stretches.push({ first: mark, last: mark })
   }
 }

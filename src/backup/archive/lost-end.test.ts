@@ -1,8 +1,8 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { Archive } from './archive.js'
-import { findLostEnd } from './lost-end.js'
-import { cover, findPointInTime, NotInArchive } from './point-in-time.js'
+import { findCorruptTail } from './lost-end.js'
+import { findCoveringLogs, findPointInTime, NotInArchive } from './point-in-time.js'
 import { TestingArchive } from '#support/backup/archive/archive.js'
 
 const [SPAN, ONE, OTHER] = ['aaaaaaaa', '11111111', '22222222']
@@ -16,7 +16,8 @@ const changed = (change: (bytes: Buffer) => Uint8Array, to = 20): TestingArchive
   return store
 }
 
-const lostEndOf = async (store: TestingArchive): Promise<string | undefined> => findLostEnd(await Archive.open(store))
+const lostEndOf = async (store: TestingArchive): Promise<string | undefined> =>
+  findCorruptTail(await Archive.open(store))
 const zeroEnd = (bytes: Buffer): Buffer => bytes.fill(0, bytes.length - 30)
 
 t.test('a log that is cut at any byte is not corrupt', async (t) => {
@@ -39,11 +40,13 @@ t.test('no corruption of the newest log shortens the history unnoticed', async (
     })
     const archive = await Archive.open(store)
     const { timeline, bases, revision } = await findPointInTime(archive, { kind: 'newest' })
-    const isCovered = await cover(archive, timeline, bases[0]!, revision).then(
+    const isCovered = await findCoveringLogs(archive, timeline, bases[0]!, revision).then(
       () => true,
       (error: unknown) => !(error instanceof NotInArchive),
     )
-    outcomes.add((await findLostEnd(archive)) !== undefined ? 'lost end' : isCovered ? `revision ${revision}` : 'gap')
+    outcomes.add(
+      (await findCorruptTail(archive)) !== undefined ? 'lost end' : isCovered ? `revision ${revision}` : 'gap',
+    )
   }
   t.same([...outcomes].sort(), ['gap', 'lost end'])
 })

@@ -3,7 +3,7 @@
 
 import type { Archive } from './archive.js'
 import type { LogScan } from './log-scan.js'
-import { type ArchiveLog, NAME_STEP_MS } from './names.js'
+import { type ArchiveLog, NAME_TIME_RESOLUTION_MS } from './names.js'
 
 interface Scanned {
   readonly log: ArchiveLog
@@ -14,7 +14,7 @@ interface Scanned {
  * Describes a corrupt log after which the newest changes may be missing; undefined if there is none. A last record that
  * is incomplete, as a killed archiver leaves it, is not corrupt.
  */
-export const findLostEnd = async (archive: Archive): Promise<string | undefined> => {
+export const findCorruptTail = async (archive: Archive): Promise<string | undefined> => {
   const logs: ArchiveLog[] = []
   for (const timeline of archive.timelines) {
     // Skip timelines whose encryption key is missing. If such a timeline is the newest, the restore fails anyway.
@@ -39,5 +39,5 @@ const continues = (next: Scanned, earlier: Scanned): boolean => {
   const [a, b] = [earlier.log, next.log]
   if (next.scan.runs.length === 0) return false
   if (a.writer === b.writer && a.timeline === b.timeline) return b.after > a.after
-  return next.scan.firstMs! > (earlier.scan.lastMs ?? a.timeMs + NAME_STEP_MS)
+  return next.scan.firstMs! > (earlier.scan.lastMs ?? a.timeMs + NAME_TIME_RESOLUTION_MS)
 }

@@ -1,13 +1,13 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
-import { fullName, isArchiveName, logName, timelinesOf } from './names.js'
+import { fullSnapshotName, isArchiveName, logName, timelinesOf } from './names.js'
 
 t.test('finds files by their names and ignores all others', async (t) => {
   const names = [
     logName(4, 2_999, '0000000b', 'aaaaaaaa'),
-    fullName(7, 1_000, '0000000a'),
+    fullSnapshotName(7, 1_000, '0000000a'),
     logName(6, 1_500, '0000000a', 'aaaaaaaa'),
-    fullName(3, 500, '0000000a'),
+    fullSnapshotName(3, 500, '0000000a'),
     'full-x.db',
     'full-7-1-0000000a.db.part',
     '.aaaaaaaa-0.part',

@@ -12,7 +12,7 @@
 
 import type { ArchiveFile } from './store.js'
 
-export interface FullFile extends ArchiveFile {
+export interface FullSnapshotFile extends ArchiveFile {
   readonly revision: number
   readonly timeMs: number
   readonly timeline: string
@@ -29,28 +29,29 @@ export interface ArchiveLog extends ArchiveFile {
 export interface Timeline {
   readonly id: string
   /** Full snapshots, ascending by revision. */
-  readonly fulls: readonly FullFile[]
+  readonly fulls: readonly FullSnapshotFile[]
   /** Logs, ascending by revision, then by time. */
   readonly logs: readonly ArchiveLog[]
 }
 
 /** Resolution of the times in names. */
-export const NAME_STEP_MS = 1000
+export const NAME_TIME_RESOLUTION_MS = 1000
 
 const FULL = /^full-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})\.db$/
 const LOG = /^log-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})-([0-9a-f]{8})\.events$/
 const PART = /^appended-(.+)\.\d{12}-(\d{1,12})$/
 
-export const isArchiveName = (name: string): boolean => FULL.test(name) || LOG.test(name) || partOf(name) !== undefined
+export const isArchiveName = (name: string): boolean =>
+  FULL.test(name) || LOG.test(name) || parseLogPartName(name) !== undefined
 
 /**
  * Names the bytes `[start, end)` of a log. The name sorts before that of every file that can replace this part. So if
  * the replacement happens during a paginated listing, the listing has at least one of the two.
  */
-export const partName = (log: string, start: number, end: number): string =>
+export const logPartName = (log: string, start: number, end: number): string =>
   `appended-${log}.${String(end).padStart(12, '0')}-${start}`
 
-export const partOf = (name: string): { readonly log: string; readonly start: number } | undefined => {
+export const parseLogPartName = (name: string): { readonly log: string; readonly start: number } | undefined => {
   const [, log = '', start] = PART.exec(name) ?? []
   return LOG.test(log) ? { log, start: Number(start) } : undefined
 }
@@ -60,7 +61,7 @@ export const archiveNameIn = (name: string): string | undefined =>
   /full-\d+-\d+-\w{8}\.db|appended-[\w-]+\.events\.\d+-\d+|log-\d+-\d+-\w{8}-\w{8}\.events/.exec(name)?.[0]
 
 /** Names a snapshot from which every point in time from `timeMs` on can be restored. */
-export const fullName = (revision: number, timeMs: number, timeline: string): string =>
+export const fullSnapshotName = (revision: number, timeMs: number, timeline: string): string =>
   `full-${revision}-${Math.ceil(timeMs / 1000)}-${timeline}.db`
 
 export const logName = (after: number, timeMs: number, timeline: string, writer: string): string =>
@@ -68,8 +69,8 @@ export const logName = (after: number, timeMs: number, timeline: string, writer:
 
 /** Groups the files by timeline, ascending by the time of the first file. Ignores files with other names. */
 export const timelinesOf = (files: readonly ArchiveFile[]): Timeline[] => {
-  const timelines = new Map<string, { id: string; fulls: FullFile[]; logs: ArchiveLog[] }>()
-  const timelineOf = (id: string): { fulls: FullFile[]; logs: ArchiveLog[] } => {
+  const timelines = new Map<string, { id: string; fulls: FullSnapshotFile[]; logs: ArchiveLog[] }>()
+  const timelineOf = (id: string): { fulls: FullSnapshotFile[]; logs: ArchiveLog[] } => {
     const timeline = timelines.get(id) ?? { id, fulls: [], logs: [] }
     timelines.set(id, timeline)
     return timeline

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Archive } from './archive.js'
-import { exactUntil, listPauses } from './pauses.js'
+import { effectiveRestoreTime, listPauses } from './pauses.js'
 import { TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 
 const SPAN = '0000000a'
@@ -19,7 +19,8 @@ const archiveOf = async (...logs: readonly (readonly [string, number, string])[]
   return {
     files,
     pauses: async () => (await listPauses(archive, timeline)).map(({ fromMs, toMs }) => [fromMs, toMs].map(secondOf)),
-    stateAt: async (second: number) => secondOf((await exactUntil(archive, timeline, msOf(second))) ?? msOf(second)),
+    stateAt: async (second: number) =>
+      secondOf((await effectiveRestoreTime(archive, timeline, msOf(second))) ?? msOf(second)),
   }
 }
 

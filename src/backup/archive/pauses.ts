@@ -4,12 +4,12 @@
 
 import { KeyRefused, type Logger } from '../../env/index.js'
 import { type Archive, logsByWriter } from './archive.js'
-import { type Mark, MARKS_APART_MAX_MS, type Stretch } from './log-scan.js'
+import { type RevisionAtTime, RECORD_INTERVAL_MAX_MS, type CoveredPeriod } from './log-scan.js'
 import type { ArchiveLog, Timeline } from './names.js'
 import { isoTime, type RecoveryTarget } from './point-in-time.js'
 
 /** Interval `(fromMs, toMs)` in which the cluster changed while no archiver followed it. */
-export interface Pause {
+export interface ArchiverPause {
   readonly fromMs: number
   readonly toMs: number
 }
@@ -18,8 +18,8 @@ export interface Pause {
  * Lists the pauses of a timeline that has a full snapshot, oldest first. Reads only the first and the last log of each
  * archiver, and assumes that the logs between them have no pause.
  */
-export const listPauses = async (archive: Archive, timeline: Timeline): Promise<Pause[]> => {
-  const stretches: Stretch[] = []
+export const listPauses = async (archive: Archive, timeline: Timeline): Promise<ArchiverPause[]> => {
+  const stretches: CoveredPeriod[] = []
   for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
       const next = logs[i + 1]
@@ -34,9 +34,13 @@ export const listPauses = async (archive: Archive, timeline: Timeline): Promise<
  * If `timeMs` lies in a pause or after the timeline's end, a restore gives the state of an earlier time. Returns that
  * time, or undefined if the restore is exact. Unlike `listPauses`, it reads every log that may cover `timeMs`.
  */
-export const exactUntil = async (archive: Archive, timeline: Timeline, timeMs: number): Promise<number | undefined> => {
-  const search = async (logs: readonly ArchiveLog[]): Promise<{ pause: Pause | undefined; endMs: number }> => {
-    const found: (readonly Stretch[])[] = []
+export const effectiveRestoreTime = async (
+  archive: Archive,
+  timeline: Timeline,
+  timeMs: number,
+): Promise<number | undefined> => {
+  const search = async (logs: readonly ArchiveLog[]): Promise<{ pause: ArchiverPause | undefined; endMs: number }> => {
+    const found: (readonly CoveredPeriod[])[] = []
     for (const log of logs) found.push((await stretchesOf(archive, log)) ?? [])
     const { pauses, endMs } = join(timeline, found.flat())
     return { pause: pauses.find(({ fromMs, toMs }) => fromMs < timeMs && timeMs < toMs), endMs }
@@ -52,7 +56,7 @@ export const exactUntil = async (archive: Archive, timeline: Timeline, timeMs: n
     return logs.slice(Math.max(0, begun - 1), begun + 2)
   })
   const { pause, endMs } = await search([...scanned, ...around])
-  return pause?.fromMs ?? (timeMs > endMs + MARKS_APART_MAX_MS ? endMs : undefined)
+  return pause?.fromMs ?? (timeMs > endMs + RECORD_INTERVAL_MAX_MS ? endMs : undefined)
 }
 
 /** Warns if a restore to `target` has the state of an earlier time. */
@@ -63,7 +67,7 @@ export const warnIfInexact = async (
   logger: Pick<Logger, 'warn'>,
 ): Promise<void> => {
   if (target.kind !== 'time') return
-  const exactMs = await exactUntil(archive, timeline, target.timeMs)
+  const exactMs = await effectiveRestoreTime(archive, timeline, target.timeMs)
   if (exactMs === undefined) return
   logger.warn('no archiver followed the cluster at the requested time: the state is older, and may lack changes', {
     'state-of': isoTime(exactMs),
@@ -72,11 +76,11 @@ export const warnIfInexact = async (
 }
 
 /** Merges the periods that the archivers covered, and returns the pauses between them since the first snapshot. */
-const join = ({ fulls }: Timeline, stretches: Stretch[]): { pauses: Pause[]; endMs: number } => {
-  const pauses: Pause[] = []
+const join = ({ fulls }: Timeline, stretches: CoveredPeriod[]): { pauses: ArchiverPause[]; endMs: number } => {
+  const pauses: ArchiverPause[] = []
   let { timeMs, revision } = fulls[0]!
   for (const { first, last } of stretches.sort((a, b) => a.first.timeMs - b.first.timeMs)) {
-    if (first.timeMs - timeMs > MARKS_APART_MAX_MS && first.revision > revision) {
+    if (first.timeMs - timeMs > RECORD_INTERVAL_MAX_MS && first.revision > revision) {
       pauses.push({ fromMs: timeMs, toMs: first.timeMs })
     }
     timeMs = Math.max(timeMs, last.timeMs)
@@ -85,10 +89,10 @@ const join = ({ fulls }: Timeline, stretches: Stretch[]): { pauses: Pause[]; end
   return { pauses, endMs: timeMs }
 }
 
-const markOf = ({ timeMs, after }: ArchiveLog): Mark => ({ timeMs, revision: after })
+const markOf = ({ timeMs, after }: ArchiveLog): RevisionAtTime => ({ timeMs, revision: after })
 
 /** Returns the periods that a log covers. A missing encryption key gives undefined, as other logs may be readable. */
-const stretchesOf = async (archive: Archive, log: ArchiveLog): Promise<readonly Stretch[] | undefined> => {
+const stretchesOf = async (archive: Archive, log: ArchiveLog): Promise<readonly CoveredPeriod[] | undefined> => {
   try {
     return (await archive.scan(log)).stretches
   } catch (error) {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Archive } from './archive.js'
-import { cover, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
+import { findCoveringLogs, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
 import { openPointInTime } from './restore.js'
 import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { rejects } from '#support/match.js'
@@ -51,12 +51,14 @@ t.test('logs of several archivers complement each other, and revisions in none a
   files.log(A, TWO, 21, 23)
   const archive = await Archive.open(files)
   const [timeline] = archive.timelines
-  const pieces = await cover(archive, timeline!, timeline!.fulls[0]!, 19)
+  const pieces = await findCoveringLogs(archive, timeline!, timeline!.fulls[0]!, 19)
   t.same(
     pieces.map(({ after, to, log }) => `${after}-${to} ${log.writer.slice(-1)}`),
     ['10-13 1', '13-17 2', '17-19 1'],
   )
-  await rejects(t, cover(archive, timeline!, timeline!.fulls[0]!, 23), { message: /revisions 20 to 21 are missing$/ })
+  await rejects(t, findCoveringLogs(archive, timeline!, timeline!.fulls[0]!, 23), {
+    message: /revisions 20 to 21 are missing$/,
+  })
 })
 
 t.test('a clock that was five years ahead for a while hides nothing', async (t) => {
@@ -73,7 +75,7 @@ t.test('a clock that was five years ahead for a while hides nothing', async (t) 
   t.equal((await archive.endOf(timeline!)).revision, 31)
   const newest = await findPointInTime(archive, { kind: 'newest' })
   t.same([newest.revision, newest.bases.map(({ revision }) => revision)], [31, [15, 10]])
-  for (const full of timeline!.fulls) await cover(archive, timeline!, full, 31)
+  for (const full of timeline!.fulls) await findCoveringLogs(archive, timeline!, full, 31)
   t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(25) })).revision, 25)
   t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(12) })).revision, 12)
 })
@@ -89,7 +91,11 @@ t.test('reads logs from long before the snapshot only for missing revisions, and
   const archive = await Archive.open(store)
   const restore = async (revision: number) => {
     const { timeline, bases, seenMs } = await findPointInTime(archive, { kind: 'revision', revision })
-    return [seenMs, (await cover(archive, timeline, bases[0]!, revision)).map(({ log }) => log.after), opened.size]
+    return [
+      seenMs,
+      (await findCoveringLogs(archive, timeline, bases[0]!, revision)).map(({ log }) => log.after),
+      opened.size,
+    ]
   }
   t.same(await restore(23), [timeOf(23), [21], 1])
   t.same(await restore(21), [timeOf(21), [2], 3])

@@ -2,9 +2,9 @@
 
 import type { LeaseId } from '../../base/index.js'
 import { type Archive, logsByWriter } from './archive.js'
-import { type LeaseTtls, leasesAt, ttlOf } from './lease-log.js'
+import { type LeaseTtls, leasesAt, grantedTtlAt } from './lease-log.js'
 import type { RevisionRun } from './log-scan.js'
-import type { FullFile, ArchiveLog, Timeline } from './names.js'
+import type { FullSnapshotFile, ArchiveLog, Timeline } from './names.js'
 
 export type RecoveryTarget =
   | { readonly kind: 'newest' }
@@ -12,7 +12,7 @@ export type RecoveryTarget =
   | { readonly kind: 'time'; readonly timeMs: number }
 
 /** Changes of the revisions `(after, to]` in one log. */
-export interface LogPiece {
+export interface LogRevisionRange {
   readonly log: ArchiveLog
   readonly run: RevisionRun
   readonly after: number
@@ -27,7 +27,7 @@ export interface PointInTime {
   /** Time at which an archiver first knew of the revision. */
   readonly seenMs: number | undefined
   /** Snapshots to start from, the best one first. */
-  readonly bases: readonly FullFile[]
+  readonly bases: readonly FullSnapshotFile[]
   /** Leases at the point in time; undefined without an earlier listing. */
   readonly leases: LeaseTtls | undefined
   ttlOf(id: LeaseId): number | undefined
@@ -54,7 +54,7 @@ export const findPointInTime = async (
     throw new NotInArchive(`${archive.store.location}: the first revision that can be restored there is ${first}`)
   }
   const bases = timeline.fulls.filter((full) => full.revision <= revision).reverse()
-  const overdue = await overdueLogs(archive, timeline, bases[0]!, revision)
+  const overdue = await oldLogsWithNewChanges(archive, timeline, bases[0]!, revision)
   const logs = [...overdue, ...logsAround(archive, timeline, bases[0]!, revision)]
   const seenMs = await seenAt(archive, logs, revision)
   const listings = (await archive.scanAll(logs)).flatMap(({ listings }) => listings).sort((a, b) => a.timeMs - b.timeMs)
@@ -65,7 +65,7 @@ export const findPointInTime = async (
     seenMs,
     bases,
     leases: leasesAt(listings, pointMs),
-    ttlOf: (id) => ttlOf(listings, id, pointMs),
+    ttlOf: (id) => grantedTtlAt(listings, id, pointMs),
   }
 }
 
@@ -74,10 +74,18 @@ export const findPointInTime = async (
  * wrote them.
  * @throws NotInArchive with the missing revisions and the corrupt offsets
  */
-export const cover = async (archive: Archive, timeline: Timeline, full: FullFile, to: number): Promise<LogPiece[]> => {
+export const findCoveringLogs = async (
+  archive: Archive,
+  timeline: Timeline,
+  full: FullSnapshotFile,
+  to: number,
+): Promise<LogRevisionRange[]> => {
   const after = full.revision
-  const logs = [...(await overdueLogs(archive, timeline, full, to)), ...expectedLogs(archive, timeline, full, to)]
-  const runs: Pick<LogPiece, 'log' | 'run' | 'earlier'>[] = []
+  const logs = [
+    ...(await oldLogsWithNewChanges(archive, timeline, full, to)),
+    ...expectedLogs(archive, timeline, full, to),
+  ]
+  const runs: Pick<LogRevisionRange, 'log' | 'run' | 'earlier'>[] = []
   /** For each split revision whose beginning is in a corrupt log, that log. Used for the error message. */
   const broken = new Map<number, ArchiveLog>()
   for (const [i, scan] of (await archive.scanAll(logs)).entries()) {
@@ -91,7 +99,7 @@ export const cover = async (archive: Archive, timeline: Timeline, full: FullFile
       runs.push({ log, run: earlier.length === 0 ? run : joined, earlier })
     }
   }
-  const pieces: LogPiece[] = []
+  const pieces: LogRevisionRange[] = []
   for (let at = after; at < to; at = pieces.at(-1)!.to) {
     let best: (typeof runs)[number] | undefined
     for (const found of runs) {
@@ -109,7 +117,7 @@ export const cover = async (archive: Archive, timeline: Timeline, full: FullFile
 }
 
 /** Logs that hold the changes after the snapshot up to `to`, going by their names. */
-const expectedLogs = (archive: Archive, timeline: Timeline, full: FullFile, to: number): ArchiveLog[] =>
+const expectedLogs = (archive: Archive, timeline: Timeline, full: FullSnapshotFile, to: number): ArchiveLog[] =>
   archive.logsAfter(timeline, full).flatMap((logs) => logsBetween(logs, full.revision, to))
 
 /**
@@ -119,10 +127,10 @@ const expectedLogs = (archive: Archive, timeline: Timeline, full: FullFile, to: 
  * Old logs may be in cold storage or need a retired encryption key. So they are read only if the expected logs lack
  * revisions up to `to`, and unreadable ones are skipped.
  */
-export const overdueLogs = async (
+export const oldLogsWithNewChanges = async (
   archive: Archive,
   timeline: Timeline,
-  full: FullFile,
+  full: FullSnapshotFile,
   to: number,
 ): Promise<ArchiveLog[]> => {
   const expected = expectedLogs(archive, timeline, full, to)
@@ -170,7 +178,7 @@ const logsBetween = (logs: readonly ArchiveLog[], after: number, to: number): re
  * Logs between the snapshot and `to`, and the next log of each archiver, which lists the leases that were granted at
  * the end.
  */
-const logsAround = (archive: Archive, timeline: Timeline, full: FullFile, to: number): ArchiveLog[] =>
+const logsAround = (archive: Archive, timeline: Timeline, full: FullSnapshotFile, to: number): ArchiveLog[] =>
   archive.logsAfter(timeline, full).flatMap((logs) => {
     const wanted = [...logsBetween(logs, full.revision, to)]
     if (wanted.length === 0) wanted.push(...logs.filter((log) => log.after <= to).slice(-1))

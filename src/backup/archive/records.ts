@@ -166,10 +166,10 @@ export interface StartRecord {
   readonly after: number
 }
 
-export const encodeStart = (start: StartRecord): Uint8Array => Buffer.from(JSON.stringify(start))
+export const encodeStartRecord = (start: StartRecord): Uint8Array => Buffer.from(JSON.stringify(start))
 
 /** Returns undefined if the payload is malformed or has an unknown format number. */
-export const decodeStart = (payload: Uint8Array): StartRecord | undefined => {
+export const decodeStartRecord = (payload: Uint8Array): StartRecord | undefined => {
   try {
     const start = JSON.parse(Buffer.from(payload).toString()) as Partial<StartRecord> | null
     const { format, cluster, after } = start ?? {}
@@ -180,7 +180,7 @@ export const decodeStart = (payload: Uint8Array): StartRecord | undefined => {
   }
 }
 
-export const encodeSeen = (revision: number): Uint8Array => {
+export const encodeSeenRevision = (revision: number): Uint8Array => {
   const bytes = Buffer.alloc(8)
   bytes.writeBigUInt64LE(BigInt(revision))
   return bytes

@@ -4,14 +4,14 @@
 // Only existing keys are compared, since compactions and the TTLs of leases differ harmlessly. Both sides are compacted
 // by the code that restores, and then yield their keys in the order of their revisions.
 
-import { equalBytes, errorText, keyText } from '../../base/index.js'
+import { equalBytes, errorText, printableKey } from '../../base/index.js'
 import { KeyValueView } from '../../proto/index.js'
 import { decodeRevisionRow, planSnapshotFile } from '../../storage/index.js'
-import type { Finding, StoredState } from '../snapshot/index.js'
+import type { VerifyFinding, StoredState } from '../snapshot/index.js'
 import type { Archive } from './archive.js'
-import type { FullFile, Timeline } from './names.js'
-import { cover, isoTime } from './point-in-time.js'
-import { openPointInTime, openState, type StateOptions } from './restore.js'
+import type { FullSnapshotFile, Timeline } from './names.js'
+import { findCoveringLogs, isoTime } from './point-in-time.js'
+import { openPointInTime, openMergedState, type MergedStateOptions } from './restore.js'
 import type { ArchiveFile, ArchiveSource } from './store.js'
 
 /** Longer keys are cut in messages. */
@@ -22,14 +22,14 @@ export interface ReplayOptions {
   /** Names of the files that `verifyArchive` has rejected. */
   readonly unreadable: ReadonlySet<string>
   /** Returns the source from which one replay reads these files. The first snapshot is its base. */
-  sourceFor(fulls: readonly FullFile[], logs: readonly ArchiveFile[]): ArchiveSource
+  sourceFor(fulls: readonly FullSnapshotFile[], logs: readonly ArchiveFile[]): ArchiveSource
 }
 
 /**
  * Yields a finding for each snapshot, and for the newest state of each timeline. If there is nothing to compare, the
  * finding's `skipped` field says why. Like a restore, a replay skips an unreadable snapshot.
  */
-export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Finding, void, undefined> {
+export async function* replayArchive(options: ReplayOptions): AsyncGenerator<VerifyFinding, void, undefined> {
   const { archive, unreadable } = options
   for (const timeline of archive.timelines) {
     const { id, fulls } = timeline
@@ -50,15 +50,19 @@ export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Fin
     yield { part: 'replay of the newest state', facts: {}, problem: 'not restored: no span has a full snapshot' }
 }
 
-type Outcome = Omit<Finding, 'part'>
+type Outcome = Omit<VerifyFinding, 'part'>
 
-const skipped = (part: string, reason: string): Finding => ({ part, facts: { skipped: reason }, problem: undefined })
+const skipped = (part: string, reason: string): VerifyFinding => ({
+  part,
+  facts: { skipped: reason },
+  problem: undefined,
+})
 
 /**
  * Turns the error of a replay into its result. It counts as skipped if a running archiver has pruned `base` meanwhile.
  */
 const failed =
-  ({ store }: Archive, base: FullFile, verdict: string) =>
+  ({ store }: Archive, base: FullSnapshotFile, verdict: string) =>
   async (error: unknown): Promise<Outcome> => {
     const files = await store.list().catch(() => [base])
     return files.length === 0 || files.some(({ name }) => name === base.name)
@@ -87,21 +91,26 @@ const readNewest = async ({ archive, sourceFor }: ReplayOptions, timeline: Timel
   return { facts: { revision, time, 'live keys': state.keys, authentication }, problem: undefined }
 }
 
-const replay = async (options: ReplayOptions, timeline: Timeline, base: FullFile, next: FullFile): Promise<Outcome> => {
+const replay = async (
+  options: ReplayOptions,
+  timeline: Timeline,
+  base: FullSnapshotFile,
+  next: FullSnapshotFile,
+): Promise<Outcome> => {
   const { revision } = next
-  const pieces = await cover(options.archive, timeline, base, revision)
+  const pieces = await findCoveringLogs(options.archive, timeline, base, revision)
   const logs = pieces.map(({ log }) => log)
   const source = options.sourceFor([base, next], logs)
-  const live: StateOptions = {
+  const live: MergedStateOptions = {
     revision,
     leases: undefined,
     ttlOf: () => undefined,
     historyBytesMax: 0,
     bumpRevision: 0,
   }
-  const restored = await openState(source, base, pieces, live)
+  const restored = await openMergedState(source, base, pieces, live)
   try {
-    const saved = await openState(source, next, [], live)
+    const saved = await openMergedState(source, next, [], live)
     try {
       const difference = await firstDifference(restored.state, saved.state)
       return difference === undefined
@@ -115,7 +124,7 @@ const replay = async (options: ReplayOptions, timeline: Timeline, base: FullFile
   }
 }
 
-const adviceFor = ({ revision: from }: FullFile, { revision: to }: FullFile): string =>
+const adviceFor = ({ revision: from }: FullSnapshotFile, { revision: to }: FullSnapshotFile): string =>
   (from === to
     ? 'One of these snapshots is wrong, and a restore uses the later one. '
     : `Revisions up to ${from} and from ${to} on are restored without this part of the log; avoid any in between. `) +
@@ -130,7 +139,7 @@ const firstDifference = async (restored: StoredState, saved: StoredState): Promi
     const difference = differenceOf(await find(restored, key), await find(saved, key))
     if (difference === undefined) continue
     const cut = key.length > SHOWN_KEY_BYTES_MAX ? '...' : ''
-    return `key ${keyText(key.subarray(0, SHOWN_KEY_BYTES_MAX))}${cut} ${difference}`
+    return `key ${printableKey(key.subarray(0, SHOWN_KEY_BYTES_MAX))}${cut} ${difference}`
   }
   return `the changes of revision ${suspects[0]!.modRevision} are in another order`
 }

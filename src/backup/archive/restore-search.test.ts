@@ -12,15 +12,15 @@ import { KeyRefused, silentLogger } from '../../env/index.js'
 import { leasepb, mvccpb } from '../../proto/index.js'
 import type { SecretKey } from '../../storage/encryption/index.js'
 import { BboltCorrupt, encodeMetaRows, type LeafRow, memorySource } from '../../storage/index.js'
-import type { Finding } from '../snapshot/index.js'
+import type { VerifyFinding } from '../snapshot/index.js'
 import { Archive } from './archive.js'
 import { prune } from './archiver/prune.js'
-import { resume } from './archiver/resume.js'
+import { findResumePoint } from './archiver/resume.js'
 import { listTimelines, verifyArchive } from './inspect.js'
-import { MARKS_APART_MAX_MS } from './log-scan.js'
-import { findLostEnd } from './lost-end.js'
+import { RECORD_INTERVAL_MAX_MS } from './log-scan.js'
+import { findCorruptTail } from './lost-end.js'
 import type { MergedState } from './merge.js'
-import { exactUntil, listPauses, type Pause } from './pauses.js'
+import { effectiveRestoreTime, listPauses, type ArchiverPause } from './pauses.js'
 import { findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
 import { type LogItem, readRecords } from './records.js'
 import { replayArchive } from './replay.js'
@@ -37,12 +37,12 @@ const collect = async <T>(items: AsyncIterable<T> | Iterable<T>): Promise<T[]> =
 const rowsOf = async ({ buckets }: MergedState, bucket: string): Promise<LeafRow[]> =>
   (await collect(buckets.find(({ name }) => name === bucket)!.rows())).flat()
 
-const rejected = (findings: readonly Finding[]): string[] =>
+const rejected = (findings: readonly VerifyFinding[]): string[] =>
   findings.filter(({ problem }) => problem !== undefined).map(({ part }) => part)
 
-const pausesOf = ({ marks }: DrawnTimeline): Pause[] =>
+const pausesOf = ({ marks }: DrawnTimeline): ArchiverPause[] =>
   marks.slice(1).flatMap(({ timeMs, revision }, i) => {
-    const isPause = timeMs - marks[i]!.timeMs > MARKS_APART_MAX_MS && revision > marks[i]!.revision
+    const isPause = timeMs - marks[i]!.timeMs > RECORD_INTERVAL_MAX_MS && revision > marks[i]!.revision
     return isPause ? [{ fromMs: marks[i]!.timeMs, toMs: timeMs }] : []
   })
 
@@ -165,11 +165,11 @@ class Run {
         if (!mayFail || !(error instanceof NotInArchive)) throw error
       })
     }
-    if (timeline !== this.#timelines.at(-1)) return assert.equal(await findLostEnd(archive), undefined)
+    if (timeline !== this.#timelines.at(-1)) return assert.equal(await findCorruptTail(archive), undefined)
     const newest = await findPointInTime(archive, { kind: 'newest' })
-    assert(newest.revision === end || (await findLostEnd(archive)) !== undefined, 'the end is lost unnoticed')
+    assert(newest.revision === end || (await findCorruptTail(archive)) !== undefined, 'the end is lost unnoticed')
     // An archiver continues only what can be restored.
-    const { position } = await resume(this.#store, true)
+    const { position } = await findResumePoint(this.#store, true)
     if (position?.timeline === timeline.id) await this.#restore(archive, timeline, position.revisions.complete)
   }
 
@@ -231,10 +231,10 @@ class Run {
     const { revision } = timeline.history
     if (timeline === this.#timelines.at(-1)) {
       await assert.rejects(findPointInTime(archive, { kind: 'revision', revision }), KeyRefused)
-      const { position, gap } = await resume(this.#store, true)
+      const { position, gap } = await findResumePoint(this.#store, true)
       assert(position === undefined && gap !== undefined, 'an older timeline is continued')
     } else await this.#checkResume()
-    await assert.rejects(resume(this.#store, false), KeyRefused)
+    await assert.rejects(findResumePoint(this.#store, false), KeyRefused)
     // The key may be found again.
     const options = { store: this.#store, logger: silentLogger, currentTimeline: undefined }
     await prune({ ...options, nowMs: timeline.nowMs + 1e7, keepMs: 1e7 })
@@ -253,11 +253,11 @@ class Run {
         nowMs,
       ]),
     )
-    assert.equal(await findLostEnd(archive), undefined)
+    assert.equal(await findCorruptTail(archive), undefined)
     for (const [i, timeline] of this.#timelines.entries()) {
       const listed = await listPauses(archive, archive.timelines[i]!)
       // The list may lack pauses of an archiver that kept running.
-      const isOwed = ({ toMs }: Pause): boolean =>
+      const isOwed = ({ toMs }: ArchiverPause): boolean =>
         timeline.startsMs.includes(toMs) || listed.some((p) => p.toMs === toMs)
       assert.deepEqual(listed, pausesOf(timeline).filter(isOwed))
     }
@@ -265,7 +265,7 @@ class Run {
 
   async #checkResume(): Promise<void> {
     const { id, history, ttls, logs } = this.#timelines.at(-1)!
-    const { position, gap, leases } = await resume(this.#store, true)
+    const { position, gap, leases } = await findResumePoint(this.#store, true)
     const { revisions, timeline } = position!
     assert.deepEqual([timeline, revisions.complete, gap], [id, history.revision, undefined])
     // Without events in the newest log, checksum and leases may come from an older one.
@@ -329,12 +329,12 @@ class Run {
     if (target.kind !== 'time') return
     const pause = pausesOf(timeline).find(({ fromMs, toMs }) => fromMs < timeMs && timeMs < toMs)
     assert.equal(
-      await exactUntil(
+      await effectiveRestoreTime(
         archive,
         archive.timelines.find(({ id }) => id === timeline.id)!,
         timeMs,
       ),
-      timeMs > timeline.nowMs + MARKS_APART_MAX_MS ? timeline.nowMs : pause?.fromMs,
+      timeMs > timeline.nowMs + RECORD_INTERVAL_MAX_MS ? timeline.nowMs : pause?.fromMs,
     )
   }
 
@@ -374,7 +374,7 @@ class Run {
     return rejected(await collect(verifyArchive(await Archive.open(this.#store))))
   }
 
-  async #replay(...unreadable: string[]): Promise<Finding[]> {
+  async #replay(...unreadable: string[]): Promise<VerifyFinding[]> {
     const archive = await Archive.open(this.#store)
     return collect(replayArchive({ archive, unreadable: new Set(unreadable), sourceFor: () => this.#store }))
   }

@@ -2,16 +2,16 @@
 
 import {
   type PointInTime,
-  cover,
+  findCoveringLogs,
   findPointInTime,
   NotInArchive,
-  type LogPiece,
+  type LogRevisionRange,
   type RecoveryTarget,
 } from './point-in-time.js'
 import type { Archive } from './archive.js'
-import { readRun } from './log-scan.js'
+import { readRevisionRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, type MergeSource, mergeState } from './merge.js'
-import type { FullFile } from './names.js'
+import type { FullSnapshotFile } from './names.js'
 import type { KeyChange } from './revisions.js'
 import type { ArchiveFile, ArchiveReader, ArchiveSource } from './store.js'
 import { openAhead } from './open-ahead.js'
@@ -19,7 +19,7 @@ import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js
 
 export interface OpenPointInTime extends PointInTime {
   /** Snapshot on which the state is based. */
-  readonly base: FullFile
+  readonly base: FullSnapshotFile
   readonly state: MergedState
   close(): Promise<void>
 }
@@ -32,7 +32,7 @@ export interface OpenPointInTimeOptions {
   /** Amount by which to raise the revision; see `MergeSource.bumpRevision`. */
   readonly bumpRevision: number | undefined
   /** Returns the source from which the state reads these files. Default: the store of the archive. */
-  sourceFor?(fulls: readonly FullFile[], logs: readonly ArchiveFile[]): ArchiveSource
+  sourceFor?(fulls: readonly FullSnapshotFile[], logs: readonly ArchiveFile[]): ArchiveSource
   /** Called for a corrupt file that another one can replace. */
   onCorruption(error: Error): void
 }
@@ -48,11 +48,11 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
   const wanted = { revision, leases, ttlOf, historyBytesMax, bumpRevision }
   const best = target.kind === 'time' ? await baseAt(archive, point, target.timeMs) : point.bases[0]!
   for (const [i, base] of [best, ...point.bases.filter((full) => full !== best)].entries()) {
-    const pieces = await cover(archive, point.timeline, base, revision)
+    const pieces = await findCoveringLogs(archive, point.timeline, base, revision)
     const logs = pieces.map(({ log }) => log)
     const source = options.sourceFor?.([base], logs) ?? archive.store
     try {
-      return { ...point, base, ...(await openState(source, base, pieces, wanted)) }
+      return { ...point, base, ...(await openMergedState(source, base, pieces, wanted)) }
     } catch (error) {
       if (!(error instanceof BboltCorrupt) || i === point.bases.length - 1) throw error
       onCorruption(error)
@@ -70,15 +70,15 @@ const baseAt = async (
   archive: Archive,
   { timeline, bases, revision }: PointInTime,
   timeMs: number,
-): Promise<FullFile> => {
+): Promise<FullSnapshotFile> => {
   const newest = bases[0]!
   const before = bases.find((full) => full.timeMs <= timeMs)
   const after = bases.findLast((full) => full.revision === revision && full.timeMs > timeMs)
   if (before === undefined || after === undefined) return newest
   for (const full of new Set([newest, after, before])) {
     try {
-      await cover(archive, timeline, full, revision)
-      if ((await checkFull(archive.store, full)).isAuthEnabled) return full
+      await findCoveringLogs(archive, timeline, full, revision)
+      if ((await verifyFullSnapshot(archive.store, full)).isAuthEnabled) return full
     } catch {
       // Try the next candidate. This one's files may be pruned, in cold storage, or need a retired encryption key.
     }
@@ -90,27 +90,30 @@ const baseAt = async (
  * Verifies the whole snapshot, and tells whether authentication is enabled in it.
  * @throws BboltCorrupt, or the error of the store
  */
-export const checkFull = async (store: ArchiveSource, full: FullFile): Promise<{ isAuthEnabled: boolean }> => {
+export const verifyFullSnapshot = async (
+  store: ArchiveSource,
+  full: FullSnapshotFile,
+): Promise<{ isAuthEnabled: boolean }> => {
   const file = await store.open(full.name)
   try {
-    return { isAuthEnabled: (await (await openFull(full, file)).auth()).enabled }
+    return { isAuthEnabled: (await (await openFullSnapshot(full, file)).auth()).enabled }
   } finally {
     await file.close()
   }
 }
 
-export type StateOptions = Omit<MergeSource, 'database' | 'changes'>
+export type MergedStateOptions = Omit<MergeSource, 'database' | 'changes'>
 
 /** Opens the state that a snapshot and these pieces of the logs give. It reads their files until it is closed. */
-export const openState = async (
+export const openMergedState = async (
   store: ArchiveSource,
-  base: FullFile,
-  pieces: readonly LogPiece[],
-  options: StateOptions,
+  base: FullSnapshotFile,
+  pieces: readonly LogRevisionRange[],
+  options: MergedStateOptions,
 ): Promise<Pick<OpenPointInTime, 'state' | 'close'>> => {
   const file = await store.open(base.name)
   try {
-    const database = await openFull(base, file)
+    const database = await openFullSnapshot(base, file)
     const state = await mergeState({ ...options, database, changes: () => changesOf(store, pieces) })
     return { state, close: () => file.close() }
   } catch (error) {
@@ -123,7 +126,7 @@ export const openState = async (
  * Opens a full snapshot, and verifies its checksum and its revision. Reads the whole file once.
  * @throws BboltCorrupt
  */
-export const openFull = async (full: FullFile, file: ArchiveReader): Promise<EtcdDatabase> => {
+export const openFullSnapshot = async (full: FullSnapshotFile, file: ArchiveReader): Promise<EtcdDatabase> => {
   const { database: bytes, checksum } = await openSnapshot(file)
   if (checksum !== 'good') throw new BboltCorrupt(file.path, 'the end', 'the SHA-256 there is not that of the file')
   const database = await EtcdDatabase.open(bytes)
@@ -135,11 +138,11 @@ export const openFull = async (full: FullFile, file: ArchiveReader): Promise<Etc
 
 async function* changesOf(
   store: ArchiveSource,
-  pieces: readonly LogPiece[],
+  pieces: readonly LogRevisionRange[],
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
   const files = pieces.map((piece) => ({ ...piece.log, piece }))
   for await (const { file, reader } of openAhead(store, files)) {
     const { run, after, to, earlier } = file.piece
-    yield* readRun(reader, run, after, to, openAhead(store, earlier))
+    yield* readRevisionRun(reader, run, after, to, openAhead(store, earlier))
   }
 }

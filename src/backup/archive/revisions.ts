@@ -18,7 +18,7 @@ export interface KeyChange {
   readonly keyValue: Uint8Array
 }
 
-export type Joined = 'ok' | 'gap' | 'other-history'
+export type RevisionJoinResult = 'ok' | 'gap' | 'other-history'
 
 export class RevisionJoiner {
   /** Newest revision of which all events have arrived. */
@@ -49,7 +49,11 @@ export class RevisionJoiner {
    * passed on, and the watch has to end.
    * @throws MalformedMessage
    */
-  take(events: readonly Uint8Array[], fragment: boolean, done?: (changes: readonly KeyChange[]) => void): Joined {
+  take(
+    events: readonly Uint8Array[],
+    fragment: boolean,
+    done?: (changes: readonly KeyChange[]) => void,
+  ): RevisionJoinResult {
     for (const bytes of events) {
       const { type, kv } = mvccpb.EventCodec.decode(bytes)
       const keyValue = kv ?? bytes.subarray(0, 0)

@@ -15,10 +15,10 @@ import { Archive } from './archive.js'
 import { LogWriter } from './archiver/log-writer.js'
 import { archiverMetrics } from './archiver/metrics.js'
 import { prune } from './archiver/prune.js'
-import { resume } from './archiver/resume.js'
+import { findResumePoint } from './archiver/resume.js'
 import { verifyArchive } from './inspect.js'
 import { encodeLeases } from './lease-log.js'
-import { fullName } from './names.js'
+import { fullSnapshotName } from './names.js'
 import { encodeRecord, RecordKind } from './records.js'
 import { RevisionJoiner } from './revisions.js'
 import type { ArchiveStore, ArchiveWriter } from './store.js'
@@ -148,7 +148,7 @@ class SimulatedArchiver {
 }
 
 const startArchiver = async (world: World): Promise<SimulatedArchiver> => {
-  const { position, gap } = await resume(world.files, false)
+  const { position, gap } = await findResumePoint(world.files, false)
   assert.equal(gap, undefined)
   const { complete = world.durable, digest } = position?.revisions ?? {}
   // The checksum of a split revision is that of its last part, after which a real archiver begins another timeline.
@@ -163,7 +163,7 @@ const write = async (world: World): Promise<void> => {
   const snapshot = async (revision = world.durable): Promise<void> => {
     if (snapshotted >= revision) return
     snapshotted = revision
-    files.append(fullName(snapshotted, clock.wallMs(), timelineOf(world)), await history.snapshot(snapshotted))
+    files.append(fullSnapshotName(snapshotted, clock.wallMs(), timelineOf(world)), await history.snapshot(snapshotted))
   }
   await snapshot()
   const archivers = [await startArchiver(world)]

@@ -5,11 +5,11 @@ import { matches, rejects } from '#support/match.js'
 import { KeyRefused, silentLogger } from '../../env/index.js'
 import { Archive } from './archive.js'
 import { prune } from './archiver/prune.js'
-import { resume } from './archiver/resume.js'
+import { findResumePoint } from './archiver/resume.js'
 import { verifyArchive } from './inspect.js'
-import { fullName, logName } from './names.js'
-import { encodeRecord, encodeStart, RecordKind } from './records.js'
-import { plainError } from './s3/errors.js'
+import { fullSnapshotName, logName } from './names.js'
+import { encodeRecord, encodeStartRecord, RecordKind } from './records.js'
+import { explainS3Error } from './s3/errors.js'
 
 const TIMELINE = '0000000a'
 const KEYS = ['a', 'b', 'c']
@@ -23,7 +23,7 @@ while (history.revision < 5) history.toggle(KEYS)
  */
 const archiveOf = async (snapshot: number, scripts: string[], stepMs = 1000): Promise<TestingArchive> => {
   const files = new TestingArchive()
-  files.append(fullName(snapshot, timeOf(0), TIMELINE), await history.snapshot(snapshot))
+  files.append(fullSnapshotName(snapshot, timeOf(0), TIMELINE), await history.snapshot(snapshot))
   for (const [writer, script] of scripts.entries()) {
     for (const [i, log] of script.split(' | ').entries()) {
       const timeMs = timeOf(0) + (i - 1) * stepMs
@@ -37,7 +37,11 @@ const archiveOf = async (snapshot: number, scripts: string[], stepMs = 1000): Pr
 const recordOf = (word: string, timeMs: number): Uint8Array => {
   if (word.startsWith('?')) return new Uint8Array(Number(word.slice(1)))
   if (word.startsWith('>')) {
-    return encodeRecord(RecordKind.start, timeMs, encodeStart({ format: 1, cluster: 'c', after: Number(word[1]) }))
+    return encodeRecord(
+      RecordKind.start,
+      timeMs,
+      encodeStartRecord({ format: 1, cluster: 'c', after: Number(word[1]) }),
+    )
   }
   const events = history.events(Number(word[0])).filter((_, i) => word.includes(KEYS[i]!))
   const record = encodeRecord(RecordKind.events, timeMs, watchResponse(events, word.includes('+')))
@@ -86,13 +90,13 @@ t.test('refuses a split revision with a corrupt fragment, and the archiver begin
     const files = await archiveOf(3, [`>2 3abc ${fragments} | >3 4c 5abc`])
     await pruneAll(files)
     await rejects(t, newestOf(files), { message })
-    matches(t, (await resume(files, false)).gap, message)
+    matches(t, (await findResumePoint(files, false)).gap, message)
     const archive = await Archive.open(files)
     t.equal(await history.restore(archive, { kind: 'revision', revision: 3 }), 3)
     const problems: string[] = []
     for await (const { problem = '' } of verifyArchive(archive)) problems.push(problem)
     t.ok(problems.some((problem) => message.test(problem)))
-    files.append(fullName(5, timeOf(1), TIMELINE), await history.snapshot(5))
+    files.append(fullSnapshotName(5, timeOf(1), TIMELINE), await history.snapshot(5))
     await rejects(t, history.restore(await Archive.open(files), { kind: 'revision', revision: 4 }), {
       message: /and so can the snapshot of revision 5$/,
     })
@@ -117,13 +121,14 @@ t.test('a log that ends at the snapshot may be unreadable, if it is too old for 
   const failing = async (name: string, stepMs: number): Promise<TestingArchive> => {
     const files = await archiveOf(3, ['>1 2abc | >2 3abc | >3 4abc'], stepMs)
     const open = files.open.bind(files)
-    files.open = (file) => (file.startsWith('log-3-') ? Promise.reject(plainError(file, 'read', { name })) : open(file))
+    files.open = (file) =>
+      file.startsWith('log-3-') ? Promise.reject(explainS3Error(file, 'read', { name })) : open(file)
     return files
   }
   for (const name of ['InvalidObjectState', 'KMS.DisabledException', 'AccessDenied']) {
     const files = await failing(name, 9 * HOUR_MS)
     t.equal(await newestOf(files), 4)
-    t.equal((await resume(files, false)).position?.revisions.complete, 4)
+    t.equal((await findResumePoint(files, false)).position?.revisions.complete, 4)
     matches(t, await pruneAll(files), [/^log-2-/])
     const recent = await Archive.open(await failing(name, 1000))
     await rejects(t, history.restore(recent, { kind: 'newest' }), { message: /^log-3-/ })

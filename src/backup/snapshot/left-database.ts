@@ -5,12 +5,12 @@ import { NO_INDEX } from '../../base/index.js'
 import { type Backend, type Clock, type FileSystem, type RowSource, silentLogger } from '../../env/index.js'
 import {
   type DatabaseWrite,
-  type LeftDatabase,
+  type WrittenEtcdDatabase,
   SnapshotLost,
   appliedIndexOf,
-  asCompleted,
+  asCompletedStore,
   isSamePoint,
-  leaveDatabase,
+  writeDatabaseForEtcd,
   receivedPointOf,
 } from '../../member/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
@@ -25,10 +25,10 @@ import {
   readWal,
   snapDirIn,
   storeMismatch,
-  surveyLog,
+  salvageLogIdentity,
 } from '../../storage/index.js'
 
-export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
+export interface DatabaseExportParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
   readonly clock: Clock
 }
 
@@ -37,7 +37,11 @@ export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
  * @throws Error without a store, a log or space; BackendLocked and FileLocked while a server runs; SnapshotLost,
  * OriginMismatch
  */
-export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir: string): Promise<LeftDatabase> {
+export async function exportEtcdDatabaseIn(
+  parts: DatabaseExportParts,
+  dataDir: string,
+  walDir: string,
+): Promise<WrittenEtcdDatabase> {
   const { fs, clock, freeBytes } = parts
   const [memberDir, snapDir] = [memberDirIn(dataDir), snapDirIn(memberDirIn(dataDir))]
   if (await isEncrypted(fs, memberDir)) {
@@ -53,7 +57,7 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
   const stores: Backend[] = []
   try {
     for (const directory of directories) stores.push(await open(`${memberDir}/${directory}`))
-    const { identity } = await surveyLog(fs, walDir, snapDir)
+    const { identity } = await salvageLogIdentity(fs, walDir, snapDir)
     for (const directory of directories) {
       const mismatch = identity && (await storeMismatch(fs, `${memberDir}/${directory}`, walDir, identity))
       if (mismatch !== undefined) throw mismatch
@@ -62,7 +66,7 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
     if (await fs.exists(databaseIn(snapDir))) await (await fs.lock(databaseIn(snapDir))).release()
     const rows = await stateForLog(fs, stores, walDir, snapDir)
     if (rows === undefined) throw new Error(`${memberDir}: the store is empty`)
-    return await leaveDatabase({ fs, freeBytes, planFile: planPlainFile }, snapDir, rows)
+    return await writeDatabaseForEtcd({ fs, freeBytes, planFile: planPlainFile }, snapDir, rows)
   } finally {
     for (const store of stores) await store.close()
   }
@@ -86,5 +90,5 @@ async function stateForLog(
   // The member was killed while it installed the snapshot of a leader.
   const received = stores.find((store) => isSamePoint(snapshot, receivedPointOf(store)))
   if (received === undefined) throw new SnapshotLost(applied, snapshot.index)
-  return asCompleted(received)
+  return asCompletedStore(received)
 }

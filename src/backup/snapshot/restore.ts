@@ -25,7 +25,7 @@ import {
   isSegment,
   memberDirIn,
   openSnapshot,
-  originOf,
+  computeDatabaseOrigin,
   planDatabase,
   snapDirIn,
   walDirIn,
@@ -33,7 +33,7 @@ import {
   writeDatabase,
 } from '../../storage/index.js'
 import { restoredState, type StoredState, storedState } from './restored-database.js'
-import { WrongChecksum, orProblemOf } from './snapshot-status.js'
+import { WrongChecksum, withSnapshotDiagnosis } from './snapshot-status.js'
 
 /** Data directory to create. */
 export interface RestoreTarget {
@@ -77,7 +77,7 @@ const CHUNK_BYTES = 1024 * 1024
  */
 export const restoreSnapshot = (options: RestoreOptions): Promise<void> =>
   withSource(options.fs, options.path, (source) =>
-    orProblemOf(source, () => restoreState(options, () => readSnapshot(options, source))),
+    withSnapshotDiagnosis(source, () => restoreState(options, () => readSnapshot(options, source))),
   )
 
 /**
@@ -107,7 +107,9 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
       keys.length === 0 ? options : { ...options, fs: sealedFileSystem(fs, await Keyring.create(fs, part, keys)) }
     const path = `${snapDirIn(part)}/${database}`
     await writeRestored(target, await open(), members, path)
-    const origin = await withSource(target.fs, path, async (source) => originOf(await EtcdDatabase.open(source)))
+    const origin = await withSource(target.fs, path, async (source) =>
+      computeDatabaseOrigin(await EtcdDatabase.open(source)),
+    )
     await fs.makeDirectory(dirname(walPart))
     await makeLog(target, walPart, snapDirIn(part), origin)
     await fs.syncDirectory(snapDirIn(part))

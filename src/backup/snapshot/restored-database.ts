@@ -42,7 +42,7 @@ export const restoredState = (
   bumpRevision: number,
 ): StoredState => {
   const meta = encodeMetaRows({ consistentIndex: index(members.length), term: term(1) })
-  const { buckets, revision } = bumpedState(state, bumpRevision)
+  const { buckets, revision } = withBumpedRevision(state, bumpRevision)
   return {
     revision,
     buckets: buckets.map((bucket) => {
@@ -54,7 +54,7 @@ export const restoredState = (
 }
 
 /** Adds a row without a key that only raises the revision, and schedules a compaction up to it for the first start. */
-export const bumpedState = (state: StoredState, by: number): StoredState => {
+export const withBumpedRevision = (state: StoredState, by: number): StoredState => {
   if (by === 0) return state
   const revision = state.revision + by
   const added: LeafRow = { key: encodeRevisionKey(revision, 0, false), value: EMPTY_BYTES }

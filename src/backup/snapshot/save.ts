@@ -23,7 +23,10 @@ export interface SavedFile {
 }
 
 /** Yields a locally built database file as the messages of a Snapshot stream. */
-export async function* partsOfFile({ sizeBytes, chunks }: DatabaseFile): AsyncGenerator<SnapshotPart, void, undefined> {
+export async function* asSnapshotStream({
+  sizeBytes,
+  chunks,
+}: DatabaseFile): AsyncGenerator<SnapshotPart, void, undefined> {
   let remainingBytes = sizeBytes
   for await (const blob of chunks()) {
     remainingBytes = Math.max(0, remainingBytes - blob.length)
@@ -35,7 +38,9 @@ export async function* partsOfFile({ sizeBytes, chunks }: DatabaseFile): AsyncGe
  * Passes the blobs on and fails at the end unless the last 32 bytes are the SHA-256 of those before.
  * @throws WrongChecksum
  */
-export async function* checkedBlobs(parts: AsyncIterable<SnapshotPart>): AsyncGenerator<SnapshotPart, void, undefined> {
+export async function* verifySnapshotStream(
+  parts: AsyncIterable<SnapshotPart>,
+): AsyncGenerator<SnapshotPart, void, undefined> {
   const hash = createHash('sha256')
   let held: Uint8Array = new Uint8Array(0)
   let sizeBytes = 0
@@ -70,7 +75,7 @@ const saveThrough =
     let position = 0
     let version = ''
     const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-      for await (const { blob, remainingBytes, version: reported } of checkedBlobs(parts)) {
+      for await (const { blob, remainingBytes, version: reported } of verifySnapshotStream(parts)) {
         yield blob
         position += blob.length
         version ||= reported

@@ -3,7 +3,7 @@
 import { crc32c } from '@node-rs/crc32'
 import { KeyValueView } from '../../proto/index.js'
 import { BitSet, type ByteSource, EtcdDatabase, KeyTable, encodeRevisionKey } from '../../storage/index.js'
-import { orProblemOf } from './snapshot-status.js'
+import { withSnapshotDiagnosis } from './snapshot-status.js'
 
 export interface KvHash {
   readonly hash: number
@@ -12,22 +12,22 @@ export interface KvHash {
   readonly compactRevision: number
 }
 
-export const refusedRevision = (kind: 'compacted' | 'future'): Error =>
+export const unavailableRevisionError = (kind: 'compacted' | 'future'): Error =>
   new Error(`mvcc: required revision ${kind === 'future' ? 'is a future revision' : 'has been compacted'}`)
 
 /**
  * Hashes the history up to `revision`, or all of it for 0. A row up to the compact revision counts only if it is its
  * key's current row at `revision`. If no key exists then, all rows count (etcd's server/storage/mvcc/hash.go).
- * @throws BboltCorrupt, WrongChecksum for a file that is cut off, and `refusedRevision`
+ * @throws BboltCorrupt, WrongChecksum for a file that is cut off, and `unavailableRevisionError`
  */
 export const snapshotHash = (source: ByteSource, revision: number): Promise<KvHash> =>
-  orProblemOf(source, async () => {
+  withSnapshotDiagnosis(source, async () => {
     const database = await EtcdDatabase.open(source)
     const { finishedCompactRevision = -1, scheduledCompactRevision = -1 } = await database.meta()
     const compactRevision = Math.max(finishedCompactRevision, scheduledCompactRevision)
     const newest = await database.currentRevision()
-    if (revision > 0 && revision < compactRevision) throw refusedRevision('compacted')
-    if (revision > newest) throw refusedRevision('future')
+    if (revision > 0 && revision < compactRevision) throw unavailableRevisionError('compacted')
+    if (revision > newest) throw unavailableRevisionError('future')
     const hashRevision = revision === 0 ? newest : revision
     const kept = compactRevision < 0 ? undefined : await newestRows(database, hashRevision)
     let hash = crc32c('key')

@@ -4,7 +4,7 @@ import { type Key, keyOf } from '../../base/index.js'
 import { revisionKey } from '../../core/mvcc/index.js'
 import { KeyValueView, mvccpb } from '../../proto/index.js'
 import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
-import { checkedSnapshot, orProblemOf } from './snapshot-status.js'
+import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.js'
 
 export interface SnapshotChange {
   readonly key: Key
@@ -24,7 +24,7 @@ export const snapshotHistory = (
   chosen: { readonly key: Uint8Array; readonly isPrefix: boolean },
   visit: (change: SnapshotChange) => void,
 ): Promise<{ revision: number; compactRevision: number }> =>
-  orProblemOf(source, async () => {
+  withSnapshotDiagnosis(source, async () => {
     const database = await EtcdDatabase.open((await checkedSnapshot(source)).database)
     const wanted = keyOf(chosen.key)
     const view = new KeyValueView()

@@ -35,7 +35,7 @@ export class WrongChecksum extends Error {
  * Runs `read`. If that fails because the file is not a whole snapshot, the error says so.
  * @throws WrongChecksum, and the errors of `read`
  */
-export const orProblemOf = async <T>(source: ByteSource, read: () => Promise<T>): Promise<T> => {
+export const withSnapshotDiagnosis = async <T>(source: ByteSource, read: () => Promise<T>): Promise<T> => {
   try {
     return await read()
   } catch (error) {
@@ -50,7 +50,7 @@ export const orProblemOf = async <T>(source: ByteSource, read: () => Promise<T>)
  * @throws BboltCorrupt WrongChecksum
  */
 export const snapshotStatus = (source: ByteSource): Promise<SnapshotStatus> =>
-  orProblemOf(source, () => statusOf(source))
+  withSnapshotDiagnosis(source, () => statusOf(source))
 
 /** @throws WrongChecksum */
 export async function checkedSnapshot(source: ByteSource): ReturnType<typeof openSnapshot> {

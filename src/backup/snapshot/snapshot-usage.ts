@@ -2,14 +2,14 @@
 // in memory, values are not.
 
 import { type Key, prefixEnd } from '../../base/index.js'
-import { IndexReader, KeyIndex, type UsageReport, finish } from '../../core/mvcc/index.js'
+import { IndexReader, KeyIndex, type UsageReport, runStepsToEnd } from '../../core/mvcc/index.js'
 import { KeyValueView, etcdserverpb, leaseBytesOf, messageOf, type quoratepb } from '../../proto/index.js'
 import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
-import { checkedSnapshot, orProblemOf } from './snapshot-status.js'
+import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.js'
 
 /** @throws BboltCorrupt WrongChecksum */
 export const snapshotUsage = (source: ByteSource, prefix: Key, report: UsageReport): Promise<quoratepb.UsageResponse> =>
-  orProblemOf(source, async () => {
+  withSnapshotDiagnosis(source, async () => {
     const database = await EtcdDatabase.open((await checkedSnapshot(source)).database)
     const index = new KeyIndex()
     const view = new KeyValueView()
@@ -26,6 +26,6 @@ export const snapshotUsage = (source: ByteSource, prefix: Key, report: UsageRepo
         else if (known.live) index.tombstone(known, main, sub)
       }
     }
-    finish(new IndexReader(index, revision).usageSteps([{ lo: prefix, hi: prefixEnd(prefix) }], report))
+    runStepsToEnd(new IndexReader(index, revision).usageSteps([{ lo: prefix, hi: prefixEnd(prefix) }], report))
     return Object.assign(report.end(), { header: messageOf(etcdserverpb.ResponseHeader, { revision }) })
   })

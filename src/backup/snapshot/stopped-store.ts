@@ -19,7 +19,7 @@ import {
   surveyStore,
   withSource,
 } from '../../storage/index.js'
-import { type KvHash, refusedRevision } from './snapshot-hash.js'
+import { type KvHash, unavailableRevisionError } from './snapshot-hash.js'
 import { offlineLoadOptions } from './verify.js'
 
 const LOCK_RETRY_MS = 100
@@ -38,11 +38,11 @@ export interface StoppedMember extends Pick<DiskStoreOptions, 'fileBytes' | 'fre
  * Computes HashKV of the store. Returns undefined if the member's state is in etcd's database instead.
  * @throws BackendLocked, FileLocked, KeyRefused, and etcd's errors for a revision that the store lacks
  */
-export const hashStopped = (member: StoppedMember, revision: number): Promise<KvHash | undefined> =>
+export const hashStoppedMember = (member: StoppedMember, revision: number): Promise<KvHash | undefined> =>
   withStore(member, 'read', (backend) =>
     withState(member, backend, undefined, async ({ store }) => {
       const outcome = await store.hashKv(revision)
-      if (outcome.kind !== 'ok') throw refusedRevision(outcome.kind)
+      if (outcome.kind !== 'ok') throw unavailableRevisionError(outcome.kind)
       return outcome
     }),
   )
@@ -53,7 +53,7 @@ export const hashStopped = (member: StoppedMember, revision: number): Promise<Kv
  * the member's state is in etcd's database.
  * @throws BackendLocked, FileLocked, KeyRefused, Error when the disk has no room for the next step
  */
-export async function defragmentStopped(member: StoppedMember): Promise<boolean> {
+export async function defragmentStoppedMember(member: StoppedMember): Promise<boolean> {
   const isDone = await withStore(member, 'write', (backend) => {
     let written = Promise.resolve()
     const commit = (state: LoadedState): Promise<void> =>

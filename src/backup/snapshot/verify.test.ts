@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type VerifiedDir, furthestLogs } from './verify.js'
+import { type VerifiedDir, dirsWithNewestLog } from './verify.js'
 
 const dir = (dataDir: string, lastTerm: number, last: number, problem?: string, cluster = 'c1'): VerifiedDir => ({
   dataDir,
@@ -10,10 +10,18 @@ const dir = (dataDir: string, lastTerm: number, last: number, problem?: string, 
 })
 
 t.test('finds the most up-to-date log, as raft compares logs', async (t) => {
-  t.same(furthestLogs([dir('a', 3, 90), dir('b', 4, 50), dir('c', 4, 49)]), ['b'], 'the term goes before the index')
-  t.same(furthestLogs([dir('a', 3, 9), dir('b', 3, 10)]), ['b'], 'indexes are numbers')
-  t.same(furthestLogs([dir('a', 3, 10), dir('b', 3, 10), dir('c', 3, 9)]), ['a', 'b'])
-  t.same(furthestLogs([dir('a', 3, 10, 'damaged'), dir('b', 3, 9)]), ['b'], 'what cannot be trusted does not take part')
-  t.same(furthestLogs([dir('a', 3, 10, 'damaged')]), [])
-  t.throws(() => furthestLogs([dir('a', 3, 10), dir('b', 3, 9, undefined, 'c2')]), /different clusters/)
+  t.same(
+    dirsWithNewestLog([dir('a', 3, 90), dir('b', 4, 50), dir('c', 4, 49)]),
+    ['b'],
+    'the term goes before the index',
+  )
+  t.same(dirsWithNewestLog([dir('a', 3, 9), dir('b', 3, 10)]), ['b'], 'indexes are numbers')
+  t.same(dirsWithNewestLog([dir('a', 3, 10), dir('b', 3, 10), dir('c', 3, 9)]), ['a', 'b'])
+  t.same(
+    dirsWithNewestLog([dir('a', 3, 10, 'damaged'), dir('b', 3, 9)]),
+    ['b'],
+    'what cannot be trusted does not take part',
+  )
+  t.same(dirsWithNewestLog([dir('a', 3, 10, 'damaged')]), [])
+  t.throws(() => dirsWithNewestLog([dir('a', 3, 10), dir('b', 3, 9, undefined, 'c2')]), /different clusters/)
 })

@@ -33,7 +33,7 @@ export interface VerifyOptions {
 }
 
 /** Result for one part of a data directory or an archive: its contents or its problem. */
-export interface Finding {
+export interface VerifyFinding {
   readonly part: string
   readonly facts: Readonly<Record<string, number | string>>
   readonly problem: string | undefined
@@ -42,7 +42,7 @@ export interface Finding {
 /** Results for the parts of one data directory, such as its log and its store. */
 export interface VerifiedDir {
   readonly dataDir: string
-  readonly findings: readonly Finding[]
+  readonly findings: readonly VerifyFinding[]
 }
 
 /**
@@ -50,13 +50,13 @@ export interface VerifiedDir {
  * its index. Directories with problems do not take part.
  * @throws Error when the logs are of different clusters.
  */
-export const furthestLogs = (dirs: readonly VerifiedDir[]): readonly string[] => {
+export const dirsWithNewestLog = (dirs: readonly VerifiedDir[]): readonly string[] => {
   const logs = dirs
     .filter(({ findings }) => findings.every(({ problem }) => problem === undefined))
     .map(({ dataDir, findings }) => ({ dataDir, log: findings.find(({ part }) => part === 'log')!.facts }))
   if (new Set(logs.map(({ log }) => log['cluster'])).size > 1)
     throw new Error('these are members of different clusters')
-  const compare = (a: Finding['facts'], b: Finding['facts']): number =>
+  const compare = (a: VerifyFinding['facts'], b: VerifyFinding['facts']): number =>
     Number(a['lastTerm']) - Number(b['lastTerm']) || Number(a['last']) - Number(b['last'])
   return logs.filter(({ log }) => logs.every((other) => compare(log, other.log) >= 0)).map(({ dataDir }) => dataDir)
 }
@@ -74,7 +74,7 @@ interface LogRange {
  * that a missing or corrupt index file is rebuilt.
  * @throws KeyRefused: without its key, a directory must not count as a corrupt one
  */
-export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
+export const verifyDataDir = async (options: VerifyOptions): Promise<readonly VerifyFinding[]> => {
   const keyring = await Keyring.read(options.fs, memberDirIn(options.dataDir), options.keys ?? [])
   if (keyring === undefined) return verifyParts(options)
   const facts = { keys: keyring.keyIds.join(' '), converted: keyring.isConverted ? 'yes' : 'not yet' }
@@ -82,14 +82,14 @@ export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Fi
   return [...findings, { part: 'encryption', facts, problem: undefined }]
 }
 
-const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> => {
+const verifyParts = async (options: VerifyOptions): Promise<readonly VerifyFinding[]> => {
   const { fs, dataDir } = options
   const memberDir = memberDirIn(dataDir)
   const walDir = options.walDir ?? walDirIn(memberDir)
-  const findings: Finding[] = []
+  const findings: VerifyFinding[] = []
   let log: LogRange | undefined
   findings.push(
-    await examine('log', async () => {
+    await runVerifyCheck('log', async () => {
       const read = await readLog(options, walDir, snapDirIn(memberDir))
       log = read.range
       return read.facts
@@ -98,7 +98,7 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> 
   for (const { name } of await listSnapFiles(fs, snapDirIn(memberDir))) {
     const path = `${snapDirIn(memberDir)}/${name}`
     findings.push(
-      await examine(`snap/${name}`, async () => {
+      await runVerifyCheck(`snap/${name}`, async () => {
         const { index, term } = await readSnapFile(fs, path)
         return { index, term }
       }),
@@ -106,10 +106,10 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> 
   }
   const directories = levelDirectories(fs, memberDir, (path) => openStore(options, path))
   const stores = await directories.list()
-  const states: Finding[] = []
-  for (const directory of stores) states.push(await examine(directory, () => readStore(options, directory, log)))
+  const states: VerifyFinding[] = []
+  for (const directory of stores) states.push(await runVerifyCheck(directory, () => readStore(options, directory, log)))
   const path = databaseIn(snapDirIn(memberDir))
-  if (await fs.exists(path)) states.push(await examine('snap/db', () => readDatabase(fs, path, log)))
+  if (await fs.exists(path)) states.push(await runVerifyCheck('snap/db', () => readDatabase(fs, path, log)))
   if (states.length === 0) {
     findings.push({ part: 'store', facts: {}, problem: `${memberDir}: neither a store nor a database` })
   }
@@ -120,8 +120,8 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> 
  * Reports a problem if the stores and etcd's database all end before the log begins. One that reaches the log is
  * enough: after a switch between etcd and quorate, the state of the other program is expected to be old.
  */
-const withReach = (states: readonly Finding[], log: LogRange | undefined): readonly Finding[] => {
-  const isBehind = ({ facts }: Finding): boolean => log !== undefined && Number(facts['index']) < log.first
+const withReach = (states: readonly VerifyFinding[], log: LogRange | undefined): readonly VerifyFinding[] => {
+  const isBehind = ({ facts }: VerifyFinding): boolean => log !== undefined && Number(facts['index']) < log.first
   if (states.some((state) => state.problem === undefined && !isBehind(state))) return states
   return states.map((state) => {
     if (state.problem !== undefined) return state
@@ -130,7 +130,10 @@ const withReach = (states: readonly Finding[], log: LogRange | undefined): reado
   })
 }
 
-export const examine = async (part: string, read: () => Promise<Finding['facts']>): Promise<Finding> => {
+export const runVerifyCheck = async (
+  part: string,
+  read: () => Promise<VerifyFinding['facts']>,
+): Promise<VerifyFinding> => {
   try {
     return { part, facts: await read(), problem: undefined }
   } catch (error) {
@@ -142,7 +145,7 @@ const readLog = async (
   { fs }: VerifyOptions,
   walDir: string,
   snapDir: string,
-): Promise<{ readonly range: LogRange; readonly facts: Finding['facts'] }> => {
+): Promise<{ readonly range: LogRange; readonly facts: VerifyFinding['facts'] }> => {
   const segments = (await fs.list(walDir)).filter(isSegment)
   if (segments.length === 0) throw new Error(`${walDir}: no log`)
   const lock = await fs.lock(`${walDir}/${segments.at(-1)!}`)
@@ -201,7 +204,7 @@ const readStore = async (
   options: VerifyOptions,
   directory: StoreDirectory,
   log: LogRange | undefined,
-): Promise<Finding['facts']> => {
+): Promise<VerifyFinding['facts']> => {
   const { clock, dataDir } = options
   const path = `${memberDirIn(dataDir)}/${directory}`
   const mismatch = await log?.mismatchWith(path)
@@ -227,7 +230,7 @@ const readStore = async (
   }
 }
 
-const readDatabase = (fs: FileSystem, path: string, log: LogRange | undefined): Promise<Finding['facts']> =>
+const readDatabase = (fs: FileSystem, path: string, log: LogRange | undefined): Promise<VerifyFinding['facts']> =>
   withSource(fs, path, async (source) => {
     const database = await EtcdDatabase.open(source)
     let hash = 0

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { EtcdError } from '../api.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { type Link, type LinkOptions, NotSent, errorOf } from '../link/link.js'
+import { type Link, type LinkOptions, NotSent, etcdErrorFromCode } from '../link/link.js'
 import { ServerChannel } from './channel.js'
 
 const { KVService } = etcdserverpb
@@ -50,7 +50,7 @@ function setUp(...responses: (Error | 'ok')[][]) {
   return { client, asked, put, now: () => nowMs }
 }
 
-const lost = (): Error => errorOf(UNAVAILABLE, 'connection dropped')
+const lost = (): Error => etcdErrorFromCode(UNAVAILABLE, 'connection dropped')
 
 t.test('does not repeat a write that may have happened; the next call goes to the next server', async (t) => {
   const { asked, put } = setUp([lost()], [])
@@ -60,7 +60,7 @@ t.test('does not repeat a write that may have happened; the next call goes to th
 })
 
 t.test('repeats a write that cannot have happened, and calls that may happen twice', async (t) => {
-  const first = setUp([new NotSent('refused')], [errorOf(UNAVAILABLE, 'etcdserver: no leader')])
+  const first = setUp([new NotSent('refused')], [etcdErrorFromCode(UNAVAILABLE, 'etcdserver: no leader')])
   t.equal(await first.put(), 'ok')
   t.same(first.asked, ['0', '1', '0'])
   const second = setUp([lost()], [lost(), lost()])
@@ -69,7 +69,7 @@ t.test('repeats a write that cannot have happened, and calls that may happen twi
 })
 
 t.test('leaves learners alone while others are there', async (t) => {
-  const learner = (): Error => errorOf(9, 'etcdserver: rpc not supported for learner')
+  const learner = (): Error => etcdErrorFromCode(9, 'etcdserver: rpc not supported for learner')
   const { asked, put } = setUp([learner()], [lost()], [])
   t.equal(await put(), 'UNAVAILABLE connection dropped', 'the write went on to the next server')
   t.equal(await put(), 'ok')
@@ -78,7 +78,7 @@ t.test('leaves learners alone while others are there', async (t) => {
 })
 
 t.test('does not repeat calls after other errors', async (t) => {
-  const { asked, put } = setUp([errorOf(5, 'etcdserver: requested lease not found')], [])
+  const { asked, put } = setUp([etcdErrorFromCode(5, 'etcdserver: requested lease not found')], [])
   t.equal(await put({ repeatable: true }), 'NOT_FOUND etcdserver: requested lease not found')
   t.same(asked, ['0'])
 })

@@ -4,12 +4,12 @@ import { EMPTY_BYTES } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { type CallHook, type CallOptions, EtcdError } from '../api.js'
-import type { MethodOf, ServiceName, UnaryCalls, UnaryOptions } from '../link/link.js'
-import { QueueKeys } from './queue-key.js'
+import type { TypedMethod, ServiceName, UnaryCalls, UnaryOptions } from '../link/link.js'
+import { LockQueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
 import { hasCode } from '../link/retry.js'
 import { Servers, type ServersOptions, type StreamOptions } from '../failover/servers.js'
-import { pause, untilFirstOf } from '../link/signals.js'
+import { pause, withCombinedSignal } from '../link/signals.js'
 import { Watches } from './watches.js'
 
 export interface Channel extends UnaryCalls {
@@ -23,7 +23,7 @@ export interface Channel extends UnaryCalls {
   readonly watches: Watches
   /** Keeps the process alive until the returned function is called. */
   readonly stayAwake: () => () => void
-  readonly queueKeys: QueueKeys
+  readonly queueKeys: LockQueueKeys
   /** Namespace prefix, which is added to keys in requests and stripped from responses; empty without a namespace. */
   readonly prefix: Uint8Array
   /**
@@ -33,7 +33,7 @@ export interface Channel extends UnaryCalls {
    */
   stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void>
@@ -151,7 +151,7 @@ export class ServerChannel implements Channel {
   readonly renewals: Renewals
   readonly watches: Watches = new Watches(this, () => this.servers.inUse.streamsMax?.() ?? Infinity)
   readonly stayAwake: Channel['stayAwake']
-  readonly queueKeys: QueueKeys
+  readonly queueKeys: LockQueueKeys
   readonly prefix = EMPTY_BYTES
 
   constructor(options: ChannelOptions) {
@@ -159,7 +159,7 @@ export class ServerChannel implements Channel {
     this.clock = options.clock
     this.timeoutMs = options.timeoutMs
     this.stayAwake = options.stayAwake
-    this.queueKeys = new QueueKeys({
+    this.queueKeys = new LockQueueKeys({
       clock: this.clock,
       closed: this.closed,
       pause: (ms, signal) => this.pause(ms, signal),
@@ -186,7 +186,7 @@ export class ServerChannel implements Channel {
 
   unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
@@ -195,7 +195,7 @@ export class ServerChannel implements Channel {
 
   #unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options: UnaryOptions = {},
   ): Promise<Res> {
@@ -225,7 +225,7 @@ export class ServerChannel implements Channel {
     const timer = this.clock.after(timeoutMs, () => late.abort(lateness()))
     const sleep = this.#options.stayAwake()
     try {
-      return await (signal === undefined ? run(late.signal) : untilFirstOf([signal, late.signal], run))
+      return await (signal === undefined ? run(late.signal) : withCombinedSignal([signal, late.signal], run))
     } catch (error) {
       // The link and the server have the same deadline, and either may notice it before the timer.
       const isOwn = !late.signal.aborted && signal?.aborted !== true && hasCode(error, 'DEADLINE_EXCEEDED')
@@ -238,7 +238,7 @@ export class ServerChannel implements Channel {
 
   stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {

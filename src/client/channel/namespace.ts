@@ -8,7 +8,7 @@ import { prefixEndBytes } from '../../base/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
 import { type CallOptions, EtcdError } from '../api.js'
 import type { KeyRange } from '../requests/data.js'
-import type { MethodOf, ServiceName, UnaryOptions } from '../link/link.js'
+import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.js'
 import type { Lifetime, Channel } from './channel.js'
 import type { StreamOptions } from '../failover/servers.js'
 
@@ -46,18 +46,18 @@ export class NamespaceChannel implements Channel {
 
   unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
     return this.life.run(async () =>
-      within(await this.#outer.unary(service, method, prefixed(request, this.#own), options), this.#own),
+      stripKeyPrefix(await this.#outer.unary(service, method, addKeyPrefix(request, this.#own), options), this.#own),
     )
   }
 
   async *stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
@@ -93,7 +93,7 @@ const keyIn = (key: Uint8Array, prefix: Uint8Array): Uint8Array => {
   return joined(prefix, key)
 }
 
-export const rangeIn = ({ key, rangeEnd }: KeyRange, prefix: Uint8Array): KeyRange => ({
+export const addRangePrefix = ({ key, rangeEnd }: KeyRange, prefix: Uint8Array): KeyRange => ({
   key: keyIn(key, prefix),
   rangeEnd: rangeEnd.length === 0 ? rangeEnd : isOpenEnd(rangeEnd) ? prefixEndBytes(prefix) : joined(prefix, rangeEnd),
 })
@@ -120,8 +120,8 @@ const {
 } = etcdserverpb
 
 /** Returns `request` with `prefix` added to its keys. The original is not modified. */
-export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
-  const inner = <U>(part: U): U => prefixed(part, prefix)
+export const addKeyPrefix = <T>(request: T, prefix: Uint8Array): T => {
+  const inner = <U>(part: U): U => addKeyPrefix(part, prefix)
   const change = (message: unknown): unknown => {
     if (
       message instanceof RangeRequest ||
@@ -129,7 +129,7 @@ export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
       message instanceof Compare ||
       message instanceof WatchCreateRequest
     ) {
-      return copy<KeyRange>(message, rangeIn(message, prefix))
+      return copy<KeyRange>(message, addRangePrefix(message, prefix))
     }
     if (message instanceof PutRequest) return copy(message, { key: keyIn(message.key, prefix) })
     if (message instanceof WatchRequest) return copy(message, { createRequest: inner(message.createRequest) })
@@ -151,8 +151,8 @@ export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
 }
 
 /** Strips `prefix` from the keys in a copy of `response`. A server in this process may still use the original. */
-export const within = <T>(response: T, prefix: Uint8Array): T => {
-  const inner = <U>(part: U): U => within(part, prefix)
+export const stripKeyPrefix = <T>(response: T, prefix: Uint8Array): T => {
+  const inner = <U>(part: U): U => stripKeyPrefix(part, prefix)
   const pair = (encoded: Uint8Array): Uint8Array => {
     const kv = mvccpb.KeyValueCodec.decode(encoded, 0, encoded.length)
     kv.key = kv.key.subarray(prefix.length)

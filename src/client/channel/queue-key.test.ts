@@ -2,7 +2,7 @@ import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { Lease } from '../api.js'
-import { type QueueKey, QueueKeys } from './queue-key.js'
+import { type LockQueueKey, LockQueueKeys } from './queue-key.js'
 
 const REMEMBERED = 100_000
 
@@ -10,13 +10,13 @@ t.test('remembers the newest revisions that late deletions may name, up to a lim
   const { signal } = new AbortController()
   const lease = { signal } as Lease
   // A response without a header is that of a store which has reached none of the revisions.
-  const keys = new QueueKeys({
+  const keys = new LockQueueKeys({
     clock: new HandClock(),
     closed: signal,
     pause: () => Promise.resolve(),
     unary: () => Promise.resolve(new etcdserverpb.TxnResponse() as never),
   })
-  const reserve = (name: string): Promise<QueueKey> => keys.reserve(Buffer.from('lock/'), name, lease, signal)
+  const reserve = (name: string): Promise<LockQueueKey> => keys.reserve(Buffer.from('lock/'), name, lease, signal)
   for (let revision = 1; revision <= REMEMBERED + 1; revision++) {
     const key = await reserve('lost')
     key.created(revision)

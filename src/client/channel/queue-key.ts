@@ -25,10 +25,10 @@ import { TextMap, untilAborted } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError, type Lease } from '../api.js'
-import { positionOf } from '../requests/history.js'
+import { historyPositionOf } from '../requests/history.js'
 import type { UnaryCalls } from '../link/link.js'
-import { comparesOf, keyValueIn, operationOf } from '../requests/requests.js'
-import { type Pausing, backOffMs, persist } from '../link/retry.js'
+import { guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.js'
+import { type BackoffChannel, backOffMs, retryTransient } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 
 /**
@@ -38,13 +38,13 @@ import { onAbort } from '../link/signals.js'
 const CHECK_MS_MAX = 30_000
 /** Time for which an unanswered request is assumed to be still on its way to the server. */
 const SUSPECT_MS = 3_600_000
-/** Maximum size of `QueueKeys.#ahead`. Beyond it, the oldest revision is forgotten. */
+/** Maximum size of `LockQueueKeys.#ahead`. Beyond it, the oldest revision is forgotten. */
 const AHEAD_MAX = 100_000
 
 /** The part of `Channel` that withdrawals need. */
-type WithdrawalChannel = Pausing & UnaryCalls
+type WithdrawalChannel = BackoffChannel & UnaryCalls
 
-export interface QueueKey {
+export interface LockQueueKey {
   /** Records the key's create revision. Returns false if a delayed deletion could match it: the claim must restart. */
   created(revision: number): boolean
   /** Records that a request to create the key has failed, so the server may or may not execute it. */
@@ -57,7 +57,7 @@ export interface QueueKey {
 }
 
 /** A queue key whose lease has no other use. It is withdrawn by revoking the lease. */
-export class OwnKey implements QueueKey {
+export class DedicatedLeaseKey implements LockQueueKey {
   readonly #channel: WithdrawalChannel
   readonly #lease: Lease
   #revoked: Promise<void> | undefined
@@ -93,7 +93,7 @@ type State =
   | { readonly name: 'withdrawing'; readonly done: Promise<void> }
   | { readonly name: 'failed' | 'suspect'; readonly timer: Timer }
 
-class SharedKey {
+class SharedLeaseKey {
   readonly #channel: WithdrawalChannel
   readonly #key: Uint8Array
   readonly #unlisten: (() => void) | undefined
@@ -122,7 +122,7 @@ class SharedKey {
   }
 
   /** Starts a claim. The handle does nothing once that claim's key is gone. */
-  use(): QueueKey {
+  use(): LockQueueKey {
     this.#enter({ name: 'in use' })
     this.#rounds = 0
     const before = this.#withdrawnKeys
@@ -179,21 +179,21 @@ class SharedKey {
     if (this.#revision === undefined && !isSuspect) return
     do {
       const request = new TxnRequest()
-      const read = [operationOf({ get: key })]
+      const read = [toRequestOp({ get: key })]
       if (this.#revision === undefined) request.success = read
       else {
-        request.compare = comparesOf({ key, createRevision: this.#revision })
-        request.success = [operationOf({ delete: key })]
+        request.compare = guardToCompares({ key, createRevision: this.#revision })
+        request.success = [toRequestOp({ delete: key })]
         request.failure = read
       }
       const response = await this.#channel.unary(KVService, KVService.methods.txn, request, { repeatable: true })
-      if (this.#revision !== undefined && this.#revision > positionOf(response).revision) {
+      if (this.#revision !== undefined && this.#revision > historyPositionOf(response).revision) {
         if (this.#ahead.size >= AHEAD_MAX) this.#ahead.delete(this.#ahead.values().next().value!)
         this.#ahead.add(this.#revision)
       }
       const found = response.responses[0]?.responseRange
       // The key may exist with another create revision. Delete it only if a failed request of ours may have created it.
-      this.#revision = isSuspect && found !== undefined ? keyValueIn(found)?.createRevision : undefined
+      this.#revision = isSuspect && found !== undefined ? firstKeyValue(found)?.createRevision : undefined
     } while (this.#revision !== undefined)
   }
 
@@ -206,10 +206,10 @@ class SharedKey {
 }
 
 /** Keys on shared leases, of a client and all its namespaces. Withdrawals go on when a namespace is closed. */
-export class QueueKeys {
+export class LockQueueKeys {
   readonly #channel: WithdrawalChannel
   /** Shared keys by name, with one character for each byte. */
-  readonly #keys = new TextMap<string, SharedKey>()
+  readonly #keys = new TextMap<string, SharedLeaseKey>()
   /**
    * Create revisions that were sent in deletions but are ahead of the store, because a restore has set it back. A new
    * key could get such a revision, and a delayed deletion would then remove it.
@@ -224,7 +224,7 @@ export class QueueKeys {
    * Reserves a key for one claim, once the previous claim on it is withdrawn. `signal` must abort with the lease.
    * @throws EtcdError if the key is in use: two claims on one lease would share the key, and both would hold the lock
    */
-  async reserve(prefix: Uint8Array, key: string, lease: Lease, signal: AbortSignal): Promise<QueueKey> {
+  async reserve(prefix: Uint8Array, key: string, lease: Lease, signal: AbortSignal): Promise<LockQueueKey> {
     const whole = Buffer.concat([prefix, Buffer.from(key)])
     const name = whole.toString('latin1')
     for (;;) {
@@ -232,7 +232,7 @@ export class QueueKeys {
       this.#channel.closed.throwIfAborted()
       const known = this.#keys.get(name)
       if (known === undefined) {
-        const fresh = new SharedKey(this.#channel, whole, lease, this.#ahead, () => this.#keys.delete(name))
+        const fresh = new SharedLeaseKey(this.#channel, whole, lease, this.#ahead, () => this.#keys.delete(name))
         this.#keys.set(name, fresh)
         return fresh.use()
       }
@@ -240,7 +240,7 @@ export class QueueKeys {
       if (known.state === 'in use') {
         throw new EtcdError('FAILED_PRECONDITION', `the lease already has or awaits its turn: ${key}`)
       }
-      await persist(this.#channel, { signal }, async () => {
+      await retryTransient(this.#channel, { signal }, async () => {
         if (known.state === 'withdrawing' || known.state === 'failed') await untilAborted(signal, known.withdraw())
       })
     }

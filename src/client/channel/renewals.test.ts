@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Lease } from '../api.js'
-import { errorOf } from '../link/link.js'
+import { etcdErrorFromCode } from '../link/link.js'
 import { type FakeCluster, fakeCluster } from '#support/client/links.js'
 import { matches } from '#support/match.js'
 
@@ -83,7 +83,7 @@ t.test('members that are down are tried with pauses, and the lease reports why i
 t.test('a lease that the user may not renew costs no other lease', async (t) => {
   const cluster = fakeCluster()
   const { result: leases } = await cluster.timed(Promise.all([1, 2, 3].map(() => cluster.client.lease(3))))
-  const denied = errorOf(PERMISSION_DENIED, 'etcdserver: permission denied')
+  const denied = etcdErrorFromCode(PERMISSION_DENIED, 'etcdserver: permission denied')
   cluster.members[0].refusalOf = (id) => (id === leases[1]?.id ? denied : undefined)
   await cluster.clock.advance(10_000)
   t.strictSame(
@@ -96,7 +96,7 @@ t.test('a token that expires on the stream fails no renewal', async (t) => {
   const cluster = fakeCluster()
   const lease = await grant(cluster, 10, false)
   await cluster.timed(lease.renew())
-  const refusals = [errorOf(UNAUTHENTICATED, 'etcdserver: invalid auth token')]
+  const refusals = [etcdErrorFromCode(UNAUTHENTICATED, 'etcdserver: invalid auth token')]
   cluster.members[0].refusalOf = () => refusals.pop()
   await cluster.timed(lease.renew())
   t.equal(cluster.members[0].count(KEEP_ALIVE), 2)
@@ -105,7 +105,7 @@ t.test('a token that expires on the stream fails no renewal', async (t) => {
 t.test('renewals leave a member that keeps failing them', async (t) => {
   const cluster = fakeCluster()
   const lease = await grant(cluster, 3)
-  cluster.members[0].refusalOf = () => errorOf(UNKNOWN, 'out of order')
+  cluster.members[0].refusalOf = () => etcdErrorFromCode(UNKNOWN, 'out of order')
   await cluster.clock.advance(10_000)
   t.notOk(lease.signal.aborted)
 })
@@ -113,7 +113,7 @@ t.test('renewals leave a member that keeps failing them', async (t) => {
 t.test('a renewal goes on to the next member when the leader has just been deposed', async (t) => {
   const cluster = fakeCluster()
   const lease = await grant(cluster, 3)
-  cluster.members[0].refusalOf = () => errorOf(UNKNOWN, 'not a primary lessor')
+  cluster.members[0].refusalOf = () => etcdErrorFromCode(UNKNOWN, 'not a primary lessor')
   await cluster.timed(lease.renew())
   t.same([cluster.members[0].count(KEEP_ALIVE), cluster.members[1].count(KEEP_ALIVE)], [1, 1])
 })

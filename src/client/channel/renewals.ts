@@ -13,7 +13,7 @@ import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import type { Link } from '../link/link.js'
 import { AdaptiveTimeout } from '../failover/probes.js'
-import { type Servers, pauseAfter } from '../failover/servers.js'
+import { type Servers, failoverBackoffMs } from '../failover/servers.js'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse
@@ -38,7 +38,7 @@ export interface RenewalsOptions {
   ) => AsyncIterable<Response>
 }
 
-export interface Renewed {
+export interface RenewalResult {
   /** Remaining TTL in seconds, counted from `sentMs`; 0 if the lease has expired or was revoked. */
   readonly ttl: number
   readonly sentMs: number
@@ -48,11 +48,11 @@ interface Renewal {
   readonly id: LeaseId
   readonly untilMs: number
   readonly signal: AbortSignal
-  readonly resolve: (renewed: Renewed) => void
+  readonly resolve: (renewed: RenewalResult) => void
   readonly reject: (error: unknown) => void
 }
 
-interface Sent {
+interface SentRenewal {
   readonly renewal: Renewal
   readonly sentMs: number
 }
@@ -61,8 +61,8 @@ class RenewalStream {
   readonly link: Link
   readonly over = new AbortController()
   /** Unanswered requests, oldest first. */
-  readonly unanswered = new Set<Sent>()
-  readonly #byLease = new Map<LeaseId, Sent[]>()
+  readonly unanswered = new Set<SentRenewal>()
+  readonly #byLease = new Map<LeaseId, SentRenewal[]>()
   /** Sends another request; undefined until the stream is open. */
   send: ((request: Request) => void) | undefined
   /** Start of the current wait for a response. */
@@ -82,7 +82,7 @@ class RenewalStream {
     else others.push(sent)
   }
 
-  take(id: LeaseId): Sent | undefined {
+  take(id: LeaseId): SentRenewal | undefined {
     const all = this.#byLease.get(id)
     const sent = all?.shift()
     if (all?.length === 0) this.#byLease.delete(id)
@@ -136,7 +136,7 @@ export class Renewals {
    * Tries one member after the other until one responds. `untilMs` is the time at which the lease expires.
    * @throws EtcdError for a refusal, or the reason of the signal within 100 ms
    */
-  renew(id: LeaseId, untilMs: number, signal: AbortSignal): Promise<Renewed> {
+  renew(id: LeaseId, untilMs: number, signal: AbortSignal): Promise<RenewalResult> {
     return new Promise((resolve, reject) => {
       const renewal = { id, untilMs, signal, resolve, reject }
       this.#waiting.add(renewal)
@@ -186,7 +186,7 @@ export class Renewals {
     } catch (error) {
       if (signal.aborted) return
       const isDeposed = error instanceof EtcdError && error.message === DEPOSED
-      if (isDeposed) this.#options.servers.leaveAlone(stream.link)
+      if (isDeposed) this.#options.servers.avoid(stream.link)
       this.#onFailure(stream, isDeposed ? new EtcdError('UNAVAILABLE', error.message) : error)
     }
   }
@@ -218,12 +218,12 @@ export class Renewals {
       // Only a stream that never responded fails the renewals. One that has worked is reopened, since its token may
       // have expired, or a proxy may have ended it.
       for (const renewal of this.#waiting) this.#refuse(renewal, error)
-      this.#options.servers.leaveAlone(stream.link)
+      this.#options.servers.avoid(stream.link)
     }
     if (!wasNewest) return
     const { clock, servers } = this.#options
     const isRepeated = code === 'UNAVAILABLE' && !stream.hasResponded
-    const pauseMs = isRepeated ? pauseAfter(this.#failures++, servers.links.length) : 0
+    const pauseMs = isRepeated ? failoverBackoffMs(this.#failures++, servers.links.length) : 0
     if (pauseMs === 0) return this.#open()
     this.#reopenMs = clock.monotonicMs() + pauseMs
   }

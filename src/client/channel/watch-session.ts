@@ -19,8 +19,8 @@
 import type { Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
-import type { MethodOf, ServiceName } from '../link/link.js'
-import { type Pausing, backOffMs } from '../link/retry.js'
+import type { TypedMethod, ServiceName } from '../link/link.js'
+import { type BackoffChannel, backOffMs } from '../link/retry.js'
 import type { StreamOptions } from '../failover/servers.js'
 
 type Request = etcdserverpb.WatchRequest
@@ -50,10 +50,10 @@ const ALL_WATCHERS = -1n
 const LEFT = new EtcdError('CANCELLED', 'the watch has left the stream')
 
 /** The part of `Channel` that the session needs. */
-export interface SessionChannel extends Pausing {
+export interface SessionChannel extends BackoffChannel {
   stream(
     service: ServiceName,
-    method: MethodOf<Request, Response, 'bidi_stream'>,
+    method: TypedMethod<Request, Response, 'bidi_stream'>,
     request: Request,
     options: StreamOptions<Request>,
   ): AsyncIterable<Response>

@@ -9,10 +9,10 @@
 import { parseEndpoint, untilAborted } from '../../base/index.js'
 import { methodKindOf } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
-import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
-import { LEARNER, REQUIRE_LEADER, isInterruption, isTransient, messageIn } from '../link/retry.js'
-import { HEAD_START_MS } from './search.js'
-import { Servers, type ServersOptions, pauseAfter } from './servers.js'
+import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
+import { LEARNER_ERROR_MESSAGE, REQUIRE_LEADER, isInterruption, isTransient, etcdErrorMessage } from '../link/retry.js'
+import { FIRST_ENDPOINT_HEAD_START_MS } from './search.js'
+import { Servers, type ServersOptions, failoverBackoffMs } from './servers.js'
 import { pause } from '../link/signals.js'
 
 /** A task that ran this long resets the backoff. */
@@ -35,7 +35,7 @@ interface Limits {
   readonly timeoutMs?: number | undefined
 }
 
-export interface AnyOptions extends Limits {
+export interface AnyMemberCallOptions extends Limits {
   /** Allows the call to be executed twice. Default: only if the method changes nothing. */
   readonly repeatable?: boolean | undefined
 }
@@ -64,14 +64,14 @@ export interface Endpoint {
   connection(): object
   unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: EndpointCall,
   ): Promise<Res>
   /** Reads responses only as fast as they are consumed. Leaving the loop cancels the call. */
   stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options?: EndpointStream<Req>,
   ): AsyncGenerator<Res, void, void>
@@ -81,7 +81,7 @@ export type EndpointOutcome<T> =
   | { readonly kind: 'ok'; readonly url: string; readonly value: T }
   | { readonly kind: 'failed'; readonly url: string; readonly error: unknown }
 
-export interface Following {
+export interface FollowTaskOptions {
   readonly signal?: AbortSignal | undefined
   /** Decides whether the task runs again after `error`. Default: if the member was lost, not if it rejected a call. */
   readonly retries?: ((error: unknown) => boolean) | undefined
@@ -116,9 +116,9 @@ export class Endpoints {
    */
   async any<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    { signal, timeoutMs = this.#options.timeoutMs, repeatable }: AnyOptions = {},
+    { signal, timeoutMs = this.#options.timeoutMs, repeatable }: AnyMemberCallOptions = {},
   ): Promise<Res> {
     const { isRead = false, isLocal = false } = methodKindOf(service.name, method.name, request)
     await this.#connect(signal)
@@ -161,7 +161,7 @@ export class Endpoints {
    * reached, so it must know how to continue, and must not repeat a write whose outcome it does not know.
    * @throws any other failure of `task`, or the reason of the signal
    */
-  async follow<T>(task: (endpoint: Endpoint) => Promise<T>, following: Following = {}): Promise<T> {
+  async follow<T>(task: (endpoint: Endpoint) => Promise<T>, following: FollowTaskOptions = {}): Promise<T> {
     const { signal, retries = (error) => this.#mayWorkElsewhere(error), onLost, pauseMaxMs } = following
     const { clock } = this.#options
     let { isPatient = false } = following
@@ -181,7 +181,7 @@ export class Endpoints {
         await onLost?.(error, link?.endpoint)
       }
       if (clock.monotonicMs() - startMs > STEADY_MS) failures = 0
-      const pauseMs = pauseAfter(failures, this.#servers.links.length, pauseMaxMs)
+      const pauseMs = failoverBackoffMs(failures, this.#servers.links.length, pauseMaxMs)
       if (pauseMs > 0) await pause(this.#options, pauseMs, this.#closed.signal, signal)
     }
   }
@@ -213,12 +213,12 @@ export class Endpoints {
    */
   #leave(link: Link, error: unknown): void {
     const { links } = this.#servers
-    if (isTransient(error)) this.#servers.leaveAlone(link)
+    if (isTransient(error)) this.#servers.avoid(link)
     else this.#servers.prefer(links[(links.indexOf(link) + 1) % links.length]!)
   }
 
   #mayWorkElsewhere(error: unknown): boolean {
-    return isInterruption(error) || (messageIn(error) === LEARNER && this.urls.length > 1)
+    return isInterruption(error) || (etcdErrorMessage(error) === LEARNER_ERROR_MESSAGE && this.urls.length > 1)
   }
 
   /** Resolves with a link that has a connection, which is then the one in use. */
@@ -234,7 +234,7 @@ export class Endpoints {
       decided.abort()
       return inUse
     })
-    const headStart = pause(this.#options, HEAD_START_MS, decided.signal, signal)
+    const headStart = pause(this.#options, FIRST_ENDPOINT_HEAD_START_MS, decided.signal, signal)
     const others = [...links.slice(at + 1), ...links.slice(0, at)].map(async (link) => {
       await headStart
       if (isConnected) return inUse
@@ -262,7 +262,8 @@ export class Endpoints {
     } catch (error) {
       onFailure?.()
       const leftMs = untilMs - clock.monotonicMs()
-      if (!redials || leftMs < HEAD_START_MS || !(error instanceof NotSent) || error.isLasting) throw error
+      if (!redials || leftMs < FIRST_ENDPOINT_HEAD_START_MS || !(error instanceof NotSent) || error.isLasting)
+        throw error
       await link.dial?.(leftMs, true)
     }
   }

@@ -13,10 +13,10 @@ import type { Clock, Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type LinkOptions, NotSent } from '../link/link.js'
-import { LEARNER, REQUIRE_LEADER, hasCode, messageIn } from '../link/retry.js'
+import { LEARNER_ERROR_MESSAGE, REQUIRE_LEADER, hasCode, etcdErrorMessage } from '../link/retry.js'
 
 /** Shortest wait for a response before another member is tried. */
-export const ATTEMPT_MS = 400
+export const FAILOVER_DELAY_MS = 400
 const PATIENCE_MS_MAX = 8_000
 /** A member with streams is probed after one whole interval without a response. */
 const QUIET_MS = 1_000
@@ -33,7 +33,7 @@ const { ClusterService, MemberListRequest } = etcdserverpb
  * responses are quick.
  */
 export class AdaptiveTimeout {
-  #ms = ATTEMPT_MS
+  #ms = FAILOVER_DELAY_MS
 
   get ms(): number {
     return this.#ms
@@ -45,16 +45,16 @@ export class AdaptiveTimeout {
   }
 
   responded(tookMs: number): void {
-    this.#ms = Math.min(this.#ms, Math.max(ATTEMPT_MS, 4 * tookMs))
+    this.#ms = Math.min(this.#ms, Math.max(FAILOVER_DELAY_MS, 4 * tookMs))
   }
 }
 
 /** Ends a stream with the error, after which its owner opens another one. */
-export type Move = (error: EtcdError) => void
+export type StreamFailover = (error: EtcdError) => void
 
 /** The probing state of one member, with the streams and calls to move if it hangs. */
-export class Health {
-  readonly streams = new Set<Move>()
+export class MemberProbeState {
+  readonly streams = new Set<StreamFailover>()
   /** Set if a response has arrived since the last interval or probe began. */
   isHeard = false
   /** With a single endpoint: a callback for each call in flight, which runs when the connection is replaced. */
@@ -74,7 +74,7 @@ export interface ProbesOptions {
 export class Probes {
   readonly #options: ProbesOptions
   readonly #patience = new AdaptiveTimeout()
-  readonly #healths = new WeakMap<Link, Health>()
+  readonly #healths = new WeakMap<Link, MemberProbeState>()
   /** Cancels the probes in flight. */
   readonly #cancels = new Set<() => void>()
   #isClosed = false
@@ -83,14 +83,14 @@ export class Probes {
     this.#options = options
   }
 
-  of(link: Link): Health {
+  of(link: Link): MemberProbeState {
     let health = this.#healths.get(link)
-    if (health === undefined) this.#healths.set(link, (health = new Health()))
+    if (health === undefined) this.#healths.set(link, (health = new MemberProbeState()))
     return health
   }
 
   /** Registers a stream until the returned function is called. */
-  guard(link: Link, move: Move): () => void {
+  guard(link: Link, move: StreamFailover): () => void {
     const health = this.of(link)
     health.streams.add(move)
     this.schedule(link)
@@ -110,7 +110,7 @@ export class Probes {
       health.timer = undefined
       if (health.streams.size + health.calls.size === 0) return
       // Also probes a responsive member while the timeout is raised, since only a quick probe lowers it again.
-      if (!health.isHeard || this.#patience.ms > ATTEMPT_MS) this.suspect(link)
+      if (!health.isHeard || this.#patience.ms > FAILOVER_DELAY_MS) this.suspect(link)
       if (health.probe === undefined) health.isHeard = false
       this.schedule(link)
     })
@@ -146,7 +146,7 @@ export class Probes {
     for (const cancel of this.#cancels) cancel()
   }
 
-  #probe(link: Link, health: Health): Promise<boolean> {
+  #probe(link: Link, health: MemberProbeState): Promise<boolean> {
     const { clock } = this.#options
     const isAlone = !this.#options.hasChoice()
     const [startMs, limitMs] = [clock.monotonicMs(), Math.max(this.#patience.ms, isAlone ? ALONE_MS : 0)]
@@ -208,6 +208,6 @@ const responds = async (link: Link, signal: AbortSignal): Promise<boolean> =>
 
 /** Tells whether a member reaches a quorum and accepts writes. One that knows no leader says so at once. */
 export const canServe = async (link: Link, signal: AbortSignal): Promise<boolean> => {
-  const error = await probe(link, { signal, headers: REQUIRE_LEADER, connectMs: ATTEMPT_MS })
-  return isResponse(error) && messageIn(error) !== LEARNER
+  const error = await probe(link, { signal, headers: REQUIRE_LEADER, connectMs: FAILOVER_DELAY_MS })
+  return isResponse(error) && etcdErrorMessage(error) !== LEARNER_ERROR_MESSAGE
 }

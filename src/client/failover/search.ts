@@ -6,22 +6,22 @@
 
 import type { Link } from '../link/link.js'
 import { backOffMs } from '../link/retry.js'
-import { type Waiting, pause } from '../link/signals.js'
+import { type PauseEnvironment, pause } from '../link/signals.js'
 import { canServe } from './probes.js'
 
 /** The first link is tried this long before the others, so that it is the one chosen when all are healthy. */
-export const HEAD_START_MS = 50
+export const FIRST_ENDPOINT_HEAD_START_MS = 50
 const PAUSE_MS_MAX = 200
 
 /** Probes all links, and repeats the probes that fail. Ends when one succeeds, all have failed, or nobody waits. */
-export class Search {
-  readonly #waiting: Waiting
+export class HealthyMemberSearch {
+  readonly #waiting: PauseEnvironment
   readonly #over = new AbortController()
   readonly #failed = new Set<Link>()
   readonly #firstFailure = new AbortController()
   #waiters = 0
 
-  constructor(waiting: Waiting) {
+  constructor(waiting: PauseEnvironment) {
     this.#waiting = waiting
   }
 
@@ -33,7 +33,7 @@ export class Search {
   start(links: readonly Link[], onFound: (link: Link) => void): this {
     const probe = async (link: Link): Promise<void> => {
       const { signal } = this.#over
-      if (link !== links[0]) await pause(this.#waiting, HEAD_START_MS, signal, this.#firstFailure.signal)
+      if (link !== links[0]) await pause(this.#waiting, FIRST_ENDPOINT_HEAD_START_MS, signal, this.#firstFailure.signal)
       for (let failures = 0; !this.isOver; failures++) {
         const isFound = await canServe(link, signal)
         if (signal.aborted) return

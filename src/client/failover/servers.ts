@@ -3,7 +3,7 @@
 // Calls are repeated within their timeout if they change nothing, if repeating them has no further effect, or if the
 // server cannot have executed them. Every other call fails with UNAVAILABLE, and may have happened.
 //
-// A server that hangs returns no error. After `ATTEMPT_MS` without a response, later calls use the next server, and a
+// A server that hangs returns no error. After `FAILOVER_DELAY_MS` without a response, later calls use the next server, and a
 // repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
 // may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
 //
@@ -14,11 +14,18 @@
 import { type Clock, type Timer, pause as pauseUntil } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { type ClientEvent, EtcdError } from '../api.js'
-import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
-import { ATTEMPT_MS, AdaptiveTimeout, Probes, canServe } from './probes.js'
-import { Search } from './search.js'
-import { HAS_CHOICE, LEARNER, NO_LEADER, REDIRECT, REQUIRE_LEADER, backOffMs } from '../link/retry.js'
-import { type Waiting, pause, shared } from '../link/signals.js'
+import { type Link, type TypedMethod, NotSent, type ServiceName } from '../link/link.js'
+import { FAILOVER_DELAY_MS, AdaptiveTimeout, Probes, canServe } from './probes.js'
+import { HealthyMemberSearch } from './search.js'
+import {
+  ALLOW_REDIRECT_HEADERS,
+  LEARNER_ERROR_MESSAGE,
+  NO_LEADER,
+  REDIRECT_MESSAGE,
+  REQUIRE_LEADER,
+  backOffMs,
+} from '../link/retry.js'
+import { type PauseEnvironment, pause, withoutListenerLimit } from '../link/signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
 const REST_MS = 10_000
@@ -32,7 +39,7 @@ const NO_RESPONSE = 'no answer yet'
 /** Reason with which a stream is canceled after its last read. Nobody sees it. */
 const ENDED = Symbol('ended')
 
-export interface ServersOptions extends Waiting {
+export interface ServersOptions extends PauseEnvironment {
   readonly links: readonly Link[]
   /** Makes the client return to the first link whenever it can serve again. Open streams stay where they are. */
   readonly prefersFirst?: boolean | undefined
@@ -40,7 +47,7 @@ export interface ServersOptions extends Waiting {
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
-export interface Attempts {
+export interface AttemptOptions {
   readonly signal: AbortSignal | undefined
   /** Allows the call to be executed twice. */
   readonly repeatable: boolean
@@ -83,7 +90,7 @@ export class Servers {
   #inUse: Link
   /** True from a failover until a server has answered a probe. Writes and streams wait meanwhile. */
   #isInDoubt = false
-  #search: Search | undefined
+  #search: HealthyMemberSearch | undefined
   /** Time at which each link that did not respond may be used again. */
   readonly #restUntilMs = new WeakMap<Link, number>()
   /** Cancels the loop of `#returnToFirst`. Set while the client is away from its preferred server. */
@@ -117,7 +124,7 @@ export class Servers {
   }
 
   #demands(): Readonly<Record<string, string>> {
-    return this.#links.length > 1 ? HAS_CHOICE : REQUIRE_LEADER
+    return this.#links.length > 1 ? ALLOW_REDIRECT_HEADERS : REQUIRE_LEADER
   }
 
   /** Replaces the given or the discovered links. Dropped links are closed: their calls finish, their streams move. */
@@ -162,13 +169,13 @@ export class Servers {
   /** @throws EtcdError, or the reason of the signal */
   async unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    { signal, repeatable, local, timeoutMs, closed, headers: given }: Attempts,
+    { signal, repeatable, local, timeoutMs, closed, headers: given }: AttemptOptions,
   ): Promise<Res> {
     const { clock } = this.#options
     const untilMs = clock.monotonicMs() + timeoutMs
-    shared(signal)
+    withoutListenerLimit(signal)
     const headers = { ...given, ...(local ? ANY_MEMBER : this.#demands()) }
     const isLarge = repeatable && mayBeLarge(request)
     /** Attempts in flight. Those that may race with an attempt at another server have a controller to cancel them. */
@@ -180,7 +187,7 @@ export class Servers {
       const options = {
         signal: own?.signal ?? signal,
         timeoutMs: untilMs - clock.monotonicMs(),
-        connectMs: hasChoice ? ATTEMPT_MS : undefined,
+        connectMs: hasChoice ? FAILOVER_DELAY_MS : undefined,
         headers,
       }
       const attempt: Promise<AttemptOutcome<Res>> = link.unary(service, method, request, options).then(
@@ -215,9 +222,9 @@ export class Servers {
         const { error } = outcome
         const reason = this.#lost(outcome.link, error)
         const said = reason?.message
-        const isRefused = said === LEARNER || said === REDIRECT || (said === NO_LEADER && !local)
+        const isRefused = said === LEARNER_ERROR_MESSAGE || said === REDIRECT_MESSAGE || (said === NO_LEADER && !local)
         const mayRepeat = repeatable || error instanceof NotSent || isRefused
-        const pauseMs = pauseAfter(attempt, this.#links.length)
+        const pauseMs = failoverBackoffMs(attempt, this.#links.length)
         if (error instanceof NotSent && error.isLasting) useless = [...useless, outcome.link]
         const isHopeless = this.#links.every((each) => useless.includes(each))
         if (reason === undefined || isHopeless || !mayRepeat || clock.monotonicMs() + pauseMs >= untilMs) {
@@ -243,7 +250,7 @@ export class Servers {
     const untilMs = clock.monotonicMs() + timeoutMs
     if (this.#search?.isOver !== false) {
       const links = [...new Set([this.#inUse, ...this.#links])]
-      this.#search = new Search(this.#options).start(links, (link) => {
+      this.#search = new HealthyMemberSearch(this.#options).start(links, (link) => {
         this.prefer(link)
         this.#isInDoubt = false
       })
@@ -283,13 +290,13 @@ export class Servers {
           this.#lost(link, signal!.reason)
         }
         const wait = (): void => {
-          timer = this.#options.clock.after(ATTEMPT_MS * 2 ** Math.min(attempt, 4), () => void onLate())
+          timer = this.#options.clock.after(FAILOVER_DELAY_MS * 2 ** Math.min(attempt, 4), () => void onLate())
         }
         const onLate = async (): Promise<void> => {
           const isBusy = isLarge && (await this.#probes.isAlive(link))
           if (isOver) return
           if (isBusy) return wait()
-          this.leaveAlone(link)
+          this.avoid(link)
           giveWay()
         }
         // Passes `resolve` unwrapped: only then does V8 include the callers in an error's async stack trace.
@@ -312,7 +319,7 @@ export class Servers {
   /** Opens a stream at the server in use, without retries. `Channel.stream` has the contract. */
   async *stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
@@ -340,13 +347,13 @@ export class Servers {
     signal.throwIfAborted()
     // Only bidirectional streams are moved away from a hanging server, since their callers know how to resume.
     const unguard = method.kind === 'bidi_stream' ? this.#probes.guard(link, move) : undefined
-    shared(signal).addEventListener('abort', onAbort)
+    withoutListenerLimit(signal).addEventListener('abort', onAbort)
     const [startMs, limitMs] = [clock.monotonicMs(), this.#patience.ms]
     if (unguard !== undefined && this.#links.length > 1) {
       timer = clock.after(limitMs, () => {
         this.#patience.missed(limitMs)
         move(new EtcdError('UNAVAILABLE', `no answer within ${limitMs} ms`))
-        this.leaveAlone(link)
+        this.avoid(link)
       })
     }
     const responses = this.streamAt(link, service, method, request, { ...options, signal: over.signal })
@@ -377,7 +384,7 @@ export class Servers {
   async *streamAt<Req, Res>(
     link: Link,
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     { signal, headers, onOpen, onBytes, isBackground }: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
@@ -395,7 +402,7 @@ export class Servers {
 
   /** Reports that a response on a stream of `streamAt` is overdue. */
   onLate(link: Link, service: ServiceName, method: Named): void {
-    this.leaveAlone(link)
+    this.avoid(link)
     this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_RESPONSE))
   }
 
@@ -417,9 +424,9 @@ export class Servers {
   #lost(link: Link, error: unknown): EtcdError | undefined {
     const reason = error instanceof NotSent ? error.reason : error
     if (!(reason instanceof EtcdError)) return undefined
-    if (reason.message === LEARNER && this.#links.length > 1) {
-      this.leaveAlone(link)
-      return new EtcdError('UNAVAILABLE', LEARNER)
+    if (reason.message === LEARNER_ERROR_MESSAGE && this.#links.length > 1) {
+      this.avoid(link)
+      return new EtcdError('UNAVAILABLE', LEARNER_ERROR_MESSAGE)
     }
     const isLost = reason.code === 'UNAVAILABLE'
     // After a timeout the server may still be available, but another one may be faster.
@@ -431,7 +438,7 @@ export class Servers {
   }
 
   /** Avoids `link` for `REST_MS`, and probes it. */
-  leaveAlone(link: Link): void {
+  avoid(link: Link): void {
     this.#rest(link)
     this.#probes.suspect(link)
   }
@@ -467,5 +474,5 @@ const mayBeLarge = (request: unknown): boolean => {
 }
 
 /** Returns the backoff after a failed attempt: 0 until every server has been tried once. */
-export const pauseAfter = (attempt: number, links: number, maxMs = PAUSE_MS_MAX): number =>
+export const failoverBackoffMs = (attempt: number, links: number, maxMs = PAUSE_MS_MAX): number =>
   attempt + 1 < links ? 0 : backOffMs(attempt - links, maxMs)

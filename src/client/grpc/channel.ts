@@ -13,9 +13,9 @@ import {
 } from '@grpc/grpc-js'
 import type { ClientEndpoint } from '../../base/index.js'
 import { type Clock, Code, type Codec } from '../../env/index.js'
-import type { MethodOf } from '../link/link.js'
-import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
-import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
+import type { TypedMethod } from '../link/link.js'
+import { type ClientTls, withConnectHook, credentialsOf } from './credentials.js'
+import { type Http2Session, onChunk, onEndWithoutStatus, http2SessionOf, directStreamWriter } from './internals.js'
 import type { TargetResolver } from './resolver.js'
 import { routeTo } from './route.js'
 import type { ReplacedConnection } from './silence-guard.js'
@@ -36,7 +36,7 @@ export interface ChannelOptions {
   readonly settings: Readonly<Record<string, number>>
 }
 
-export interface ChannelCall {
+export interface ChannelCallOptions {
   readonly signal?: AbortSignal | undefined
   /** Timeout of the whole call. Default: none. */
   readonly timeoutMs?: number | undefined
@@ -74,14 +74,14 @@ const DIAL_MS_MAX = 20_000
 const NO_STREAM_ID = /^Received RST_STREAM with code 2 triggered by internal client error: No stream ID is available/
 
 /** Returns `error` if it is a gRPC status error, otherwise undefined. */
-export const callFailure = (error: unknown): CallFailure | undefined =>
+export const asCallFailure = (error: unknown): CallFailure | undefined =>
   error instanceof Error && 'code' in error && 'details' in error ? (error as CallFailure) : undefined
 
 /**
  * Tells whether a call was not sent because its connection has used up HTTP/2's 2^30 stream IDs. grpc-js does not
  * replace such a connection by itself.
  */
-export const lacksStreamId = ({ code, details }: Pick<CallFailure, 'code' | 'details'>): boolean =>
+export const isOutOfStreamIds = ({ code, details }: Pick<CallFailure, 'code' | 'details'>): boolean =>
   code === Code.internal && NO_STREAM_ID.test(details)
 
 /**
@@ -127,7 +127,7 @@ export class GrpcChannel {
       ...settings,
     }
     this.#newClient = () => {
-      const noting = connectingBy(route.credentials, (socket, connector) => {
+      const noting = withConnectHook(route.credentials, (socket, connector) => {
         // grpc-js forgets a socket that connects after its channel was closed, and leaves it open.
         if (stateOf(client) === connectivityState.SHUTDOWN) {
           socket.destroy()
@@ -175,7 +175,7 @@ export class GrpcChannel {
     else this.#checkConnectivity?.()
     this.#closeRetired()
     const ping = (): void => {
-      const session = [...calls.keys()].map(sessionOf).findLast((each) => each?.destroyed === false)
+      const session = [...calls.keys()].map(http2SessionOf).findLast((each) => each?.destroyed === false)
       session?.ping(() => undefined)
     }
     return { socket, ping, requestBytes: [...calls.values()].reduce((sum, bytes) => sum + bytes, 0) }
@@ -197,7 +197,7 @@ export class GrpcChannel {
 
   /** Replaces a connection that has run out of stream IDs. Only the first call that fails on it does so. */
   #maybeRedial(client: Client, ended: Pick<CallFailure, 'code' | 'details'>): void {
-    if (client === this.#client && lacksStreamId(ended)) this.redial()
+    if (client === this.#client && isOutOfStreamIds(ended)) this.redial()
   }
 
   #closeRetired(): void {
@@ -264,9 +264,9 @@ export class GrpcChannel {
   /** Bypasses `makeUnaryRequest`, which adds a stack trace, an emitter and interceptors to each call. */
   unary<Req, Res>(
     service: string,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    call: ChannelCall,
+    call: ChannelCallOptions,
     token = '',
   ): Promise<Res> {
     const { signal } = call
@@ -289,12 +289,12 @@ export class GrpcChannel {
           this.#hold(-1)
           this.#maybeRedial(client, ended)
           signal?.removeEventListener('abort', cancel)
-          if (code !== status.OK) return reject(failureOf(code, details, trailers))
-          if (received === undefined) return reject(failureOf(status.UNIMPLEMENTED, 'No message received'))
+          if (code !== status.OK) return reject(createCallFailure(code, details, trailers))
+          if (received === undefined) return reject(createCallFailure(status.UNIMPLEMENTED, 'No message received'))
           try {
             resolve(decode(method.response, received))
           } catch (error) {
-            reject(failureOf(status.INTERNAL, `Response message parsing error: ${(error as Error).message}`))
+            reject(createCallFailure(status.INTERNAL, `Response message parsing error: ${(error as Error).message}`))
           }
         },
       })
@@ -310,9 +310,9 @@ export class GrpcChannel {
    */
   open<Req, Res>(
     service: string,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    call: ChannelCall,
+    call: ChannelCallOptions,
     token: string,
     onOpen?: (send: (request: Req) => void) => void,
   ): ResponseStream<Res> {
@@ -354,14 +354,14 @@ export class GrpcChannel {
   }
 
   /** Lets the process exit while only background streams are open. */
-  #count(stream: ClientReadableStream<unknown>, { isBackground = false }: ChannelCall): void {
+  #count(stream: ClientReadableStream<unknown>, { isBackground = false }: ChannelCallOptions): void {
     if (!isBackground) {
       this.#hold(1)
       stream.once('status', () => this.#hold(-1))
       return
     }
     stream.once('metadata', () => {
-      const session = sessionOf(stream)
+      const session = http2SessionOf(stream)
       if (session === undefined) return
       this.#background.set(stream, session)
       if (this.#foreground === 0) session.unref()
@@ -379,7 +379,7 @@ export class GrpcChannel {
     }
   }
 
-  #deadline({ timeoutMs = Infinity }: ChannelCall): number {
+  #deadline({ timeoutMs = Infinity }: ChannelCallOptions): number {
     return this.#clock.wallMs() + timeoutMs
   }
 }
@@ -391,8 +391,8 @@ const stateOf = (client: Client): connectivityState => client.getChannel().getCo
 const keptOpen = <Req>(stream: ClientDuplexStream<Req, unknown>, codec: Codec<Req>): ((request: Req) => void) => {
   let write: ((message: Uint8Array) => void) | undefined
   stream.once('metadata', () => {
-    write = writerOf(stream)
-    onHalfEnd(stream, () => {
+    write = directStreamWriter(stream)
+    onEndWithoutStatus(stream, () => {
       const failure = { code: status.UNAVAILABLE, details: 'the stream ended without a status' }
       stream.prependOnceListener('error', (error) => Object.assign(error, failure))
       stream.cancel()
@@ -405,7 +405,7 @@ const keptOpen = <Req>(stream: ClientDuplexStream<Req, unknown>, codec: Codec<Re
   }
 }
 
-const metadataOf = ({ headers = {} }: ChannelCall, token: string): Metadata => {
+const metadataOf = ({ headers = {} }: ChannelCallOptions, token: string): Metadata => {
   const metadata = new Metadata()
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value)
   if (token !== '') metadata.set('token', token)
@@ -413,7 +413,7 @@ const metadataOf = ({ headers = {} }: ChannelCall, token: string): Metadata => {
 }
 
 /** Builds the error that grpc-js would create for this status. */
-export const failureOf = (code: number, details: string, metadata = new Metadata()): CallFailure =>
+export const createCallFailure = (code: number, details: string, metadata = new Metadata()): CallFailure =>
   Object.assign(new Error(`${code} ${status[code]}: ${details}`), { code, details, metadata })
 
 const encode = <T>(codec: Codec<T>, message: T): Buffer => {

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type ChannelCredentials, credentials } from '@grpc/grpc-js'
 import { type ClientEndpoint, isIp } from '../../base/index.js'
-import { type ServerChecks, serverRefusal, trustingContext } from '../../trust/index.js'
+import { type ServerVerifyOptions, serverCertificateError, deferredVerifyContext } from '../../trust/index.js'
 
 export interface ClientTls {
   /** CA certificates in PEM. If undefined, `DefaultCas` decides which CAs are trusted. */
@@ -42,7 +42,7 @@ export const credentialsOf = (
 ): ChannelCredentials => {
   if (!(secure ?? tls !== undefined)) return credentials.createInsecure()
   let last = sslOf(tls ?? {}, defaults)
-  return connectingBy(last.credentials, async (socket, connector, parts) => {
+  return withConnectHook(last.credentials, async (socket, connector, parts) => {
     if (tls?.again === undefined) return connectTo(socket, withoutIpName(connector), last.checks)
     try {
       last = sslOf(await tls.again(), defaults)
@@ -56,7 +56,7 @@ export const credentialsOf = (
 
 /** Returns credentials that leave the TLS handshake to the given function. */
 export const handshakeCredentials = (handshake: TlsHandshake): ChannelCredentials => {
-  const own = connectingBy(credentials.createInsecure(), async (socket) => ({
+  const own = withConnectHook(credentials.createInsecure(), async (socket) => ({
     socket: await handshake(socket),
     secure: true,
   }))
@@ -65,7 +65,7 @@ export const handshakeCredentials = (handshake: TlsHandshake): ChannelCredential
 }
 
 /** Wraps `inner` so that `connect` handles each new socket. `target` overrides the server name for TLS. */
-export const connectingBy = (
+export const withConnectHook = (
   inner: ChannelCredentials,
   connect: (socket: Socket, connector: Connector, parts: ConnectorParts) => ReturnType<Connector['connect']>,
   target?: ConnectorParts[0],
@@ -94,30 +94,30 @@ export const connectingBy = (
 function sslOf(
   { ca, cert, key, problem, skipVerify }: ClientTls,
   defaults: DefaultCas,
-): { readonly credentials: ChannelCredentials; readonly checks?: ServerChecks } {
+): { readonly credentials: ChannelCredentials; readonly checks?: ServerVerifyOptions } {
   if (problem !== undefined) throw new Error(problem)
   const checks = { ca, rejectUnauthorized: skipVerify !== true }
   // A key without a certificate, or the reverse, also goes to `createSsl`, which throws the error for it.
   if ((ca === undefined && defaults === 'runtime') || (cert === undefined) !== (key === undefined)) {
     return { credentials: credentials.createSsl(ca ?? null, key ?? null, cert ?? null, checks) }
   }
-  const context = trustingContext({ ...checks, cert, key, ciphers: process.env.GRPC_SSL_CIPHER_SUITES })
+  const context = deferredVerifyContext({ ...checks, cert, key, ciphers: process.env.GRPC_SSL_CIPHER_SUITES })
   return { credentials: credentials.createFromSecureContext(context, { rejectUnauthorized: false }), checks }
 }
 
-/** Performs the TLS handshake. With `checks`, `serverRefusal` then verifies the server's certificate. */
+/** Performs the TLS handshake. With `checks`, `serverCertificateError` then verifies the server's certificate. */
 async function connectTo(
   socket: Socket,
   connector: Connector,
-  checks: ServerChecks | undefined,
+  checks: ServerVerifyOptions | undefined,
 ): ReturnType<Connector['connect']> {
   const connected = await connector.connect(socket)
   if (checks === undefined) return connected
-  const { connectionOptions } = connector as { connectionOptions?: ServerChecks }
+  const { connectionOptions } = connector as { connectionOptions?: ServerVerifyOptions }
   const refusal =
     connectionOptions === undefined
       ? new Error('grpc-js does not tell the name of the server')
-      : serverRefusal(connected.socket as TLSSocket, { ...connectionOptions, ...checks })
+      : serverCertificateError(connected.socket as TLSSocket, { ...connectionOptions, ...checks })
   if (refusal === undefined) return connected
   connected.socket.destroy()
   throw refusal

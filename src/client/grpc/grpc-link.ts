@@ -1,10 +1,10 @@
 // Link to an etcd server over gRPC.
 
-import { losesTls, parseEndpoint } from '../../base/index.js'
+import { isTlsDowngrade, parseEndpoint } from '../../base/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClientEvent } from '../api.js'
-import { GrpcChannel, callFailure, lacksStreamId } from './channel.js'
+import { GrpcChannel, asCallFailure, isOutOfStreamIds } from './channel.js'
 import {
   type ClientTls,
   type DefaultCas,
@@ -12,9 +12,16 @@ import {
   credentialsOf,
   handshakeCredentials,
 } from './credentials.js'
-import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../link/link.js'
+import {
+  type Link,
+  type LinkOptions,
+  type TypedMethod,
+  NotSent,
+  type ServiceName,
+  etcdErrorFromCode,
+} from '../link/link.js'
 import type { TargetResolver } from './resolver.js'
-import { SilenceGuard, closeIfDead } from './silence-guard.js'
+import { DeadConnectionDetector, closeIfDead } from './silence-guard.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {
@@ -22,7 +29,7 @@ export interface GrpcLinkOptions {
   readonly endpoint: string
   /**
    * The user's endpoints, if `endpoint` may come from the member list. When they use TLS and `endpoint` does not, it is
-   * sent no password or token (`losesTls`).
+   * sent no password or token (`isTlsDowngrade`).
    */
   readonly given?: readonly string[] | undefined
   /** IP address to dial in place of the endpoint's host. */
@@ -73,8 +80,8 @@ const NOT_CONNECTED = /No connection established/
 const BROKEN_OFF =
   /^(?:Received RST_STREAM|Call cancelled$|Bandwidth exhausted or memory limit exceeded$|No status information in HTTP trailers)/
 
-/** Cause and remedy for a call that was not sent because of `losesTls`. */
-export const WITHHELD =
+/** Cause and remedy for a call that was not sent because of `isTlsDowngrade`. */
+export const CREDENTIALS_WITHHELD_MESSAGE =
   'it has no TLS, so it gets no password or token; advertise an https URL, or add this one to the endpoints'
 
 /** Reports whether a request logs in or sets a password. */
@@ -85,7 +92,7 @@ export class GrpcLink implements Link {
   readonly #clock: LoginClock
   readonly #channel: GrpcChannel
   readonly #calls: UserChannel
-  readonly #guard: SilenceGuard | undefined
+  readonly #guard: DeadConnectionDetector | undefined
   readonly #explain: GrpcLinkOptions['explain']
   readonly #losesTls: boolean
   readonly #hasUser: boolean
@@ -98,7 +105,7 @@ export class GrpcLink implements Link {
     this.#clock = clock
     this.#explain = options.explain
     this.endpoint = endpoint
-    this.#losesTls = losesTls(endpoint, options.given ?? [], tls !== undefined)
+    this.#losesTls = isTlsDowngrade(endpoint, options.given ?? [], tls !== undefined)
     this.#hasUser = user !== undefined
     const parsed = parseEndpoint(endpoint)
     const credentials = handshake ? handshakeCredentials(handshake) : credentialsOf(parsed, tls, defaultCas)
@@ -112,14 +119,14 @@ export class GrpcLink implements Link {
     this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, isDirect, resolver, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (pingMs > 0 && keepaliveTimeoutMs !== undefined)
-      this.#guard = new SilenceGuard(this.#channel, clock, pingMs + keepaliveTimeoutMs)
+      this.#guard = new DeadConnectionDetector(this.#channel, clock, pingMs + keepaliveTimeoutMs)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
   }
 
   async unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
@@ -137,7 +144,7 @@ export class GrpcLink implements Link {
 
   async *stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
@@ -164,7 +171,7 @@ export class GrpcLink implements Link {
     const { name, methods } = etcdserverpb.MaintenanceService
     const failure = await this.#channel
       .unary(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
-      .then(() => undefined, callFailure)
+      .then(() => undefined, asCallFailure)
     if (this.#channel.connect()) return
     throw failure?.code === Code.unavailable ? this.#notConnected(failure.details) : this.#noAnswer()
   }
@@ -196,7 +203,7 @@ export class GrpcLink implements Link {
   /** Keeps passwords and tokens from a learned endpoint without TLS. Throws `NotSent`, so that another one is tried. */
   #withholdSecrets(request?: unknown, options?: LinkOptions): void {
     if (this.#losesTls && (this.#hasUser || options?.headers.token !== undefined || hasPassword(request)))
-      throw new NotSent(`no connection to ${this.endpoint}: ${WITHHELD}`)
+      throw new NotSent(`no connection to ${this.endpoint}: ${CREDENTIALS_WITHHELD_MESSAGE}`)
   }
 
   /** @throws NotSent */
@@ -216,12 +223,12 @@ export class GrpcLink implements Link {
   }
 
   #failureOf(error: unknown): unknown {
-    const failure = callFailure(error)
+    const failure = asCallFailure(error)
     if (failure === undefined) return error
-    if (lacksStreamId(failure)) return new NotSent(`the connection to ${this.endpoint} has used up its stream IDs`)
+    if (isOutOfStreamIds(failure)) return new NotSent(`the connection to ${this.endpoint} has used up its stream IDs`)
     const { code, details } = failure
     if (code === Code.unavailable && NOT_CONNECTED.test(details)) return this.#notConnected(details)
-    return errorOf(BROKEN_OFF.test(details) ? Code.unavailable : code, details)
+    return etcdErrorFromCode(BROKEN_OFF.test(details) ? Code.unavailable : code, details)
   }
 }
 

@@ -3,7 +3,7 @@ import { type ServerHttp2Stream, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
-import { onHalfEnd } from './internals.js'
+import { onEndWithoutStatus } from './internals.js'
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
 
@@ -19,7 +19,7 @@ const halfEnds = async (end: (stream: ServerHttp2Stream) => void): Promise<unkno
     return await new Promise((resolve) => {
       call.once('error', ({ code }: Error & { code: number }) => resolve(code))
       call.once('metadata', () => {
-        const isDetected = onHalfEnd(call, () => resolve('without a status'))
+        const isDetected = onEndWithoutStatus(call, () => resolve('without a status'))
         if (!isDetected) resolve('the fields of grpc-js have changed: internals.ts has to follow')
       })
     })
@@ -56,5 +56,5 @@ t.test('ignores calls without the expected fields', async (t) => {
     { nextCall: { http2Stream: null, finalStatus: null } },
     { nextCall: { http2Stream: stream } },
   ]
-  for (const call of calls) t.equal(onHalfEnd(call, t.fail), false)
+  for (const call of calls) t.equal(onEndWithoutStatus(call, t.fail), false)
 })

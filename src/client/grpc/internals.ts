@@ -32,7 +32,7 @@ const DEPTH_MAX = 20
  * Runs `onEnd` when the server has ended its side without a status. `call` must have received its metadata. Returns
  * false if that cannot be detected.
  */
-export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
+export const onEndWithoutStatus = (call: object, onEnd: () => void): boolean => {
   const innermost = innermostOf(call, DEPTH_MAX)
   innermost?.http2Stream.once('end', () => {
     if (innermost.finalStatus === null) onEnd()
@@ -45,13 +45,14 @@ export const onChunk = (call: object, listener: () => void): void =>
   void innermostOf(call, DEPTH_MAX)?.http2Stream.on('data', listener)
 
 /** Returns the connection of a call that has been sent. grpc-js has no option to `unref` a call, or to ping at once. */
-export const sessionOf = (call: object): Http2Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
+export const http2SessionOf = (call: object): Http2Session | undefined =>
+  innermostOf(call, DEPTH_MAX)?.http2Stream.session
 
 /**
  * Returns a function that writes messages straight to the HTTP/2 stream of a call that has received its metadata.
  * grpc-js sends a message only after the one before has left, which costs a system call for each.
  */
-export const writerOf = (call: object): ((message: Uint8Array) => void) | undefined => {
+export const directStreamWriter = (call: object): ((message: Uint8Array) => void) | undefined => {
   const stream = innermostOf(call, DEPTH_MAX)?.http2Stream
   if (stream === undefined) return undefined
   return (message) => {

@@ -5,7 +5,7 @@ import t from 'tap'
 import { rejects } from '#support/match.js'
 import { stayAwake, systemClock as clock } from '../../host/index.js'
 import { GrpcLink } from './grpc-link.js'
-import { resolverOf } from './resolver.js'
+import { createTargetResolver } from './resolver.js'
 
 const PATIENT_MS = 60_000
 
@@ -20,7 +20,7 @@ t.test('a link dials the addresses of its lookup, and asks again after a failure
     return ['127.0.0.1']
   }
   const endpoint = `localhost:${(server.address() as AddressInfo).port}`
-  const link = new GrpcLink({ clock, endpoint, resolver: resolverOf({ addresses: lookup, clock }) })
+  const link = new GrpcLink({ clock, endpoint, resolver: createTargetResolver({ addresses: lookup, clock }) })
   t.teardown(() => void (link.close(), server.close()))
   await link.dial(PATIENT_MS, true)
   t.strictSame(asked, ['localhost', 'localhost'])
@@ -34,7 +34,7 @@ t.test('a failed dial has the reason of the lookup, or of the address', async (t
     ['localhost:65536', /: address localhost:65536: invalid port$/],
     ['', /: lookup : no such host$/],
   ] as const) {
-    const link = new GrpcLink({ clock, endpoint, resolver: resolverOf({ addresses: lookup, clock }) })
+    const link = new GrpcLink({ clock, endpoint, resolver: createTargetResolver({ addresses: lookup, clock }) })
     await rejects(t, link.dial(PATIENT_MS, false), { message }, endpoint)
     link.close()
   }

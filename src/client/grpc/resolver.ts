@@ -27,7 +27,7 @@ export type TargetResolver = (target: string) => { target: string; options: obje
  * Registers the resolver with grpc-js. Links take the result as an option instead of importing this file, which keeps
  * it out of the client package.
  */
-export function resolverOf(lookup: NameLookup): TargetResolver {
+export function createTargetResolver(lookup: NameLookup): TargetResolver {
   experimental.registerResolver(SCHEME, LookupResolver)
   return (target) => {
     if (HAS_SCHEME.test(target)) return { target, options: {} }

@@ -7,7 +7,7 @@
 import type { ChannelCredentials } from '@grpc/grpc-js'
 import { type ClientEndpoint, endpointHost, joinHostPort } from '../../base/index.js'
 import { openTunnel, proxyOf } from './proxy.js'
-import { connectingBy } from './credentials.js'
+import { withConnectHook } from './credentials.js'
 
 export interface ChannelRoute {
   /** Target that the channel dials. */
@@ -29,7 +29,7 @@ export const routeTo = (
   if (address !== undefined) {
     return {
       target: `${address.includes(':') ? 'ipv6' : 'ipv4'}:${joinHostPort(address, endpointHost(endpoint)!.port)}`,
-      credentials: connectingBy(credentials, (socket, connector) => connector.connect(socket), name),
+      credentials: withConnectHook(credentials, (socket, connector) => connector.connect(socket), name),
       authority: target,
     }
   }
@@ -37,7 +37,7 @@ export const routeTo = (
   if (proxy === undefined) return { target, credentials }
   return {
     target: `${proxy.hostname}:${proxy.port || (proxy.protocol === 'https:' ? 443 : 80)}`,
-    credentials: connectingBy(
+    credentials: withConnectHook(
       credentials,
       async (socket, connector) => {
         await openTunnel(socket, proxy, /:\d+$/.test(target) ? target : `${target}:443`)

@@ -52,7 +52,7 @@ export function closeIfDead(old: ReplacedConnection, isConnected: () => boolean,
   awaitNew()
 }
 
-export class SilenceGuard {
+export class DeadConnectionDetector {
   readonly #channel: GuardedChannel
   readonly #clock: Pick<Clock, 'after'>
   readonly #limitMs: number

@@ -2,7 +2,7 @@ import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { Code } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { type ChannelCall, type GrpcChannel, failureOf } from './channel.js'
+import { type ChannelCallOptions, type GrpcChannel, createCallFailure } from './channel.js'
 import { UserChannel } from './user-channel.js'
 
 const { KVService, RangeRequest } = etcdserverpb
@@ -10,10 +10,10 @@ const { KVService, RangeRequest } = etcdserverpb
 /** Starts calls, given as `[startMs, timeoutMs]`, at a server that responds to each request after `delayMs`. */
 const outcomesOf = async (delayMs: () => number, calls: readonly (readonly [number, number])[]): Promise<string[]> => {
   const clock = new HandClock()
-  const unary = (_service: string, _method: unknown, _request: unknown, { timeoutMs = Infinity }: ChannelCall) =>
+  const unary = (_service: string, _method: unknown, _request: unknown, { timeoutMs = Infinity }: ChannelCallOptions) =>
     new Promise((resolve, reject) => {
       clock.after(delayMs(), () => resolve({ token: 'token' }))
-      clock.after(timeoutMs, () => reject(failureOf(Code.deadlineExceeded, 'late')))
+      clock.after(timeoutMs, () => reject(createCallFailure(Code.deadlineExceeded, 'late')))
     })
   const channel = new UserChannel({ unary } as unknown as GrpcChannel, { name: 'a', password: 'b' }, clock)
   const zeroMs = clock.monotonicMs()
@@ -73,7 +73,8 @@ t.test('a call without a login is repeated while users change before it is appli
   const attemptsOf = async (refusals: number): Promise<[number, boolean]> => {
     let attempts = 0
     const unary = async (): Promise<object> => {
-      if (attempts++ < refusals) throw failureOf(Code.invalidArgument, 'etcdserver: revision of auth store is old')
+      if (attempts++ < refusals)
+        throw createCallFailure(Code.invalidArgument, 'etcdserver: revision of auth store is old')
       return {}
     }
     const calls = new UserChannel({ unary } as never, undefined, new HandClock())
@@ -89,7 +90,7 @@ t.test('a timeout ends the token only of a user who asks for that', async (t) =>
     let logins = 0
     const unary = async (_service: string, { name }: { name: string }): Promise<object> => {
       if (name === 'Authenticate') return { token: `token.${++logins}` }
-      throw failureOf(code, 'failed')
+      throw createCallFailure(code, 'failed')
     }
     const calls = new UserChannel({ unary } as never, { name: 'a', password: 'b', logsInAfterTimeout }, new HandClock())
     for (let i = 0; i < count; i++)

@@ -7,8 +7,14 @@
 import { untilAborted } from '../../base/index.js'
 import { type Clock, Code, type Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { type CallFailure, type ChannelCall, type GrpcChannel, callFailure, failureOf } from './channel.js'
-import type { MethodOf } from '../link/link.js'
+import {
+  type CallFailure,
+  type ChannelCallOptions,
+  type GrpcChannel,
+  asCallFailure,
+  createCallFailure,
+} from './channel.js'
+import type { TypedMethod } from '../link/link.js'
 
 export interface User {
   readonly name: string
@@ -56,7 +62,7 @@ export class UserChannel {
    * Logs in once for all concurrent calls, each of which waits for its own `timeoutMs`. Resolves with `''` without a
    * user, and if authentication is disabled.
    */
-  async login({ timeoutMs = LOGIN_MS, signal }: ChannelCall = {}): Promise<string> {
+  async login({ timeoutMs = LOGIN_MS, signal }: ChannelCallOptions = {}): Promise<string> {
     if (this.#token !== undefined) return this.#token
     const shared = this.#loggingIn
     if (shared === undefined) {
@@ -71,12 +77,14 @@ export class UserChannel {
     let timer: Timer | undefined
     try {
       const late = new Promise<never>((_, reject) => {
-        timer = this.#clock.after(timeoutMs, () => reject(failureOf(Code.deadlineExceeded, 'the login is late')))
+        timer = this.#clock.after(timeoutMs, () =>
+          reject(createCallFailure(Code.deadlineExceeded, 'the login is late')),
+        )
       })
       return await untilAborted(signal, Promise.race([shared, late]))
     } catch (error) {
       const leftMs = untilMs - this.#clock.monotonicMs()
-      if (callFailure(error)?.code !== Code.deadlineExceeded || leftMs <= 0) throw error
+      if (asCallFailure(error)?.code !== Code.deadlineExceeded || leftMs <= 0) throw error
       // The shared login hit the deadline of the call that started it. This call has time left, so it tries again.
       return await this.login({ timeoutMs: leftMs, signal })
     } finally {
@@ -91,9 +99,9 @@ export class UserChannel {
 
   async unary<Req, Res>(
     service: string,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    call: ChannelCall = {},
+    call: ChannelCallOptions = {},
   ): Promise<Res> {
     const startMs = this.#clock.monotonicMs()
     const isAnonymous = this.#user === undefined
@@ -104,11 +112,11 @@ export class UserChannel {
       try {
         return await this.#channel.unary(service, method, request, rest, token)
       } catch (error) {
-        const isLate = callFailure(error)?.code === Code.deadlineExceeded
+        const isLate = asCallFailure(error)?.code === Code.deadlineExceeded
         // Keeps the token if this call had to wait for the login: the timeout may be due to that wait.
         if (isLate && this.#user?.logsInAfterTimeout === true && this.#token === earlier) this.#token = undefined
         const mayRepeat = isAnonymous
-          ? callFailure(error)?.details === OLD_REVISION && attempt + 1 < CERTIFICATE_ATTEMPTS
+          ? asCallFailure(error)?.details === OLD_REVISION && attempt + 1 < CERTIFICATE_ATTEMPTS
           : this.#isRefused(error, token) && attempt === 0
         if (!mayRepeat) throw error
       }
@@ -121,9 +129,9 @@ export class UserChannel {
    */
   async *stream<Req, Res>(
     service: string,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    call: ChannelCall = {},
+    call: ChannelCallOptions = {},
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void> {
     for (let attempt = 0; ; attempt++) {
@@ -141,7 +149,9 @@ export class UserChannel {
         if (!this.#isRefused(error, token) || hasResponded) throw error
         if (attempt === 0) continue
         // Even the new token was rejected, because users changed again. UNAVAILABLE makes watches and renewals retry.
-        throw method.kind === 'bidi_stream' ? failureOf(Code.unavailable, (error as CallFailure).details) : error
+        throw method.kind === 'bidi_stream'
+          ? createCallFailure(Code.unavailable, (error as CallFailure).details)
+          : error
       } finally {
         stream.close()
       }
@@ -150,14 +160,14 @@ export class UserChannel {
 
   /** Tells whether the server has refused the token; the next call then logs in again. */
   #isRefused(error: unknown, token: string): boolean {
-    if (this.#user === undefined || !TOKEN_REFUSED.has(callFailure(error)?.details ?? '')) return false
+    if (this.#user === undefined || !TOKEN_REFUSED.has(asCallFailure(error)?.details ?? '')) return false
     // Another call may already have a new token.
     if (this.#token === token) this.#token = undefined
     return true
   }
 
   /** Returns the call's options with the timeout reduced by the time since `startMs`. */
-  #rest(call: ChannelCall, startMs: number): ChannelCall {
+  #rest(call: ChannelCallOptions, startMs: number): ChannelCallOptions {
     if (call.timeoutMs === undefined) return call
     return { ...call, timeoutMs: call.timeoutMs - (this.#clock.monotonicMs() - startMs) }
   }
@@ -171,7 +181,7 @@ export class UserChannel {
       return (await this.#channel.unary(name, methods.authenticate, request, { timeoutMs })).token
     } catch (error) {
       // As in etcd's clients: a server with authentication disabled accepts every user.
-      if (callFailure(error)?.details.includes(AUTH_IS_OFF) === true) return ''
+      if (asCallFailure(error)?.details.includes(AUTH_IS_OFF) === true) return ''
       throw error
     }
   }
@@ -182,6 +192,6 @@ const refuseWatch = (response: unknown, attempt: number): void => {
   if (!(response instanceof etcdserverpb.WatchResponse && response.canceled)) return
   const { cancelReason } = response
   const reason = [...TOKEN_REFUSED].find((text) => cancelReason.endsWith(text))
-  if (reason !== undefined) throw failureOf(Code.unauthenticated, reason)
-  if (attempt === 0 && cancelReason.endsWith(DENIED)) throw failureOf(Code.unauthenticated, INVALID_TOKEN)
+  if (reason !== undefined) throw createCallFailure(Code.unauthenticated, reason)
+  if (attempt === 0 && cancelReason.endsWith(DENIED)) throw createCallFailure(Code.unauthenticated, INVALID_TOKEN)
 }

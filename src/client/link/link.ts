@@ -8,7 +8,7 @@ export interface ServiceName {
 }
 
 /** Method of a generated service. */
-export interface MethodOf<Req, Res, Kind extends Method['kind'] = Method['kind']> {
+export interface TypedMethod<Req, Res, Kind extends Method['kind'] = Method['kind']> {
   readonly name: string
   readonly kind: Kind
   readonly request: Codec<Req>
@@ -35,7 +35,7 @@ export interface Link {
   readonly endpoint: string
   unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options: LinkOptions,
   ): Promise<Res>
@@ -45,7 +45,7 @@ export interface Link {
    */
   stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
@@ -78,7 +78,7 @@ export interface UnaryCalls {
   /** @throws EtcdError, or the reason of the signal */
   unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res>
@@ -123,5 +123,5 @@ export const statusOf = ({ code, message }: EtcdError): Status => ({
   message,
 })
 
-export const errorOf = (code: number, message: string): EtcdError =>
+export const etcdErrorFromCode = (code: number, message: string): EtcdError =>
   new EtcdError(NAMES[code as Exclude<Code, 0>] ?? 'UNKNOWN', message)

@@ -24,15 +24,15 @@ export const REQUIRE_LEADER = { hasleader: 'true' }
  * Headers of a client with several endpoints. They let a member that lags because of its disk reject the call with
  * `REDIRECT`.
  */
-export const HAS_CHOICE = { ...REQUIRE_LEADER, 'quorate-has-choice': '1' }
-export const REDIRECT = 'there is no connection available'
+export const ALLOW_REDIRECT_HEADERS = { ...REQUIRE_LEADER, 'quorate-has-choice': '1' }
+export const REDIRECT_MESSAGE = 'there is no connection available'
 /** The server returns this error before it executes a request that demands a leader. */
 export const NO_LEADER = 'etcdserver: no leader'
 /**
  * A learner returns this error before it executes the request. A member that has lost its data is a learner for a
  * while.
  */
-export const LEARNER = 'etcdserver: rpc not supported for learner'
+export const LEARNER_ERROR_MESSAGE = 'etcdserver: rpc not supported for learner'
 /** Errors for an outdated token. A link then logs in again, but only once per call, so callers can still get them. */
 const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
 
@@ -67,16 +67,16 @@ export const hasCode = (error: unknown, code: EtcdError['code']): boolean =>
   error instanceof EtcdError && error.code === code
 
 /** Returns the server's message, or '' for an error of another kind. */
-export const messageIn = (error: unknown): string => (error instanceof EtcdError ? error.message : '')
+export const etcdErrorMessage = (error: unknown): string => (error instanceof EtcdError ? error.message : '')
 
 /** The part of `Channel` that retries need. */
-export interface Pausing {
+export interface BackoffChannel {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
   readonly closed: AbortSignal
   pause(ms: number, signal?: AbortSignal): Promise<void>
 }
 
-export interface Persistence {
+export interface TransientRetryOptions {
   readonly signal: AbortSignal | undefined
   /** Background work does not keep the process alive while it pauses. */
   readonly isBackground?: boolean | undefined
@@ -90,7 +90,11 @@ export const backOffMs = (failures: number, maxMs = PAUSE_MS_MAX): number =>
 const NOT_AWAKE = (): (() => void) => () => undefined
 
 /** Pauses for a time that doubles with `failures`. Resolves early when the signal aborts or the client closes. */
-export const backOff = (channel: Pausing, failures: number, { signal, isBackground }: Persistence): Promise<void> => {
+export const backOff = (
+  channel: BackoffChannel,
+  failures: number,
+  { signal, isBackground }: TransientRetryOptions,
+): Promise<void> => {
   const ms = backOffMs(failures)
   if (isBackground !== true) return channel.pause(ms, signal)
   return pause({ clock: channel.clock, stayAwake: NOT_AWAKE }, ms, channel.closed, signal)
@@ -100,9 +104,9 @@ export const backOff = (channel: Pausing, failures: number, { signal, isBackgrou
  * Repeats `attempt` after each transient failure.
  * @throws any other failure, or the reason of the signal
  */
-export async function persist<T>(
-  channel: Pausing,
-  persistence: Persistence,
+export async function retryTransient<T>(
+  channel: BackoffChannel,
+  persistence: TransientRetryOptions,
   attempt: (failures: number) => Promise<T>,
 ): Promise<T> {
   for (let failures = 0; ; failures++) {

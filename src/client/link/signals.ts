@@ -5,7 +5,7 @@ import type { Clock } from '../../env/index.js'
  * Removes the limit of ten listeners, above which Node.js warns of leaks: many calls may share a signal. `fetch` does
  * the same.
  */
-export const shared = <T extends AbortSignal | undefined>(signal: T): T => {
+export const withoutListenerLimit = <T extends AbortSignal | undefined>(signal: T): T => {
   if (signal !== undefined) setMaxListeners(0, signal)
   return signal
 }
@@ -48,7 +48,7 @@ export const onAbort = (
 }
 
 /** Runs `run` with a signal that aborts when any of `signals` does. `AbortSignal.any` leaks on long-lived signals. */
-export const untilFirstOf = async <T>(
+export const withCombinedSignal = async <T>(
   signals: readonly (AbortSignal | undefined)[],
   run: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> => {
@@ -61,7 +61,7 @@ export const untilFirstOf = async <T>(
   }
 }
 
-export interface Waiting {
+export interface PauseEnvironment {
   readonly clock: Pick<Clock, 'after'>
   /** Keeps the process alive until the returned function is called. */
   readonly stayAwake: () => () => void
@@ -69,7 +69,7 @@ export interface Waiting {
 
 /** Resolves after `ms`, or early when a signal aborts. Keeps the process alive. */
 export const pause = async (
-  { clock, stayAwake }: Waiting,
+  { clock, stayAwake }: PauseEnvironment,
   ms: number,
   ...signals: readonly (AbortSignal | undefined)[]
 ): Promise<void> => {

@@ -22,10 +22,19 @@ import type {
   WriteOptions,
 } from '../api.js'
 import { type ErrorCode, EtcdError } from '../api.js'
-import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, utf8Text, withJson } from '../requests/data.js'
+import {
+  type KeyRange,
+  bytesOf,
+  parseJsonValue,
+  stringifyJsonValue,
+  keyAfter,
+  prefixToKeyRange,
+  utf8Text,
+  withToJson,
+} from '../requests/data.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
-import { comparesOf, guardsOf, notMet, operationOf } from '../requests/requests.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import { guardToCompares, guardsToCompares, conditionFailedError, toRequestOp } from '../requests/requests.js'
 import { backOff, hasCode, isTransient } from '../link/retry.js'
 import { guardedTxn } from '../requests/guarded-txn.js'
 
@@ -61,8 +70,12 @@ export class Transactions {
   }
 
   async run<T>(change: (store: Atomic) => Promise<T> | T, options: WriteOptions = {}): Promise<T> {
-    const { signal, timeoutMs = this.#channel.timeoutMs, if: conditions } = checked(options, OPTIONS_OF.atomically)
-    const guards = guardsOf(conditions)
+    const {
+      signal,
+      timeoutMs = this.#channel.timeoutMs,
+      if: conditions,
+    } = checkedOptions(options, OPTIONS_BY_CALL.atomically)
+    const guards = guardsToCompares(conditions)
     return this.#channel.within({ signal, timeoutMs }, async (over) => {
       const first = await this.#attempt(change, guards, over, timeoutMs, signal)
       if (first.isDone) return first.result
@@ -154,7 +167,7 @@ class AtomicRun implements Atomic {
   async getPrefix(prefix: Data): Promise<readonly KeyValue[]> {
     this.#checkUse()
     const found = await this.#read(bytesOf(prefix))
-    this.#ranges.push(prefixOf(prefix))
+    this.#ranges.push(prefixToKeyRange(prefix))
     const pairs = new TextMap(found.map((pair) => [nameOf(pair.keyBytes), pair]))
     for (const [name, pair] of pairs) this.#pairs.set(name, pair)
     const start = nameOf(bytesOf(prefix))
@@ -169,17 +182,17 @@ class AtomicRun implements Atomic {
 
   async getJson<T = unknown>(key: Data): Promise<T | undefined> {
     const found = await this.get(key)
-    return found && (jsonIn(found) as T)
+    return found && (parseJsonValue(found) as T)
   }
 
   put(key: Data, value: Data, options: Pick<PutOptions, 'lease' | 'keepLease'> = {}): void {
     this.#checkUse()
-    const write = { put: bytesOf(key), value: bytesOf(value), ...checked(options, OPTIONS_OF.atomicPut) }
+    const write = { put: bytesOf(key), value: bytesOf(value), ...checkedOptions(options, OPTIONS_BY_CALL.atomicPut) }
     this.#writes.set(nameOf(write.put), write)
   }
 
   putJson(key: Data, value: unknown, options?: Pick<PutOptions, 'lease' | 'keepLease'>): void {
-    this.put(key, jsonOf(value), options)
+    this.put(key, stringifyJsonValue(value), options)
   }
 
   delete(key: Data): void {
@@ -196,7 +209,7 @@ class AtomicRun implements Atomic {
     if (this.#writes.size === 0) return true
     const revision = await this.#revision
     const compares = revision === undefined ? [] : this.#compares(revision)
-    const request = guardedTxn([...guards, ...compares], [...this.#writes.values()].map(operationOf))
+    const request = guardedTxn([...guards, ...compares], [...this.#writes.values()].map(toRequestOp))
     const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
     const { signal } = this.#limits
     signal?.throwIfAborted()
@@ -217,7 +230,7 @@ class AtomicRun implements Atomic {
       if (failures > 0) await backOff(this.#channel, failures - 1, { signal })
     }
     if (lost !== undefined) throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
-    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw notMet()
+    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw conditionFailedError()
     return false
   }
 
@@ -239,7 +252,7 @@ class AtomicRun implements Atomic {
       const modRevision = this.#pairs.has(name) ? (this.#pairs.get(name)?.modRevision ?? 0) : { '<': revision + 1 }
       return { key: Buffer.from(name, 'latin1'), modRevision }
     })
-    return [...ranges, ...pairs.flatMap(comparesOf)]
+    return [...ranges, ...pairs.flatMap(guardToCompares)]
   }
 
   async #read(keys: Parameters<EtcdClient['getAll']>[0]): Promise<KeyValues> {
@@ -263,7 +276,7 @@ const pairAfter = (write: AtomicWrite, before: KeyValue | undefined): KeyValue |
   if ('delete' in write) return undefined
   const { put, value, lease = 0n, keepLease = false } = write
   const [keyBytes, valueBytes] = [bytesOf(put), bytesOf(value)]
-  return withJson({
+  return withToJson({
     key: utf8Text(keyBytes),
     value: utf8Text(valueBytes),
     keyBytes,

@@ -3,10 +3,10 @@
 import { authpb, etcdserverpb } from '../../proto/index.js'
 import type { Access, AuthApi, Permission } from '../api/admin-api.js'
 import type { CallOptions, Keys } from '../api.js'
-import { type KeyRange, dataOf, one, prefixOf, rangeOf } from '../requests/data.js'
-import type { MethodOf } from '../link/link.js'
+import { type KeyRange, textOrBytes, singleKeyRange, prefixToKeyRange, toKeyRange } from '../requests/data.js'
+import type { TypedMethod } from '../link/link.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 
 const { AuthService } = etcdserverpb
 const { methods } = AuthService
@@ -29,19 +29,22 @@ const sendable = <Req>(request: Req): Req => {
   return request
 }
 
-export const authOf = (channel: Channel): AuthApi => {
+export const createAuthApi = (channel: Channel): AuthApi => {
   const read = async <Req, Res>(
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: CallOptions,
   ): Promise<Res> =>
-    channel.unary(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
+    channel.unary(AuthService, method, sendable(request), {
+      ...checkedOptions(options, OPTIONS_BY_CALL.call),
+      repeatable: true,
+    })
   const change = async <Req, Res>(
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options?: CallOptions,
   ): Promise<void> =>
-    void (await channel.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
+    void (await channel.unary(AuthService, method, sendable(request), checkedOptions(options, OPTIONS_BY_CALL.call)))
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
     const permType = ACCESSES[access]
@@ -98,19 +101,19 @@ export const authOf = (channel: Channel): AuthApi => {
       const request = Object.assign(new etcdserverpb.AuthRoleGetRequest(), { role })
       return (await read(methods.roleGet, request, options)).perm.map(permissionOf)
     },
-    allow: async (role, access, key, options) => allow(role, access, one(key), options),
-    allowPrefix: async (role, access, prefix, options) => allow(role, access, prefixOf(prefix), options),
-    allowAll: async (role, access, keys: Keys, options) => allow(role, access, rangeOf(keys), options),
-    forbid: async (role, key, options) => forbid(role, one(key), options),
-    forbidPrefix: async (role, prefix, options) => forbid(role, prefixOf(prefix), options),
-    forbidAll: async (role, keys, options) => forbid(role, rangeOf(keys), options),
+    allow: async (role, access, key, options) => allow(role, access, singleKeyRange(key), options),
+    allowPrefix: async (role, access, prefix, options) => allow(role, access, prefixToKeyRange(prefix), options),
+    allowAll: async (role, access, keys: Keys, options) => allow(role, access, toKeyRange(keys), options),
+    forbid: async (role, key, options) => forbid(role, singleKeyRange(key), options),
+    forbidPrefix: async (role, prefix, options) => forbid(role, prefixToKeyRange(prefix), options),
+    forbidAll: async (role, keys, options) => forbid(role, toKeyRange(keys), options),
   }
 }
 
 const permissionOf = ({ permType, key, rangeEnd }: authpb.Permission): Permission => {
   const access = (Object.keys(ACCESSES) as Access[]).find((name) => ACCESSES[name] === permType) ?? 'read'
-  if (rangeEnd.length === 0) return { access, key: dataOf(key) }
+  if (rangeEnd.length === 0) return { access, key: textOrBytes(key) }
   // A range end of a single zero byte means up to the last key.
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0
-  return { access, keys: { from: dataOf(key), ...(!isOpen && { to: dataOf(rangeEnd) }) } }
+  return { access, keys: { from: textOrBytes(key), ...(!isOpen && { to: textOrBytes(rangeEnd) }) } }
 }

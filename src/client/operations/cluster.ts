@@ -4,23 +4,23 @@ import type { MemberId } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClusterApi, MemberInfo } from '../api/admin-api.js'
 import { type CallOptions, EtcdError } from '../api.js'
-import { withJson } from '../requests/data.js'
-import type { MethodOf, ServiceName, UnaryOptions } from '../link/link.js'
+import { withToJson } from '../requests/data.js'
+import type { TypedMethod, ServiceName, UnaryOptions } from '../link/link.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 
 const { AlarmAction, ClusterService, MaintenanceService } = etcdserverpb
 
-export const clusterOf = (channel: Channel): ClusterApi => {
+export const createClusterApi = (channel: Channel): ClusterApi => {
   const callsOf =
     (service: ServiceName) =>
     async <Req, Res>(
-      method: MethodOf<Req, Res, 'unary'>,
+      method: TypedMethod<Req, Res, 'unary'>,
       request: Req,
       options?: CallOptions,
       kind?: UnaryOptions,
     ): Promise<Res> =>
-      channel.unary(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
+      channel.unary(service, method, request, { ...checkedOptions(options, OPTIONS_BY_CALL.call), ...kind })
   const [cluster, maintenance] = [callsOf(ClusterService), callsOf(MaintenanceService)]
   const { alarm, defragment, moveLeader, snapshot, status } = MaintenanceService.methods
   const { methods } = ClusterService
@@ -37,7 +37,7 @@ export const clusterOf = (channel: Channel): ClusterApi => {
         local: true,
       })
       const { version, leader, isLearner, raftTerm, raftIndex, errors } = found
-      return withJson({
+      return withToJson({
         id: found.header?.memberId ?? 0n,
         version,
         leader,
@@ -51,7 +51,7 @@ export const clusterOf = (channel: Channel): ClusterApi => {
       })
     },
     addMember: async (peerUrls, given = {}) => {
-      const { isLearner = false, ...options } = checked(given, OPTIONS_OF.addMember)
+      const { isLearner = false, ...options } = checkedOptions(given, OPTIONS_BY_CALL.addMember)
       const request = Object.assign(new etcdserverpb.MemberAddRequest(), { peerUrls: [...peerUrls], isLearner })
       const { member } = await cluster(methods.memberAdd, request, options)
       return infoOf(member ?? new etcdserverpb.Member())
@@ -85,7 +85,7 @@ export const clusterOf = (channel: Channel): ClusterApi => {
       await maintenance(defragment, new etcdserverpb.DefragmentRequest(), options, { local: true })
     },
     snapshot: async function* (options = {}) {
-      const { signal } = checked(options, OPTIONS_OF.signal)
+      const { signal } = checkedOptions(options, OPTIONS_BY_CALL.signal)
       const over = signal ?? new AbortController().signal
       const parts = channel.stream(MaintenanceService, snapshot, new etcdserverpb.SnapshotRequest(), { signal: over })
       let leftBytes = Infinity
@@ -99,4 +99,4 @@ export const clusterOf = (channel: Channel): ClusterApi => {
 }
 
 const infoOf = ({ id, name, peerUrls, clientUrls, isLearner }: etcdserverpb.Member): MemberInfo =>
-  withJson({ id, name, peerUrls, clientUrls, isLearner })
+  withToJson({ id, name, peerUrls, clientUrls, isLearner })

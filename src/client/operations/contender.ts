@@ -20,16 +20,16 @@ import {
   type Lock,
   type TurnOptions,
 } from '../api.js'
-import { bytesOf, one, prefixOf } from '../requests/data.js'
-import { type HistoryPosition, checkHistory, positionOf } from '../requests/history.js'
-import { checkQueued, leaderOf } from './leader.js'
-import { KeptLease } from './lease.js'
+import { bytesOf, singleKeyRange, prefixToKeyRange } from '../requests/data.js'
+import { type HistoryPosition, checkNotRestored, historyPositionOf } from '../requests/history.js'
+import { checkLockKeyHasLease, leaderOf } from './leader.js'
+import { ClientLease } from './lease.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
-import { OwnKey, type QueueKey } from '../channel/queue-key.js'
-import { comparesOf, keyValueIn, operationOf } from '../requests/requests.js'
-import { type Persistence, hasCode, persist } from '../link/retry.js'
-import { onAbort, untilFirstOf } from '../link/signals.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import { DedicatedLeaseKey, type LockQueueKey } from '../channel/queue-key.js'
+import { guardToCompares, firstKeyValue, toRequestOp } from '../requests/requests.js'
+import { type TransientRetryOptions, hasCode, retryTransient } from '../link/retry.js'
+import { onAbort, withCombinedSignal } from '../link/signals.js'
 import { ClientWatch } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
@@ -53,7 +53,7 @@ export const lock = async (
   name: string,
   given: TurnOptions = {},
 ): Promise<Lock> => {
-  const options = checked(given, OPTIONS_OF.lock)
+  const options = checkedOptions(given, OPTIONS_BY_CALL.lock)
   const { timeoutMs = channel.timeoutMs, signal } = options
   const claim = { name, value: '', waits: true }
   return lockOf(
@@ -68,7 +68,7 @@ export const tryLock = async (
   name: string,
   given: TurnOptions = {},
 ): Promise<Lock | undefined> => {
-  const options = checked(given, OPTIONS_OF.lock)
+  const options = checkedOptions(given, OPTIONS_BY_CALL.lock)
   const { timeoutMs = channel.timeoutMs, signal } = options
   return channel.within({ signal, timeoutMs }, async (over) => {
     // Checks first whether the lock is taken. Most attempts end here, which saves granting a lease.
@@ -106,7 +106,7 @@ export const campaign = async (
   value: Data,
   given: TurnOptions = {},
 ): Promise<Campaign> => {
-  const options = checked(given, OPTIONS_OF.lock)
+  const options = checkedOptions(given, OPTIONS_BY_CALL.lock)
   const claim = { name, value: bytesOf(value), waits: true }
   const contender = (await channel.within(options, (over) => contend(client, channel, claim, options, over)))!
   const { key, revision, lease } = contender
@@ -161,7 +161,7 @@ class Contender {
   readonly #over = new AbortController()
   #state: State = 'joining'
   /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
-  #queueKey: QueueKey | undefined
+  #queueKey: LockQueueKey | undefined
   #joined: Promise<unknown> | undefined
   readonly #unlisten: (() => void) | undefined
 
@@ -170,7 +170,7 @@ class Contender {
     this.lease = lease
     this.#channel = channel
     this.#claim = claim
-    if (ownsLease) this.#queueKey = new OwnKey(channel, lease)
+    if (ownsLease) this.#queueKey = new DedicatedLeaseKey(channel, lease)
     this.#unlisten = onAbort([lease.signal, channel.closed], (reason) => this.#lose(reason))
   }
 
@@ -184,7 +184,7 @@ class Contender {
 
   /** Resolves with true once the lock is held, or with false if the queue is taken and the claim does not wait. */
   take(over: AbortSignal | undefined): Promise<boolean> {
-    return untilFirstOf([this.signal, over], async (signal) => {
+    return withCombinedSignal([this.signal, over], async (signal) => {
       const joined = await (this.#joined = this.#join(signal, over))
       if (joined === undefined) return false
       this.#enter('waiting', signal)
@@ -206,7 +206,7 @@ class Contender {
    */
   async leave(reason: EtcdError): Promise<void> {
     this.#end(reason)
-    if (!(this.#queueKey instanceof OwnKey)) await this.#joined?.catch(() => undefined)
+    if (!(this.#queueKey instanceof DedicatedLeaseKey)) await this.#joined?.catch(() => undefined)
     await this.#queueKey?.withdraw(true)
   }
 
@@ -220,7 +220,7 @@ class Contender {
   abandon(reason: EtcdError): void {
     this.#queueKey = undefined
     this.#end(reason)
-    if (this.lease instanceof KeptLease) this.lease.abandon(reason)
+    if (this.lease instanceof ClientLease) this.lease.abandon(reason)
   }
 
   /** Like `release`, but waits at most `LEAVE_MS` and never throws. The withdrawal continues in the background. */
@@ -262,10 +262,10 @@ class Contender {
       // Retries here rather than in the channel, since `queueKey` must learn of every attempt that gets no response. On
       // a shared lease only the caller's signal cancels an attempt, because a canceled request may still create the
       // key.
-      const response = await persist(channel, { signal }, (failures) =>
+      const response = await retryTransient(channel, { signal }, (failures) =>
         channel
           .unary(KVService, KVService.methods.txn, request, {
-            signal: queueKey instanceof OwnKey ? signal : over,
+            signal: queueKey instanceof DedicatedLeaseKey ? signal : over,
             timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4),
           })
           .catch((error: unknown) => {
@@ -273,17 +273,17 @@ class Contender {
             throw error
           }),
       )
-      const position = positionOf(response)
+      const position = historyPositionOf(response)
       // An earlier attempt may have created the key.
-      const found = response.succeeded ? undefined : keyValueIn(response.responses[0]!.responseRange!)
+      const found = response.succeeded ? undefined : firstKeyValue(response.responses[0]!.responseRange!)
       if (!response.succeeded && found === undefined) return undefined
       this.revision = found?.createRevision ?? position.revision
       const isSafe = queueKey.created(this.revision)
       const isOwn = found === undefined || Buffer.compare(found.valueBytes, bytesOf(this.#claim.value)) === 0
-      if ((isSafe && isOwn) || queueKey instanceof OwnKey) return position
+      if ((isSafe && isOwn) || queueKey instanceof DedicatedLeaseKey) return position
       // Delete the key and start over. Either it is left from an earlier campaign on this lease and has the old value,
       // or a delayed deletion could match its revision.
-      await persist(channel, { signal }, () => untilAborted(signal, queueKey.withdraw()))
+      await retryTransient(channel, { signal }, () => untilAborted(signal, queueKey.withdraw()))
       this.#queueKey = undefined
     }
   }
@@ -292,10 +292,10 @@ class Contender {
     const { key, lease } = this
     const { name, value, waits } = this.#claim
     const request = new TxnRequest()
-    request.compare = comparesOf({ key, exists: false })
-    if (!waits) Object.assign(request.compare[0]!, prefixOf(`${name}/`))
-    request.success = [operationOf({ put: key, value, lease })]
-    request.failure = [operationOf({ get: key })]
+    request.compare = guardToCompares({ key, exists: false })
+    if (!waits) Object.assign(request.compare[0]!, prefixToKeyRange(`${name}/`))
+    request.success = [toRequestOp({ put: key, value, lease })]
+    request.failure = [toRequestOp({ get: key })]
     return request
   }
 
@@ -308,7 +308,7 @@ class Contender {
       const { position, previous } = await this.#readQueue(joined, { signal, isPatient })
       if (previous === undefined) return position
       if (!this.#claim.waits) return undefined
-      checkQueued(previous, this.#claim.name)
+      checkLockKeyHasLease(previous, this.#claim.name)
       await this.#untilDeleted(previous.keyBytes, position, { signal })
     }
   }
@@ -330,9 +330,9 @@ class Contender {
    */
   async #readQueue(
     known: HistoryPosition,
-    persistence: Persistence,
+    persistence: TransientRetryOptions,
   ): Promise<{ position: HistoryPosition; previous: KeyValue | undefined }> {
-    const before = operationOf({
+    const before = toRequestOp({
       getPrefix: `${this.#claim.name}/`,
       sortBy: 'createRevision',
       descending: true,
@@ -340,23 +340,28 @@ class Contender {
     })
     before.requestRange!.maxCreateRevision = this.revision - 1
     const request = new TxnRequest()
-    request.compare = comparesOf({ key: this.key, createRevision: this.revision })
+    request.compare = guardToCompares({ key: this.key, createRevision: this.revision })
     request.success = [before]
     const options = { signal: persistence.signal, repeatable: true }
-    const response = await persist(this.#channel, persistence, () =>
+    const response = await retryTransient(this.#channel, persistence, () =>
       this.#channel.unary(KVService, KVService.methods.txn, request, options),
     )
-    const position = positionOf(response)
-    checkHistory(known, position)
+    const position = historyPositionOf(response)
+    checkNotRestored(known, position)
     if (!response.succeeded) throw this.#gone()
-    return { position, previous: keyValueIn(response.responses[0]!.responseRange!) }
+    return { position, previous: firstKeyValue(response.responses[0]!.responseRange!) }
   }
 
   /** Waits until `key` is deleted. Returns false if a compaction may have hidden the deletion. */
-  async #untilDeleted(key: Data, after: HistoryPosition, { signal, isBackground }: Persistence): Promise<boolean> {
+  async #untilDeleted(
+    key: Data,
+    after: HistoryPosition,
+    { signal, isBackground }: TransientRetryOptions,
+  ): Promise<boolean> {
     const internal = { after, isBackground, isPatient: true }
     try {
-      for await (const _ of new ClientWatch(this.#channel, one(key), { signal, only: 'delete' }, internal)) return true
+      for await (const _ of new ClientWatch(this.#channel, singleKeyRange(key), { signal, only: 'delete' }, internal))
+        return true
     } catch (error) {
       if (!hasCode(error, 'OUT_OF_RANGE')) throw error
     }

@@ -8,11 +8,11 @@
 import { untilAborted } from '../../base/index.js'
 import { type EtcdClient, EtcdError, type LeadOptions, type Leadership } from '../api.js'
 import type { Channel } from '../channel/channel.js'
-import { backOff, hasCode, isInterruption, isTransient, messageIn } from '../link/retry.js'
-import { onAbort, untilFirstOf } from '../link/signals.js'
+import { backOff, hasCode, isInterruption, isTransient, etcdErrorMessage } from '../link/retry.js'
+import { onAbort, withCombinedSignal } from '../link/signals.js'
 import { isHistoryLost } from '../requests/history.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
-import { notMet } from '../requests/requests.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import { conditionFailedError } from '../requests/requests.js'
 import { type Campaign, NOT_LEADER, campaign } from './contender.js'
 
 /**
@@ -24,10 +24,10 @@ const RESIGN_MS = 2000
 
 type Work<T> = (leadership: Leadership) => Promise<T> | T
 
-export const clientClosing = (): EtcdError => new EtcdError('CANCELLED', 'the client is closing')
+export const clientClosingError = (): EtcdError => new EtcdError('CANCELLED', 'the client is closing')
 
 /** One call of `lead`. */
-export class Leading {
+export class LeaderWorkLoop {
   readonly #client: EtcdClient
   readonly #channel: Channel
   readonly #closing = new AbortController()
@@ -42,9 +42,9 @@ export class Leading {
 
   run<T>(name: string, work: Work<T>, given: LeadOptions | undefined): Promise<T | undefined> {
     if (typeof work !== 'function') throw new TypeError('lead takes a name, and then a function')
-    const { signal, ...options } = checked(given ?? {}, OPTIONS_OF.lead)
+    const { signal, ...options } = checkedOptions(given ?? {}, OPTIONS_BY_CALL.lead)
     const stops = [signal, this.#closing.signal, this.#channel.closed]
-    const running = untilFirstOf(stops, (stop) => this.#repeat(name, work, options, stop))
+    const running = withCombinedSignal(stops, (stop) => this.#repeat(name, work, options, stop))
     this.#ended = running.catch(() => undefined)
     return running
   }
@@ -54,7 +54,7 @@ export class Leading {
    * leadership until the TTL: a resignation would let the next leader begin beside it at once.
    */
   async stop(graceMs: number): Promise<void> {
-    const reason = clientClosing()
+    const reason = clientClosingError()
     this.#closing.abort(reason)
     await this.#waitFor(this.#ended, graceMs)
     this.#won?.abandon(reason)
@@ -110,7 +110,7 @@ export class Leading {
       if (isCutShort() || isTransient(error)) return undefined
       // A write with `{ if: leadership }` can fail before the watch reports the loss. Any other failed condition gives
       // the same error, so the leader's key decides.
-      const isUnmet = [notMet().message, NOT_LEADER].includes(messageIn(error))
+      const isUnmet = [conditionFailedError().message, NOT_LEADER].includes(etcdErrorMessage(error))
       if (isUnmet && (await (resignation?.wasDeposed ?? this.#isDeposed(leadership)))) return undefined
       throw error
     } finally {

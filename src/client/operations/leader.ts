@@ -1,19 +1,19 @@
 // Reads and observes the head of a queue (`contender.ts`): the holder of a lock, or the leader of an election.
 
 import { type CallOptions, EtcdError, type KeyValue } from '../api.js'
-import { one, prefixOf } from '../requests/data.js'
-import { type HistoryPosition, isHistoryLost, positionOf } from '../requests/history.js'
+import { singleKeyRange, prefixToKeyRange } from '../requests/data.js'
+import { type HistoryPosition, isHistoryLost, historyPositionOf } from '../requests/history.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
-import { keyValueIn, readRange } from '../requests/requests.js'
-import { persist } from '../link/retry.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import { firstKeyValue, readRange } from '../requests/requests.js'
+import { retryTransient } from '../link/retry.js'
 import { ClientWatch } from './watch.js'
 
 /**
  * Rejects a key without a lease in a lock's queue: it is no contender's, and would block the queue forever.
  * @throws EtcdError
  */
-export const checkQueued = ({ key, lease }: KeyValue, name: string): void => {
+export const checkLockKeyHasLease = ({ key, lease }: KeyValue, name: string): void => {
   if (lease !== 0n) return
   throw new EtcdError(
     'FAILED_PRECONDITION',
@@ -27,15 +27,15 @@ export const leaderOf = async (
   name: string,
   { signal, timeoutMs }: CallOptions = {},
 ): Promise<{ readonly leader: KeyValue | undefined; readonly position: HistoryPosition }> => {
-  const response = await readRange(channel, prefixOf(`${name}/`), {
+  const response = await readRange(channel, prefixToKeyRange(`${name}/`), {
     signal,
     timeoutMs,
     sortBy: 'createRevision',
     limit: 1,
   })
-  const leader = keyValueIn(response)
-  if (leader !== undefined) checkQueued(leader, name)
-  return { leader, position: positionOf(response) }
+  const leader = firstKeyValue(response)
+  if (leader !== undefined) checkLockKeyHasLease(leader, name)
+  return { leader, position: historyPositionOf(response) }
 }
 
 export async function* observe(
@@ -43,10 +43,10 @@ export async function* observe(
   name: string,
   options: Pick<CallOptions, 'signal'> = {},
 ): AsyncGenerator<KeyValue, void, void> {
-  const { signal } = checked(options, OPTIONS_OF.signal)
+  const { signal } = checkedOptions(options, OPTIONS_BY_CALL.signal)
   let told: KeyValue | undefined
   for (let isPatient = false; ; isPatient = true) {
-    const { leader, position } = await persist(channel, { signal, isPatient }, () =>
+    const { leader, position } = await retryTransient(channel, { signal, isPatient }, () =>
       leaderOf(channel, name, { signal }),
     )
     // Tests for a different revision, not a higher one: a new leader often wrote its key before the previous leader's
@@ -54,7 +54,7 @@ export async function* observe(
     const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
     if (leader !== undefined && isNew) yield (told = leader)
     // Other candidates do not change the leader, so watch only the leader's key.
-    const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
+    const keys = leader === undefined ? prefixToKeyRange(`${name}/`) : singleKeyRange(leader.keyBytes)
     let isClosed = true
     const watch = new ClientWatch(channel, keys, { signal }, { after: position, isPatient: true })
     try {

@@ -12,9 +12,9 @@ import {
   type LeaseStatus,
   type LeaseStatusOptions,
 } from '../api.js'
-import { dataOf, withJson } from '../requests/data.js'
+import { textOrBytes, withToJson } from '../requests/data.js'
 import type { Channel } from '../channel/channel.js'
-import type { Renewed } from '../channel/renewals.js'
+import type { RenewalResult } from '../channel/renewals.js'
 import { hasCode } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 
@@ -22,12 +22,12 @@ const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'
 const { LeaseService } = etcdserverpb
 
-export class KeptLease implements Lease {
+export class ClientLease implements Lease {
   readonly id: bigint
   readonly ttl: number
   readonly #channel: Channel
   /** Lease sets of the client and its parents. The lease is in them while it may exist on the server. */
-  readonly #holders: readonly Set<KeptLease>[]
+  readonly #holders: readonly Set<ClientLease>[]
   readonly #keepAlive: boolean
   readonly #over = new AbortController()
   /** Time at which the lease expires unless it is renewed. */
@@ -41,7 +41,7 @@ export class KeptLease implements Lease {
   private constructor(
     channel: Channel,
     { id, ttl }: { readonly id: bigint; readonly ttl: number },
-    holders: readonly Set<KeptLease>[],
+    holders: readonly Set<ClientLease>[],
     keepAlive: boolean,
   ) {
     this.#channel = channel
@@ -56,8 +56,8 @@ export class KeptLease implements Lease {
     channel: Channel,
     ttl: number,
     { signal, timeoutMs = channel.timeoutMs, keepAlive = true }: LeaseOptions,
-    holders: readonly Set<KeptLease>[],
-  ): Promise<KeptLease> {
+    holders: readonly Set<ClientLease>[],
+  ): Promise<ClientLease> {
     if (!Number.isInteger(ttl)) throw new TypeError('a lease lasts a whole number of seconds')
     const request = new etcdserverpb.LeaseGrantRequest()
     request.ttl = ttl
@@ -75,7 +75,7 @@ export class KeptLease implements Lease {
       // The TTL counts from the first attempt. If two thirds of it have already passed, too little is left for a
       // renewal, so a new lease is granted.
       if (nowMs - sentMs < (granted.ttl * 2000) / 3) {
-        const lease = new KeptLease(channel, granted, holders, keepAlive)
+        const lease = new ClientLease(channel, granted, holders, keepAlive)
         lease.#renewed({ ttl: granted.ttl, sentMs })
         return lease
       }
@@ -140,7 +140,7 @@ export class KeptLease implements Lease {
     }
   }
 
-  #renewed({ ttl, sentMs }: Renewed): void {
+  #renewed({ ttl, sentMs }: RenewalResult): void {
     if (this.signal.aborted) return
     if (ttl <= 0) return this.#end(new EtcdError('NOT_FOUND', NOT_FOUND))
     const { clock, closed, renewals } = this.#channel
@@ -215,5 +215,5 @@ export const leaseStatus = async (
   const request = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys })
   const found = await channel.unary(LeaseService, methods.leaseTimeToLive, request, { ...options, repeatable: true })
   if (found.ttl < 0) return undefined
-  return withJson({ id, ttl: found.grantedTtl, remaining: found.ttl, keys: found.keys.map(dataOf) })
+  return withToJson({ id, ttl: found.grantedTtl, remaining: found.ttl, keys: found.keys.map(textOrBytes) })
 }

@@ -13,12 +13,12 @@ import {
   type LiveMap,
   type WatchEvent,
 } from '../api.js'
-import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from '../requests/data.js'
-import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from '../requests/history.js'
+import { type KeyRange, keyAfter, prefixToKeyRange, utf8Text, withToJson } from '../requests/data.js'
+import { type HistoryPosition, checkNotRestored, isHistoryLost, historyPositionOf } from '../requests/history.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
 import { keyValuesIn, readRange } from '../requests/requests.js'
-import { persist } from '../link/retry.js'
+import { retryTransient } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
 import { ClientWatch } from './watch.js'
 
@@ -27,8 +27,8 @@ const ESCAPED_BYTE = 0xdc00
 
 /** Resolves when the map is complete. */
 export const openLiveMap = async (channel: Channel, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
-  const { signal, timeoutMs = channel.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
-  const keys = prefixOf(prefix)
+  const { signal, timeoutMs = channel.timeoutMs, onChange } = checkedOptions(options, OPTIONS_BY_CALL.follow)
+  const keys = prefixToKeyRange(prefix)
   const first = await channel.within({ signal, timeoutMs }, (over) => read(channel, keys, { signal: over, timeoutMs }))
   return new WatchedMap(channel, keys, first, signal, onChange)
 }
@@ -50,7 +50,7 @@ const nameOf = (key: Data): string => {
 
 /** Copies the bytes of a pair: views would keep the whole response in memory. */
 const owned = (pair: KeyValue): KeyValue =>
-  withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
+  withToJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
 
 /** Reads all pairs as of one revision, however many there are. */
 const read = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
@@ -72,8 +72,8 @@ const readPages = async (channel: Channel, keys: KeyRange, limits: CallOptions):
       { ...keys, key },
       { ...limits, revision: position?.revision, limit: PAGE_SIZE },
     )
-    position ??= positionOf(response)
-    checkHistory(position, positionOf(response))
+    position ??= historyPositionOf(response)
+    checkNotRestored(position, historyPositionOf(response))
     const page = keyValuesIn(response)
     for (const pair of page) pairs.set(nameOf(pair.keyBytes), owned(pair))
     if (!response.more) return { position, pairs }
@@ -178,7 +178,7 @@ class WatchedMap implements LiveMap {
         if (!isHistoryLost(error)) throw error
       }
       this.#watching = undefined
-      const listing = await persist(this.#channel, { signal, isPatient: true }, () =>
+      const listing = await retryTransient(this.#channel, { signal, isPatient: true }, () =>
         read(this.#channel, this.#keys, { signal }),
       )
       signal.throwIfAborted()
@@ -209,7 +209,7 @@ class WatchedMap implements LiveMap {
       const previous = this.#pairs.get(name)
       if (type === 'delete') this.#pairs.delete(name)
       else this.#pairs.set(name, owned(pair))
-      return withJson({ ...change, previous })
+      return withToJson({ ...change, previous })
     })
     for (const change of whole) if (!this.signal.aborted) void this.#report(change)
   }

@@ -4,8 +4,8 @@
 import { etcdserverpb } from '../../proto/index.js'
 import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from '../api.js'
 import type { Channel } from '../channel/channel.js'
-import { OPTIONS_OF, checked } from '../requests/options.js'
-import { comparesOf, operationOf, resultOf, revisionOf } from '../requests/requests.js'
+import { OPTIONS_BY_CALL, checkedOptions } from '../requests/options.js'
+import { guardToCompares, toRequestOp, txnOperationResult, revisionOf } from '../requests/requests.js'
 
 type Result = TxnResult<readonly Operation[], readonly Operation[]>
 type OnFulfilled = (result: Result) => unknown
@@ -55,9 +55,9 @@ class TxnBuilder {
     const { conditions, then, else: otherwise } = this.#parts
     const { KVService, TxnRequest } = etcdserverpb
     const request = new TxnRequest()
-    request.compare = conditions.flatMap(comparesOf)
-    request.success = then.map(operationOf)
-    request.failure = otherwise.map(operationOf)
+    request.compare = conditions.flatMap(guardToCompares)
+    request.success = then.map(toRequestOp)
+    request.failure = otherwise.map(toRequestOp)
     const isRead = [...then, ...otherwise].every((operation) => READS.some((name) => name in operation))
     const { signal, timeoutMs } = this.#options
     const response = await this.#channel.unary(KVService, KVService.methods.txn, request, {
@@ -67,18 +67,18 @@ class TxnBuilder {
     })
     const revision = revisionOf(response)
     const taken = response.succeeded ? then : otherwise
-    const results = response.responses.map((each, i) => resultOf(taken[i]!, each, revision))
+    const results = response.responses.map((each, i) => txnOperationResult(taken[i]!, each, revision))
     return { ok: response.succeeded, revision, results }
   }
 }
 
 /** @throws TypeError, RangeError */
-export const txnOf = (
+export const createTxn = (
   channel: Channel,
   given: CallOptions | TxnParts<readonly Operation[], readonly Operation[]> = {},
 ): Txn | Promise<Result> => {
   const isWhole = 'if' in given || 'then' in given || 'else' in given
-  const parts = checked(given as TxnParts<[], []>, isWhole ? OPTIONS_OF.txn : OPTIONS_OF.txnBuilder)
+  const parts = checkedOptions(given as TxnParts<[], []>, isWhole ? OPTIONS_BY_CALL.txn : OPTIONS_BY_CALL.txnBuilder)
   const { if: conditions = [], then = [], else: otherwise = [], ...options } = parts
   const builder = new TxnBuilder(channel, options, { conditions, then, else: otherwise })
   return isWhole ? builder.send() : (builder as unknown as Txn)

@@ -12,11 +12,17 @@
 import { Code } from '../../env/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
 import { EtcdError, type Watch, type WatchEvent, type WatchOptions } from '../api.js'
-import { type KeyRange, keyValueOf, withJson } from '../requests/data.js'
-import { NO_POSITION, type HistoryPosition, checkCluster, checkHistory, positionOf } from '../requests/history.js'
-import { errorOf } from '../link/link.js'
+import { type KeyRange, keyValueOf, withToJson } from '../requests/data.js'
+import {
+  NO_HISTORY_POSITION,
+  type HistoryPosition,
+  checkSameCluster,
+  checkNotRestored,
+  historyPositionOf,
+} from '../requests/history.js'
+import { etcdErrorFromCode } from '../link/link.js'
 import type { Channel } from '../channel/channel.js'
-import { rangeIn, within } from '../channel/namespace.js'
+import { addRangePrefix, stripKeyPrefix } from '../channel/namespace.js'
 import { readRange } from '../requests/requests.js'
 import { backOff, hasCode, isInterruption, isRecoverable } from '../link/retry.js'
 import { onAbort } from '../link/signals.js'
@@ -40,7 +46,7 @@ const NEEDS_LOGIN =
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
 
 /** Settings of the watches that the client makes for itself. */
-export interface InternalOptions {
+export interface InternalWatchOptions {
   /** Position of an earlier read. The watch starts at the next revision, and ignores `from`. */
   readonly after?: HistoryPosition
   /** A background watch does not keep the process alive. */
@@ -54,7 +60,7 @@ export class ClientWatch implements Watch, Watcher {
   readonly #channel: Channel
   readonly #keys: KeyRange
   readonly #options: WatchOptions
-  readonly #internal: InternalOptions
+  readonly #internal: InternalWatchOptions
   /**
    * `joined`: in a session. `away`: temporarily in none. `full`: in none until the reader has taken all events, because
    * no dedicated stream was available.
@@ -98,14 +104,14 @@ export class ClientWatch implements Watch, Watcher {
   #checking: AbortController | undefined
   readonly #unlisten: (() => void) | undefined
 
-  constructor(channel: Channel, keys: KeyRange, options: WatchOptions = {}, internal: InternalOptions = {}) {
+  constructor(channel: Channel, keys: KeyRange, options: WatchOptions = {}, internal: InternalWatchOptions = {}) {
     const { after } = internal
     this.#channel = channel
     this.#keys = keys
     this.#options = options
     this.#internal = internal
     this.#from = this.#floor = after === undefined ? (options.from ?? 0) : after.revision + 1
-    this.#known = after ?? NO_POSITION
+    this.#known = after ?? NO_HISTORY_POSITION
     this.#unlisten = onAbort([channel.closed, options.signal], () => this.close())
     this.ready = this.#open()
     // Avoids an unhandled rejection. Callers that do not await `ready` get the failure from `next`.
@@ -178,7 +184,7 @@ export class ClientWatch implements Watch, Watcher {
 
   request(): etcdserverpb.WatchCreateRequest {
     const { prefix } = this.#channel
-    const keys = prefix.length === 0 ? this.#keys : rangeIn(this.#keys, prefix)
+    const keys = prefix.length === 0 ? this.#keys : addRangePrefix(this.#keys, prefix)
     const create = Object.assign(new etcdserverpb.WatchCreateRequest(), keys)
     create.startRevision = this.#from
     create.prevKv = this.#options.previous ?? false
@@ -188,9 +194,9 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   onResponse(response: etcdserverpb.WatchResponse, stream: object): void {
-    const position = positionOf(response)
+    const position = historyPositionOf(response)
     try {
-      checkCluster(this.#known, position)
+      checkSameCluster(this.#known, position)
     } catch (error) {
       return this.#end({ error })
     }
@@ -250,7 +256,7 @@ export class ClientWatch implements Watch, Watcher {
     const { prefix } = this.#channel
     const floor = this.#floor
     if (response.events.length === 0) this.#recentBytes = 0
-    for (const encoded of (prefix.length === 0 ? response : within(response, prefix)).events) {
+    for (const encoded of (prefix.length === 0 ? response : stripKeyPrefix(response, prefix)).events) {
       const event = eventOf(encoded)
       reached = event.modRevision
       if (reached < floor) continue
@@ -296,7 +302,7 @@ export class ClientWatch implements Watch, Watcher {
       if (NEEDS_LOGIN.test(cancelReason)) return session.reopen(stream, revision)
       const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
       if (this.#isEstablished() && text.includes('too many requests')) return
-      this.#end({ error: errorOf(Code.unknown, text || 'the server canceled the watch') })
+      this.#end({ error: etcdErrorFromCode(Code.unknown, text || 'the server canceled the watch') })
     })
   }
 
@@ -309,8 +315,10 @@ export class ClientWatch implements Watch, Watcher {
     this.#staleUntil = Infinity
     this.#leave('away')
     try {
-      const position = positionOf(await readRange(this.#channel, this.#keys, { signal, limit: 1, keysOnly: true }))
-      checkHistory(this.#known, position)
+      const position = historyPositionOf(
+        await readRange(this.#channel, this.#keys, { signal, limit: 1, keysOnly: true }),
+      )
+      checkNotRestored(this.#known, position)
       await onRead(position.revision)
     } catch (error) {
       if (!this.#outlasts(error)) this.#end({ error })
@@ -438,7 +446,7 @@ const filterOf = (only: WatchEvent['type']): number => {
 
 const eventOf = (encoded: Uint8Array): WatchEvent => {
   const { type, kv, prevKv } = mvccpb.EventCodec.decode(encoded, 0, encoded.length)
-  return withJson({
+  return withToJson({
     type: type === mvccpb.EventType.DELETE ? 'delete' : 'put',
     ...keyValueOf(kv ?? new Uint8Array()),
     previous: prevKv === undefined ? undefined : keyValueOf(prevKv),

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { bytesOf, rangeOf, utf8Text } from './data.js'
+import { bytesOf, toKeyRange, utf8Text } from './data.js'
 
 t.test('a prefix covers exactly the keys that start with it', async (t) => {
   const { below } = seededRandom()
@@ -11,7 +11,7 @@ t.test('a prefix covers exactly the keys that start with it', async (t) => {
     const [prefix, key] = [bytes(), bytes()]
     // Keys cannot be empty.
     if (key.length === 0) continue
-    const { key: from, rangeEnd } = rangeOf(prefix)
+    const { key: from, rangeEnd } = toKeyRange(prefix)
     const isIn = Buffer.compare(key, from) >= 0 && (isEnd(rangeEnd) || Buffer.compare(key, rangeEnd) < 0)
     const begins = Buffer.from(key).subarray(0, prefix.length).equals(prefix)
     if (isIn !== begins) wrong.push(`[${String(prefix)}] and [${String(key)}]`)
@@ -20,7 +20,7 @@ t.test('a prefix covers exactly the keys that start with it', async (t) => {
 })
 
 t.test('ranges have one or two ends', async (t) => {
-  const text = (keys: Parameters<typeof rangeOf>[0]) => Object.values(rangeOf(keys)).map(utf8Text)
+  const text = (keys: Parameters<typeof toKeyRange>[0]) => Object.values(toKeyRange(keys)).map(utf8Text)
   t.same(text({ from: 'a', to: 'c' }), ['a', 'c'])
   t.same(text({ from: 'a' }), ['a', '\0'])
   t.same(text({ from: '' }), ['\0', '\0'])
@@ -36,7 +36,7 @@ t.test('copies bytes and refuses values of other types', async (t) => {
 
 t.test('a range with another name for its end is refused, unless it has `to` too', async (t) => {
   for (const name of ['end', 'rangeEnd', 'range_end']) {
-    t.throws(() => rangeOf({ from: 'a', [name]: 'b' }), /a range is \{ from, to \}/)
-    t.equal(utf8Text(rangeOf({ from: 'a', to: 'c', [name]: 'b' }).rangeEnd), 'c')
+    t.throws(() => toKeyRange({ from: 'a', [name]: 'b' }), /a range is \{ from, to \}/)
+    t.equal(utf8Text(toKeyRange({ from: 'a', to: 'c', [name]: 'b' }).rangeEnd), 'c')
   }
 })

@@ -19,7 +19,7 @@ export const utf8Text = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')
 
 /** Returns text if the bytes are valid UTF-8, otherwise the bytes. */
-export const dataOf = (bytes: Uint8Array): Data => (isUtf8(bytes) ? utf8Text(bytes) : bytes)
+export const textOrBytes = (bytes: Uint8Array): Data => (isUtf8(bytes) ? utf8Text(bytes) : bytes)
 
 /** Key fields of a request or of a part of it. */
 export interface KeyRange {
@@ -31,7 +31,7 @@ export interface KeyRange {
  * Returns the range of all keys with the prefix.
  * @throws TypeError for anything but text or bytes
  */
-export const prefixOf = (prefix: Data): KeyRange => {
+export const prefixToKeyRange = (prefix: Data): KeyRange => {
   const key = bytesOf(prefix)
   // A single zero byte means "all keys" as the key, and "up to the last one" as the end.
   return key.length === 0 ? { key: ZERO, rangeEnd: ZERO } : { key, rangeEnd: prefixEndBytes(key) }
@@ -41,8 +41,8 @@ export const prefixOf = (prefix: Data): KeyRange => {
 const OTHER_ENDS = ['end', 'rangeEnd', 'range_end']
 
 /** @throws TypeError */
-export const rangeOf = (keys: Keys): KeyRange => {
-  if (typeof keys === 'string' || keys instanceof Uint8Array) return prefixOf(keys)
+export const toKeyRange = (keys: Keys): KeyRange => {
+  if (typeof keys === 'string' || keys instanceof Uint8Array) return prefixToKeyRange(keys)
   const [from, to] = [bytesOf(keys.from), keys.to === undefined ? ZERO : bytesOf(keys.to)]
   const other = keys.to === undefined ? OTHER_ENDS.find((name) => Reflect.get(keys, name) !== undefined) : undefined
   if (other !== undefined) throw new TypeError(`a range is { from, to }, and has no "${other}"`)
@@ -57,7 +57,7 @@ export const keyAfter = (key: Uint8Array): Uint8Array => {
 }
 
 /** @throws SyntaxError that names the key */
-export const jsonIn = ({ key, value }: KeyValue): unknown => {
+export const parseJsonValue = ({ key, value }: KeyValue): unknown => {
   try {
     return JSON.parse(value)
   } catch (cause) {
@@ -66,7 +66,7 @@ export const jsonIn = ({ key, value }: KeyValue): unknown => {
 }
 
 /** @throws TypeError for values without a JSON form */
-export const jsonOf = (value: unknown): string => {
+export const stringifyJsonValue = (value: unknown): string => {
   const text = JSON.stringify(value) as string | undefined
   if (text === undefined) throw new TypeError(`JSON has no ${typeof value}`)
   return text
@@ -76,7 +76,7 @@ export const jsonOf = (value: unknown): string => {
  * Makes `JSON.stringify` write bigints as decimal text and bytes as base64, like the JSON gateway. The property is not
  * enumerable, so that comparisons ignore it.
  */
-export const withJson = <T extends object>(value: T): T => Object.defineProperty(value, 'toJSON', TO_JSON)
+export const withToJson = <T extends object>(value: T): T => Object.defineProperty(value, 'toJSON', TO_JSON)
 
 const TO_JSON = {
   value(this: object): object {
@@ -89,11 +89,11 @@ const plainOf = (part: unknown): unknown => {
   return part instanceof Uint8Array ? Buffer.from(part).toString('base64') : part
 }
 
-export const one = (key: Data): KeyRange => ({ key: bytesOf(key), rangeEnd: EMPTY_BYTES })
+export const singleKeyRange = (key: Data): KeyRange => ({ key: bytesOf(key), rangeEnd: EMPTY_BYTES })
 
 export const keyValueOf = (encoded: Uint8Array): KeyValue => {
   const kv = mvccpb.KeyValueCodec.decode(encoded, 0, encoded.length)
-  return withJson({
+  return withToJson({
     key: utf8Text(kv.key),
     value: utf8Text(kv.value),
     keyBytes: kv.key,

@@ -2,7 +2,7 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import { guardedTxn } from './guarded-txn.js'
-import { comparesOf, operationOf } from './requests.js'
+import { guardToCompares, toRequestOp } from './requests.js'
 
 type Txn = etcdserverpb.TxnRequest
 
@@ -18,11 +18,11 @@ const guardsOf = (txn: Txn): etcdserverpb.Compare[] =>
 
 t.test('keeps every comparison and write, within the limit of a server', async (t) => {
   const random = seededRandom()
-  const all = Array.from({ length: 10_000 }, (_, i) => comparesOf({ key: `k${i}`, modRevision: i })[0]!)
+  const all = Array.from({ length: 10_000 }, (_, i) => guardToCompares({ key: `k${i}`, modRevision: i })[0]!)
   const sizes = [0, 128, 129, 3969, 3970, all.length, ...Array.from({ length: 40 }, () => random.below(all.length))]
   for (const size of sizes) {
     const compares = all.slice(0, size)
-    const writes = Array.from({ length: random.pick([1, 1 + random.below(90)]) }, () => operationOf({ delete: 'k' }))
+    const writes = Array.from({ length: random.pick([1, 1 + random.below(90)]) }, () => toRequestOp({ delete: 'k' }))
     const txn = guardedTxn(compares, writes)
     const kept = [...txn.compare, ...guardsOf(txn)]
     const name = `${size} comparisons, ${writes.length} writes`

@@ -18,13 +18,13 @@ export interface HistoryPosition {
 
 type Headed = { readonly header: etcdserverpb.ResponseHeader | undefined }
 
-export const NO_POSITION: HistoryPosition = { clusterId: 0n, revision: 0 }
+export const NO_HISTORY_POSITION: HistoryPosition = { clusterId: 0n, revision: 0 }
 
-export const positionOf = ({ header }: Headed): HistoryPosition =>
-  header === undefined ? NO_POSITION : { clusterId: header.clusterId, revision: header.revision }
+export const historyPositionOf = ({ header }: Headed): HistoryPosition =>
+  header === undefined ? NO_HISTORY_POSITION : { clusterId: header.clusterId, revision: header.revision }
 
 /** @throws EtcdError DATA_LOSS if the cluster ID has changed */
-export const checkCluster = (known: HistoryPosition, { clusterId }: HistoryPosition): void => {
+export const checkSameCluster = (known: HistoryPosition, { clusterId }: HistoryPosition): void => {
   if (known.clusterId === 0n || clusterId === 0n || clusterId === known.clusterId) return
   throw restored(`its id has changed from ${hexId(known.clusterId)} to ${hexId(clusterId)}`)
 }
@@ -33,15 +33,15 @@ export const checkCluster = (known: HistoryPosition, { clusterId }: HistoryPosit
  * `current` must come from a linearizable read, since a member may lag.
  * @throws EtcdError DATA_LOSS
  */
-export const checkHistory = (known: HistoryPosition, current: HistoryPosition): void => {
-  checkCluster(known, current)
+export const checkNotRestored = (known: HistoryPosition, current: HistoryPosition): void => {
+  checkSameCluster(known, current)
   if (current.revision >= known.revision) return
   throw restored(`its revision has gone back from ${known.revision} to ${current.revision}`)
 }
 
-export const RESTORED = 'the cluster was restored or replaced'
+export const CLUSTER_RESTORED_MESSAGE = 'the cluster was restored or replaced'
 
-const restored = (evidence: string): EtcdError => new EtcdError('DATA_LOSS', `${RESTORED}: ${evidence}`)
+const restored = (evidence: string): EtcdError => new EtcdError('DATA_LOSS', `${CLUSTER_RESTORED_MESSAGE}: ${evidence}`)
 
 /** Tells whether a compaction or a restore has removed changes, so that the reader has to read the keys again. */
 export const isHistoryLost = (error: unknown): boolean => hasCode(error, 'OUT_OF_RANGE') || hasCode(error, 'DATA_LOSS')

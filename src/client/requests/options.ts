@@ -87,7 +87,7 @@ const DELETE_PARTS = { previous: FLAG }
 const DELETE_PREFIX_PARTS = { ...DELETE_PARTS, everything: FLAG }
 
 /** Options by call; `call` is for all others that take `CallOptions` only. */
-export const OPTIONS_OF = {
+export const OPTIONS_BY_CALL = {
   call: CALL,
   atomically: WRITE,
   leader: { ...CALL },
@@ -156,28 +156,28 @@ const NOT_FOR_PUTS = [...NOT_FOR_WRITES, 'ttl']
 const NOT_FOR_RANGE_DELETES = [...NOT_FOR_WRITES, 'limit', 'from']
 /** Options that a call or operation must reject rather than ignore. The key is its table of valid options. */
 const REFUSED = new Map<object | undefined, readonly string[]>([
-  [OPTIONS_OF.call, ['if']],
-  [OPTIONS_OF.addMember, ['if']],
-  [OPTIONS_OF.lease, ['if']],
-  [OPTIONS_OF.leader, ['revision']],
-  [OPTIONS_OF.signal, ['revision', 'from']],
-  [OPTIONS_OF.get, ['from']],
-  [OPTIONS_OF.getAll, ['from']],
-  [OPTIONS_OF.count, ['from']],
-  [OPTIONS_OF.scan, ['from', 'limit', 'sortBy', 'descending']],
-  [OPTIONS_OF.watch, ['revision']],
-  [OPTIONS_OF.follow, ['revision', 'from', 'limit', 'only']],
-  [OPTIONS_OF.put, NOT_FOR_PUTS],
-  [OPTIONS_OF.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
-  [OPTIONS_OF.atomically, [...NOT_FOR_PUTS, 'lease']],
-  [OPTIONS_OF.txn, ['revision', 'lease', 'ttl']],
+  [OPTIONS_BY_CALL.call, ['if']],
+  [OPTIONS_BY_CALL.addMember, ['if']],
+  [OPTIONS_BY_CALL.lease, ['if']],
+  [OPTIONS_BY_CALL.leader, ['revision']],
+  [OPTIONS_BY_CALL.signal, ['revision', 'from']],
+  [OPTIONS_BY_CALL.get, ['from']],
+  [OPTIONS_BY_CALL.getAll, ['from']],
+  [OPTIONS_BY_CALL.count, ['from']],
+  [OPTIONS_BY_CALL.scan, ['from', 'limit', 'sortBy', 'descending']],
+  [OPTIONS_BY_CALL.watch, ['revision']],
+  [OPTIONS_BY_CALL.follow, ['revision', 'from', 'limit', 'only']],
+  [OPTIONS_BY_CALL.put, NOT_FOR_PUTS],
+  [OPTIONS_BY_CALL.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
+  [OPTIONS_BY_CALL.atomically, [...NOT_FOR_PUTS, 'lease']],
+  [OPTIONS_BY_CALL.txn, ['revision', 'lease', 'ttl']],
   // `ttl` is tolerated, because existing programs pass their lock options to `txn()`.
-  [OPTIONS_OF.txnBuilder, ['revision', 'lease']],
-  [OPTIONS_OF.lock, ['if']],
-  [OPTIONS_OF.lead, ['if', 'lease']],
-  [OPTIONS_OF.delete, NOT_FOR_WRITES],
-  [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
-  [OPTIONS_OF.deleteAll, NOT_FOR_RANGE_DELETES],
+  [OPTIONS_BY_CALL.txnBuilder, ['revision', 'lease']],
+  [OPTIONS_BY_CALL.lock, ['if']],
+  [OPTIONS_BY_CALL.lead, ['if', 'lease']],
+  [OPTIONS_BY_CALL.delete, NOT_FOR_WRITES],
+  [OPTIONS_BY_CALL.deletePrefix, NOT_FOR_RANGE_DELETES],
+  [OPTIONS_BY_CALL.deleteAll, NOT_FOR_RANGE_DELETES],
   [PARTS_OF['get'], ['from']],
   [PARTS_OF['getPrefix'], ['from']],
   [PARTS_OF['getAll'], ['from']],
@@ -192,7 +192,7 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
  * mistake, and deserves a warning.
  */
 const OF_ANY_CALL: ReadonlySet<string> = new Set(
-  Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds).filter((name) => name !== 'value')),
+  Object.values(OPTIONS_BY_CALL).flatMap((kinds) => Object.keys(kinds).filter((name) => name !== 'value')),
 )
 /** Fields of pairs and events. They are ignored, so that a pair can be a condition, or be spread into an operation. */
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
@@ -211,7 +211,10 @@ const warned = new Set<string>()
  * Returns the options without those of other calls.
  * @throws TypeError, RangeError that name the option
  */
-export const checked = <T extends object | undefined>(options: T, kinds: Readonly<Record<string, ValueKind>>): T => {
+export const checkedOptions = <T extends object | undefined>(
+  options: T,
+  kinds: Readonly<Record<string, ValueKind>>,
+): T => {
   const given: unknown = options
   if (given === undefined) return options
   // With `keys.map(method)` or `forEach`, the second argument is an index or a key. It counts as no options.
@@ -225,20 +228,20 @@ export const checked = <T extends object | undefined>(options: T, kinds: Readonl
 }
 
 /** Like `checked`, for a call that takes a range. Rejects `getAll(from, to)`, whose end would otherwise be ignored. */
-export const checkedForRange: typeof checked = (options, kinds) => {
+export const checkedRangeOptions: typeof checkedOptions = (options, kinds) => {
   const given: unknown = options
   if (typeof given === 'string' || given instanceof Uint8Array) {
     throw new TypeError('options are an object, not a key; a range is { from, to }')
   }
-  return checked(options, kinds)
+  return checkedOptions(options, kinds)
 }
 
 /** Checks the options of `close`. As an event listener it gets a signal name, event or error, which are ignored. */
-export const checkedClose = (given: unknown): CloseOptions => {
+export const checkedCloseOptions = (given: unknown): CloseOptions => {
   if (typeof given !== 'object' || given === null) return {}
   // Object literals of another realm, as under Jest, have another `Object.prototype`.
   const isLiteral = Object.getPrototypeOf(Object.getPrototypeOf(given) ?? Object.prototype) === null
-  return isLiteral || 'revokeLeases' in given ? checked(given, OPTIONS_OF.close) : {}
+  return isLiteral || 'revokeLeases' in given ? checkedOptions(given, OPTIONS_BY_CALL.close) : {}
 }
 
 export const checkConnectOptions = (options: ConnectOptions): void => {
@@ -293,7 +296,7 @@ const onUnknown = (name: string, value: unknown, kinds: Readonly<Record<string, 
 }
 
 /** Checks the value on the other side of a comparison. */
-export const checkCompared = (name: keyof typeof COMPARED, value: unknown): void =>
+export const checkCompareOperand = (name: keyof typeof COMPARED, value: unknown): void =>
   checkValue(name, value, COMPARED[name])
 
 export const checkGuard = (value: unknown): void => checkValue('if', value, GUARDS)

@@ -19,8 +19,17 @@ import type {
 } from '../api.js'
 import { EtcdError } from '../api/call-api.js'
 import type { UnaryCalls } from '../link/link.js'
-import { checkCondition, checkCompared, checkGuard, checkOperation } from './options.js'
-import { type KeyRange, bytesOf, keyValueOf, keyValuesOf, leaseOf, one, prefixOf, rangeOf } from './data.js'
+import { checkCondition, checkCompareOperand, checkGuard, checkOperation } from './options.js'
+import {
+  type KeyRange,
+  bytesOf,
+  keyValueOf,
+  keyValuesOf,
+  leaseOf,
+  singleKeyRange,
+  prefixToKeyRange,
+  toKeyRange,
+} from './data.js'
 
 const { CompareResult, CompareTarget, KVService, SortOrder, SortTarget } = etcdserverpb
 
@@ -83,36 +92,37 @@ export const deleteRequest = (keys: KeyRange, options: DeleteOptions = {}): etcd
 }
 
 /** @throws TypeError for an empty prefix, unless the options confirm it */
-export const deletedPrefix = (prefix: Data, { everything = false }: DeletePrefixOptions = {}): KeyRange => {
+export const prefixRangeToDelete = (prefix: Data, { everything = false }: DeletePrefixOptions = {}): KeyRange => {
   if (prefix.length === 0 && !everything) {
     throw new TypeError('an empty prefix deletes all keys: say `everything: true` if that is meant')
   }
-  return prefixOf(prefix)
+  return prefixToKeyRange(prefix)
 }
 
-export const operationOf = (operation: Operation): etcdserverpb.RequestOp => {
+export const toRequestOp = (operation: Operation): etcdserverpb.RequestOp => {
   checkOperation(operation)
   const op = new etcdserverpb.RequestOp()
   if ('put' in operation) op.requestPut = putRequest(operation.put, operation.value, operation)
-  else if ('get' in operation) op.requestRange = rangeRequest(one(operation.get), operation)
-  else if ('getPrefix' in operation) op.requestRange = rangeRequest(prefixOf(operation.getPrefix), operation)
-  else if ('getAll' in operation) op.requestRange = rangeRequest(rangeOf(operation.getAll), operation)
-  else if ('delete' in operation) op.requestDeleteRange = deleteRequest(one(operation.delete), operation)
+  else if ('get' in operation) op.requestRange = rangeRequest(singleKeyRange(operation.get), operation)
+  else if ('getPrefix' in operation) op.requestRange = rangeRequest(prefixToKeyRange(operation.getPrefix), operation)
+  else if ('getAll' in operation) op.requestRange = rangeRequest(toKeyRange(operation.getAll), operation)
+  else if ('delete' in operation) op.requestDeleteRange = deleteRequest(singleKeyRange(operation.delete), operation)
   else if ('deletePrefix' in operation) {
-    op.requestDeleteRange = deleteRequest(deletedPrefix(operation.deletePrefix, operation), operation)
-  } else if ('deleteAll' in operation) op.requestDeleteRange = deleteRequest(rangeOf(operation.deleteAll), operation)
+    op.requestDeleteRange = deleteRequest(prefixRangeToDelete(operation.deletePrefix, operation), operation)
+  } else if ('deleteAll' in operation) op.requestDeleteRange = deleteRequest(toKeyRange(operation.deleteAll), operation)
   else throw new TypeError('an operation is one of put, get, getPrefix, getAll, delete, deletePrefix and deleteAll')
   return op
 }
 
 /** Failure of a write whose `if` does not hold. */
-export const notMet = (): EtcdError => new EtcdError('FAILED_PRECONDITION', 'the condition of the write does not hold')
+export const conditionFailedError = (): EtcdError =>
+  new EtcdError('FAILED_PRECONDITION', 'the condition of the write does not hold')
 
-export const guardsOf = (guards: Guard | readonly Guard[] = []): etcdserverpb.Compare[] =>
-  [guards].flat().flatMap(comparesOf)
+export const guardsToCompares = (guards: Guard | readonly Guard[] = []): etcdserverpb.Compare[] =>
+  [guards].flat().flatMap(guardToCompares)
 
 /** Creates a comparison for each property of the condition. */
-export const comparesOf = (guard: Guard): etcdserverpb.Compare[] => {
+export const guardToCompares = (guard: Guard): etcdserverpb.Compare[] => {
   checkGuard(guard)
   const condition: Condition = 'ended' in guard ? { key: guard.key, createRevision: guard.revision } : guard
   checkCondition(condition)
@@ -140,14 +150,14 @@ export const comparesOf = (guard: Guard): etcdserverpb.Compare[] => {
     test: Test<number> | undefined,
   ): void =>
     compare<number>(target, test, (to, wanted) => {
-      checkCompared(name, wanted)
+      checkCompareOperand(name, wanted)
       to[name] = wanted
     })
   compareNumber(CompareTarget.VERSION, 'version', version)
   compareNumber(CompareTarget.CREATE, 'createRevision', createRevision)
   compareNumber(CompareTarget.MOD, 'modRevision', modRevision)
   compare<bigint>(CompareTarget.LEASE, lease, (to, wanted) => {
-    checkCompared('lease', wanted)
+    checkCompareOperand('lease', wanted)
     to.lease = leaseOf(wanted)
   })
   if (compares.length === 0) throw new TypeError('a condition says something of its key')
@@ -165,7 +175,7 @@ type Headed = { readonly header: etcdserverpb.ResponseHeader | undefined }
 /** Responses within a transaction have no header of their own. */
 export const revisionOf = ({ header }: Headed, outer = 0): number => header?.revision || outer
 
-export const keyValueIn = ({ kvs }: etcdserverpb.RangeResponse): KeyValue | undefined =>
+export const firstKeyValue = ({ kvs }: etcdserverpb.RangeResponse): KeyValue | undefined =>
   kvs[0] === undefined ? undefined : keyValueOf(kvs[0])
 
 export const keyValuesIn = (response: etcdserverpb.RangeResponse, revision?: number): KeyValues =>
@@ -182,7 +192,7 @@ export const deleteResult = (response: etcdserverpb.DeleteRangeResponse, revisio
   previous: response.prevKvs.map(keyValueOf),
 })
 
-export const resultOf = (
+export const txnOperationResult = (
   operation: Operation,
   response: etcdserverpb.ResponseOp,
   revision: number,
@@ -190,5 +200,5 @@ export const resultOf = (
   if (response.responsePut !== undefined) return putResult(response.responsePut, revision)
   if (response.responseDeleteRange !== undefined) return deleteResult(response.responseDeleteRange, revision)
   const range = response.responseRange ?? new etcdserverpb.RangeResponse()
-  return 'get' in operation ? keyValueIn(range) : keyValuesIn(range, revision)
+  return 'get' in operation ? firstKeyValue(range) : keyValuesIn(range, revision)
 }

@@ -9,7 +9,7 @@ import type { ApplyOutcome } from './outcome.js'
  * Runs `apply` for `request` and logs the resulting changes. Reads are not logged. A refused request is logged only if
  * it tried to delete the root user or role, or to revoke that role from root.
  */
-export function applyLogged(
+export function applyAndLogAuthChange(
   request: etcdserverpb.InternalRaftRequest,
   { authStore, logger }: { readonly authStore: AuthStore; readonly logger: Logger },
   apply: () => ApplyOutcome | undefined,

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
-import { authpb, errors, etcdserverpb, textOf } from '../../proto/index.js'
+import { authpb, errors, etcdserverpb, decodeLosslessText } from '../../proto/index.js'
 import type { ApplyOutcome } from './outcome.js'
 import { TestMachine, account, dump, make, request } from '#support/core/apply.js'
 
@@ -215,7 +215,11 @@ t.test("writes etcd's rows, and loads them after a restart", async (t) => {
 t.test('users and roles of etcd 3.5 may have names that are not UTF-8', async (t) => {
   const backend = new MemoryBackend()
   const machine = await open(backend)
-  const [ann, bob, role] = [textOf(Buffer.of(0x61, 0xff)), textOf(Buffer.of(0x61, 0xfe)), textOf(Buffer.of(0xc3))]
+  const [ann, bob, role] = [
+    decodeLosslessText(Buffer.of(0x61, 0xff)),
+    decodeLosslessText(Buffer.of(0x61, 0xfe)),
+    decodeLosslessText(Buffer.of(0xc3)),
+  ]
   for (const one of [account.addRole(role), account.addUser(ann, 'x'), account.addUser(bob, 'x')]) machine.apply(one)
   t.equal(machine.apply(account.grantRole(ann, role)).status, undefined)
   await machine.commit()

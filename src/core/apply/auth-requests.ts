@@ -2,9 +2,9 @@
 
 import {
   type AuthStore,
-  type Grant,
-  type HashNow,
-  type TokenKeeper,
+  type TokenGrant,
+  type HashPasswordSync,
+  type AuthTokenProvider,
   ROOT,
   addRole,
   addUser,
@@ -22,19 +22,19 @@ import {
 import { EMPTY_BYTES, type Index } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { authpb, errors, etcdserverpb } from '../../proto/index.js'
-import { applyLogged } from './auth-log.js'
-import { type ApplyOutcome, type AppliedResponse, refused, succeeded } from './outcome.js'
+import { applyAndLogAuthChange } from './auth-log.js'
+import { type ApplyOutcome, type AppliedResponse, refusedOutcome, successOutcome } from './outcome.js'
 import { headerAt } from './txn.js'
 
 /** Is told of logins and of changed users, to create and invalidate tokens. It never changes replicated state. */
-export type TokenListener = Pick<TokenKeeper, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>
+export type TokenListener = Pick<AuthTokenProvider, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>
 
 export const NO_TOKENS: TokenListener = noTokens
 
 export interface AuthRequestsParts {
   readonly authStore: AuthStore
   readonly tokens: TokenListener
-  readonly hashNow: HashNow
+  readonly hashNow: HashPasswordSync
   readonly logger: Logger
   /** Returns the store's current revision, for response headers. */
   readonly revision: () => number
@@ -54,7 +54,7 @@ export class AuthRequests {
   apply(request: etcdserverpb.InternalRaftRequest, index: Index): ApplyOutcome | undefined {
     if (request.authenticate !== undefined) return this.#authenticate(request.authenticate, index)
     const change = () => this.#changeUser(request) ?? this.#changeRole(request) ?? this.#switch(request)
-    return this.#read(request) ?? applyLogged(request, this.#parts, change)
+    return this.#read(request) ?? applyAndLogAuthChange(request, this.#parts, change)
   }
 
   #switch({ authEnable, authDisable }: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
@@ -144,10 +144,10 @@ export class AuthRequests {
    */
   #authenticate({ name, simpleToken }: etcdserverpb.InternalAuthenticateRequest, index: Index): ApplyOutcome {
     const { authStore, tokens, revision } = this.#parts
-    if (!authStore.enabled) return refused(errors.authNotEnabled)
+    if (!authStore.enabled) return refusedOutcome(errors.authNotEnabled)
     const user = authStore.user(name)
-    if (user === undefined || user.options?.noPassword === true) return refused(errors.authFailed)
-    const grant: Grant = { user: name, authRevision: authStore.revision, prefix: simpleToken, index }
+    if (user === undefined || user.options?.noPassword === true) return refusedOutcome(errors.authFailed)
+    const grant: TokenGrant = { user: name, authRevision: authStore.revision, prefix: simpleToken, index }
     tokens.assign(grant)
     const response = new etcdserverpb.AuthenticateResponse()
     response.header = headerAt(revision())
@@ -155,9 +155,9 @@ export class AuthRequests {
   }
 
   #done(refusal: Status | undefined, response: AppliedResponse): ApplyOutcome {
-    if (refusal !== undefined) return refused(refusal)
+    if (refusal !== undefined) return refusedOutcome(refusal)
     response.header = headerAt(this.#parts.revision())
-    return succeeded(response)
+    return successOutcome(response)
   }
 }
 

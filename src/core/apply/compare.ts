@@ -17,23 +17,23 @@ export interface TxnPath {
  * Evaluates the compares at the revision of `view`, and returns the chosen branches. The usual compares, on the
  * revisions or the version of a single key, need only the key index and never yield.
  */
-export function* choosePathSteps(view: RevisionView, txn: etcdserverpb.TxnRequest): Steps<TxnPath> {
+export function* chooseTxnBranchesSteps(view: RevisionView, txn: etcdserverpb.TxnRequest): Steps<TxnPath> {
   let succeeded = true
   for (const compare of txn.compare) {
-    succeeded = holdsNow(view, compare) ?? (yield* holdsSteps(view, compare))
+    succeeded = holdsNow(view, compare) ?? (yield* evaluateCompareSteps(view, compare))
     if (!succeeded) break
   }
   const nested: TxnPath[] = []
   for (const op of succeeded ? txn.success : txn.failure) {
     if (op.requestTxn === undefined) continue
-    nested.push(yield* choosePathSteps(view, op.requestTxn))
+    nested.push(yield* chooseTxnBranchesSteps(view, op.requestTxn))
     yield
   }
   return { succeeded, nested }
 }
 
 /** Evaluates one compare. With a range, every key must satisfy it; an empty range counts as one missing key. */
-export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): Steps<boolean> {
+export function* evaluateCompareSteps(view: RevisionView, compare: etcdserverpb.Compare): Steps<boolean> {
   const { key, end = nextKey(key) } = requestRange(compare.key, compare.rangeEnd)
   const verdict = needsValue(compare)
     ? yield* view.everyValueSteps(key, end, (kv) => holdsForValue(compare, kv))
@@ -43,15 +43,15 @@ export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): 
 
 /** Evaluates a compare from the key index alone. Returns undefined if it needs a range or a stored value. */
 function holdsNow(view: RevisionView, compare: etcdserverpb.Compare): boolean | undefined {
-  return isOfOneState(compare) ? holdsForKey(compare, view.lookup(keyOf(compare.key))) : undefined
+  return isIndexOnlyCompare(compare) ? compareHoldsForKey(compare, view.lookup(keyOf(compare.key))) : undefined
 }
 
 /** Reports whether the index entry of one key decides the compare. */
-export const isOfOneState = (compare: etcdserverpb.Compare): boolean =>
+export const isIndexOnlyCompare = (compare: etcdserverpb.Compare): boolean =>
   compare.rangeEnd.length === 0 && !needsValue(compare)
 
-/** Evaluates a compare for which `isOfOneState` holds; `state` is undefined for a missing key. */
-export const holdsForKey = (compare: etcdserverpb.Compare, state: KeyState | undefined): boolean =>
+/** Evaluates a compare for which `isIndexOnlyCompare` holds; `state` is undefined for a missing key. */
+export const compareHoldsForKey = (compare: etcdserverpb.Compare, state: KeyState | undefined): boolean =>
   state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
 
 /** Reports whether a compare needs the stored key-value pair, because the key index has no values or leases. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { isPending } from '../auth/index.js'
+import { isKeyCheckPending } from '../auth/index.js'
 import { quickClock } from '#support/env.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { authpb, errors, etcdserverpb } from '../../proto/index.js'
@@ -56,7 +56,7 @@ t.test('a limited user needs the permission for every key of a large lease, whic
   ]) {
     const caller = { kind: 'user', name: 'ann', authRevision } as const
     const verdict = machine.machine.permissions.beginCheck(caller, read)
-    t.ok(isPending(verdict) && [...verdict].length >= 3)
+    t.ok(isKeyCheckPending(verdict) && [...verdict].length >= 3)
     t.equal(machine.machine.permissions.check(caller, read), errors.permissionDenied)
   }
   for (const [permType, refusal] of [

@@ -1,7 +1,7 @@
 // Brings a membership up to date from log entries, without applying anything else in them.
 
 import type { LogEntry, Logger } from '../../env/index.js'
-import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.js'
+import { decodeLogEntryRequest, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.js'
 import { decideConfigChange } from './config-changes.js'
 import { applyLegacyRequest } from './legacy.js'
 import type { Membership } from './membership.js'
@@ -12,7 +12,7 @@ export function replayMembership(membership: Membership, entries: readonly LogEn
     if (type === raftpb.EntryType.EntryConfChange)
       decideConfigChange(raftpb.ConfChangeCodec.decode(data, 0, data.length), membership, logger)
     else if (isLegacyRequest(data)) applyLegacyRequest(data, membership)
-    else applyClusterRequest(decodeLogged(data), membership)
+    else applyClusterRequest(decodeLogEntryRequest(data), membership)
   }
 }
 

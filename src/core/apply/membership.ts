@@ -18,7 +18,7 @@ const CLUSTER_VERSION = Buffer.from('clusterVersion')
 const DOWNGRADE = Buffer.from('downgrade')
 
 /** Minor version of the newest etcd that this server is compatible with: 7 means etcd 3.7. */
-export const NEWEST_RELEASE = 7
+export const NEWEST_ETCD_MINOR = 7
 
 export class Membership {
   readonly #sink: RowSink
@@ -27,7 +27,7 @@ export class Membership {
   #removed = new Set<MemberId>()
   #clusterVersion: string | undefined
   #downgradeTarget: string | undefined
-  #release = NEWEST_RELEASE
+  #release = NEWEST_ETCD_MINOR
 
   constructor(sink: RowSink, learnersMax: number) {
     this.#sink = sink
@@ -63,10 +63,10 @@ export class Membership {
    * Minor version of etcd 3 whose rules this cluster follows when it applies entries. The versions differ for some
    * transactions (state-machine.ts), and all members must get the same result.
    *
-   * It is `NEWEST_RELEASE` until the cluster version is decided. During a downgrade it stays one above the target,
+   * It is `NEWEST_ETCD_MINOR` until the cluster version is decided. During a downgrade it stays one above the target,
    * because the members still run the newer version when the downgrade begins.
    */
-  get release(): number {
+  get etcdMinorVersion(): number {
     return this.#release
   }
 
@@ -177,9 +177,9 @@ export class Membership {
 
   #noteRelease(): void {
     // A new cluster has version 3.0 until all of its members answer.
-    const decided = minorOf(this.#clusterVersion) || NEWEST_RELEASE
+    const decided = minorOf(this.#clusterVersion) || NEWEST_ETCD_MINOR
     const left = this.#downgradeTarget === undefined ? 0 : minorOf(this.#downgradeTarget) + 1
-    this.#release = Math.min(Math.max(decided, left), NEWEST_RELEASE)
+    this.#release = Math.min(Math.max(decided, left), NEWEST_ETCD_MINOR)
   }
 
   #known(id: MemberId): MemberRecord | undefined {

@@ -1,4 +1,4 @@
-import type { Grant } from '../auth/index.js'
+import type { TokenGrant } from '../auth/index.js'
 import type { Status } from '../../env/index.js'
 import type { RangeQuery } from '../mvcc/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
@@ -12,7 +12,7 @@ export interface AppliedResponse {
  * A part of a response that is read from the store after its entry is applied: `kvs`, `count` and `more` of a range,
  * `prevKvs` of a deletion, or `prevKv` of a put. `query` names its revision.
  */
-export interface ResponseRead {
+export interface DeferredResponseRead {
   readonly query: RangeQuery
   readonly into: etcdserverpb.RangeResponse | etcdserverpb.DeleteRangeResponse | etcdserverpb.PutResponse
 }
@@ -25,18 +25,22 @@ export interface ApplyOutcome {
   /** Settles when a compaction has removed the old revisions. Other requests have none. */
   readonly swept: Promise<void> | undefined
   /** Data for the token of an Authenticate request, whose response does not have the token yet. */
-  readonly grant?: Grant
+  readonly grant?: TokenGrant
   /**
    * Parts of `response` that must still be read from the store. Start these reads in the same turn: starting a read
    * pins its revision, so that a later compaction cannot remove it first.
    */
-  readonly reads?: readonly ResponseRead[]
+  readonly reads?: readonly DeferredResponseRead[]
 }
 
-export const succeeded = (response: AppliedResponse | undefined, swept?: Promise<void>): ApplyOutcome => ({
+export const successOutcome = (response: AppliedResponse | undefined, swept?: Promise<void>): ApplyOutcome => ({
   response,
   status: undefined,
   swept,
 })
 
-export const refused = (status: Status, swept?: Promise<void>): ApplyOutcome => ({ response: undefined, status, swept })
+export const refusedOutcome = (status: Status, swept?: Promise<void>): ApplyOutcome => ({
+  response: undefined,
+  status,
+  swept,
+})

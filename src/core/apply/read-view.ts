@@ -15,7 +15,7 @@ export const requestRange = (key: Uint8Array, end: Uint8Array): RequestRange => 
   end: rangeEnd(end),
 })
 
-export const covers = (span: RequestRange, key: Key): boolean =>
+export const requestRangeContains = (span: RequestRange, key: Key): boolean =>
   span.end === undefined ? key === span.key : key >= span.key && (span.end === OPEN_END || key < span.end)
 
 export function rangeQuery(request: etcdserverpb.RangeRequest): RangeQuery {

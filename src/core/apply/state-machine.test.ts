@@ -4,7 +4,7 @@ import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { quickClock } from '#support/env.js'
-import { costOf, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.js'
+import { quotaCostOf, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.js'
 import { readAppliedPoint } from './applied-point.js'
 import {
   MIN_TTL_SECONDS,
@@ -46,7 +46,7 @@ t.test('estimates the quota cost of requests', async (t) => {
       3 * 264,
     ],
   ] as const
-  for (const [one, cost] of rows) t.equal(costOf(one), cost)
+  for (const [one, cost] of rows) t.equal(quotaCostOf(one), cost)
 })
 
 /** Every kind of request, and whether a NOSPACE and a CORRUPT alarm refuse it. */
@@ -116,12 +116,12 @@ t.test('the release that decides how entries apply is replicated state', async (
     const backend = new MemoryBackend()
     const machine = await open({}, backend)
     if (version !== undefined) decide(machine, version, target)
-    t.equal(machine.membership.release, release, `${version} to ${target}`)
+    t.equal(machine.membership.etcdMinorVersion, release, `${version} to ${target}`)
     await machine.commit()
-    t.equal((await open({}, backend)).membership.release, release, 'after a restart')
+    t.equal((await open({}, backend)).membership.etcdMinorVersion, release, 'after a restart')
     const next = (await open()).membership
     next.adopt(machine.membership)
-    t.equal(next.release, release, 'after a snapshot')
+    t.equal(next.etcdMinorVersion, release, 'after a snapshot')
   }
 })
 

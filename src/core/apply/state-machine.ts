@@ -27,16 +27,23 @@
 // - `isMidEntry` is true, and the backend must commit nothing. A commit would store half of the deletions under index
 //   80, and a restart would replay entry 81 on a state that no other member had.
 
-import { type AuthStore, type HashNow, type KeyVerdict, Permissions, callerOf, isPending } from '../auth/index.js'
+import {
+  type AuthStore,
+  type HashPasswordSync,
+  type KeyCheckResult,
+  Permissions,
+  callerOf,
+  isKeyCheckPending,
+} from '../auth/index.js'
 import { type Index, type Term, invariant } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import type { Lessor } from '../lease/index.js'
-import { type Steps, type Store, finish } from '../mvcc/index.js'
+import { type Steps, type Store, runStepsToEnd } from '../mvcc/index.js'
 import {
   MalformedMessage,
   type RequestKind,
-  bodyOf,
-  decodeLogged,
+  raftRequestBody,
+  decodeLogEntryRequest,
   errors,
   etcdserverpb,
   isLegacyRequest,
@@ -47,12 +54,12 @@ import {
 import { AuthRequests, type TokenListener } from './auth-requests.js'
 import type { AlarmSet } from './alarms.js'
 import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
-import { holdsSteps } from './compare.js'
+import { evaluateCompareSteps } from './compare.js'
 import { type ConfigDecision, decideConfigChange } from './config-changes.js'
 import { applyLegacyRequest } from './legacy.js'
 import type { Membership } from './membership.js'
 import { applyClusterRequest } from './membership-log.js'
-import { type ApplyOutcome, refused, succeeded } from './outcome.js'
+import { type ApplyOutcome, refusedOutcome, successOutcome } from './outcome.js'
 import { TxnExecutor, headerAt, withoutRanges } from './txn.js'
 
 export interface StateMachineListener {
@@ -77,7 +84,7 @@ export interface StateMachineParts {
   readonly membership: Membership
   readonly authStore: AuthStore
   readonly tokens: TokenListener
-  readonly hashNow: HashNow
+  readonly hashNow: HashPasswordSync
   readonly rows: RowBuffer
   readonly logger: Logger
   /** Storage quota; Infinity disables it. */
@@ -104,7 +111,7 @@ export class StateMachine {
     this.#listener = listener
     this.#executor = new TxnExecutor(parts.store, parts.lessor)
     this.#authStore = new AuthRequests({ ...parts, revision: () => parts.store.revision })
-    this.permissions = new Permissions(parts.authStore, parts.lessor, () => parts.membership.release)
+    this.permissions = new Permissions(parts.authStore, parts.lessor, () => parts.membership.etcdMinorVersion)
     this.#appliedIndex = start.index
     this.#appliedTerm = start.term
   }
@@ -156,7 +163,7 @@ export class StateMachine {
   applyAll(entries: readonly raftpb.Entry[]): void {
     for (const entry of entries) {
       const steps = this.apply(entry)
-      if (steps !== undefined) finish(steps)
+      if (steps !== undefined) runStepsToEnd(steps)
     }
   }
 
@@ -209,9 +216,9 @@ export class StateMachine {
     if (txn !== undefined && this.#trySwap(entry, request, txn)) return undefined
     if (put === undefined || put.prevKv || put.ignoreValue) return this.#requestSteps(entry, request, txn)
     const refusal = this.#checkAlarms(request, put, PUT) ?? this.#checkCaller(request.header, put, PUT)
-    if (isPending(refusal)) return this.#requestSteps(entry, request, undefined)
+    if (isKeyCheckPending(refusal)) return this.#requestSteps(entry, request, undefined)
     const hasRoom = this.#hasRoom(put, PUT)
-    this.#report(entry, request, refusal === undefined ? this.#executor.put(put) : refused(refusal), hasRoom)
+    this.#report(entry, request, refusal === undefined ? this.#executor.put(put) : refusedOutcome(refusal), hasRoom)
     return undefined
   }
 
@@ -226,7 +233,8 @@ export class StateMachine {
   *#deepSteps(entry: raftpb.Entry): Steps<void> {
     const view = this.#parts.store.view()
     const verdicts: boolean[] = []
-    for (const compare of decodeLogged(entry.data).txn!.compare) verdicts.push(yield* holdsSteps(view, compare))
+    for (const compare of decodeLogEntryRequest(entry.data).txn!.compare)
+      verdicts.push(yield* evaluateCompareSteps(view, compare))
     const { request, chosen } = readDeepRequest(entry.data, (position) => verdicts[position]!)
     yield* this.#requestSteps(entry, request, chosen)
   }
@@ -241,16 +249,16 @@ export class StateMachine {
     request: etcdserverpb.InternalRaftRequest,
     txn: etcdserverpb.TxnRequest | undefined,
   ): Steps<void> {
-    const body = bodyOf(request)
-    if (body === undefined) return this.#report(entry, request, succeeded(undefined), true)
+    const body = raftRequestBody(request)
+    if (body === undefined) return this.#report(entry, request, successOutcome(undefined), true)
     const kind = requestKindOf(body)
     const alarm = this.#checkAlarms(request, body, kind)
-    if (alarm !== undefined) return this.#report(entry, request, refused(alarm), true)
+    if (alarm !== undefined) return this.#report(entry, request, refusedOutcome(alarm), true)
     const hasRoom = this.#hasRoom(body, kind)
     if (txn !== undefined) return this.#report(entry, request, yield* this.#txnSteps(request, txn), hasRoom)
     const check = this.#checkCaller(request.header, body, kind)
-    const refusal = isPending(check) ? yield* check : check
-    const outcome = refusal === undefined ? yield* this.#performSteps(request, entry.index) : refused(refusal)
+    const refusal = isKeyCheckPending(check) ? yield* check : check
+    const outcome = refusal === undefined ? yield* this.#performSteps(request, entry.index) : refusedOutcome(refusal)
     this.#report(entry, request, outcome, hasRoom)
   }
 
@@ -268,7 +276,7 @@ export class StateMachine {
     this.#enter(entry)
     const id = request.id !== 0n ? request.id : (request.header?.id ?? 0n)
     if (id !== 0n)
-      this.#listener.onResult(id, hasRoom || outcome.status !== undefined ? outcome : refused(errors.noSpace))
+      this.#listener.onResult(id, hasRoom || outcome.status !== undefined ? outcome : refusedOutcome(errors.noSpace))
     this.#parts.tokens.applied(entry.index)
   }
 
@@ -298,11 +306,11 @@ export class StateMachine {
   *#txnSteps(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
     const all = request.txn!
     const outcome = yield* this.#tryTxnSteps(request.header, all, txn)
-    if (outcome.status === undefined || this.#parts.membership.release >= 7) return outcome
+    if (outcome.status === undefined || this.#parts.membership.etcdMinorVersion >= 7) return outcome
     const { revision } = this.#parts.store
     yield* this.#tryTxnSteps(request.header, withoutRanges(all), withoutRanges(txn))
     // If the second run wrote something, report a timeout: the first error would say that nothing was written.
-    return this.#parts.store.revision === revision ? outcome : refused(errors.timeout)
+    return this.#parts.store.revision === revision ? outcome : refusedOutcome(errors.timeout)
   }
 
   /** Checks the caller's permissions for `all`, which contains every branch, and then executes `txn`. */
@@ -312,8 +320,8 @@ export class StateMachine {
     txn: etcdserverpb.TxnRequest,
   ): Steps<ApplyOutcome> {
     const check = this.#checkCaller(header, all, TXN)
-    const refusal = isPending(check) ? yield* check : check
-    return refusal === undefined ? yield* this.#executor.txnSteps(txn) : refused(refusal)
+    const refusal = isKeyCheckPending(check) ? yield* check : check
+    return refusal === undefined ? yield* this.#executor.txnSteps(txn) : refusedOutcome(refusal)
   }
 
   /**
@@ -321,13 +329,13 @@ export class StateMachine {
    * transactions (server/etcdserver/quota.go, `costTxn`), and all members of a cluster must decide alike.
    */
   #fitsFullStore(txn: etcdserverpb.TxnRequest | undefined): boolean {
-    if (txn === undefined || this.#parts.membership.release >= 6) return false
+    if (txn === undefined || this.#parts.membership.etcdMinorVersion >= 6) return false
     const isPut = (op: etcdserverpb.RequestOp): boolean => op.requestPut !== undefined
     return !txn.success.some(isPut) && !txn.failure.some(isPut)
   }
 
   /** Checks the permissions of the user named in `header`. Returns at once while authentication is off. */
-  #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyVerdict {
+  #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyCheckResult {
     if (!this.#parts.authStore.enabled) return undefined
     const caller = callerOf(header)
     if (kind.authorizedBy === 'appliers') return this.permissions.checkNeed(caller, body)
@@ -342,22 +350,22 @@ export class StateMachine {
     if (request.leaseRevoke !== undefined) return yield* this.#revokeSteps(request.leaseRevoke)
     if (request.leaseCheckpoint !== undefined) return this.#checkpoint(request.leaseCheckpoint)
     if (request.alarm !== undefined) return this.#alarm(request.alarm)
-    if (applyClusterRequest(request, this.#parts.membership)) return succeeded(undefined)
+    if (applyClusterRequest(request, this.#parts.membership)) return successOutcome(undefined)
     // A request that is no auth request either is a read, which old versions of etcd logged. It changes nothing.
-    return this.#authStore.apply(request, index) ?? succeeded(undefined)
+    return this.#authStore.apply(request, index) ?? successOutcome(undefined)
   }
 
   #compact(request: etcdserverpb.CompactionRequest): ApplyOutcome {
     const outcome = this.#parts.store.compact(request.revision)
     switch (outcome.kind) {
       case 'compacted':
-        return refused(errors.compacted, outcome.swept)
+        return refusedOutcome(errors.compacted, outcome.swept)
       case 'future':
-        return refused(errors.futureRevision)
+        return refusedOutcome(errors.futureRevision)
       case 'ok': {
         const response = new etcdserverpb.CompactionResponse()
         response.header = headerAt(this.#parts.store.revision)
-        return succeeded(response, outcome.swept)
+        return successOutcome(response, outcome.swept)
       }
     }
   }
@@ -367,17 +375,17 @@ export class StateMachine {
     const granted = lessor.grant(request.id, request.ttl, now(), rows)
     switch (granted.kind) {
       case 'exists':
-        return refused(errors.leaseExists)
+        return refusedOutcome(errors.leaseExists)
       case 'ttl-too-large':
-        return refused(errors.leaseTtlTooLarge)
+        return refusedOutcome(errors.leaseTtlTooLarge)
       case 'no-id':
-        return refused(errors.leaseNotFound)
+        return refusedOutcome(errors.leaseNotFound)
       case 'ok': {
         const response = new etcdserverpb.LeaseGrantResponse()
         response.id = request.id
         response.ttl = granted.ttlSeconds
         response.header = headerAt(this.#parts.store.revision)
-        return succeeded(response)
+        return successOutcome(response)
       }
     }
   }
@@ -387,18 +395,18 @@ export class StateMachine {
    */
   *#revokeSteps({ id }: etcdserverpb.LeaseRevokeRequest): Steps<ApplyOutcome> {
     const { lessor, rows, store } = this.#parts
-    if (!lessor.has(id)) return refused(errors.leaseNotFound)
+    if (!lessor.has(id)) return refusedOutcome(errors.leaseNotFound)
     yield* this.#executor.deleteLeasedSteps(id)
     lessor.revoke(id, rows)
     const response = new etcdserverpb.LeaseRevokeResponse()
     response.header = headerAt(store.revision)
-    return succeeded(response)
+    return successOutcome(response)
   }
 
   #checkpoint(request: etcdserverpb.LeaseCheckpointRequest): ApplyOutcome {
     const { lessor, rows, now } = this.#parts
     for (const { id, remainingTtl } of request.checkpoints) lessor.applyCheckpoint(id, remainingTtl, now(), rows)
-    return succeeded(new etcdserverpb.LeaseCheckpointResponse())
+    return successOutcome(new etcdserverpb.LeaseCheckpointResponse())
   }
 
   #alarm(request: etcdserverpb.AlarmRequest): ApplyOutcome {
@@ -413,7 +421,7 @@ export class StateMachine {
       const alarm = alarms[change](request.memberId, request.alarm)
       if (alarm !== undefined) response.alarms = [alarm]
     }
-    return succeeded(response)
+    return successOutcome(response)
   }
 }
 

@@ -1,7 +1,7 @@
 // Puts, deletes and transactions on the store. All checks run first, against the state before; if one fails nothing is
 // written (etcd's server/etcdserver/txn/txn.go).
 //
-// Nothing here reads a range or a previous value for a response. The outcome lists such reads as `ResponseRead`s
+// Nothing here reads a range or a previous value for a response. The outcome lists such reads as `DeferredResponseRead`s
 // instead, so that only the member where the client waits has to perform them.
 
 import { type Key, type LeaseId, NO_LEASE, invariant, keyOf } from '../../base/index.js'
@@ -9,9 +9,15 @@ import type { Status } from '../../env/index.js'
 import type { Lessor } from '../lease/index.js'
 import { RangeQuery, type Steps, type Store, type WriteTxn, sortSteps } from '../mvcc/index.js'
 import { errors, etcdserverpb, valueOf } from '../../proto/index.js'
-import { type TxnPath, choosePathSteps, holdsForKey, isOfOneState } from './compare.js'
-import { type AppliedResponse, type ApplyOutcome, type ResponseRead, refused, succeeded } from './outcome.js'
-import { type RequestRange, covers, rangeQuery, requestRange } from './read-view.js'
+import { type TxnPath, chooseTxnBranchesSteps, compareHoldsForKey, isIndexOnlyCompare } from './compare.js'
+import {
+  type AppliedResponse,
+  type ApplyOutcome,
+  type DeferredResponseRead,
+  refusedOutcome,
+  successOutcome,
+} from './outcome.js'
+import { type RequestRange, requestRangeContains, rangeQuery, requestRange } from './read-view.js'
 
 const { DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse } = etcdserverpb
 
@@ -24,7 +30,7 @@ const LONG_KEY_BYTES = 4096
 /** A write transaction with the reads that its response needs. */
 class Write {
   readonly txn: WriteTxn
-  readonly #reads: ResponseRead[] = []
+  readonly #reads: DeferredResponseRead[] = []
   /**
    * For each of `#reads`, the number of changes that the transaction had made before it: the read must not see later
    * ones. Infinity for a read of an earlier revision, which needs no such limit.
@@ -36,7 +42,7 @@ class Write {
   }
 
   /** Records a read to perform later. It will see the state at this point, unless `query` names a revision. */
-  read(query: RangeQuery, into: ResponseRead['into']): void {
+  read(query: RangeQuery, into: DeferredResponseRead['into']): void {
     const { txn } = this
     txn.reads++
     this.#reads.push({ query, into })
@@ -50,7 +56,7 @@ class Write {
       if (count < this.txn.changeCount) reads[i]!.query.subLimit = count
     }
     response.header = headerAt(this.txn.end())
-    return reads.length === 0 ? succeeded(response) : { ...succeeded(response), reads }
+    return reads.length === 0 ? successOutcome(response) : { ...successOutcome(response), reads }
   }
 }
 
@@ -66,12 +72,12 @@ export class TxnExecutor {
   /** Applies a put that needs nothing of the previous value. */
   put(request: etcdserverpb.PutRequest): ApplyOutcome {
     const refusal = this.#checkPut(request, NO_WRITES)
-    if (refusal !== undefined) return refused(refusal)
+    if (refusal !== undefined) return refusedOutcome(refusal)
     const txn = this.#store.beginWrite()
     this.#put(txn, keyOf(request.key), request.value, request)
     const response = new PutResponse()
     response.header = headerAt(txn.end())
-    return succeeded(response)
+    return successOutcome(response)
   }
 
   /**
@@ -82,9 +88,11 @@ export class TxnExecutor {
     if (compare.length !== 1 || success.length !== 1) return undefined
     const guard = compare[0]!
     const put = success[0]!.requestPut
-    if (put === undefined || put.prevKv || put.ignoreValue || put.ignoreLease || !isOfOneState(guard)) return undefined
+    if (put === undefined || put.prevKv || put.ignoreValue || put.ignoreLease || !isIndexOnlyCompare(guard))
+      return undefined
     const key = keyOf(guard.key)
-    if (!holdsForKey(guard, this.#store.stateOf(key)) || this.#checkPut(put, NO_WRITES) !== undefined) return undefined
+    if (!compareHoldsForKey(guard, this.#store.stateOf(key)) || this.#checkPut(put, NO_WRITES) !== undefined)
+      return undefined
     this.#store.countRead()
     const txn = this.#store.beginWrite()
     this.#put(txn, keyOf(put.key), put.value, put)
@@ -95,12 +103,12 @@ export class TxnExecutor {
     response.succeeded = true
     response.responses.push(answer)
     response.header = headerAt(txn.end())
-    return succeeded(response)
+    return successOutcome(response)
   }
 
   *putSteps(request: etcdserverpb.PutRequest): Steps<ApplyOutcome> {
     const refusal = this.#checkPut(request, NO_WRITES)
-    if (refusal !== undefined) return refused(refusal)
+    if (refusal !== undefined) return refusedOutcome(refusal)
     const write = new Write(this.#store.beginWrite())
     return write.end(yield* this.#putSteps(write, request))
   }
@@ -127,9 +135,9 @@ export class TxnExecutor {
   }
 
   *txnSteps(request: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
-    const path = yield* choosePathSteps(this.#store.view(), request)
+    const path = yield* chooseTxnBranchesSteps(this.#store.view(), request)
     const refusal = yield* this.#checkSteps(request, path, [])
-    if (refusal !== undefined) return refused(refusal)
+    if (refusal !== undefined) return refusedOutcome(refusal)
     const write = new Write(this.#store.beginWrite())
     return write.end(yield* this.#executeSteps(write, request, path))
   }
@@ -236,7 +244,7 @@ function existsStill(store: Store, key: Key, before: readonly EarlierWrite[]): b
     const write = before[i]!
     if ('put' in write) {
       if (write.put === key) return true
-    } else if (covers(write.deleted, key)) return false
+    } else if (requestRangeContains(write.deleted, key)) return false
   }
   return true
 }

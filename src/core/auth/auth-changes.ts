@@ -5,16 +5,16 @@
 
 import { copyBytes, equalBytes } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
-import { authpb, bytesOfText, errors, type etcdserverpb } from '../../proto/index.js'
+import { authpb, encodeLosslessText, errors, type etcdserverpb } from '../../proto/index.js'
 import { type AuthStore, ROOT, inByteOrder } from './auth-store.js'
 import { goSorted } from './go-sort.js'
-import { isInverted, rangeOf } from './key-ranges.js'
+import { isInverted, toPermissionRange } from './key-ranges.js'
 
 /** Reason why a change was refused; undefined on success, also when there was nothing to do. */
 type Refusal = Status | undefined
 
 /** Hashes a password synchronously with bcrypt: only for logs of etcd 3.4, which contain plain passwords. */
-export type HashNow = (password: string) => Uint8Array
+export type HashPasswordSync = (password: string) => Uint8Array
 
 export function enableAuth(authStore: AuthStore): Refusal {
   if (authStore.enabled) return undefined
@@ -32,11 +32,15 @@ export function disableAuth(authStore: AuthStore): void {
 
 // Users
 
-export function addUser(authStore: AuthStore, request: etcdserverpb.AuthUserAddRequest, hashNow: HashNow): Refusal {
+export function addUser(
+  authStore: AuthStore,
+  request: etcdserverpb.AuthUserAddRequest,
+  hashNow: HashPasswordSync,
+): Refusal {
   if (request.name === '') return errors.userNameEmpty
   if (authStore.user(request.name) !== undefined) return errors.userExists
   const user = new authpb.User()
-  user.name = bytesOfText(request.name)
+  user.name = encodeLosslessText(request.name)
   user.options = request.options ?? new authpb.UserAddOptions()
   return storePassword(authStore, user, request, hashNow)
 }
@@ -52,7 +56,7 @@ export function deleteUser(authStore: AuthStore, name: string): Refusal {
 export function changePassword(
   authStore: AuthStore,
   request: etcdserverpb.AuthUserChangePasswordRequest,
-  hashNow: HashNow,
+  hashNow: HashPasswordSync,
 ): Refusal {
   const user = authStore.user(request.name)
   return user === undefined ? errors.userNotFound : storePassword(authStore, copyOf(user), request, hashNow)
@@ -63,7 +67,7 @@ function storePassword(
   authStore: AuthStore,
   user: authpb.User,
   { password, hashedPassword }: { readonly password: string; readonly hashedPassword: string },
-  hashNow: HashNow,
+  hashNow: HashPasswordSync,
 ): Refusal {
   if (user.options?.noPassword !== true) {
     if (hashedPassword === '' && password !== '') user.password = hashNow(password)
@@ -113,7 +117,7 @@ const copyOf = (user: authpb.User): authpb.User => Object.assign(new authpb.User
 export function addRole(authStore: AuthStore, name: string): Refusal {
   if (name === '') return errors.roleNameEmpty
   if (authStore.role(name) !== undefined) return errors.roleExists
-  putPermissions(authStore, bytesOfText(name), [])
+  putPermissions(authStore, encodeLosslessText(name), [])
   authStore.raiseRevision()
   return undefined
 }
@@ -186,7 +190,7 @@ const isAnyWider = (permissions: readonly authpb.Permission[], granted: authpb.P
   granted.permType !== authpb.PermissionType.READWRITE &&
   permissions.some((other) => other.permType !== granted.permType && isSameRange(other, granted))
 
-const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isInverted(rangeOf(key, rangeEnd))
+const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isInverted(toPermissionRange(key, rangeEnd))
 
 /**
  * Reports whether Go's sort would reorder permissions with the same key during this grant. Earlier releases keep them

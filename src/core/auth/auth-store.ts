@@ -3,7 +3,7 @@
 
 import { TextMap, compareBytes, copyBytes, equalBytes } from '../../base/index.js'
 import type { RowSink } from '../../env/index.js'
-import { authpb, bytesOfText, textOf } from '../../proto/index.js'
+import { authpb, encodeLosslessText, decodeLosslessText } from '../../proto/index.js'
 
 /** The role with all permissions, and the user who must have it while authentication is on. */
 export const ROOT = 'root'
@@ -11,14 +11,14 @@ export const ROOT = 'root'
 const ENABLED = Buffer.from('authEnabled')
 const REVISION = Buffer.from('authRevision')
 /** Auth revision of a store that never had a user. */
-export const FIRST_REVISION = 1
+export const FIRST_AUTH_REVISION = 1
 
 export class AuthStore {
   readonly #sink: RowSink
   #users = new TextMap<string, authpb.User>()
   #roles = new TextMap<string, authpb.Role>()
   #enabled = false
-  #revision = FIRST_REVISION
+  #revision = FIRST_AUTH_REVISION
   /** Counts all changes of users, roles and `enabled`. */
   #changes = 0
 
@@ -30,7 +30,7 @@ export class AuthStore {
   load(key: Uint8Array, value: Uint8Array): void {
     if (ENABLED.equals(key)) this.#enabled = value.length === 1 && value[0] === 1
     else if (REVISION.equals(key))
-      this.#revision = Math.max(FIRST_REVISION, Number(Buffer.from(value).readBigUInt64BE()))
+      this.#revision = Math.max(FIRST_AUTH_REVISION, Number(Buffer.from(value).readBigUInt64BE()))
   }
 
   /**
@@ -39,13 +39,13 @@ export class AuthStore {
    */
   loadUser(value: Uint8Array): void {
     const user = authpb.UserCodec.decode(copyBytes(value))
-    this.#users.set(textOf(user.name), user)
+    this.#users.set(decodeLosslessText(user.name), user)
   }
 
   /** Like `loadUser`, for the bucket `authRoles`. */
   loadRole(value: Uint8Array): void {
     const role = authpb.RoleCodec.decode(copyBytes(value))
-    this.#roles.set(textOf(role.name), role)
+    this.#roles.set(decodeLosslessText(role.name), role)
   }
 
   /** Reports whether authentication is on. */
@@ -88,27 +88,27 @@ export class AuthStore {
   /** Stores a user. The object is retained, so it must not be modified later, nor point into a shared buffer. */
   putUser(user: authpb.User): void {
     this.#changes++
-    this.#users.set(textOf(user.name), user)
+    this.#users.set(decodeLosslessText(user.name), user)
     this.#sink.put('authUsers', user.name, authpb.UserCodec.encode(user))
   }
 
   deleteUser(name: string): void {
     this.#changes++
     this.#users.delete(name)
-    this.#sink.delete('authUsers', bytesOfText(name))
+    this.#sink.delete('authUsers', encodeLosslessText(name))
   }
 
   /** Stores a role. The object is retained, so it must not be modified later, nor point into a shared buffer. */
   putRole(role: authpb.Role): void {
     this.#changes++
-    this.#roles.set(textOf(role.name), role)
+    this.#roles.set(decodeLosslessText(role.name), role)
     this.#sink.put('authRoles', role.name, authpb.RoleCodec.encode(role))
   }
 
   deleteRole(name: string): void {
     this.#changes++
     this.#roles.delete(name)
-    this.#sink.delete('authRoles', bytesOfText(name))
+    this.#sink.delete('authRoles', encodeLosslessText(name))
   }
 
   setEnabled(enabled: boolean): void {
@@ -146,4 +146,4 @@ export class AuthStore {
 }
 
 export const inByteOrder = (names: Iterable<string>): string[] =>
-  [...names].sort((a, b) => compareBytes(bytesOfText(a), bytesOfText(b)))
+  [...names].sort((a, b) => compareBytes(encodeLosslessText(a), encodeLosslessText(b)))

@@ -2,10 +2,11 @@
 import t from 'tap'
 import { type Key, bytesOfKey } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
-import { KeyRangeUnion, isInverted, rangeOf } from './key-ranges.js'
+import { KeyRangeUnion, isInverted, toPermissionRange } from './key-ranges.js'
 import type { PermissionRange } from './range-tree.js'
 
-const range = (key: string, end = ''): PermissionRange => rangeOf(bytesOfKey(key as Key), bytesOfKey(end as Key))
+const range = (key: string, end = ''): PermissionRange =>
+  toPermissionRange(bytesOfKey(key as Key), bytesOfKey(end as Key))
 
 t.test('decodes ranges like requests', async (t) => {
   t.same(range('a'), { lo: 'a', hi: 'a\0' })

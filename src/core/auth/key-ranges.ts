@@ -7,14 +7,14 @@ import { type PermissionRange, RangeTree } from './range-tree.js'
  * Converts the key and range end of a request or permission to a half-open range. An empty end means a single key, and
  * one zero byte means no upper bound. An empty key, which old versions of etcd stored, sorts after all others.
  */
-export function rangeOf(keyBytes: Uint8Array, end: Uint8Array): PermissionRange {
+export function toPermissionRange(keyBytes: Uint8Array, end: Uint8Array): PermissionRange {
   const key = keyOf(keyBytes)
   const lo = key === '' ? OPEN_END : key
   if (end.length === 0) return { lo, hi: `${key}\0` as Key }
   return { lo, hi: end.length === 1 && end[0] === 0 ? OPEN_END : keyOf(end) }
 }
 
-export const singleKey = (key: Key): PermissionRange => ({ lo: key, hi: `${key}\0` as Key })
+export const singleKeyPermissionRange = (key: Key): PermissionRange => ({ lo: key, hi: `${key}\0` as Key })
 
 export const isInverted = ({ lo, hi }: PermissionRange): boolean => hi <= lo
 

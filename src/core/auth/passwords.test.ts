@@ -2,7 +2,7 @@ import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { HandClock } from '#support/env.js'
-import { WaitingRoom, sleep } from '../../env/index.js'
+import { WaitingCallMemory, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { BcryptHasher } from './passwords.js'
 import { PasswordRefused } from './tokens/api.js'
@@ -61,7 +61,7 @@ t.test('an unknown user takes as much work as a wrong password, at any current c
 })
 
 /** Two threads, on which a hash takes 100 ms. */
-function slowHasher(room = new WaitingRoom()) {
+function slowHasher(room = new WaitingCallMemory()) {
   const clock = new HandClock()
   const hashed: string[] = []
   const verify = (password: string) => (hashed.push(password), sleep(clock, 100).then(() => true))
@@ -72,7 +72,7 @@ function slowHasher(room = new WaitingRoom()) {
 
 t.test('logins wait while there is memory, and those that give up free it at once', async (t) => {
   let hasRoom = true
-  const room = new WaitingRoom(() => hasRoom)
+  const room = new WaitingCallMemory(() => hasRoom)
   const { clock, hashed, logIn } = slowHasher(room)
   const callers = Array.from({ length: 3000 }, () => new AbortController())
   const all = callers.map(({ signal }, i) => logIn(String(i), signal))

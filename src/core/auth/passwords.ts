@@ -1,7 +1,7 @@
 // Password hashes (bcrypt) in the format of etcd. A hash takes tens of milliseconds of processor time, so it is
 // computed on other threads: a few at a time, the others wait in a queue, which a caller leaves when it gives up.
 
-import { QueueOrder, WAITING_CALL_BYTES, WaitingRoom } from '../../env/index.js'
+import { QueueOrder, WAITING_CALL_BYTES, WaitingCallMemory } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { type PasswordHasher, PasswordRefused } from './tokens/api.js'
 
@@ -28,13 +28,17 @@ export class BcryptHasher implements PasswordHasher {
   readonly #load: () => Promise<Bcrypt>
   #bcrypt: Promise<Bcrypt> | undefined
   #running = 0
-  readonly #room: WaitingRoom
+  readonly #room: WaitingCallMemory
   /** Callbacks that start the queued hashes, oldest first. */
   readonly #waiting: (() => void)[] = []
   readonly #order = new QueueOrder()
 
   /** `cost`: 4 to 31. `load` is called at the first use, since most servers never need the library. */
-  constructor(cost: number, load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt'), room = new WaitingRoom()) {
+  constructor(
+    cost: number,
+    load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt'),
+    room = new WaitingCallMemory(),
+  ) {
     this.#room = room
     this.#load = load
     this.#cost = cost
@@ -43,7 +47,7 @@ export class BcryptHasher implements PasswordHasher {
 
   async hash(password: string): Promise<Uint8Array> {
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX) throw new PasswordRefused(errors.passwordTooLong)
-    return storedHash((await this.#queued(password, undefined, (bcrypt) => bcrypt.hash(password, this.#cost)))!)
+    return toEtcdBcryptHash((await this.#queued(password, undefined, (bcrypt) => bcrypt.hash(password, this.#cost)))!)
   }
 
   async matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean> {
@@ -111,7 +115,7 @@ export class BcryptHasher implements PasswordHasher {
 const nobodys = (cost: number): string => `$2a$${String(cost).padStart(2, '0')}$${NOBODY}`
 
 /** Converts a hash to the form that etcd stores: Go's bcrypt writes the prefix 2a, and ours the equivalent 2y. */
-export const storedHash = (text: string): Uint8Array => Buffer.from(text.replace(/^\$2y\$/, '$2a$'), 'latin1')
+export const toEtcdBcryptHash = (text: string): Uint8Array => Buffer.from(text.replace(/^\$2y\$/, '$2a$'), 'latin1')
 
 const HASH = /^\$2[abxy]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}$/
 

@@ -9,11 +9,11 @@ import {
   authpb,
   errors,
   etcdserverpb,
-  needOf,
+  authRequirementOf,
   requestKindOf,
 } from '../../proto/index.js'
 import type { AuthStore } from './auth-store.js'
-import { KeyRangeUnion, rangeOf, singleKey } from './key-ranges.js'
+import { KeyRangeUnion, toPermissionRange, singleKeyPermissionRange } from './key-ranges.js'
 import type { PermissionRange } from './range-tree.js'
 
 const { PermissionType } = authpb
@@ -38,9 +38,10 @@ type PendingVerdict = Generator<undefined, Status | undefined, undefined>
  * Result of a permission check: an error, or undefined if access is allowed. If the check must visit many keys of
  * leases, it is instead a generator that does so in steps and then returns that result.
  */
-export type KeyVerdict = Status | undefined | PendingVerdict
+export type KeyCheckResult = Status | undefined | PendingVerdict
 
-export const isPending = (verdict: KeyVerdict): verdict is PendingVerdict => verdict !== undefined && 'next' in verdict
+export const isKeyCheckPending = (verdict: KeyCheckResult): verdict is PendingVerdict =>
+  verdict !== undefined && 'next' in verdict
 
 export class Permissions {
   readonly #authStore: AuthStore
@@ -68,7 +69,7 @@ export class Permissions {
   }
 
   /** Like `check`, but may return a generator that checks the keys of large leases in steps. */
-  beginCheck(caller: Caller, request: object): KeyVerdict {
+  beginCheck(caller: Caller, request: object): KeyCheckResult {
     return this.checkNeed(caller, request) ?? this.beginKeyCheck(caller, request)
   }
 
@@ -76,7 +77,7 @@ export class Permissions {
   checkNeed(caller: Caller, request: object): Status | undefined {
     if (!this.#authStore.enabled || caller.kind === 'member') return undefined
     if (caller.kind === 'unknown') return errors.invalidAuthToken
-    const need = needOf(request)
+    const need = authRequirementOf(request)
     if (need === 'nothing') return undefined
     if (need === 'user') return caller.kind === 'user' ? undefined : errors.userNameEmpty
     const refusal = this.#checkRoot(nameOf(caller))
@@ -86,7 +87,7 @@ export class Permissions {
   /** Checks whether the caller may access the keys of the request. Never pauses. */
   checkKeys(caller: Caller, request: object): Status | undefined {
     const verdict = this.beginKeyCheck(caller, request)
-    if (!isPending(verdict)) return verdict
+    if (!isKeyCheckPending(verdict)) return verdict
     for (;;) {
       const step = verdict.next()
       if (step.done === true) return step.value
@@ -94,7 +95,7 @@ export class Permissions {
   }
 
   /** Like `checkKeys`, but may return a generator for large leases. `leases` defaults to the applied leases. */
-  beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyVerdict {
+  beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyCheckResult {
     if (!this.#authStore.enabled || caller.kind === 'member') return undefined
     const check = new KeyCheck(this.#authStore, leases, caller, (name) => this.#permittedTo(name))
     requestKindOf(request).visitKeys?.(request, check)
@@ -177,7 +178,7 @@ function permittedRanges(authStore: AuthStore, name: string, ordersEnds: boolean
   const ranges: Record<KeyAccess, PermissionRange[]> = { read: [], write: [] }
   for (const role of authStore.user(name)?.roles ?? []) {
     for (const { permType, key, rangeEnd } of authStore.role(role)?.keyPermission ?? []) {
-      const range = rangeOf(key, rangeEnd)
+      const range = toPermissionRange(key, rangeEnd)
       if (permType === PermissionType.READ || permType === PermissionType.READWRITE) ranges.read.push(range)
       if (permType === PermissionType.WRITE || permType === PermissionType.READWRITE) ranges.write.push(range)
     }
@@ -208,14 +209,14 @@ class KeyCheck implements AccessVisitor {
   }
 
   range(right: KeyAccess, key: Uint8Array, rangeEnd: Uint8Array): boolean {
-    return this.#covers(right, rangeOf(key, rangeEnd))
+    return this.#covers(right, toPermissionRange(key, rangeEnd))
   }
 
   lease(right: KeyAccess, id: LeaseId): boolean {
     if (!this.#looksAtLeases()) return true
     for (const key of this.#leases.keysOf(id)) {
       if (++this.#visited > LEASE_KEYS_STEP) return this.#postpone(right, [id])
-      if (!this.#covers(right, singleKey(key))) return false
+      if (!this.#covers(right, singleKeyPermissionRange(key))) return false
     }
     return true
   }
@@ -232,7 +233,7 @@ class KeyCheck implements AccessVisitor {
     for (const { right, ids } of this.#rest ?? []) {
       for (const id of ids) {
         for (const key of this.#leases.keysOf(id)) {
-          if (!this.#covers(right, singleKey(key))) return this.refusal
+          if (!this.#covers(right, singleKeyPermissionRange(key))) return this.refusal
           if (++this.#visited % LEASE_KEYS_STEP === 0) yield
         }
         if (++this.#visited % LEASE_KEYS_STEP === 0) yield

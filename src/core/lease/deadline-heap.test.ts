@@ -1,19 +1,19 @@
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
-import { Alarm, DeadlineHeap } from './deadline-heap.js'
+import { HeapDeadline, DeadlineHeap } from './deadline-heap.js'
 
 t.test('returns alarms by time, then by order, after any mix of sets and deletes', async (t) => {
   const seed = runSeed()
   const random = seededRandom(seed)
   for (let round = 0; round < 30; round++) {
     const heap = new DeadlineHeap<number>()
-    const alarms = Array.from({ length: 60 }, (_, i) => new Alarm(i, i))
+    const alarms = Array.from({ length: 60 }, (_, i) => new HeapDeadline(i, i))
     if (round % 3 === 0) {
       // Cleared alarms keep their slots, and must not be taken for the ones that are there now.
       alarms.forEach((alarm, i) => heap.set(alarm, i >> 1))
       heap.clear()
     }
-    const held = new Set<Alarm<number>>()
+    const held = new Set<HeapDeadline<number>>()
     for (let i = 0; i < 400; i++) {
       const alarm = alarms[random.below(alarms.length)]!
       if (random.below(4) === 0) {
@@ -37,7 +37,7 @@ t.test('returns alarms by time, then by order, after any mix of sets and deletes
 
 t.test('clear removes every alarm', async (t) => {
   const heap = new DeadlineHeap<string>()
-  const alarm = new Alarm('a', 0)
+  const alarm = new HeapDeadline('a', 0)
   heap.set(alarm, 5)
   heap.clear()
   heap.delete(alarm)

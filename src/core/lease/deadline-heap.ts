@@ -1,7 +1,7 @@
 // A binary heap of alarms by time. Each alarm stores its slot, so moving or removing it needs no search.
 
 /** A deadline in the heap, unrelated to etcd's alarms. Those with equal times are sorted by `order`. */
-export class Alarm<T> {
+export class HeapDeadline<T> {
   readonly owner: T
   readonly order: number
   timeMs = Infinity
@@ -15,25 +15,25 @@ export class Alarm<T> {
 }
 
 export class DeadlineHeap<T> {
-  #alarms: Alarm<T>[] = []
+  #alarms: HeapDeadline<T>[] = []
 
   get size(): number {
     return this.#alarms.length
   }
 
-  peek(): Alarm<T> | undefined {
+  peek(): HeapDeadline<T> | undefined {
     return this.#alarms[0]
   }
 
   /** Removes and returns the earliest alarm. */
-  shift(): Alarm<T> | undefined {
+  shift(): HeapDeadline<T> | undefined {
     const first = this.#alarms[0]
     if (first !== undefined) this.delete(first)
     return first
   }
 
   /** Sets the time of an alarm, and adds the alarm if it is missing. */
-  set(alarm: Alarm<T>, timeMs: number): void {
+  set(alarm: HeapDeadline<T>, timeMs: number): void {
     alarm.timeMs = timeMs
     if (!this.#has(alarm)) {
       alarm.slot = this.#alarms.length
@@ -44,7 +44,7 @@ export class DeadlineHeap<T> {
   }
 
   /** Removes an alarm; does nothing if it is missing. */
-  delete(alarm: Alarm<T>): void {
+  delete(alarm: HeapDeadline<T>): void {
     const { slot } = alarm
     if (!this.#has(alarm)) return
     const last = this.#alarms.pop()!
@@ -59,11 +59,11 @@ export class DeadlineHeap<T> {
     this.#alarms = []
   }
 
-  #has(alarm: Alarm<T>): boolean {
+  #has(alarm: HeapDeadline<T>): boolean {
     return alarm.slot >= 0 && this.#alarms[alarm.slot] === alarm
   }
 
-  #rise(alarm: Alarm<T>): void {
+  #rise(alarm: HeapDeadline<T>): void {
     for (;;) {
       const parent = this.#alarms[(alarm.slot - 1) >> 1]
       if (alarm.slot === 0 || parent === undefined || !before(alarm, parent)) return
@@ -71,7 +71,7 @@ export class DeadlineHeap<T> {
     }
   }
 
-  #sink(alarm: Alarm<T>): void {
+  #sink(alarm: HeapDeadline<T>): void {
     for (;;) {
       const left = this.#alarms[2 * alarm.slot + 1]
       const right = this.#alarms[2 * alarm.slot + 2]
@@ -82,17 +82,17 @@ export class DeadlineHeap<T> {
     }
   }
 
-  #swap(a: Alarm<T>, b: Alarm<T>): void {
+  #swap(a: HeapDeadline<T>, b: HeapDeadline<T>): void {
     const { slot } = a
     this.#put(a, b.slot)
     this.#put(b, slot)
   }
 
-  #put(alarm: Alarm<T>, slot: number): void {
+  #put(alarm: HeapDeadline<T>, slot: number): void {
     this.#alarms[slot] = alarm
     alarm.slot = slot
   }
 }
 
-const before = <T>(a: Alarm<T>, b: Alarm<T>): boolean =>
+const before = <T>(a: HeapDeadline<T>, b: HeapDeadline<T>): boolean =>
   a.timeMs < b.timeMs || (a.timeMs === b.timeMs && a.order < b.order)

@@ -15,17 +15,17 @@
 
 import { type Key, type LeaseId, NO_LEASE, TextMap, invariant } from '../../base/index.js'
 import { type Counter, exponentialBuckets, type Histogram, type Metrics, type RowSink } from '../../env/index.js'
-import { Alarm, DeadlineHeap } from './deadline-heap.js'
+import { HeapDeadline, DeadlineHeap } from './deadline-heap.js'
 import type {
   GrantOutcome,
   LeaseCheckpoint,
   RenewOutcome,
-  SettledCause,
-  SettledListener,
+  RevocationWaitResult,
+  RevocationListener,
   TimeToLiveOutcome,
 } from './outcomes.js'
 import { deleteLeaseRow, putLeaseRow, readLeaseRow } from './lease-row.js'
-import { Listings } from './listings.js'
+import { MapKeyCopier } from './listings.js'
 import { SPREAD_MIN_LEASES, deadlineSpreader } from './spread.js'
 
 /** Longest TTL that a client may request, in seconds. */
@@ -67,18 +67,18 @@ class Lease {
   reported = false
   /** Whether `dueCheckpoints` has returned a checkpoint for this lease that may still be applied. */
   isCheckpointing = false
-  /** The attached keys. Each has a sequence number from the time of its attachment, which `Listings` needs. */
+  /** The attached keys. Each has a sequence number from the time of its attachment, which `MapKeyCopier` needs. */
   readonly keys = new TextMap<Key, number>()
-  readonly expiry: Alarm<Lease>
-  readonly checkpoint: Alarm<Lease>
+  readonly expiry: HeapDeadline<Lease>
+  readonly checkpoint: HeapDeadline<Lease>
 
   /** `order` rises with every lease, so that equal deadlines keep the order of their grants. */
   constructor(id: LeaseId, ttlSeconds: number, remainingSeconds: number, order: number) {
     this.id = id
     this.ttlSeconds = ttlSeconds
     this.remainingSeconds = remainingSeconds
-    this.expiry = new Alarm<Lease>(this, order)
-    this.checkpoint = new Alarm<Lease>(this, order)
+    this.expiry = new HeapDeadline<Lease>(this, order)
+    this.checkpoint = new HeapDeadline<Lease>(this, order)
   }
 
   /** Lifetime that the lease gets when it is started: the remaining TTL of its checkpoint, else the granted TTL. */
@@ -98,8 +98,8 @@ export class Lessor {
   readonly #revoked: Counter
   readonly #expired: Counter
   readonly #ttls: Histogram
-  readonly #listings = new Listings()
-  readonly #listeners = new Map<LeaseId, Set<SettledListener>>()
+  readonly #listings = new MapKeyCopier()
+  readonly #listeners = new Map<LeaseId, Set<RevocationListener>>()
   #primary = false
   /** Counts promotions and demotions. */
   #promotion = 1
@@ -250,7 +250,7 @@ export class Lessor {
     const sorter = new DeadlineHeap<LeaseId>()
     for (const [i, id] of ids.entries()) {
       const lease = this.#leases.get(id)
-      sorter.set(new Alarm(id, i), lease === undefined ? 0 : this.#deadlineOf(lease))
+      sorter.set(new HeapDeadline(id, i), lease === undefined ? 0 : this.#deadlineOf(lease))
       if (i % LEASES_STEP === LEASES_STEP - 1) yield
     }
     for (let i = 0; i < ids.length; i++) {
@@ -299,7 +299,7 @@ export class Lessor {
    * Returns a function that ends the wait; undefined when there is nothing to wait for. Callers bound the number of
    * waits.
    */
-  onSettled(id: LeaseId, listener: SettledListener): (() => void) | undefined {
+  onSettled(id: LeaseId, listener: RevocationListener): (() => void) | undefined {
     const lease = this.#leases.get(id)
     if (lease === undefined || !this.#primary) return undefined
     const listeners = this.#listeners.get(id) ?? new Set()
@@ -399,7 +399,7 @@ export class Lessor {
     const ascending = new DeadlineHeap<Lease>()
     let visited = 0
     for (const lease of this.#leases.values()) {
-      if (!this.#hasDeadline(lease)) ascending.set(new Alarm(lease, lease.expiry.order), this.#deadlineOf(lease))
+      if (!this.#hasDeadline(lease)) ascending.set(new HeapDeadline(lease, lease.expiry.order), this.#deadlineOf(lease))
       if (++visited % LEASES_STEP === 0) yield
     }
     const spread = ascending.size >= SPREAD_MIN_LEASES ? deadlineSpreader() : undefined
@@ -460,7 +460,7 @@ export class Lessor {
     lease.keys.delete(key)
   }
 
-  #settle(id: LeaseId, cause: SettledCause): void {
+  #settle(id: LeaseId, cause: RevocationWaitResult): void {
     const listeners = this.#listeners.get(id)
     this.#listeners.delete(id)
     if (listeners !== undefined) for (const listener of listeners) listener(cause)

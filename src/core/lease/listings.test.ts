@@ -1,10 +1,10 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { Listings } from './listings.js'
+import { MapKeyCopier } from './listings.js'
 
 t.test('a copy has the keys of its first step, whatever changes between its steps', async (t) => {
   const random = seededRandom()
-  const listings = new Listings()
+  const listings = new MapKeyCopier()
   const map = new Map<number, number>()
   let next = 0
   const change = (): void => {

@@ -15,7 +15,7 @@ interface Listing {
   readonly keys: unknown[]
 }
 
-export class Listings {
+export class MapKeyCopier {
   /** The copies in progress. Each belongs to a running request, which bounds their number. */
   readonly #running = new Set<Listing>()
 

@@ -40,5 +40,5 @@ export interface LeaseCheckpoint {
 }
 
 /** Why the wait for an expired lease ended: the lease was revoked, or this member is no longer primary. */
-export type SettledCause = 'revoked' | 'demoted'
-export type SettledListener = (cause: SettledCause) => void
+export type RevocationWaitResult = 'revoked' | 'demoted'
+export type RevocationListener = (cause: RevocationWaitResult) => void

@@ -117,7 +117,7 @@ export class LogReader implements HistoryReader {
 }
 
 /** Reads the previous KeyValue of each change. Stops early at `PREVIOUS_BYTES`, but handles at least one change. */
-export function* previousSteps(
+export function* readPrevKvSteps(
   index: KeyIndex,
   log: RevisionLog,
   changes: readonly ChangedKey[],

@@ -4,7 +4,7 @@
 // The estimate counts what is in use. A page goes back to the system when it is empty; later keys reuse the gaps of the
 // others. A deletion does not raise the estimate: each live key is charged for the chunks of its tombstone.
 
-import { CENSUS_BYTES } from './compaction/census.js'
+import { SURVIVOR_COUNT_BYTES } from './compaction/census.js'
 import { CHUNK_BYTES } from './log/chunk.js'
 import type { KeyIndex } from './keys/key-index.js'
 import type { RevisionLog } from './log/revision-log.js'
@@ -50,7 +50,8 @@ export function indexSize({ records }: KeyIndex, log: Pick<RevisionLog, 'chunkCo
     Math.ceil(chunks * CHUNK_HEAP_BYTES) +
     leases.size * LEASE_BYTES +
     leases.attachedKeys * LEASED_KEY_BYTES
-  // Always include the memory of a compaction's `Census`, so that it can run when the index is at its limit.
-  const bufferBytes = records.size * KEY_PAGE_BYTES + records.chains.usedBytes + Math.ceil(chunks * CENSUS_BYTES)
+  // Always include the memory of a compaction's `SurvivorCounts`, so that it can run when the index is at its limit.
+  const bufferBytes =
+    records.size * KEY_PAGE_BYTES + records.chains.usedBytes + Math.ceil(chunks * SURVIVOR_COUNT_BYTES)
   return { bytes: heapBytes + bufferBytes, heapBytes }
 }

@@ -37,7 +37,7 @@ export interface StoreLoadOptions {
 const CACHE_BYTES = 96 * 1024 * 1024
 
 /** Takes all rows in order (`add`, `end`), then completes the index (`fillSteps`). */
-export class Restore {
+export class IndexRebuilder {
   /** Complete once `fillSteps` has ended. */
   readonly index = new KeyIndex()
   /** The rebuilt revision log. It reads values from the backend, which may still be receiving the rows. */

@@ -65,9 +65,9 @@ export const revisionKey = (main: number, sub: number): Uint8Array => {
   return bytes
 }
 
-export const mainOf = (bytes: Uint8Array, at: number): number => readUint64(bytes, at)
+export const readMainRevision = (bytes: Uint8Array, at: number): number => readUint64(bytes, at)
 
-export const subOf = (bytes: Uint8Array, at: number): number => readUint64(bytes, at + 9)
+export const readSubRevision = (bytes: Uint8Array, at: number): number => readUint64(bytes, at + 9)
 
 /**
  * Checks that `length` bytes from `at` on are a complete revision key; returns `true` for a tombstone's.

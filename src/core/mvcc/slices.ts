@@ -7,7 +7,7 @@ import type { Steps } from '../../env/index.js'
 export type { Steps }
 
 /** Runs `steps` to completion synchronously. They must not yield a promise. */
-export const finish = <T>(steps: Steps<T>): T => {
+export const runStepsToEnd = <T>(steps: Steps<T>): T => {
   for (;;) {
     const { done, value } = steps.next()
     if (done === true) return value

@@ -26,7 +26,7 @@ import {
 } from './compaction/compaction.js'
 import { CorruptStore } from './corrupt-store.js'
 import { CompactionHashes, type HashKvResult, hashKvSteps } from './compaction/hash.js'
-import { LogReader, previousSteps } from './history.js'
+import { LogReader, readPrevKvSteps } from './history.js'
 import { IndexReader } from './read/index-reader.js'
 import { TOMBSTONE_BYTES, deletionBytes } from './index-size.js'
 import { KeyIndex } from './keys/key-index.js'
@@ -37,8 +37,8 @@ import { type PrefixMeter, PrefixMeters } from './keys/prefix-meters.js'
 import { type RangeQuery, type RangeResult, tryGet } from './read/range.js'
 import { ReadBackOff } from './log/read-back-off.js'
 import { type PinHolder, ReadPins } from './read/read-pins.js'
-import { type OnLeasedKey, Restore, type StoreLoadOptions } from './restore.js'
-import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
+import { type OnLeasedKey, IndexRebuilder, type StoreLoadOptions } from './restore.js'
+import { readMainRevision, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './log/revision-log.js'
 import { RevisionView } from './read/revision-view.js'
 import type { Steps } from './slices.js'
@@ -158,8 +158,8 @@ export class Store implements WatchSource {
    * seen all rows of the backend; the store takes it over. The caller keeps the backend.
    * @throws CorruptStore when the rows contradict each other.
    */
-  static async open(backend: Backend, options: StoreOptions, restored?: Restore): Promise<Store> {
-    const restore = restored ?? new Restore(backend, options)
+  static async open(backend: Backend, options: StoreOptions, restored?: IndexRebuilder): Promise<Store> {
+    const restore = restored ?? new IndexRebuilder(backend, options)
     if (restored === undefined) await restore.scan()
     const { index, log } = restore
     if (backend.fetch !== undefined) log.rows.blocking = new ReadBackOff(schedulerOf(options.clock))
@@ -266,7 +266,7 @@ export class Store implements WatchSource {
   }
 
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#state.runner.runAsync(previousSteps(this.#state.index, this.#state.log, changes))
+    return this.#state.runner.runAsync(readPrevKvSteps(this.#state.index, this.#state.log, changes))
   }
 
   /**
@@ -374,7 +374,7 @@ export class Store implements WatchSource {
 
   /**
    * Resolves when the compactions requested so far have ended in memory, or when the store closes. A compaction that
-   * is postponed for slow watchers then waits only 2 s for them instead of 5 minutes (`POSTPONED_MS`).
+   * is postponed for slow watchers then waits only 2 s for them instead of 5 minutes (`COMPACTION_POSTPONE_MS`).
    */
   compacted(): Promise<void> {
     return this.#state.compactor.finished(this.#compactRevision)
@@ -567,5 +567,5 @@ const compactionRow = (backend: Backend, name: string): number => {
   const row = backend.get('meta', Buffer.from(name))
   if (row === undefined) return -1
   if (row.length !== REVISION_KEY_BYTES) throw new CorruptStore(`malformed row ${name}`)
-  return mainOf(row, 0)
+  return readMainRevision(row, 0)
 }

@@ -3,7 +3,7 @@ import { seededRandom, seedsToRun } from '#support/base.js'
 import { RandomHistory } from '#support/core/mvcc/histories.js'
 import { commit, openStore } from '#support/core/mvcc.js'
 import { FIRST_KEY, OPEN_END } from './keys/key-index.js'
-import { finish } from './slices.js'
+import { runStepsToEnd } from './slices.js'
 
 t.test('the size of all tombstones equals a naive sum, also after a restart', async (t) => {
   for (const seed of seedsToRun(3)) {
@@ -19,7 +19,7 @@ t.test('the size of all tombstones equals a naive sum, also after a restart', as
     await commit(history.store, history.backend)
     for (const store of [history.store, await openStore(history.backend)]) {
       let walked = 0
-      finish(store.tombstoneSteps(FIRST_KEY, OPEN_END, (bytes) => (walked += bytes)))
+      runStepsToEnd(store.tombstoneSteps(FIRST_KEY, OPEN_END, (bytes) => (walked += bytes)))
       t.same([store.tombstoneBytes, walked], [naive(), naive()], `SEED=${seed}`)
     }
   }

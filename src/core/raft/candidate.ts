@@ -10,7 +10,7 @@ import { MessageType } from './pb.js'
 import type { Message } from './pb.js'
 import type { Raft } from './raft.js'
 import type { VoteResult } from './quorum.js'
-import { Suspicion } from './succession.js'
+import { LeaderSuspicion } from './succession.js'
 import type { SuspicionCause } from './trace.js'
 
 type Campaign = 'preElection' | 'election' | 'transfer'
@@ -59,14 +59,14 @@ const askVoters = (raft: Raft, kind: Campaign): void => {
 }
 
 /** Makes a follower suspect that its leader is lost, which starts a fast failover (succession.ts). */
-export const suspect = (raft: Raft, cause: SuspicionCause): void => {
+export const suspectLeader = (raft: Raft, cause: SuspicionCause): void => {
   if (!maySuspect(raft)) return
   const [newer = [], older = []] = raft.ignored ?? []
   raft.ignored = undefined
   raft.votes.clear()
   const { isReachable = () => true } = raft.config
   const voters = allVoters(raft.members).filter((id) => id !== raft.leader && (id === raft.id || isReachable(id)))
-  raft.suspicion = new Suspicion(cause, raft.leader, voters, raft.config)
+  raft.suspicion = new LeaderSuspicion(cause, raft.leader, voters, raft.config)
   maybeAsk(raft)
   for (const request of new Map([...older, ...newer]).values()) handleVoteRequest(raft, request)
 }
@@ -91,7 +91,7 @@ export const onPreVoteGranted = (raft: Raft, { from, term }: Message): void => {
  * Saves a pre-vote request that this node ignored because it still trusted its leader. If it suspects the leader a
  * moment later, `suspect` answers the request.
  */
-export const keepIgnored = (raft: Raft, request: Message): void => {
+export const saveIgnoredPreVote = (raft: Raft, request: Message): void => {
   if (request.type !== MessageType.MsgPreVote || !maySuspect(raft) || !raft.peers.has(request.from)) return
   raft.ignored ??= [new Map(), new Map()]
   raft.ignored[0].set(request.from, request)
@@ -134,7 +134,7 @@ export const handleVoteRequest = (raft: Raft, message: Message): void => {
     (raft.vote === NO_MEMBER && raft.leader === NO_MEMBER) ||
     (preVote && message.term > raft.term)
   const granted = free && raft.log.isUpToDate({ index: message.index, term: message.logTerm })
-  if (!granted && raft.role !== 'leader') learnCommit(raft, message)
+  if (!granted && raft.role !== 'leader') adoptCommitFromVote(raft, message)
   const response = raft.newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from)
   response.term = granted ? message.term : raft.term
   response.reject = !granted
@@ -156,7 +156,7 @@ const tellCommit = ({ log }: Raft, message: Message): void =>
  * thus learns of committed configuration changes, such as its own promotion, while there is no leader. Differs: etcd's
  * votes carry no commit index, so an election can fail for good after a configuration change.
  */
-export const learnCommit = (raft: Raft, message: Message): void => {
+export const adoptCommitFromVote = (raft: Raft, message: Message): void => {
   const { log } = raft
   const { commit } = message
   if (commit <= log.committed || !log.matches(commit, committedTermOf(message))) return
@@ -172,7 +172,7 @@ export const tickElection = (raft: Raft): void => {
   if (raft.abstainTicks > 0) raft.abstainTicks--
   raft.suspicion?.tick()
   maybeAsk(raft)
-  if (raft.electionElapsed >= raft.config.electionTicks) suspect(raft, 'silent')
+  if (raft.electionElapsed >= raft.config.electionTicks) suspectLeader(raft, 'silent')
   const [newer] = raft.ignored ?? []
   raft.ignored = newer === undefined || newer.size === 0 ? undefined : [new Map(), newer]
   if (raft.electionElapsed < raft.electionTimeout) return

@@ -1,12 +1,12 @@
 // Encoding of configuration changes in log entries.
 
 import { MalformedMessage } from '../../proto/index.js'
-import { asV2 } from './config-change.js'
+import { toConfChangeV2 } from './config-change.js'
 import { ConfChangeCodec, ConfChangeV2Codec, EntryType } from './pb.js'
 import type { ConfChange, ConfChangeV2 } from './pb.js'
-import type { Payload } from './raft.js'
+import type { EntryPayload } from './raft.js'
 
-export const encodeConfChange = (change: ConfChange | ConfChangeV2): Payload =>
+export const encodeConfChange = (change: ConfChange | ConfChangeV2): EntryPayload =>
   'changes' in change
     ? { type: EntryType.EntryConfChangeV2, data: ConfChangeV2Codec.encode(change) }
     : { type: EntryType.EntryConfChange, data: ConfChangeCodec.encode(change) }
@@ -14,7 +14,7 @@ export const encodeConfChange = (change: ConfChange | ConfChangeV2): Payload =>
 /** Decodes the change in an entry of either configuration type; undefined when type or bytes are malformed. */
 export const decodeConfChange = (type: number, data: Uint8Array): ConfChangeV2 | undefined => {
   try {
-    if (type === EntryType.EntryConfChange) return asV2(ConfChangeCodec.decode(data, 0, data.length))
+    if (type === EntryType.EntryConfChange) return toConfChangeV2(ConfChangeCodec.decode(data, 0, data.length))
     if (type === EntryType.EntryConfChangeV2) return ConfChangeV2Codec.decode(data, 0, data.length)
     return undefined
   } catch (error) {

@@ -3,7 +3,7 @@ import { memberId } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
-import { asksToEnter, asksToLeave, asV2, changeConfiguration } from './config-change.js'
+import { entersJointConfig, leavesJointConfig, toConfChangeV2, changeConfiguration } from './config-change.js'
 import { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
 import {
   allMembers,
@@ -128,8 +128,8 @@ t.test('tells changes that enter a joint configuration from those that leave it'
     [change('', EXPLICIT), true, false],
     [change(''), false, true],
   ] as const) {
-    t.equal(asksToEnter(asked), enters)
-    t.equal(asksToLeave(asked), leaves)
+    t.equal(entersJointConfig(asked), enters)
+    t.equal(leavesJointConfig(asked), leaves)
   }
 })
 
@@ -140,8 +140,8 @@ t.test('both forms of a change survive an entry; other bytes are refused', async
   v1.context = Buffer.from('ctx')
   const single = encodeConfChange(v1)
   t.equal(single.type, EntryType.EntryConfChange)
-  t.same(decodeConfChange(single.type, single.data), asV2(v1))
-  t.same(asV2(v1).context, Buffer.from('ctx'))
+  t.same(decodeConfChange(single.type, single.data), toConfChangeV2(v1))
+  t.same(toConfChangeV2(v1).context, Buffer.from('ctx'))
 
   const v2 = change('v1 r2', EXPLICIT)
   const list = encodeConfChange(v2)

@@ -3,7 +3,7 @@
 
 import { NO_MEMBER } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
-import { ascending, checked, isJoint } from './configuration.js'
+import { sortedMemberIds, checkedConfiguration, isJoint } from './configuration.js'
 import type { Configuration } from './configuration.js'
 import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2 } from './pb.js'
 import type { ConfChange } from './pb.js'
@@ -18,7 +18,7 @@ export type ChangeOutcome = { readonly kind: 'changed'; readonly members: Config
 const invalid = (reason: string): InvalidChange => ({ kind: 'invalid', reason })
 
 /** Converts a ConfChange, which has one operation, to the equivalent ConfChangeV2. */
-export const asV2 = (change: ConfChange | ConfChangeV2): ConfChangeV2 => {
+export const toConfChangeV2 = (change: ConfChange | ConfChangeV2): ConfChangeV2 => {
   if ('changes' in change) return change
   const single = new ConfChangeSingle()
   single.type = change.type
@@ -30,16 +30,16 @@ export const asV2 = (change: ConfChange | ConfChangeV2): ConfChangeV2 => {
 }
 
 /** True for an empty list with the automatic transition, which leaves the joint configuration. */
-export const asksToLeave = (change: ConfChangeV2): boolean =>
+export const leavesJointConfig = (change: ConfChangeV2): boolean =>
   change.changes.length === 0 && change.transition === ConfChangeTransition.ConfChangeTransitionAuto
 
 /** True for a change that needs a joint configuration: more than one operation, or an explicit transition. */
-export const asksToEnter = (change: ConfChangeV2): boolean =>
+export const entersJointConfig = (change: ConfChangeV2): boolean =>
   change.changes.length > 1 || change.transition !== ConfChangeTransition.ConfChangeTransitionAuto
 
 export const changeConfiguration = (members: Configuration, change: ConfChangeV2): ChangeOutcome => {
-  if (asksToLeave(change)) return leaveJoint(members)
-  if (asksToEnter(change)) {
+  if (leavesJointConfig(change)) return leaveJoint(members)
+  if (entersJointConfig(change)) {
     const autoLeave = change.transition !== ConfChangeTransition.ConfChangeTransitionJointExplicit
     return enterJoint(members, change.changes, autoLeave)
   }
@@ -67,10 +67,10 @@ const leaveJoint = (members: Configuration): ChangeOutcome => {
   if (!isJoint(members)) return invalid('the configuration is not joint')
   return {
     kind: 'changed',
-    members: checked({
+    members: checkedConfiguration({
       voters: members.voters,
       outgoing: [],
-      learners: ascending([...members.learners, ...members.learnersNext]),
+      learners: sortedMemberIds([...members.learners, ...members.learnersNext]),
       learnersNext: [],
       autoLeave: false,
     }),
@@ -81,14 +81,14 @@ const leaveJoint = (members: Configuration): ChangeOutcome => {
 const changeSimply = (members: Configuration, changes: readonly ConfChangeSingle[]): ChangeOutcome => {
   if (isJoint(members)) return invalid('a simple change cannot be applied to a joint configuration')
   const outcome = new Draft(members).applyAll(changes)
-  if (outcome.kind === 'changed' && difference(members.voters, outcome.members.voters) > 1) {
+  if (outcome.kind === 'changed' && countDifferingMembers(members.voters, outcome.members.voters) > 1) {
     return invalid('more than one voter changes without a joint configuration')
   }
   return outcome
 }
 
 /** Counts members that are in exactly one of two lists. */
-export const difference = (a: readonly MemberId[], b: readonly MemberId[]): number =>
+export const countDifferingMembers = (a: readonly MemberId[], b: readonly MemberId[]): number =>
   a.filter((id) => !b.includes(id)).length + b.filter((id) => !a.includes(id)).length
 
 /** A configuration while changes are applied to it. */
@@ -133,11 +133,11 @@ class Draft {
     if (this.voters.size === 0) return invalid('the change removes all voters')
     return {
       kind: 'changed',
-      members: checked({
-        voters: ascending(this.voters),
-        outgoing: ascending(this.outgoing),
-        learners: ascending(this.learners),
-        learnersNext: ascending(this.learnersNext),
+      members: checkedConfiguration({
+        voters: sortedMemberIds(this.voters),
+        outgoing: sortedMemberIds(this.outgoing),
+        learners: sortedMemberIds(this.learners),
+        learnersNext: sortedMemberIds(this.learnersNext),
         autoLeave: this.autoLeave,
       }),
     }

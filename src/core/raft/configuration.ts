@@ -44,14 +44,14 @@ export const isVoter = (members: Configuration, id: MemberId): boolean =>
 
 /** Returns all members, each once, ascending. */
 export const allMembers = (members: Configuration): MemberId[] =>
-  ascending(new Set([...members.voters, ...members.outgoing, ...members.learners]))
+  sortedMemberIds(new Set([...members.voters, ...members.outgoing, ...members.learners]))
 
 /** Returns the voters of both halves, each once, ascending. */
 export const allVoters = (members: Configuration): MemberId[] =>
-  ascending(new Set([...members.voters, ...members.outgoing]))
+  sortedMemberIds(new Set([...members.voters, ...members.outgoing]))
 
 /** @throws InvariantViolation when the state contradicts itself. */
-export const configurationOf = (state: ConfStateView): Configuration => checked(draftOf(state))
+export const configurationOf = (state: ConfStateView): Configuration => checkedConfiguration(draftOf(state))
 
 export const confStateOf = (members: Configuration): ConfState => {
   const state = new ConfState()
@@ -67,7 +67,7 @@ export const confStateOf = (members: Configuration): ConfState => {
  * Returns `members` after checking the invariants above.
  * @throws InvariantViolation
  */
-export const checked = (members: Configuration): Configuration => {
+export const checkedConfiguration = (members: Configuration): Configuration => {
   const error = contradiction(members)
   invariant(error === undefined, 'membership: %', error)
   return members
@@ -80,10 +80,10 @@ export const configurationError = (state: ConfStateView): string | undefined =>
   state.voters.length === 0 ? 'no voters' : contradiction(draftOf(state))
 
 const draftOf = (state: ConfStateView): Configuration => ({
-  voters: ascending(state.voters),
-  outgoing: ascending(state.votersOutgoing),
-  learners: ascending(state.learners),
-  learnersNext: ascending(state.learnersNext),
+  voters: sortedMemberIds(state.voters),
+  outgoing: sortedMemberIds(state.votersOutgoing),
+  learners: sortedMemberIds(state.learners),
+  learnersNext: sortedMemberIds(state.learnersNext),
   autoLeave: state.autoLeave,
 })
 
@@ -102,4 +102,5 @@ const contradiction = (members: Configuration): string | undefined => {
 }
 
 /** Returns a sorted copy; ids compare as unsigned integers and duplicates stay. */
-export const ascending = (ids: Iterable<MemberId>): MemberId[] => [...ids].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))
+export const sortedMemberIds = (ids: Iterable<MemberId>): MemberId[] =>
+  [...ids].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))

@@ -1,11 +1,11 @@
 import t from 'tap'
 import { memberId } from '../../base/index.js'
 import { EMPTY_CONFIGURATION } from './configuration.js'
-import { Contact } from './contact.js'
+import { QuorumContact } from './contact.js'
 
 t.test('a node is in touch while its leader is, or while a quorum takes part in an election', async (t) => {
   const members = { ...EMPTY_CONFIGURATION, voters: [1n, 2n, 3n, 4n, 5n].map(memberId) }
-  const contact = new Contact()
+  const contact = new QuorumContact()
   const silenceAfter = (ticks: number): number => {
     for (let i = 0; i < ticks; i++) contact.tick()
     return contact.silence(members, memberId(1n))

@@ -5,9 +5,9 @@
 
 import type { MemberId } from '../../base/index.js'
 import type { Configuration } from './configuration.js'
-import { quorumReached } from './quorum.js'
+import { highestReachedByQuorum } from './quorum.js'
 
-export class Contact {
+export class QuorumContact {
   #ticks = 0
   /** Last tick at which this node's leader is known to have heard from a quorum. */
   #ledTick = 0
@@ -30,7 +30,9 @@ export class Contact {
 
   /** Returns the ticks since the last contact. */
   silence(members: Configuration, self: MemberId): number {
-    const votedTick = quorumReached(members, (id) => (id === self ? this.#ticks : (this.#votedTicks.get(id) ?? 0)))
+    const votedTick = highestReachedByQuorum(members, (id) =>
+      id === self ? this.#ticks : (this.#votedTicks.get(id) ?? 0),
+    )
     return Math.max(0, this.#ticks - Math.max(this.#ledTick, votedTick))
   }
 }

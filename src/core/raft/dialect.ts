@@ -19,7 +19,7 @@ export function setLeaderState(message: Message, ticksWithoutQuorum: number): vo
 }
 
 /** Whether the sending leader drops proposals that were forwarded in another term. Release 0.1.0 and etcd do not. */
-export const bindsProposals = ({ rejectHint }: Message): boolean => rejectHint >= 1
+export const bindsProposalsToTerm = ({ rejectHint }: Message): boolean => rejectHint >= 1
 export const ticksWithoutQuorumOf = ({ rejectHint }: Message): number => Math.max(0, rejectHint - 1)
 
 export function setFromReadReplica(response: Message): void {
@@ -47,7 +47,7 @@ export const forwardedTermOf = ({ logTerm }: Message): Term => logTerm
 
 const CHOSEN: Uint8Array = Buffer.from('Chosen', 'latin1')
 
-export function setChosen(timeoutNow: Message): void {
+export function setChosenByOperator(timeoutNow: Message): void {
   timeoutNow.context = CHOSEN
 }
 

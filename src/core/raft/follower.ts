@@ -81,7 +81,7 @@ const hearLeader = (raft: Raft, message: Message): void => {
   raft.contact.onLed(doubtTicks)
   raft.leader = message.from
   if (doubtTicks + 1 < raft.config.electionTicks) raft.suspicion = undefined
-  if (dialect.bindsProposals(message)) raft.leaderBindsProposals = true
+  if (dialect.bindsProposalsToTerm(message)) raft.leaderBindsProposals = true
 }
 
 /**

@@ -2,7 +2,7 @@ export { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
 
 export { EntriesLost } from './log.js'
 export { RawNode } from './node.js'
-export type { AppendJob, Acceptance, Ready } from './node.js'
+export type { AppendJob, ProposalAcceptance, Ready } from './node.js'
 
 export { DEFAULT_LIMITS } from './settings.js'
 export type { EntryRead, EntrySource, RaftConfig, RaftState } from './settings.js'

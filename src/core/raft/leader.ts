@@ -22,21 +22,21 @@
 
 import { EMPTY_BYTES, index as toIndex, invariant, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
-import { asksToLeave } from './config-change.js'
+import { leavesJointConfig } from './config-change.js'
 import { decodeConfChange } from './conf-change-entry.js'
 import { isJoint, isVoter } from './configuration.js'
-import { forwardedTermOf, isFromReadReplica, setChosen } from './dialect.js'
+import { forwardedTermOf, isFromReadReplica, setChosenByOperator } from './dialect.js'
 import { entryBytes } from './entry-bytes.js'
 import { Entry, EntryType, MessageType } from './pb.js'
 import type { Message } from './pb.js'
 import { WantsAppend } from './progress.js'
 import type { Progress } from './progress.js'
-import { quorumReached } from './quorum.js'
-import type { Payload, Raft } from './raft.js'
-import { decodePosition } from './read-index.js'
+import { highestReachedByQuorum } from './quorum.js'
+import type { EntryPayload, Raft } from './raft.js'
+import { decodeReadNumber } from './read-index.js'
 import type { ReadAnswer, ReadRequest } from './read-index.js'
-import { feedAll, feedReader } from './replica-feed.js'
-import { quorumSilence } from './replication.js'
+import { flushAllReplicas, flushReplicaForRead } from './replica-feed.js'
+import { ticksSinceQuorumHeard } from './replication.js'
 import type { ProposalDropReason } from './trace.js'
 
 export const becomeLeading = (raft: Raft): void => {
@@ -73,7 +73,7 @@ export const stepLeader = (raft: Raft, message: Message): void => {
       peer.silentTicks = 0
       peer.servesReads = isFromReadReplica(message)
       if (peer.repeatDue) repeatLost(raft, peer)
-      raft.reads.acknowledge(message.from, decodePosition(message.context))
+      raft.reads.acknowledge(message.from, decodeReadNumber(message.context))
       answerConfirmedReads(raft)
       break
     default:
@@ -127,16 +127,16 @@ const goOnLeading = (raft: Raft): void => {
 }
 
 /** Appends all payloads or none. Returns undefined on success, and otherwise the reason why they were dropped. */
-export const proposeAsLeader = (raft: Raft, payloads: readonly Payload[]): ProposalDropReason | undefined => {
+export const proposeAsLeader = (raft: Raft, payloads: readonly EntryPayload[]): ProposalDropReason | undefined => {
   const dropped = tryPropose(raft, payloads)
   if (dropped !== undefined) raft.trace({ kind: 'proposalDropped', reason: dropped })
   return dropped
 }
 
-const tryPropose = (raft: Raft, payloads: readonly Payload[]): ProposalDropReason | undefined => {
+const tryPropose = (raft: Raft, payloads: readonly EntryPayload[]): ProposalDropReason | undefined => {
   if (!raft.peers.has(raft.id)) return 'not a member'
   if (raft.transferee !== NO_MEMBER) return 'transfer'
-  const accepted: Payload[] = []
+  const accepted: EntryPayload[] = []
   let pendingConfIndex = raft.pendingConfIndex
   for (const [i, payload] of payloads.entries()) {
     if (payload.type === EntryType.EntryNormal) {
@@ -145,7 +145,7 @@ const tryPropose = (raft: Raft, payloads: readonly Payload[]): ProposalDropReaso
     }
     const change = decodeConfChange(payload.type, payload.data)
     if (change === undefined) return 'malformed'
-    const refused = refusal(raft, pendingConfIndex, asksToLeave(change))
+    const refused = refusal(raft, pendingConfIndex, leavesJointConfig(change))
     if (refused === undefined) {
       pendingConfIndex = toIndex(raft.log.lastIndex + i + 1)
       accepted.push(payload)
@@ -290,7 +290,7 @@ export const readAsLeader = (raft: Raft, request: ReadRequest): void => {
 
 const addRead = (raft: Raft, request: ReadRequest): void => {
   const asker = raft.peers.get(request.from)
-  if (asker?.isReadReplica === true) feedReader(raft, asker)
+  if (asker?.isReadReplica === true) flushReplicaForRead(raft, asker)
   if (isConfirmedByAsking(raft, request)) {
     answerRead(raft, { from: request.from, context: request.context, index: raft.log.committed })
     return
@@ -312,7 +312,7 @@ const addRead = (raft: Raft, request: ReadRequest): void => {
 const isConfirmedByAsking = (raft: Raft, { from, askedIn }: ReadRequest): boolean =>
   askedIn !== NO_TERM &&
   askedIn <= raft.term &&
-  quorumReached(raft.members, (id) => (id === raft.id || id === from ? 1 : 0)) >= 1
+  highestReachedByQuorum(raft.members, (id) => (id === raft.id || id === from ? 1 : 0)) >= 1
 
 const answerConfirmedReads = (raft: Raft): void => {
   for (const answer of raft.reads.takeConfirmed(raft.members, raft.id)) answerRead(raft, answer)
@@ -337,7 +337,7 @@ export const tickLeader = (raft: Raft): void => {
   raft.heartbeatElapsed++
   raft.electionElapsed++
   for (const [id, peer] of raft.peers) if (id !== raft.id) peer.silentTicks++
-  const silentTicks = quorumSilence(raft)
+  const silentTicks = ticksSinceQuorumHeard(raft)
   raft.missesQuorum = raft.failsOverFast && silentTicks > 1
   raft.contact.tick()
   raft.contact.onLed(Math.max(0, silentTicks - 1))
@@ -355,7 +355,7 @@ export const tickLeader = (raft: Raft): void => {
     raft.heartbeatElapsed = 0
     raft.heartbeatWanted = true
     raft.isRegularHeartbeat = true
-    feedAll(raft)
+    flushAllReplicas(raft)
     for (const peer of raft.peers.values()) peer.repeatDue = true
     // Repeat MsgTimeoutNow, because the target ignores it while it has a committed configuration change to apply.
     // Differs: etcd sends it once.
@@ -393,7 +393,7 @@ export const resign = (raft: Raft, abstainTicks: number): void => {
 
 const sendTimeoutNow = (raft: Raft): void => {
   const message = raft.newMessage(MessageType.MsgTimeoutNow, raft.transferee)
-  if (raft.isTransferChosen) setChosen(message)
+  if (raft.isTransferChosen) setChosenByOperator(message)
   raft.send(message)
   raft.trace({ kind: 'transfer', target: raft.transferee, phase: 'timeoutNow' })
 }

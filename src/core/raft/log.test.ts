@@ -1,7 +1,7 @@
 import t from 'tap'
 import { index, InvariantViolation, term } from '../../base/index.js'
 import { ENTRY_OVERHEAD_BYTES } from './entry-bytes.js'
-import { committedByChange, followsOn, RaftLog } from './log.js'
+import { commitImpliedByConfChanges, entriesContinueLog, RaftLog } from './log.js'
 import type { LogStart } from './log.js'
 import { Entry, EntryType, Snapshot, SnapshotMetadata } from './pb.js'
 
@@ -316,11 +316,11 @@ t.test('finds configuration changes that are committed but not applied', async (
 })
 
 t.test('entries are consecutive when indexes have no gap and terms never fall', async (t) => {
-  t.ok(followsOn(at(3, 2), []))
-  t.ok(followsOn(at(3, 2), entries(4, 2, 2, 5)))
-  t.notOk(followsOn(at(3, 2), entries(5, 2)))
-  t.notOk(followsOn(at(3, 2), entries(4, 1)))
-  t.notOk(followsOn(at(3, 2), [...entries(4, 2), ...entries(6, 2)]))
+  t.ok(entriesContinueLog(at(3, 2), []))
+  t.ok(entriesContinueLog(at(3, 2), entries(4, 2, 2, 5)))
+  t.notOk(entriesContinueLog(at(3, 2), entries(5, 2)))
+  t.notOk(entriesContinueLog(at(3, 2), entries(4, 1)))
+  t.notOk(entriesContinueLog(at(3, 2), [...entries(4, 2), ...entries(6, 2)]))
 })
 
 t.test('hands out a long backlog for apply in batches, in order and without gap', async (t) => {
@@ -425,12 +425,12 @@ t.test('a snapshot replaces applied entries too', async (t) => {
 
 t.test('every configuration change but the last is known to be committed', async (t) => {
   const log = entries(7, 1, 1, 2, 2, 3)
-  t.equal(committedByChange([]), 0)
-  t.equal(committedByChange(log), 0)
+  t.equal(commitImpliedByConfChanges([]), 0)
+  t.equal(commitImpliedByConfChanges(log), 0)
   log[3]!.type = EntryType.EntryConfChangeV2
-  t.equal(committedByChange(log), 0, 'the last one may be lost')
+  t.equal(commitImpliedByConfChanges(log), 0, 'the last one may be lost')
   log[1]!.type = EntryType.EntryConfChange
-  t.equal(committedByChange(log), 8)
+  t.equal(commitImpliedByConfChanges(log), 8)
   log[4]!.type = EntryType.EntryConfChange
-  t.equal(committedByChange(log), 10)
+  t.equal(commitImpliedByConfChanges(log), 10)
 })

@@ -85,7 +85,7 @@ export class RaftLog {
     this.#onReplaced = start.onReplaced
     this.#stable = this.lastIndex
     this.#handedOut = this.lastIndex
-    invariant(followsOn(start.compacted, this.#entries), 'recovered entries do not follow on the snapshot')
+    invariant(entriesContinueLog(start.compacted, this.#entries), 'recovered entries do not follow on the snapshot')
     invariant(
       start.compacted.index <= start.committed && start.committed <= this.lastIndex,
       'commit index % is outside the log [%, %]',
@@ -367,7 +367,7 @@ const sumBytes = (entries: readonly Entry[]): number => entries.reduce((sum, ent
  * before both is unsafe: its quorums need not overlap those after both. Differs: etcd starts with the commit index of
  * the hard state.
  */
-export const committedByChange = (entries: readonly Entry[]): Index => {
+export const commitImpliedByConfChanges = (entries: readonly Entry[]): Index => {
   let isFound = false
   for (let i = entries.length - 1; i >= 0; i--) {
     const { type, index } = entries[i]!
@@ -379,7 +379,7 @@ export const committedByChange = (entries: readonly Entry[]): Index => {
 }
 
 /** Reports whether `entries` continue the log after `prev`: consecutive indexes, terms that never fall. */
-export const followsOn = (prev: LogPosition, entries: readonly Entry[]): boolean => {
+export const entriesContinueLog = (prev: LogPosition, entries: readonly Entry[]): boolean => {
   let last = prev
   for (const entry of entries) {
     if (entry.index !== last.index + 1 || entry.term < last.term) return false

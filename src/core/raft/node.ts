@@ -25,8 +25,8 @@
 
 import { invariant, InvariantViolation, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
-import { asV2 } from './config-change.js'
-import { campaign, onOwnVoteDurable, suspect, tickElection } from './candidate.js'
+import { toConfChangeV2 } from './config-change.js'
+import { campaign, onOwnVoteDurable, suspectLeader, tickElection } from './candidate.js'
 import { encodeConfChange } from './conf-change-entry.js'
 import { entryBytes } from './entry-bytes.js'
 import { setForwardedTerm } from './dialect.js'
@@ -48,9 +48,9 @@ import { confStateOf } from './configuration.js'
 import { Entry, EntryType, HardState, Message, MessageType } from './pb.js'
 import type { ConfChange, ConfChangeV2, ConfState, Snapshot } from './pb.js'
 import { Raft } from './raft.js'
-import type { Payload } from './raft.js'
+import type { EntryPayload } from './raft.js'
 import type { ReadState } from './read-index.js'
-import { feedBehind, feedNext } from './replica-feed.js'
+import { flushReplicasBehind, flushNextReplica } from './replica-feed.js'
 import { flushReplication } from './replication.js'
 import type { EntryRead, RaftConfig, RaftState } from './settings.js'
 import { statusOf } from './status.js'
@@ -62,7 +62,7 @@ import type { Role } from './trace.js'
 /**
  * `dropped`: the proposal will never commit. `accepted`: it may commit or be lost on the way; only applying it tells.
  */
-export type Acceptance = 'accepted' | 'dropped'
+export type ProposalAcceptance = 'accepted' | 'dropped'
 
 export interface SoftState {
   /** NO_MEMBER while unknown. */
@@ -150,7 +150,7 @@ export class RawNode {
   }
 
   /** Proposes all of `data` in one append, in order, or forwards it. The bytes are frozen from here on. */
-  propose(data: readonly Uint8Array[]): Acceptance {
+  propose(data: readonly Uint8Array[]): ProposalAcceptance {
     if (data.length === 0) return 'accepted'
     return this.#propose(data.map((bytes) => ({ type: EntryType.EntryNormal, data: bytes })))
   }
@@ -159,7 +159,7 @@ export class RawNode {
    * Proposes a configuration change. While an earlier change is not applied yet, the leader silently appends an empty
    * entry instead.
    */
-  proposeConfChange(change: ConfChange | ConfChangeV2): Acceptance {
+  proposeConfChange(change: ConfChange | ConfChangeV2): ProposalAcceptance {
     return this.#propose([encodeConfChange(change)])
   }
 
@@ -167,7 +167,7 @@ export class RawNode {
    * Asks for an index at which a linearizable read may be served; `context` is returned with it. The request may be
    * lost.
    */
-  readIndex(context: Uint8Array): Acceptance {
+  readIndex(context: Uint8Array): ProposalAcceptance {
     const { raft } = this
     if (raft.role === 'leader') {
       readAsLeader(raft, { from: raft.id, askedIn: raft.term, context })
@@ -202,7 +202,7 @@ export class RawNode {
 
   /** Reports that the process of `id` seems to have ended. A wrong report cannot violate Raft's safety. */
   reportGone(id: MemberId): void {
-    if (id === this.raft.leader) suspect(this.raft, 'gone')
+    if (id === this.raft.leader) suspectLeader(this.raft, 'gone')
   }
 
   /** Reports that the transport could not deliver to `id`. */
@@ -253,7 +253,7 @@ export class RawNode {
 
   /** Sends the held-back appends of the read replica that has waited longest, at the next `ready`. */
   feedReplica(): void {
-    feedNext(this.raft)
+    flushNextReplica(this.raft)
   }
 
   // --- Work to do ---
@@ -356,7 +356,7 @@ export class RawNode {
    */
   applyConfChange(change: ConfChange | ConfChangeV2, index: Index): ConfState {
     const { raft } = this
-    const outcome = raft.changeAt(index, asV2(change))
+    const outcome = raft.changeAt(index, toConfChangeV2(change))
     if (outcome.kind === 'invalid') throw new InvariantViolation(`committed configuration change: ${outcome.reason}`)
     if (raft.setMembersAt(index, outcome.members) && raft.role === 'leader') onMembersChanged(raft)
     return confStateOf(outcome.members)
@@ -364,7 +364,7 @@ export class RawNode {
 
   /** Tells why the configuration before the entry at `index` cannot take `change`; undefined when it can. */
   confChangeError(change: ConfChange | ConfChangeV2, index: Index): string | undefined {
-    const outcome = this.raft.changeAt(index, asV2(change))
+    const outcome = this.raft.changeAt(index, toConfChangeV2(change))
     return outcome.kind === 'invalid' ? outcome.reason : undefined
   }
 
@@ -373,7 +373,7 @@ export class RawNode {
    * need the entry source, or a snapshot.
    */
   compact(index: Index): void {
-    if (feedBehind(this.raft, index)) flushReplication(this.raft)
+    if (flushReplicasBehind(this.raft, index)) flushReplication(this.raft)
     this.raft.log.compact(index)
   }
 
@@ -471,16 +471,16 @@ export class RawNode {
 
   // --- Internals ---
 
-  #propose(payloads: readonly Payload[]): Acceptance {
+  #propose(payloads: readonly EntryPayload[]): ProposalAcceptance {
     if (this.raft.role === 'leader') return proposeAsLeader(this.raft, payloads) === undefined ? 'accepted' : 'dropped'
-    let outcome: Acceptance = 'accepted'
+    let outcome: ProposalAcceptance = 'accepted'
     for (const entries of chunksOf(payloads, this.raft.config.maxSizePerMessageBytes)) {
       outcome = this.#forward(MessageType.MsgProp, this.raft.id, entries)
     }
     return outcome
   }
 
-  #forward(type: MessageType, from: MemberId, entries: Entry[]): Acceptance {
+  #forward(type: MessageType, from: MemberId, entries: Entry[]): ProposalAcceptance {
     if (this.raft.role !== 'follower') return 'dropped'
     const message = new Message()
     message.type = type
@@ -516,7 +516,7 @@ export class RawNode {
 }
 
 /** Wraps proposals in entries for forwarding, and groups them into messages of about `maxBytes` at most. */
-const chunksOf = (payloads: readonly Payload[], maxBytes: number): Entry[][] => {
+const chunksOf = (payloads: readonly EntryPayload[], maxBytes: number): Entry[][] => {
   const chunks: Entry[][] = []
   let bytes = Infinity
   for (const { type, data } of payloads) {

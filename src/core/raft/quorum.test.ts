@@ -1,7 +1,7 @@
 import t from 'tap'
 import { memberId } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
-import { quorumOf, quorumReached, voteResult } from './quorum.js'
+import { quorumOf, highestReachedByQuorum, voteResult } from './quorum.js'
 
 const ids = (...list: number[]): MemberId[] => list.map((id) => memberId(BigInt(id)))
 
@@ -32,7 +32,7 @@ t.test('finds the highest position reached by a quorum', async (t) => {
   for (const [name, voters, outgoing, reached, expected] of cases) {
     const sets = { voters: ids(...voters), outgoing: ids(...outgoing) }
     t.equal(
-      quorumReached(sets, (id) => reached[Number(id)] ?? 0),
+      highestReachedByQuorum(sets, (id) => reached[Number(id)] ?? 0),
       expected,
       name,
     )
@@ -84,7 +84,8 @@ t.test('agrees with counting all subsets, joint or not', async (t) => {
           if (isMajority(voters, by) && isMajority(outgoing, by)) break
         }
       }
-      if (quorumReached(sets, reached) !== expected) t.fail(`positions of ${voters.join()} | ${outgoing.join()}`)
+      if (highestReachedByQuorum(sets, reached) !== expected)
+        t.fail(`positions of ${voters.join()} | ${outgoing.join()}`)
 
       // Votes: yes, no or none by the same arithmetic.
       const vote = (id: MemberId): boolean | undefined => [true, false, undefined, true][reached(id)]

@@ -17,7 +17,7 @@ export const quorumOf = (size: number): number => Math.floor(size / 2) + 1
  * Returns the highest position that a quorum of both sets has reached; `reached` gives the position of each voter.
  * Infinity when both sets are empty.
  */
-export const quorumReached = (sets: VoterSets, reached: (id: MemberId) => number): number =>
+export const highestReachedByQuorum = (sets: VoterSets, reached: (id: MemberId) => number): number =>
   Math.min(majorityReached(sets.voters, reached), majorityReached(sets.outgoing, reached))
 
 /**

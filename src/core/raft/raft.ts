@@ -17,27 +17,27 @@
 
 import { index as toIndex, invariant, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
-import { committedByChange, RaftLog } from './log.js'
+import { commitImpliedByConfChanges, RaftLog } from './log.js'
 import { changeConfiguration } from './config-change.js'
 import type { ChangeOutcome } from './config-change.js'
 import { ConfigurationHistory } from './configuration-history.js'
 import { allMembers, confStateOf, isVoter, configurationOf } from './configuration.js'
 import type { Configuration } from './configuration.js'
-import { Contact } from './contact.js'
+import { QuorumContact } from './contact.js'
 import { Entry, HardState, Message, MessageType } from './pb.js'
 import type { ConfChangeV2 } from './pb.js'
 import { Progress, WantsAppend } from './progress.js'
-import { quorumReached, voteResult } from './quorum.js'
+import { highestReachedByQuorum, voteResult } from './quorum.js'
 import type { VoteResult } from './quorum.js'
 import { ReadQueue } from './read-index.js'
 import type { ReadState } from './read-index.js'
 import { checkConfig } from './settings.js'
 import type { RaftConfig, RaftState } from './settings.js'
-import type { Suspicion } from './succession.js'
+import type { LeaderSuspicion } from './succession.js'
 import type { RaftEvent, Role } from './trace.js'
 
 /** Type and data of a proposed entry. */
-export interface Payload {
+export interface EntryPayload {
   /** An `EntryType`. */
   readonly type: number
   readonly data: Uint8Array
@@ -69,7 +69,7 @@ export class Raft {
   readonly config: RaftConfig
   readonly log: RaftLog
   readonly reads = new ReadQueue()
-  readonly contact = new Contact()
+  readonly contact = new QuorumContact()
 
   role: Role = 'follower'
   term: Term
@@ -89,7 +89,7 @@ export class Raft {
   /** Whether all voters use fast failover (succession.ts). Set by `RawNode.failOverFast`. */
   failsOverFast = false
   /** Follower: set while it believes that `leader` is lost. */
-  suspicion: Suspicion | undefined
+  suspicion: LeaderSuspicion | undefined
   /**
    * Follower: the newest pre-vote request of each voter that it ignored in this tick and in the one before. Their
    * senders may only have noticed the loss of the leader a moment earlier.
@@ -109,7 +109,7 @@ export class Raft {
    * Leader: forwarded proposals that arrived during a transfer. They are appended if the transfer fails. If it
    * succeeds, they are dropped, and their proposers repeat them in the next term.
    */
-  held: Payload[] = []
+  held: EntryPayload[] = []
   heldBytes = 0
   /** Follower: the leader of this term takes no proposal of another term (dialect.ts). */
   leaderBindsProposals = false
@@ -145,7 +145,7 @@ export class Raft {
     this.log = new RaftLog({
       compacted: state.compacted,
       entries: state.entries,
-      committed: toIndex(Math.max(state.hardState.commit, committedByChange(state.entries))),
+      committed: toIndex(Math.max(state.hardState.commit, commitImpliedByConfChanges(state.entries))),
       applied: state.applied,
       maxApplyingBytes: config.maxCommittedBytesPerReady,
       onReplaced: (from, through) => {
@@ -303,7 +303,7 @@ export class Raft {
    * still be replaced (Raft paper, figure 8). True when the commit index rose.
    */
   maybeCommit(): boolean {
-    const reached = quorumReached(this.members, (id) => this.peers.get(id)?.match ?? 0)
+    const reached = highestReachedByQuorum(this.members, (id) => this.peers.get(id)?.match ?? 0)
     if (reached <= this.log.committed || !this.log.matches(toIndex(reached), this.term)) return false
     this.log.commitTo(toIndex(reached))
     return true
@@ -366,7 +366,7 @@ export class Raft {
   // --- The leader's log ---
 
   /** Appends entries of this term. Returns false and appends nothing when the limit of uncommitted bytes is reached. */
-  appendOwn(payloads: readonly Payload[]): boolean {
+  appendOwn(payloads: readonly EntryPayload[]): boolean {
     const bytes = payloads.reduce((sum, { data }) => sum + data.length, 0)
     const { maxUncommittedBytes } = this.config
     const limited = maxUncommittedBytes !== 0 && bytes > 0 && this.uncommittedBytes > 0

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { index, memberId, NO_TERM } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
-import { decodePosition, encodePosition, MAX_PENDING_READS, ReadQueue } from './read-index.js'
+import { decodeReadNumber, encodeReadNumber, MAX_PENDING_READS, ReadQueue } from './read-index.js'
 
 const [one, two, three, four] = [1n, 2n, 3n, 4n].map(memberId) as [MemberId, MemberId, MemberId, MemberId]
 const of3 = { voters: [one, two, three], outgoing: [] }
@@ -77,12 +77,12 @@ t.test('returns parked reads in order, and bounds their queue', async (t) => {
 
 t.test('encodes positions as 8 bytes and refuses everything else', async (t) => {
   for (const position of [0, 1, 255, 256, 2 ** 32, Number.MAX_SAFE_INTEGER]) {
-    t.equal(decodePosition(encodePosition(position)), position)
+    t.equal(decodeReadNumber(encodeReadNumber(position)), position)
   }
-  t.same([...encodePosition(0x010203)], [0, 0, 0, 0, 0, 1, 2, 3])
+  t.same([...encodeReadNumber(0x010203)], [0, 0, 0, 0, 0, 1, 2, 3])
   for (const bytes of [[], [1], [0, 0, 0, 0, 0, 0, 0, 1, 0], [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]]) {
-    t.equal(decodePosition(Uint8Array.from(bytes)), 0)
+    t.equal(decodeReadNumber(Uint8Array.from(bytes)), 0)
   }
   const inside = Uint8Array.from([9, 0, 0, 0, 0, 0, 0, 0, 5, 9]).subarray(1, 9)
-  t.equal(decodePosition(inside), 5, 'a view into a larger buffer')
+  t.equal(decodeReadNumber(inside), 5, 'a view into a larger buffer')
 })

@@ -2,7 +2,7 @@
 // heartbeats that it still led at that moment; then the read may be served at that index.
 
 import type { Index, MemberId, Term } from '../../base/index.js'
-import { quorumReached } from './quorum.js'
+import { highestReachedByQuorum } from './quorum.js'
 import type { VoterSets } from './quorum.js'
 
 /** Maximum of reads waiting at a leader, parked ones included; more are dropped, and their callers ask again. */
@@ -85,7 +85,9 @@ export class ReadQueue {
    */
   takeConfirmed(voters: VoterSets, self: MemberId): readonly ReadAnswer[] {
     if (this.#pending.length === 0) return []
-    const confirmed = quorumReached(voters, (id) => (id === self ? this.#position : (this.#acked.get(id) ?? 0)))
+    const confirmed = highestReachedByQuorum(voters, (id) =>
+      id === self ? this.#position : (this.#acked.get(id) ?? 0),
+    )
     let count = 0
     while (count < this.#pending.length && this.#pending[count]!.position <= confirmed) count++
     return count === 0 ? [] : this.#pending.splice(0, count)
@@ -100,14 +102,14 @@ export class ReadQueue {
 }
 
 /** Encodes a read's number for the context of a heartbeat: 8 bytes, big endian. */
-export const encodePosition = (position: number): Uint8Array => {
+export const encodeReadNumber = (position: number): Uint8Array => {
   const bytes = new Uint8Array(8)
   new DataView(bytes.buffer).setBigUint64(0, BigInt(position))
   return bytes
 }
 
 /** Returns 0 (confirms nothing) for anything but 8 bytes that hold a safe integer. */
-export const decodePosition = (bytes: Uint8Array): number => {
+export const decodeReadNumber = (bytes: Uint8Array): number => {
   if (bytes.length !== 8) return 0
   const value = new DataView(bytes.buffer, bytes.byteOffset, 8).getBigUint64(0)
   if (value > BigInt(Number.MAX_SAFE_INTEGER)) return 0

@@ -3,7 +3,7 @@
 // the number of replicas (docs/operating/replicas.md).
 //
 // Holding an append only delays a message, which consensus allows at any time. A replica is fed
-//   - when the owner calls `feedNext`, and with each regular heartbeat,
+//   - when the owner calls `flushNextReplica`, and with each regular heartbeat,
 //   - when it asks for a read index,
 //   - before entries that it needs leave the log,
 //   - while a configuration change is in flight, which may be its removal,
@@ -16,31 +16,31 @@ import { type Progress, WantsAppend } from './progress.js'
 import type { Raft } from './raft.js'
 
 /** Holds back the pending append to `replica`, unless it must leave now. Returns true if it is held back. */
-export const maybeHold = (raft: Raft, replica: Progress): boolean => {
+export const maybeDeferReplicaAppend = (raft: Raft, replica: Progress): boolean => {
   if (replica.isFeeding || replica.state !== 'replicate' || raft.pendingConfIndex > raft.log.applied) return false
   raft.unfed.add(replica)
   return true
 }
 
 /** Releases the held-back appends of the replica that has waited longest. */
-export const feedNext = (raft: Raft): void => {
+export const flushNextReplica = (raft: Raft): void => {
   const [first] = raft.unfed
   if (first !== undefined) feed(raft, first)
 }
 
-export const feedAll = (raft: Raft): void => {
+export const flushAllReplicas = (raft: Raft): void => {
   for (const replica of raft.unfed) feed(raft, replica)
 }
 
 /** Releases the appends of all replicas that were not yet sent entry `index`. Returns false if there are none. */
-export const feedBehind = (raft: Raft, index: Index): boolean => {
+export const flushReplicasBehind = (raft: Raft, index: Index): boolean => {
   const before = raft.unfed.size
   for (const replica of raft.unfed) if (replica.next <= index) feed(raft, replica)
   return raft.unfed.size < before
 }
 
 /** Sends the entries and the commit index that a read at `replica` will wait for. */
-export const feedReader = (raft: Raft, replica: Progress): void => {
+export const flushReplicaForRead = (raft: Raft, replica: Progress): void => {
   if (replica.canRaiseCommit(raft.log.committed)) raft.wantAppend(replica, WantsAppend.always)
   feed(raft, replica)
 }

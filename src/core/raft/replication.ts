@@ -7,21 +7,22 @@ import { MessageType } from './pb.js'
 import type { Entry } from './pb.js'
 import { WantsAppend } from './progress.js'
 import type { Progress } from './progress.js'
-import { quorumReached } from './quorum.js'
+import { highestReachedByQuorum } from './quorum.js'
 import type { Raft } from './raft.js'
-import { encodePosition } from './read-index.js'
-import { maybeHold } from './replica-feed.js'
-import { takeStored } from './stored-entries.js'
+import { encodeReadNumber } from './read-index.js'
+import { maybeDeferReplicaAppend } from './replica-feed.js'
+import { takeStoredEntries } from './stored-entries.js'
 
 /**
  * Returns the ticks for which this leader has missed a quorum. Followers add them to their election timers, so a leader
  * that can send but not receive is replaced as fast as a dead one.
  */
-const ticksWithoutQuorum = (raft: Raft): number => (raft.missesQuorum ? Math.max(0, quorumSilence(raft) - 1) : 0)
+const ticksWithoutQuorum = (raft: Raft): number =>
+  raft.missesQuorum ? Math.max(0, ticksSinceQuorumHeard(raft) - 1) : 0
 
 /** Returns the ticks since a quorum was last heard from. */
-export const quorumSilence = ({ members, peers }: Raft): number =>
-  -quorumReached(members, (id) => -(peers.get(id)?.silentTicks ?? 0))
+export const ticksSinceQuorumHeard = ({ members, peers }: Raft): number =>
+  -highestReachedByQuorum(members, (id) => -(peers.get(id)?.silentTicks ?? 0))
 
 /** Bytes that one flush sends to one peer. The rest waits, so that filling a large window does not block the loop. */
 const FLUSH_BYTES = 1024 * 1024
@@ -36,7 +37,7 @@ export const flushReplication = (raft: Raft): void => {
   if (!raft.appendsWanted) return
   raft.appendsWanted = false
   for (const [id, peer] of raft.peers) {
-    if (peer.wantsAppend === WantsAppend.no || (peer.isReadReplica && maybeHold(raft, peer))) continue
+    if (peer.wantsAppend === WantsAppend.no || (peer.isReadReplica && maybeDeferReplicaAppend(raft, peer))) continue
     const endBytes = peer.inflights.bytes + FLUSH_BYTES
     let more = maybeSendAppend(raft, id, peer, peer.wantsAppend === WantsAppend.always)
     peer.wantsAppend = WantsAppend.no
@@ -59,7 +60,7 @@ export const flushReplication = (raft: Raft): void => {
  */
 const sendHeartbeats = (raft: Raft): void => {
   const newestRead = raft.reads.newest
-  const context = newestRead === 0 ? EMPTY_BYTES : encodePosition(newestRead)
+  const context = newestRead === 0 ? EMPTY_BYTES : encodeReadNumber(newestRead)
   for (const [id, peer] of raft.peers) {
     if (id === raft.id || (peer.isReadReplica && !raft.isRegularHeartbeat)) continue
     const message = raft.newMessage(MessageType.MsgHeartbeat, id)
@@ -107,7 +108,7 @@ const termBefore = ({ log, config }: Raft, to: MemberId, prev: Index, isCatching
  */
 const entriesFor = (raft: Raft, to: MemberId, peer: Progress): Entry[] => {
   if (peer.state === 'replicate' && peer.inflights.full) return []
-  if (peer.next < raft.log.firstIndex) return peer.state === 'probe' ? [] : takeStored(raft, to, peer)
+  if (peer.next < raft.log.firstIndex) return peer.state === 'probe' ? [] : takeStoredEntries(raft, to, peer)
   const end: Index = toIndex(raft.log.lastIndex + 1)
   return peer.next >= end ? [] : raft.log.slice(peer.next, end, raft.config.maxSizePerMessageBytes)
 }

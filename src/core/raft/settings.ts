@@ -2,7 +2,7 @@
 
 import { invariant } from '../../base/index.js'
 import type { Index, MemberId } from '../../base/index.js'
-import type { LogHardState, Random, Rank } from '../../env/index.js'
+import type { LogHardState, Random, LeadershipRank } from '../../env/index.js'
 import type { LogPosition } from './log.js'
 import type { ConfStateView } from './configuration.js'
 import type { Entry, Snapshot } from './pb.js'
@@ -83,7 +83,7 @@ export interface RaftConfig {
   /** Tells whether a member can be reached; one that cannot is skipped in the order of succession. Default: true. */
   readonly isReachable?: (id: MemberId) => boolean
   /** Returns a voter's rank in the order of succession. All voters must get the same ranks. Default: all equal. */
-  readonly rankOf?: (id: MemberId) => Rank
+  readonly rankOf?: (id: MemberId) => LeadershipRank
   /** Tells whether this node's log is so slow that it lets all others campaign first. Default: false. */
   readonly isSlow?: () => boolean
   readonly tracer?: RaftTracer

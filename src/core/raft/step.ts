@@ -2,10 +2,16 @@
 // `Step`).
 
 import { NO_MEMBER, NO_TERM } from '../../base/index.js'
-import { handleVoteRequest, isTransferVote, keepIgnored, learnCommit, stepCandidate } from './candidate.js'
+import {
+  handleVoteRequest,
+  isTransferVote,
+  saveIgnoredPreVote,
+  adoptCommitFromVote,
+  stepCandidate,
+} from './candidate.js'
 import { stepFollower } from './follower.js'
 import { stepLeader } from './leader.js'
-import { followsOn } from './log.js'
+import { entriesContinueLog } from './log.js'
 import { MessageType } from './pb.js'
 import type { Message } from './pb.js'
 import type { Raft } from './raft.js'
@@ -32,7 +38,7 @@ export const step = (raft: Raft, message: Message): void => {
     stepLeader(raft, message)
     return
   }
-  if (isVoteRefusal(message)) learnCommit(raft, message)
+  if (isVoteRefusal(message)) adoptCommitFromVote(raft, message)
   if (raft.role !== 'follower') {
     // Another candidate has won this term.
     if (isFromLeader(message)) raft.becomeFollower(raft.term, message.from)
@@ -61,7 +67,7 @@ const enterLaterTerm = (raft: Raft, message: Message): boolean => {
   const isVote = message.type === MessageType.MsgVote || message.type === MessageType.MsgPreVote
   if (isVote && raft.inLease && !isTransferVote(message)) {
     raft.trace({ kind: 'voteIgnoredInLease', from: message.from, term: message.term })
-    keepIgnored(raft, message)
+    saveIgnoredPreVote(raft, message)
     return false
   }
   // A pre-vote request, and a response that grants it, name a term that has not begun. Do not enter it.
@@ -103,7 +109,9 @@ const isWellFormed = (raft: Raft, message: Message): boolean => {
       return term > NO_TERM && entries.length === 1
     case MessageType.MsgApp: {
       const prev = { index: message.index, term: message.logTerm }
-      return term > NO_TERM && prev.term <= term && followsOn(prev, entries) && (entries.at(-1)?.term ?? 0) <= term
+      return (
+        term > NO_TERM && prev.term <= term && entriesContinueLog(prev, entries) && (entries.at(-1)?.term ?? 0) <= term
+      )
     }
     case MessageType.MsgSnap: {
       const at = message.snapshot?.metadata

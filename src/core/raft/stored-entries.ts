@@ -11,7 +11,7 @@ import type { Raft } from './raft.js'
 import type { EntryRead } from './settings.js'
 
 /** Returns the entries of the next append to `peer`. Starts a read when none are at hand. */
-export function takeStored(raft: Raft, follower: MemberId, peer: Progress): Entry[] {
+export function takeStoredEntries(raft: Raft, follower: MemberId, peer: Progress): Entry[] {
   const { fetched } = peer
   peer.isCatchingUp = true
   if (fetched[0]?.index !== peer.next) {

@@ -5,7 +5,7 @@
 // candidate.ts: this file decides only when to ask, and when to answer.
 
 import type { MemberId } from '../../base/index.js'
-import type { Rank } from '../../env/index.js'
+import type { LeadershipRank } from '../../env/index.js'
 import type { RaftLog } from './log.js'
 import type { Message } from './pb.js'
 import type { RaftConfig } from './settings.js'
@@ -16,23 +16,24 @@ import type { SuspicionCause } from './trace.js'
  */
 const GIVE_WAY_TICKS = 3
 
-export const EQUAL_RANK: Rank = { priority: 0, electionMs: 0 }
+export const EQUAL_RANK: LeadershipRank = { priority: 0, electionMs: 0 }
 
 /**
  * Orders voters for succession: the higher priority first, then the shorter election timeout. The timeout counts
  * because etcd's operators set a long one to keep a member from leading.
  */
-export const compareRanks = (a: Rank, b: Rank): number => b.priority - a.priority || a.electionMs - b.electionMs
+export const compareRanks = (a: LeadershipRank, b: LeadershipRank): number =>
+  b.priority - a.priority || a.electionMs - b.electionMs
 
 type SuspicionConfig = Pick<RaftConfig, 'id' | 'electionTicks' | 'rankOf' | 'isSlow'>
 
-export class Suspicion {
+export class LeaderSuspicion {
   readonly cause: SuspicionCause
   readonly #leader: MemberId
   /** Ticks that this voter waits before it asks for pre-votes: one for each voter ahead of it, plus any extra delay. */
   readonly #turn: number
   readonly #self: MemberId
-  readonly #rankOf: (id: MemberId) => Rank
+  readonly #rankOf: (id: MemberId) => LeadershipRank
   /**
    * Members whose first pre-vote request `meet` has seen. This node gives way to each only once, because a member that
    * keeps asking may be unable to win.

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import type { MemberRecord } from '../../proto/index.js'
-import { Absences } from './absences.js'
+import { AbsentMemberTracker } from './absences.js'
 import { OneLeader, record } from '#support/member/cluster.js'
 
 const AFTER_MS = 60_000
@@ -11,7 +11,7 @@ const voters = (count: number): MemberRecord[] => Array.from({ length: count }, 
 const setup = (members: readonly MemberRecord[], silent: readonly bigint[], removeAfterMs = AFTER_MS) => {
   const leader = new OneLeader(members, silent)
   const { parts } = leader
-  const absences = new Absences({ ...parts, removeAfterMs })
+  const absences = new AbsentMemberTracker({ ...parts, removeAfterMs })
   const pass = async (seconds: number): Promise<void> => {
     for (let i = 0; i < seconds; i++) {
       await leader.clock.advance(1000)

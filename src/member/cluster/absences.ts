@@ -6,9 +6,9 @@ import { type MemberId, hexId } from '../../base/index.js'
 import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
-import type { Placement } from '../placement/placement.js'
-import type { AutomaticChanges } from './automatic-changes.js'
-import { describeMembers, unsteadyOf, votersOf } from './reconfig-checks.js'
+import type { LeaderPlacement } from '../placement/placement.js'
+import type { AutoMemberChanges } from './automatic-changes.js'
+import { describeMembers, membersWithoutStableLink, votersOf } from './reconfig-checks.js'
 
 const CHECK_MS = 1000
 /** If this process pauses for longer, all absences are counted from zero again: it could not observe the others. */
@@ -18,24 +18,24 @@ const VOTERS_MIN = 3
 
 const TASK = 'remove absent members'
 
-export interface AbsencesHost {
+export interface AbsentMemberTrackerParts {
   readonly self: MemberId
   /** Absence after which a member is removed; 0 disables removals. */
   readonly removeAfterMs: number
   readonly membership: Pick<Membership, 'members'>
-  readonly placement: Pick<Placement, 'isReached' | 'isIsolated'>
+  readonly placement: Pick<LeaderPlacement, 'isReached' | 'isIsolated'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
-  readonly own: AutomaticChanges
+  readonly own: AutoMemberChanges
 }
 
-export class Absences {
-  readonly #host: AbsencesHost
+export class AbsentMemberTracker {
+  readonly #host: AbsentMemberTrackerParts
   #sinceMs = new Map<MemberId, number>()
   #checkedMs = -Infinity
 
-  constructor(host: AbsencesHost) {
+  constructor(host: AbsentMemberTrackerParts) {
     this.#host = host
   }
 
@@ -97,7 +97,7 @@ export class Absences {
     const voters = votersOf(this.#host.membership)
     const staying = voters.filter((voter) => !due.includes(voter))
     if (staying.length < VOTERS_MIN) return `without ${describeMembers(due)}, fewer than ${VOTERS_MIN} voters remain`
-    const unsteady = unsteadyOf(staying, this.#host.own.facts())
+    const unsteady = membersWithoutStableLink(staying, this.#host.own.facts())
     return unsteady.length === 0 ? undefined : `${describeMembers(unsteady)} must be connected for 5 s first`
   }
 }

@@ -13,7 +13,7 @@ import type { ConfigProposals } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
 import { AUTOMATIC_REMOVAL } from './cluster-facts.js'
 import type { EtcdMembers } from './etcd-members.js'
-import type { ReconfigFacts } from './reconfig-checks.js'
+import type { ReconfigCheckInput } from './reconfig-checks.js'
 
 const { ConfChangeAddLearnerNode, ConfChangeRemoveNode } = raftpb.ConfChangeType
 
@@ -22,7 +22,7 @@ const BESIDE_ETCD: Status = {
   message: 'etcd members take part in this cluster, so an operator has to replace the member',
 }
 
-export interface AutomaticChangesHost {
+export interface AutoMemberChangesParts {
   readonly self: MemberId
   readonly membership: Membership
   readonly links: LinkActivity
@@ -35,12 +35,12 @@ export interface AutomaticChangesHost {
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
 }
 
-export class AutomaticChanges {
-  readonly #host: AutomaticChangesHost
+export class AutoMemberChanges {
+  readonly #host: AutoMemberChangesParts
   /** The leadership in which the running change began. Losing it cancels the change. Undefined while none runs. */
   #tenure: Requester | undefined
 
-  constructor(host: AutomaticChangesHost) {
+  constructor(host: AutoMemberChangesParts) {
     this.#host = host
   }
 
@@ -69,7 +69,7 @@ export class AutomaticChanges {
     return this.#submit(ConfChangeAddLearnerNode, member.id, encodeMemberJson({ ...member, isLearner: true }))
   }
 
-  facts(): ReconfigFacts {
+  facts(): ReconfigCheckInput {
     const { self, membership, links, clock, logger } = this.#host
     return { self, membership, links, logger, nowMs: clock.monotonicMs() }
   }

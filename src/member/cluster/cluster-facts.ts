@@ -1,5 +1,5 @@
 // The cluster's token, and the reasons why members were removed. The replicated state must equal etcd's and cannot hold
-// them, so the server stores them separately and provides them through `ClusterFacts`.
+// them, so the server stores them separately and provides them through `LocalClusterRecords`.
 
 import type { MemberId } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
@@ -12,15 +12,15 @@ import { type LogEnd, asLogEnd } from '../state/log-end.js'
  * - A `LogEnd`: another member was started with --force-new-cluster, and its log ended there.
  * - `unknown`: likewise, but that member ran etcd or an earlier release, which does not record the end.
  */
-export type KeptLog = 'all' | 'unknown' | LogEnd
+export type SurvivingLogExtent = 'all' | 'unknown' | LogEnd
 
 export interface RemovalCause {
   /** False for a removal that an operator asked for. */
   readonly isAutomatic: boolean
-  readonly kept: KeptLog
+  readonly kept: SurvivingLogExtent
 }
 
-export interface ClusterFacts {
+export interface LocalClusterRecords {
   /**
    * Returns why a member with this cluster token may not join; undefined if it may. `others` are the peer URLs of each
    * other member. Never rejects.
@@ -37,7 +37,7 @@ export interface ClusterFacts {
  */
 export const AUTOMATIC_REMOVAL = '{"automatic":true}'
 
-export function causeOf({ id, context }: raftpb.ConfChange): RemovalCause {
+export function parseRemovalCause({ id, context }: raftpb.ConfChange): RemovalCause {
   const text = Buffer.from(context).toString()
   // A change with a request ID was proposed, so a quorum has committed it. A forced removal has no ID.
   if (id !== 0n) return { isAutomatic: text === AUTOMATIC_REMOVAL, kept: 'all' }

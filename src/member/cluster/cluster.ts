@@ -13,11 +13,11 @@ import {
   type RecoveredLog,
   type Status,
   type Requester,
-  behindEdge,
+  markExceptionsFatal,
 } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
-import type { MemberClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
+import type { MemberClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, MemberReplacement } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
@@ -25,28 +25,28 @@ import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
-import type { Placement } from '../placement/placement.js'
+import type { LeaderPlacement } from '../placement/placement.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
-import { Absences } from './absences.js'
-import { type ClusterFacts, causeOf } from './cluster-facts.js'
+import { AbsentMemberTracker } from './absences.js'
+import { type LocalClusterRecords, parseRemovalCause } from './cluster-facts.js'
 import { ClusterVersion } from './cluster-version.js'
 import { ConfigProposals } from './config-proposals.js'
 import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
 import { Downgrades } from './downgrades.js'
 import { EtcdMembers } from './etcd-members.js'
-import { FirstContact } from './first-contact.js'
-import { HeldVersion, type VersionMark } from './held-version.js'
-import { Joins } from './joins.js'
+import { BlankLogTracker } from './first-contact.js'
+import { HeldVersion, type HeldVersionStorage } from './held-version.js'
+import { JoinRequestHandler } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
 import { MemberChanges } from './member-changes.js'
-import { AutomaticChanges } from './automatic-changes.js'
-import { Publisher } from './publisher.js'
+import { AutoMemberChanges } from './automatic-changes.js'
+import { AttributePublisher } from './publisher.js'
 import { PeerQueries } from './peer-queries.js'
 import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
-import { Removal } from './removal.js'
-import { Replacements } from './replacements.js'
-import { ServedVoters } from './served-voters.js'
+import { RemovalShutdown } from './removal.js'
+import { MemberReplacements } from './replacements.js'
+import { PublishedVoters } from './served-voters.js'
 
 export interface ClusterSettings {
   readonly name: string
@@ -79,14 +79,14 @@ export interface ClusterParts {
   readonly ids: RequestIds
   readonly driver: RaftDriver
   readonly leadership: LeaderTracker
-  readonly placement: Pick<Placement, 'isIsolated' | 'isReached' | 'rankOf'>
+  readonly placement: Pick<LeaderPlacement, 'isIsolated' | 'isReached' | 'rankOf'>
   readonly barrier: ReadBarrier
   readonly proposer: Proposer
   readonly appliedWaits: AppliedWaits
   readonly causes: TimeoutCauses
   readonly committer: BackendCommitter
-  readonly versionMark?: VersionMark | undefined
-  readonly clusterFacts: ClusterFacts
+  readonly versionMark?: HeldVersionStorage | undefined
+  readonly clusterFacts: LocalClusterRecords
   /** Called when the member cannot continue. */
   readonly onFatal: (error: Error) => void
   /** Called when the member was removed for good. */
@@ -100,16 +100,16 @@ export interface ClusterParts {
 
 export class Cluster implements MemberClusterApi {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly leaderCalls: LeaderCalls
   readonly version: ClusterVersion
   readonly corruption: CorruptionChecks
   readonly downgrades: Downgrades
-  readonly publisher: Publisher
-  readonly firstContact: FirstContact
-  readonly servedVoters: ServedVoters
+  readonly publisher: AttributePublisher
+  readonly firstContact: BlankLogTracker
+  readonly servedVoters: PublishedVoters
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
   readonly #releases: ReleaseSupport
@@ -117,10 +117,10 @@ export class Cluster implements MemberClusterApi {
   readonly #config: ConfigProposals
   readonly #changes: MemberChanges
   readonly #transfer: LeaderTransfer
-  readonly #removal: Removal
-  readonly #replacements: Replacements
-  readonly #absences: Absences
-  readonly #joins: Joins
+  readonly #removal: RemovalShutdown
+  readonly #replacements: MemberReplacements
+  readonly #absences: AbsentMemberTracker
+  readonly #joins: JoinRequestHandler
   readonly #queries: PeerQueries
 
   constructor(settings: ClusterSettings, parts: ClusterParts) {
@@ -134,7 +134,7 @@ export class Cluster implements MemberClusterApi {
     const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
     const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
     const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
-    const own = new AutomaticChanges({
+    const own = new AutoMemberChanges({
       driver,
       self,
       membership,
@@ -146,7 +146,16 @@ export class Cluster implements MemberClusterApi {
       config,
       etcdMembers,
     })
-    this.#replacements = new Replacements({ self, membership, links, logger, own, queries, etcdMembers, onDiffers })
+    this.#replacements = new MemberReplacements({
+      self,
+      membership,
+      links,
+      logger,
+      own,
+      queries,
+      etcdMembers,
+      onDiffers,
+    })
     const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
     const changes = (this.#changes = new MemberChanges({
       beforeRemoval: (id) => this.#transfer.beforeRemoval(id),
@@ -165,9 +174,28 @@ export class Cluster implements MemberClusterApi {
     }))
     const { removeAfterMs } = settings
     const { placement } = parts
-    const absences = new Absences({ self, removeAfterMs, membership, placement, clock, eventHistory, leadership, own })
+    const absences = new AbsentMemberTracker({
+      self,
+      removeAfterMs,
+      membership,
+      placement,
+      clock,
+      eventHistory,
+      leadership,
+      own,
+    })
     this.#absences = absences
-    this.#joins = new Joins({ self, membership, placement, clock, eventHistory, own, absences, changes, clusterFacts })
+    this.#joins = new JoinRequestHandler({
+      self,
+      membership,
+      placement,
+      clock,
+      eventHistory,
+      own,
+      absences,
+      changes,
+      clusterFacts,
+    })
     this.#transfer = new LeaderTransfer({
       self,
       membership,
@@ -184,7 +212,7 @@ export class Cluster implements MemberClusterApi {
       config.onRemoved(self, membership.members())
       parts.onRemoved()
     }
-    this.#removal = new Removal({ clock, logger, onRemoved })
+    this.#removal = new RemovalShutdown({ clock, logger, onRemoved })
     this.version = new ClusterVersion({
       driver,
       self,
@@ -231,9 +259,9 @@ export class Cluster implements MemberClusterApi {
       replacements: this.#replacements,
       corruption: settings.corruption,
     })
-    this.firstContact = new FirstContact(parts.recovered, parts.store.revision)
-    this.servedVoters = new ServedVoters(membership, driver.node, parts.recovered.entries)
-    this.publisher = new Publisher({
+    this.firstContact = new BlankLogTracker(parts.recovered, parts.store.revision)
+    this.servedVoters = new PublishedVoters(membership, driver.node, parts.recovered.entries)
+    this.publisher = new AttributePublisher({
       firstContact: this.firstContact,
       self,
       clusterId,
@@ -287,7 +315,7 @@ export class Cluster implements MemberClusterApi {
     return this.#changes.promoteHere(id)
   }
 
-  replaceHere(replacement: Replacement): Promise<Status | undefined> {
+  replaceHere(replacement: MemberReplacement): Promise<Status | undefined> {
     return this.#replacements.replaceHere(replacement)
   }
 
@@ -330,7 +358,7 @@ export class Cluster implements MemberClusterApi {
     this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
-    clusterFacts.noteRemoval(decision.member, causeOf(change))
+    clusterFacts.noteRemoval(decision.member, parseRemovalCause(change))
     // etcd and earlier releases remove a leader without transferring the leadership first. Tell Raft that the member is
     // gone, so that it does not wait an election timeout for heartbeats.
     if (decision.member !== self) return driver.reportGone(decision.member)

@@ -9,14 +9,14 @@ import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
-import { type Refused, refusedWith } from './leader-calls.js'
+import { type RefusedClusterCall, refusedWith } from './leader-calls.js'
 
 /** Maximum of pending changes; more are refused. */
 const CHANGES_MAX = 1000
 /** Interval at which a change submitted with `isRepeated` is proposed again. */
 const REPEAT_MS = 500
 
-export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonly MemberRecord[] } | Refused
+export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonly MemberRecord[] } | RefusedClusterCall
 
 interface PendingChange {
   readonly change: raftpb.ConfChange

@@ -13,7 +13,7 @@ import { corruptAlarmRequest } from '../requests.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { PeerHash, PeerQueries } from './peer-queries.js'
 import { votersOf } from './reconfig-checks.js'
-import type { Replacements } from './replacements.js'
+import type { MemberReplacements } from './replacements.js'
 
 export interface CorruptionOptions {
   /** Compares a restarting member with the others before it serves clients. */
@@ -37,7 +37,7 @@ export class DataInconsistent extends Error {
   }
 }
 
-export interface CorruptionHost {
+export interface CorruptionChecksParts {
   readonly self: MemberId
   readonly clock: Clock
   readonly logger: Logger
@@ -48,7 +48,7 @@ export interface CorruptionHost {
   readonly queries: Pick<PeerQueries, 'hashOf'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
-  readonly replacements: Pick<Replacements, 'rebuild'>
+  readonly replacements: Pick<MemberReplacements, 'rebuild'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'ids'>
 }
 
@@ -59,13 +59,13 @@ interface HashReport {
 }
 
 export class CorruptionChecks {
-  readonly #host: CorruptionHost
+  readonly #host: CorruptionChecksParts
   readonly #timers: Timer[] = []
   /** Highest compaction revision found equal on all members. */
   #checkedRevision = 0
   #inFlight = false
 
-  constructor(host: CorruptionHost) {
+  constructor(host: CorruptionChecksParts) {
     this.#host = host
   }
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { EMPTY_BYTES, NO_MEMBER, clusterId, index, term } from '../../base/index.js'
 import type { LogEntry, RecoveredLog } from '../../env/index.js'
-import { FirstContact } from './first-contact.js'
+import { BlankLogTracker } from './first-contact.js'
 
 const entriesOf = (terms: readonly number[]): LogEntry[] =>
   terms.map((of, i) => ({ type: 0, term: term(of), index: index(i + 1), data: EMPTY_BYTES }))
@@ -15,7 +15,7 @@ const logOf = (terms: readonly number[], ownTerm: number, commit = terms.length)
 })
 
 t.test('a log is blank until another member has changed it', async (t) => {
-  const isBlank = (log: RecoveredLog, revision = 1): boolean => new FirstContact(log, revision).isBlank
+  const isBlank = (log: RecoveredLog, revision = 1): boolean => new BlankLogTracker(log, revision).isBlank
   t.ok(isBlank(logOf([1, 1, 1], 7)), 'an initial member that has campaigned')
   t.ok(isBlank(logOf([], 0)), 'a joining member')
   t.notOk(isBlank(logOf([1, 1, 1, 2], 2, 3)), 'an entry of a leader')
@@ -30,7 +30,7 @@ t.test('only a durable write ends a blank log', async (t) => {
     [logOf([1, 1, 1], 1), entriesOf([2])],
     [logOf([], 0), []],
   ] as const) {
-    const contact = new FirstContact(log, 1)
+    const contact = new BlankLogTracker(log, 1)
     contact.onAppend(term(2 * log.hardState.term), [], Promise.resolve())
     contact.onAppend(term(2), entries, Promise.reject(new Error('EIO')))
     let finish!: () => void

@@ -11,7 +11,7 @@ import { logEndOf } from '../state/log-end.js'
 /** Term of the entries that initial members write themselves. Leaders have later ones. */
 const BOOTSTRAP_TERM = 1
 
-export class FirstContact {
+export class BlankLogTracker {
   /** Resolves at the first durable write from the cluster into a blank log. */
   readonly made: Promise<void>
   #resolve!: () => void

@@ -11,7 +11,7 @@ import type { Logger } from '../../env/index.js'
 import { isLowerVersion, shortVersion } from './version-rules.js'
 
 /** Stores the held cluster version across restarts. */
-export interface VersionMark {
+export interface HeldVersionStorage {
   /** The held version found at start-up, `major.minor.0`; undefined if none was saved. */
   readonly version: string | undefined
   /** Saves the held version; durable when it resolves. */
@@ -23,7 +23,7 @@ export interface HeldVersionOptions {
   /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
   /** Storage for the held version. If absent, the hold ends with the process. */
-  readonly versionMark?: VersionMark | undefined
+  readonly versionMark?: HeldVersionStorage | undefined
   readonly logger: Logger
 }
 

@@ -2,7 +2,7 @@ import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest } from '../api.js'
-import { Joins } from './joins.js'
+import { JoinRequestHandler } from './joins.js'
 import { OneLeader, record, urlOf } from '#support/member/cluster.js'
 
 /** Asks as the member `id` with the name and URL of member `slot`. */
@@ -31,7 +31,7 @@ const setup = (
 ) => {
   const leader = new OneLeader(members, silent, submits, learnersMax)
   const { membership } = leader
-  const joins = new Joins({
+  const joins = new JoinRequestHandler({
     ...leader.parts,
     clusterFacts: { whyNotToken: async (token) => (token === 'prod' ? undefined : 'another token') },
     absences: { lengthMs: (id) => (leader.silent.has(id) ? awayMs : 0) },

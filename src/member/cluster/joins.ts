@@ -18,12 +18,12 @@ import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import { type Clock, Code, type EventHistory, type Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest, MembersOutcome } from '../api.js'
-import type { Absences } from './absences.js'
-import type { ClusterFacts } from './cluster-facts.js'
-import type { Placement } from '../placement/placement.js'
+import type { AbsentMemberTracker } from './absences.js'
+import type { LocalClusterRecords } from './cluster-facts.js'
+import type { LeaderPlacement } from '../placement/placement.js'
 import { refusedWith } from './leader-calls.js'
 import { type MemberChanges, memberMessage } from './member-changes.js'
-import type { AutomaticChanges } from './automatic-changes.js'
+import type { AutoMemberChanges } from './automatic-changes.js'
 import { describeMembers, whyNotReplace, whyNotVoter } from './reconfig-checks.js'
 
 /**
@@ -34,24 +34,24 @@ const MOVED_AFTER_MS = 30_000
 /** Time that a new member has for its first connection. Until then, it is not replaced. */
 const FIRST_CONNECTION_MS = 10_000
 
-export interface JoinsHost {
+export interface JoinRequestHandlerParts {
   readonly self: MemberId
   readonly membership: Membership
-  readonly placement: Pick<Placement, 'isReached'>
+  readonly placement: Pick<LeaderPlacement, 'isReached'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
-  readonly own: AutomaticChanges
-  readonly absences: Pick<Absences, 'lengthMs'>
+  readonly own: AutoMemberChanges
+  readonly absences: Pick<AbsentMemberTracker, 'lengthMs'>
   readonly changes: Pick<MemberChanges, 'promoteHere'>
-  readonly clusterFacts: Pick<ClusterFacts, 'whyNotToken'>
+  readonly clusterFacts: Pick<LocalClusterRecords, 'whyNotToken'>
 }
 
-export class Joins {
-  readonly #host: JoinsHost
+export class JoinRequestHandler {
+  readonly #host: JoinRequestHandlerParts
   /** The newest member that this leader has added. */
   #newest: { readonly id: MemberId; readonly addedMs: number } | undefined
 
-  constructor(host: JoinsHost) {
+  constructor(host: JoinRequestHandlerParts) {
     this.#host = host
   }
 

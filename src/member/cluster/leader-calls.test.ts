@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
-import { type LeaderResult, LeaderCalls, answered, refusedWith } from './leader-calls.js'
+import { type LeaderResult, LeaderCalls, okLeaderResult, refusedWith } from './leader-calls.js'
 import { queryStatus, readQueryStatus } from './query-status.js'
 import { FakeQueries } from '#support/member.js'
 import { HandClock } from '#support/env.js'
@@ -20,8 +20,8 @@ const setup = () => {
     const asked = calls.ask({
       method: quoratepeer.QueryService.methods.version,
       request: new quoratepeer.VersionRequest(),
-      local: async () => answered('here'),
-      read: ({ server }) => (server === '' ? undefined : answered(server)),
+      local: async () => okLeaderResult('here'),
+      read: ({ server }) => (server === '' ? undefined : okLeaderResult(server)),
     })
     void asked.then((answer) => answers.push(answer))
     return answers
@@ -44,7 +44,7 @@ t.test('an attempt gets only the time that the call has left', async (t) => {
   }
   const answers = ask()
   await clock.advance(100)
-  t.same([limits, answers], [[1000, 950, 900], [answered('3.7.1')]])
+  t.same([limits, answers], [[1000, 950, 900], [okLeaderResult('3.7.1')]])
 })
 
 t.test('an unexpected error is thrown instead of being returned as a refusal', async (t) => {

@@ -18,27 +18,27 @@ import { readQueryStatus } from './query-status.js'
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
 
-export interface Refused {
+export interface RefusedClusterCall {
   readonly kind: 'refused'
   readonly status: Status
 }
 
-export type LeaderResult<T> = { readonly kind: 'ok'; readonly value: T } | Refused
+export type LeaderResult<T> = { readonly kind: 'ok'; readonly value: T } | RefusedClusterCall
 
-export const answered = <T>(value: T): LeaderResult<T> => ({ kind: 'ok', value })
-export const refusedWith = (status: Status): Refused => ({ kind: 'refused', status })
+export const okLeaderResult = <T>(value: T): LeaderResult<T> => ({ kind: 'ok', value })
+export const refusedWith = (status: Status): RefusedClusterCall => ({ kind: 'refused', status })
 
 /**
  * Helper for `LeaderQuery.read`. Returns `value` on success, a refusal on an error, and undefined if the query must be
  * repeated. `notFound` is the error that NOT_FOUND stands for in this query.
  */
-export function readResult<T>(
+export function decodeLeaderResult<T>(
   message: quoratepeer.QueryStatus | undefined,
   notFound: Status,
   value: T,
 ): LeaderResult<T> | undefined {
   const status = readQueryStatus(message, notFound)
-  if (status === 'ok') return answered(value)
+  if (status === 'ok') return okLeaderResult(value)
   return status === 'again' ? undefined : refusedWith(status)
 }
 

@@ -8,13 +8,13 @@ import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { type LinkActivity, byConnection } from '../consensus/connectivity.js'
-import type { Placement } from '../placement/placement.js'
+import { type LinkActivity, longestConnectedFirst } from '../consensus/connectivity.js'
+import type { LeaderPlacement } from '../placement/placement.js'
 
 /** Interval at which a transfer checks for the new leader. */
 const CHECK_MS = 20
 
-export interface LeaderTransferHost {
+export interface LeaderTransferParts {
   readonly self: MemberId
   readonly membership: Membership
   readonly links: LinkActivity
@@ -26,13 +26,13 @@ export interface LeaderTransferHost {
   readonly timeoutMs: number
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly driver: Pick<RaftDriver, 'transferLeader'>
-  readonly placement: Pick<Placement, 'rankOf'>
+  readonly placement: Pick<LeaderPlacement, 'rankOf'>
 }
 
 export class LeaderTransfer {
-  readonly #host: LeaderTransferHost
+  readonly #host: LeaderTransferParts
 
-  constructor(host: LeaderTransferHost) {
+  constructor(host: LeaderTransferParts) {
     this.#host = host
   }
 
@@ -102,7 +102,7 @@ export class LeaderTransfer {
   #connected(): readonly MemberId[] {
     const { links, self } = this.#host
     const others = this.#voters().filter((id) => id !== self)
-    return this.#byRank(byConnection(links, others))
+    return this.#byRank(longestConnectedFirst(links, others))
   }
 
   #byRank(ids: readonly MemberId[]): readonly MemberId[] {

@@ -19,15 +19,15 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 import { confChange } from '../requests.js'
 import type { ConfigProposals } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
-import { type LeaderResult, type LeaderCalls, answered, refusedWith, readResult } from './leader-calls.js'
-import { type ReconfigFacts, mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
+import { type LeaderResult, type LeaderCalls, okLeaderResult, refusedWith, decodeLeaderResult } from './leader-calls.js'
+import { type ReconfigCheckInput, mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
 
 const { ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
   raftpb.ConfChangeType
 /** A learner is ready for promotion when its match index has reached this share of the leader's. */
 const READY_PART = 0.9
 
-export interface MemberChangesHost {
+export interface MemberChangesParts {
   readonly self: MemberId
   readonly membership: Membership
   readonly links: LinkActivity
@@ -45,9 +45,9 @@ export interface MemberChangesHost {
 }
 
 export class MemberChanges {
-  readonly #host: MemberChangesHost
+  readonly #host: MemberChangesParts
 
-  constructor(host: MemberChangesHost) {
+  constructor(host: MemberChangesParts) {
     this.#host = host
   }
 
@@ -96,7 +96,7 @@ export class MemberChanges {
       method: quoratepeer.QueryService.methods.promoteMember,
       request,
       local: async () => asLeaderResult(await this.promoteHere(id)),
-      read: ({ status, members }) => readResult(status, errors.memberNotFound, members),
+      read: ({ status, members }) => decodeLeaderResult(status, errors.memberNotFound, members),
     })
     return result.kind === 'ok' ? { kind: 'ok', members: result.value } : result
   }
@@ -153,7 +153,7 @@ export class MemberChanges {
     return { kind: 'ok', members: outcome.members.map(memberMessage) }
   }
 
-  #facts(): ReconfigFacts {
+  #facts(): ReconfigCheckInput {
     const { self, membership, links, clock, logger } = this.#host
     return { self, membership, links, logger, nowMs: clock.monotonicMs() }
   }
@@ -172,7 +172,7 @@ export function memberMessage(record: MemberRecord): etcdserverpb.Member {
 
 /** Returns undefined when leadership was lost: the call is forwarded to the next leader. */
 const asLeaderResult = (outcome: MembersOutcome): LeaderResult<etcdserverpb.Member[]> | undefined => {
-  if (outcome.kind === 'ok') return answered(outcome.members)
+  if (outcome.kind === 'ok') return okLeaderResult(outcome.members)
   return outcome.status === errors.notLeader ? undefined : outcome
 }
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { MemberParts } from '../member-parts.js'
-import { advanceTicks, reachPeers } from './peers.js'
+import { advanceTicks, updatePeerConnections } from './peers.js'
 import { SilentNetwork } from '#support/member.js'
 import { HandClock } from '#support/env.js'
 
@@ -23,7 +23,7 @@ t.test('connects to every other member, and to the remotes of a joining member',
     { id: id(4), urls: ['http://gone:1'] },
   ]
   const started = { memberId: id(1), remotes } as unknown as MemberParts['started']
-  reachPeers({ membership: membershipOf([1, 2], [4]), network, started })
+  updatePeerConnections({ membership: membershipOf([1, 2], [4]), network, started })
   t.same(network.peers, [
     { id: 2n, urls: ['http://m2:1'] },
     { id: 3n, urls: ['http://remote:1'] },

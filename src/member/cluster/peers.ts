@@ -3,7 +3,7 @@
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Clock, PeerEndpoint, PeerNetwork, Timer } from '../../env/index.js'
-import type { Started } from '../state/bootstrap.js'
+import type { OpenedMemberLog } from '../state/bootstrap.js'
 
 const ADVANCE_CHECK_MS = 50
 const ADVANCE_LIMIT_MS = 5000
@@ -12,14 +12,14 @@ const ADVANCE_LEFT_TICKS = 2
 interface Reach {
   readonly membership: Pick<Membership, 'members' | 'isRemoved' | 'removedIds'>
   readonly network: Pick<PeerNetwork<never>, 'setPeers' | 'activeSinceMs'>
-  readonly started: Pick<Started, 'memberId' | 'remotes'>
+  readonly started: Pick<OpenedMemberLog, 'memberId' | 'remotes'>
 }
 
 /**
  * Connects to all other members. A joining member also connects to the remotes given at its start, which its log may
  * not contain yet.
  */
-export function reachPeers({ membership, network, started }: Reach): void {
+export function updatePeerConnections({ membership, network, started }: Reach): void {
   const peers = new Map<MemberId, PeerEndpoint>()
   for (const peer of started.remotes) if (!membership.isRemoved(peer.id)) peers.set(peer.id, peer)
   for (const { id, peerUrls } of membership.members()) peers.set(id, { id, urls: peerUrls })

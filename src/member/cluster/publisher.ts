@@ -6,9 +6,9 @@ import { type Clock, type Logger, type Status, pause } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'
-import type { FirstContact } from './first-contact.js'
+import type { BlankLogTracker } from './first-contact.js'
 
-export interface PublisherOptions {
+export interface AttributePublisherOptions {
   readonly self: MemberId
   readonly clusterId: ClusterId
   readonly name: string
@@ -20,16 +20,16 @@ export interface PublisherOptions {
   readonly logger: Logger
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly membership: Pick<Membership, 'get'>
-  readonly firstContact: Pick<FirstContact, 'isBlank' | 'made'>
+  readonly firstContact: Pick<BlankLogTracker, 'isBlank' | 'made'>
 }
 
-export class Publisher {
-  readonly #options: PublisherOptions
+export class AttributePublisher {
+  readonly #options: AttributePublisherOptions
   readonly #closing = new AbortController()
   /** Ends the current attempt as successful. */
   #succeed: (() => void) | undefined
 
-  constructor(options: PublisherOptions) {
+  constructor(options: AttributePublisherOptions) {
     this.#options = options
   }
 

@@ -3,7 +3,7 @@ import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import { byConnection } from '../consensus/connectivity.js'
+import { longestConnectedFirst } from '../consensus/connectivity.js'
 import { mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
 import { timeoutCause } from '../inflight/timeout-cause.js'
 
@@ -104,8 +104,8 @@ t.test('sorts members by the length of their connection', async (t) => {
     [4n, 90],
   ])
   const links = { activeSinceMs: (id: MemberId) => since.get(id) }
-  t.same(byConnection(links, [1n, 2n, 3n, 4n] as MemberId[]), [3n, 2n, 4n])
-  t.same(byConnection(links, [1n] as MemberId[]), [])
+  t.same(longestConnectedFirst(links, [1n, 2n, 3n, 4n] as MemberId[]), [3n, 2n, 4n])
+  t.same(longestConnectedFirst(links, [1n] as MemberId[]), [])
 })
 
 t.test('names the cause of a timeout', async (t) => {

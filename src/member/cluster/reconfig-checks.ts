@@ -10,7 +10,7 @@ import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/c
 /** Minimum age of a healthy connection. */
 const HEALTH_INTERVAL_MS = 5000
 
-export interface ReconfigFacts {
+export interface ReconfigCheckInput {
   readonly self: MemberId
   readonly membership: Membership
   readonly links: LinkActivity
@@ -24,7 +24,7 @@ export const votersOf = (membership: Pick<Membership, 'members'>): MemberRecord[
 /** Counts started members: a member publishes its name when it starts. */
 const startedOf = (members: readonly MemberRecord[]): number => members.filter(({ name }) => name !== '').length
 
-const connectedOf = ({ links, nowMs, self }: ReconfigFacts, members: readonly MemberRecord[]): number =>
+const connectedOf = ({ links, nowMs, self }: ReconfigCheckInput, members: readonly MemberRecord[]): number =>
   countConnectedSince(
     links,
     nowMs - HEALTH_INTERVAL_MS,
@@ -37,12 +37,12 @@ export const describeMembers = (members: readonly MemberRecord[]): string =>
   members.map(({ id, name, peerUrls }) => `${name} (${hexId(id)}, ${peerUrls.join()})`.trimStart()).join(' and ')
 
 /** Returns those of `members` that this member has not been connected to for long enough. */
-export const unsteadyOf = (members: readonly MemberRecord[], facts: ReconfigFacts): MemberRecord[] =>
+export const membersWithoutStableLink = (members: readonly MemberRecord[], facts: ReconfigCheckInput): MemberRecord[] =>
   members.filter((member) => connectedOf(facts, [member]) === 0)
 
 /** Logs why a change of member `id` is refused, and returns `status`. */
 function refuse(
-  { self, logger }: ReconfigFacts,
+  { self, logger }: ReconfigCheckInput,
   change: 'add' | 'remove' | 'promote',
   id: MemberId,
   status: Status,
@@ -57,7 +57,7 @@ function refuse(
 }
 
 /** Returns undefined if the member may be added. The new quorum must exist without it, since it has not started. */
-export function mayAdd(member: MemberRecord, facts: ReconfigFacts): Status | undefined {
+export function mayAdd(member: MemberRecord, facts: ReconfigCheckInput): Status | undefined {
   const voters = votersOf(facts.membership)
   const started = startedOf(voters)
   // A single member may always add a second one. Restored clusters grow that way.
@@ -74,7 +74,7 @@ export function mayAdd(member: MemberRecord, facts: ReconfigFacts): Status | und
   return undefined
 }
 
-export function mayRemove(id: MemberId, facts: ReconfigFacts): Status | undefined {
+export function mayRemove(id: MemberId, facts: ReconfigCheckInput): Status | undefined {
   const { membership, links, self } = facts
   // Learners do not count for a quorum.
   if (membership.get(id)?.isLearner === true) return undefined
@@ -95,7 +95,7 @@ export function mayRemove(id: MemberId, facts: ReconfigFacts): Status | undefine
 }
 
 /** Returns undefined when the learner may be promoted. It counts as a started voter. */
-export function mayPromote(id: MemberId, facts: ReconfigFacts): Status | undefined {
+export function mayPromote(id: MemberId, facts: ReconfigCheckInput): Status | undefined {
   const voters = votersOf(facts.membership)
   if (startedOf(voters) + 1 >= quorumOf(voters.length + 1)) return undefined
   const message = 'rejecting member promote request; not enough healthy members'
@@ -106,7 +106,7 @@ export function mayPromote(id: MemberId, facts: ReconfigFacts): Status | undefin
  * Checks that a member that lost its data may be replaced: it is unreachable, and the others have a quorum without it.
  * Applies even without `--strict-reconfig-check`, since no operator decides this change.
  */
-export function mayReplace(id: MemberId, facts: ReconfigFacts): Status | undefined {
+export function mayReplace(id: MemberId, facts: ReconfigCheckInput): Status | undefined {
   const { links, self, logger } = facts
   const isActive = id === self || links.activeSinceMs(id) !== undefined
   if (!isActive && whyNotReplace(id, facts) === undefined) return undefined
@@ -119,30 +119,30 @@ export function mayReplace(id: MemberId, facts: ReconfigFacts): Status | undefin
 }
 
 /** Returns undefined when the voters have a quorum without the member. */
-export function whyNotReplace(id: MemberId, facts: ReconfigFacts): string | undefined {
+export function whyNotReplace(id: MemberId, facts: ReconfigCheckInput): string | undefined {
   const voters = votersOf(facts.membership)
   const others = voters.filter((voter) => voter.id !== id)
   const missing = quorumOf(voters.length) - connectedOf(facts, others)
   if (missing <= 0) return undefined
   if (others.length < quorumOf(voters.length)) return 'the other voters are too few for a quorum'
-  return `for a quorum, ${missing} of ${describeMembers(unsteadyOf(others, facts))} must be connected for 5 s`
+  return `for a quorum, ${missing} of ${describeMembers(membersWithoutStableLink(others, facts))} must be connected for 5 s`
 }
 
 /** Returns how many of the voters must be connected for a promotion. See `whyNotVoter`. */
-export const votersToPromote = (voters: number): number => (voters === 1 ? 1 : quorumOf(voters + 1))
+export const votersNeededForPromotion = (voters: number): number => (voters === 1 ? 1 : quorumOf(voters + 1))
 
 /**
  * Returns why promoting a learner would weaken the quorum, or undefined. With an odd number of voters, one more
  * enlarges the quorum. The existing voters must then reach it alone, because the new one could fail at once. A cluster
  * with one voter is exempt, or it could never grow.
  */
-export function whyNotVoter(id: MemberId, facts: ReconfigFacts): string | undefined {
+export function whyNotVoter(id: MemberId, facts: ReconfigCheckInput): string | undefined {
   const voters = votersOf(facts.membership)
-  const needed = votersToPromote(voters.length)
+  const needed = votersNeededForPromotion(voters.length)
   const isLarger = needed > quorumOf(voters.length)
   const unsteady = [
-    ...unsteadyOf([facts.membership.get(id)!], facts),
-    ...(isLarger && connectedOf(facts, voters) < needed ? unsteadyOf(voters, facts) : []),
+    ...membersWithoutStableLink([facts.membership.get(id)!], facts),
+    ...(isLarger && connectedOf(facts, voters) < needed ? membersWithoutStableLink(voters, facts) : []),
   ]
   return unsteady.length === 0 ? undefined : `${describeMembers(unsteady)} must be connected for 5 s first`
 }

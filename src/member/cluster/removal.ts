@@ -6,7 +6,7 @@ import type { Clock, Logger, Timer } from '../../env/index.js'
 /** Time for which a member continues after applying its own removal, so that the others learn of the commit. */
 const DELAY_MS = 1000
 
-export class Removal {
+export class RemovalShutdown {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #onRemoved: () => void

@@ -2,7 +2,7 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import type { MemberId } from '../../base/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import { Replacements } from './replacements.js'
+import { MemberReplacements } from './replacements.js'
 import { OneLeader, record, urlOf } from '#support/member/cluster.js'
 
 const NEW = 30n as MemberId
@@ -12,7 +12,7 @@ const REPLACEMENT = { oldId: OLD, newId: NEW, peerUrls: [urlOf(OLD)] }
 const setup = (members: readonly MemberRecord[], silent: readonly bigint[] = [OLD], submits = Infinity) => {
   const leader = new OneLeader(members, silent, submits)
   const { parts, membership, state } = leader
-  const replacements = new Replacements({
+  const replacements = new MemberReplacements({
     ...parts,
     queries: { rebuild: async () => false },
     onDiffers: async () => true,

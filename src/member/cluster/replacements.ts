@@ -15,19 +15,19 @@ import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import type { Replacement } from '../api.js'
+import type { MemberReplacement } from '../api.js'
 import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
-import type { AutomaticChanges } from './automatic-changes.js'
+import type { AutoMemberChanges } from './automatic-changes.js'
 import type { PeerQueries } from './peer-queries.js'
 import { mayReplace } from './reconfig-checks.js'
 
-export interface ReplacementsHost {
+export interface MemberReplacementsParts {
   readonly self: MemberId
   readonly membership: Membership
   readonly links: LinkActivity
   readonly logger: Logger
-  readonly own: AutomaticChanges
+  readonly own: AutoMemberChanges
   readonly queries: Pick<PeerQueries, 'rebuild'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
   /**
@@ -37,10 +37,10 @@ export interface ReplacementsHost {
   readonly onDiffers: () => Promise<boolean>
 }
 
-export class Replacements {
-  readonly #host: ReplacementsHost
+export class MemberReplacements {
+  readonly #host: MemberReplacementsParts
 
-  constructor(host: ReplacementsHost) {
+  constructor(host: MemberReplacementsParts) {
     this.#host = host
   }
 
@@ -48,7 +48,7 @@ export class Replacements {
    * Replaces a member; undefined once the new one exists. Refused with `errors.notLeader` on a member that does not
    * lead.
    */
-  replaceHere(replacement: Replacement): Promise<Status | undefined> {
+  replaceHere(replacement: MemberReplacement): Promise<Status | undefined> {
     return this.#host.own.run(() => this.#replace(replacement))
   }
 
@@ -76,7 +76,7 @@ export class Replacements {
     return !this.#host.etcdMembers.any && (await this.#host.onDiffers()) ? undefined : errors.corrupt
   }
 
-  async #replace({ oldId, newId, peerUrls }: Replacement): Promise<Status | undefined> {
+  async #replace({ oldId, newId, peerUrls }: MemberReplacement): Promise<Status | undefined> {
     const { self, membership, logger, own } = this.#host
     if (membership.get(newId) !== undefined) return undefined
     // The old member is gone if an earlier request already removed it.

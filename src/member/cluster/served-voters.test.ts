@@ -3,7 +3,7 @@ import { index, memberId, term } from '../../base/index.js'
 import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { publishRequest } from '../requests.js'
-import { ServedVoters } from './served-voters.js'
+import { PublishedVoters } from './served-voters.js'
 
 const [FIRST, SECOND] = [memberId(1n), memberId(2n)]
 const URLS = ['http://m1:2379']
@@ -19,7 +19,7 @@ function membershipOf(size: number, learner?: number): Membership {
 
 t.test('only one of three or more voters has served', async (t) => {
   const hasServed = (membership: Membership): boolean => {
-    const voters = new ServedVoters(membership, { applied: index(4) }, [])
+    const voters = new PublishedVoters(membership, { applied: index(4) }, [])
     membership.setAttributes(FIRST, 'm1', URLS)
     return voters.has(FIRST)
   }
@@ -31,7 +31,7 @@ t.test('only one of three or more voters has served', async (t) => {
 t.test('attributes in the log count before they are applied', async (t) => {
   const data = etcdserverpb.InternalRaftRequestCodec.encode(publishRequest(FIRST, 'm1', URLS))
   const [membership, node] = [membershipOf(3), { applied: index(4) }]
-  const voters = new ServedVoters(membership, node, [{ type: 0, term: term(2), index: index(5), data }])
+  const voters = new PublishedVoters(membership, node, [{ type: 0, term: term(2), index: index(5), data }])
   t.same([voters.has(FIRST), voters.has(SECOND)], [true, false])
   t.same(membership.get(FIRST)?.clientUrls, [], 'the state is unchanged')
   node.applied = index(5)

@@ -14,7 +14,7 @@ const ATTRIBUTES_BYTES_MAX = 4096
  * Reports whether `id` has published its attributes, and is one of three or more voters. One of two voters may safely
  * return empty: the other has every committed entry, and is the only one that can be elected.
  */
-export function isServedVoter(members: readonly MemberRecord[], id: MemberId): boolean {
+export function isPublishedVoter(members: readonly MemberRecord[], id: MemberId): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner)
   return voters.length >= 3 && voters.some((voter) => voter.id === id && voter.clientUrls.length > 0)
 }
@@ -23,7 +23,7 @@ export function isServedVoter(members: readonly MemberRecord[], id: MemberId): b
  * Finds the voters that have published their attributes. After a crash, the store and the commit index trail the log,
  * so it also looks at the unapplied entries that the log had at the start.
  */
-export class ServedVoters {
+export class PublishedVoters {
   readonly #membership: Membership
   readonly #node: { readonly applied: Index }
   readonly #loggedIndex: number
@@ -48,7 +48,7 @@ export class ServedVoters {
   }
 
   has(id: MemberId): boolean {
-    if (isServedVoter(this.#membership.members(), id)) return true
-    return this.#node.applied < this.#loggedIndex && isServedVoter(this.#logged, id)
+    if (isPublishedVoter(this.#membership.members(), id)) return true
+    return this.#node.applied < this.#loggedIndex && isPublishedVoter(this.#logged, id)
   }
 }

@@ -25,7 +25,7 @@ export const countConnectedSince = (
 ): number => ids.filter((id) => id === self || isConnectedSince(links, sinceMs, id)).length
 
 /** Returns the connected members in `ids`, the longest connection first. */
-export const byConnection = (links: LinkActivity, ids: readonly MemberId[]): readonly MemberId[] =>
+export const longestConnectedFirst = (links: LinkActivity, ids: readonly MemberId[]): readonly MemberId[] =>
   ids
     .flatMap((id) => {
       const activeMs = links.activeSinceMs(id)

@@ -2,7 +2,7 @@
 //
 // - The member is _behind_ when the cluster commits entries while this member waits for its disk. That takes a quorum
 //   of working disks, so a single member is never behind, and neither are members whose disks hang together.
-// - The disk is _stalled_ when a write has been unfinished for `STALLED_MS`, whatever the other members do.
+// - The disk is _stalled_ when a write has been unfinished for `DISK_STALLED_MS`, whatever the other members do.
 //
 // Time is counted in ticks, so a pause of the process is not blamed on the disk.
 
@@ -13,9 +13,9 @@ import type { BackendCommitter } from '../state/backend-committer.js'
 
 export const DISK_TICK_MS = 100
 /** Time for which a member's disk may keep it behind the cluster before it counts as unable to serve. */
-export const BEHIND_MS = 1000
+export const DISK_BEHIND_MS = 1000
 /** Age of an unfinished write from which the member is not healthy. */
-export const STALLED_MS = 5000
+export const DISK_STALLED_MS = 5000
 const REPORT_MS = 60_000
 
 export interface DiskWatchOptions {
@@ -37,13 +37,13 @@ export class DiskWatch {
   #batch = 0
   #batchTick = 0
   /**
-   * A sample of the commit index, up to which the log must be durable within `BEHIND_MS`, and the tick of that sample.
+   * A sample of the commit index, up to which the log must be durable within `DISK_BEHIND_MS`, and the tick of that sample.
    */
   #awaited = 0
   #awaitedTick = 0
   /**
    * Time for which the store's unflushed changes have exceeded their memory, and the leader's commit index when that
-   * time reached `BEHIND_MS`.
+   * time reached `DISK_BEHIND_MS`.
    */
   #fullMs = 0
   #commitWhenFull = 0
@@ -88,7 +88,7 @@ export class DiskWatch {
     this.#followLog()
     this.#followStore(isOverloaded && storeMs > 0)
     // A slow store write counts as a stall only once unwritten changes exceed their memory. Until then nobody waits.
-    if (logMs >= STALLED_MS || !isOverloaded) this.#report('log', logMs)
+    if (logMs >= DISK_STALLED_MS || !isOverloaded) this.#report('log', logMs)
     else this.#report('store', storeMs)
   }
 
@@ -97,13 +97,13 @@ export class DiskWatch {
   }
 
   /**
-   * Sets `#isLogBehind` if the log takes `BEHIND_MS` to reach `#awaited`. Clears it once no committed entry waits for a
+   * Sets `#isLogBehind` if the log takes `DISK_BEHIND_MS` to reach `#awaited`. Clears it once no committed entry waits for a
    * write, or a later sample is reached in time.
    */
   #followLog(): void {
     const { stable, committed } = this.#options.node
     const isWaiting = stable < committed && this.#logWrites.length > 0
-    const isLate = this.#msSince(this.#awaitedTick) >= BEHIND_MS
+    const isLate = this.#msSince(this.#awaitedTick) >= DISK_BEHIND_MS
     if (isWaiting && stable < this.#awaited) {
       this.#isLogBehind ||= isLate
       return
@@ -121,13 +121,13 @@ export class DiskWatch {
   #followStore(isFull: boolean): void {
     const { node, leaderCommit } = this.#options
     this.#fullMs = isFull ? this.#fullMs + DISK_TICK_MS : 0
-    if (this.#fullMs <= BEHIND_MS) this.#commitWhenFull = leaderCommit()
+    if (this.#fullMs <= DISK_BEHIND_MS) this.#commitWhenFull = leaderCommit()
     this.#isStoreBehind = node.role !== 'leader' && leaderCommit() > this.#commitWhenFull
   }
 
   #report(file: 'log' | 'store', ageMs: number): void {
     const { logger } = this.#options
-    if (ageMs < STALLED_MS) {
+    if (ageMs < DISK_STALLED_MS) {
       if (this.#stall !== undefined) logger.info('the disk completes writes again')
       this.#stall = undefined
       return

@@ -11,7 +11,7 @@
 import { RingQueue, index as toIndex } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import { DISK_USES, type DiskUse, type EventHistory } from '../../env/index.js'
-import { MalformedMessage, decodeLogged, raftpb } from '../../proto/index.js'
+import { MalformedMessage, decodeLogEntryRequest, raftpb } from '../../proto/index.js'
 import { type SpaceGuard, diskBytesOf } from '../space-guard.js'
 import type { CatchUp } from './catch-up.js'
 
@@ -172,7 +172,7 @@ const bytesOf = (entries: readonly raftpb.Entry[]): number =>
 function sparedBytesOf({ data }: raftpb.Entry): number {
   if (data.length <= FEW_BYTES) return 0
   try {
-    return Math.max(0, DISK_USES.replay.growth * data.length - diskBytesOf(decodeLogged(data), data.length))
+    return Math.max(0, DISK_USES.replay.growth * data.length - diskBytesOf(decodeLogEntryRequest(data), data.length))
   } catch (error) {
     if (error instanceof MalformedMessage) return 0
     throw error

@@ -13,7 +13,7 @@
 import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { raftpb } from '../../proto/index.js'
-import { BEHIND_MS, STALLED_MS } from './disk-watch.js'
+import { DISK_BEHIND_MS, DISK_STALLED_MS } from './disk-watch.js'
 
 /**
  * Proposals wait if more bytes than this are being written to the log, and the followers have committed ahead of it.
@@ -29,7 +29,7 @@ const SLOWER_FACTOR = 4
  */
 const SLOW_TICKS = 2
 const PACED_FACTOR = 3
-/** Election timeouts after which an unfinished write counts as hung. `STALLED_MS` applies instead if it is shorter. */
+/** Election timeouts after which an unfinished write counts as hung. `DISK_STALLED_MS` applies instead if it is shorter. */
 const HUNG_ELECTIONS = 5
 /**
  * Length of a period of measurement, in election timeouts. The disk is at fault if the leader waits for it during half
@@ -94,10 +94,10 @@ export class LeaderPace {
   constructor(options: LeaderPaceOptions) {
     const { heartbeatMs, electionTicks } = options
     this.#options = options
-    // Two ticks less than `STALLED_MS`: a write may begin a tick before it is sampled, and the transfer takes a moment.
-    this.#stalledTicks = Math.max(1, Math.floor(STALLED_MS / heartbeatMs) - 2)
+    // Two ticks less than `DISK_STALLED_MS`: a write may begin a tick before it is sampled, and the transfer takes a moment.
+    this.#stalledTicks = Math.max(1, Math.floor(DISK_STALLED_MS / heartbeatMs) - 2)
     this.#hungTicks = Math.min(HUNG_ELECTIONS * electionTicks, this.#stalledTicks)
-    this.#behindTicks = Math.min(Math.ceil(BEHIND_MS / heartbeatMs), STRAINED_ELECTIONS * electionTicks)
+    this.#behindTicks = Math.min(Math.ceil(DISK_BEHIND_MS / heartbeatMs), STRAINED_ELECTIONS * electionTicks)
   }
 
   /** Memory of the forwarded proposals that wait. */

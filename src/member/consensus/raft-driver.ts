@@ -33,7 +33,7 @@ import {
   schedulerOf,
 } from '../../env/index.js'
 import { raftpb, errors } from '../../proto/index.js'
-import type { Acceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
+import type { ProposalAcceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
 import type { DiskWatch } from './disk-watch.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
@@ -268,7 +268,7 @@ export class RaftDriver {
     return this.#pace?.isBehind() === true ? undefined : this.#propose(() => this.node.propose(data))
   }
 
-  #propose(propose: () => Acceptance): Term | undefined {
+  #propose(propose: () => ProposalAcceptance): Term | undefined {
     if (this.#stopped) return undefined
     const boundTo = this.node.proposalTerm
     const outcome = propose()

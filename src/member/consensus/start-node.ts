@@ -4,7 +4,7 @@ import { type AppliedPoint, type Membership, confStateOf } from '../../core/appl
 import { NO_INDEX, NO_TERM } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
 import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../core/raft/index.js'
-import { type Started, recoveredCommit } from '../state/bootstrap.js'
+import { type OpenedMemberLog, recoveredCommit } from '../state/bootstrap.js'
 import { LogRetention } from './log-retention.js'
 
 /** Bytes of entries per apply turn: about 200 small writes, a few milliseconds. */
@@ -46,7 +46,7 @@ const inflightBytesMax = ({ proposalBytes }: LogMemory): number =>
   Math.min(DEFAULT_LIMITS.maxInflightBytes, Math.ceil(proposalBytes / 3))
 
 interface Recovered {
-  readonly started: Started
+  readonly started: OpenedMemberLog
   readonly applied: AppliedPoint
 }
 

@@ -24,13 +24,19 @@
 // proposal, so the limit would have no effect.
 
 import type { KindDurations } from './request-durations.js'
-import { type ApplyOutcome, refused } from '../../core/apply/index.js'
+import { type ApplyOutcome, refusedOutcome } from '../../core/apply/index.js'
 import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.js'
 import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
-import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
-import { type Tally, WaitingWrites } from './waiting-writes.js'
+import {
+  type FirstProposalStage,
+  NEXT_PROPOSAL_STAGES,
+  PendingProposal,
+  type ProposalStage,
+  dropCompleted,
+} from './pending.js'
+import { type CountAndBytes, WaitingWrites } from './waiting-writes.js'
 
 /** Proposals up to `SMALL_BYTES` count as small. Larger ones must leave `SMALL_PART` of `bytesMax` free for them. */
 const SMALL_BYTES = 64 * 1024
@@ -48,7 +54,7 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
     return requester?.canceled === true
   },
   onApplied: done,
-  onFailed: (status) => done(refused(status)),
+  onFailed: (status) => done(refusedOutcome(status)),
 })
 
 /**
@@ -69,11 +75,11 @@ export class PendingProposals {
     fail: ({ id }, status) => this.fail(id, status),
   })
   /** All proposals, in order of arrival. Completed ones are removed when they reach the head. */
-  readonly #byAge = new RingQueue<Pending>()
-  readonly #unsent = new RingQueue<Pending>()
+  readonly #byAge = new RingQueue<PendingProposal>()
+  readonly #unsent = new RingQueue<PendingProposal>()
   /** The proposals in flight, in the order in which Raft accepted them. */
-  readonly #sent = new RingQueue<Pending>()
-  readonly #lost = new RingQueue<Pending>()
+  readonly #sent = new RingQueue<PendingProposal>()
+  readonly #lost = new RingQueue<PendingProposal>()
   readonly #timeoutMs: number
   readonly #countMax: number
   readonly #bytesMax: number
@@ -105,7 +111,7 @@ export class PendingProposals {
   }
 
   /** Like `full`, but without counting the waiting writes in the given tally. */
-  isFullWithout({ count, bytes }: Readonly<Tally>): boolean {
+  isFullWithout({ count, bytes }: Readonly<CountAndBytes>): boolean {
     return this.#count - count >= this.#countMax || this.#bytes - bytes >= this.#bytesMax
   }
 
@@ -145,9 +151,9 @@ export class PendingProposals {
     waiter: ProposalWaiter,
     nowMs: number,
     durations?: KindDurations,
-    stage: FirstStage = 'unsent',
+    stage: FirstProposalStage = 'unsent',
   ): void {
-    const pending = new Pending(id, data, waiter, nowMs, durations)
+    const pending = new PendingProposal(id, data, waiter, nowMs, durations)
     this.#byAge.push(pending)
     this.#count++
     this.#bytes += pending.sizeBytes
@@ -157,14 +163,14 @@ export class PendingProposals {
     this.waiting.add(pending)
   }
 
-  #enqueue(pending: Pending): void {
+  #enqueue(pending: PendingProposal): void {
     this.#move(pending, 'unsent')
     this.#unsent.push(pending)
   }
 
-  #move(pending: Pending, to: Stage): void {
+  #move(pending: PendingProposal, to: ProposalStage): void {
     const from = pending.stage
-    invariant(NEXT[from].includes(to), 'a proposal goes from % to %', from, to)
+    invariant(NEXT_PROPOSAL_STAGES[from].includes(to), 'a proposal goes from % to %', from, to)
     pending.stage = to
     if (from === 'lost') this.#lostCount--
     else if (from === 'held' || from === 'following') this.waiting.remove(pending, from)
@@ -181,7 +187,7 @@ export class PendingProposals {
     propose: (batch: readonly Uint8Array[]) => Term | undefined,
     carries: (sizeBytes: number) => boolean = anySize,
   ): boolean {
-    const batch: Pending[] = []
+    const batch: PendingProposal[] = []
     for (let left = BATCH_PROPOSALS, bytes = 0; left > 0 && bytes < BATCH_BYTES && this.hasUnsent; left--) {
       const pending = this.#unsent.shift()!
       const { waiter } = pending
@@ -212,7 +218,7 @@ export class PendingProposals {
    * earlier term, and has no result by now, is certainly lost. It is proposed again.
    */
   onTermStart(term: Term): void {
-    const lost: Pending[] = []
+    const lost: PendingProposal[] = []
     for (let i = 0; i < this.#byAge.length; i++) {
       const pending = this.#byAge.at(i)
       if (pending.waiter === undefined || pending.boundTo === NO_TERM || pending.boundTo >= term) continue
@@ -239,7 +245,7 @@ export class PendingProposals {
    *
    * Invariant: a proposal in the stage `sent` is in `#sent` exactly once (proposer.test.ts).
    */
-  #loseBefore(applied: Pending): void {
+  #loseBefore(applied: PendingProposal): void {
     if (applied.stage !== 'sent') return
     for (let next = this.#sent.shift()!; next !== applied; next = this.#sent.shift()!) {
       if (next.stage !== 'sent') continue
@@ -253,7 +259,7 @@ export class PendingProposals {
     for (let i = 0; i < this.#byAge.length; i++) this.#byAge.at(i).boundTo = NO_TERM
   }
 
-  #putBack(batch: readonly Pending[]): void {
+  #putBack(batch: readonly PendingProposal[]): void {
     for (let i = batch.length - 1; i >= 0; i--) this.#unsent.unshift(batch[i]!)
   }
 
@@ -311,7 +317,7 @@ export class PendingProposals {
     return waiter
   }
 
-  #find(id: bigint): Pending | undefined {
+  #find(id: bigint): PendingProposal | undefined {
     const queue = this.#byAge
     if (queue.peek()?.id === id) return queue.peek()
     let low = 0
@@ -329,7 +335,7 @@ export class PendingProposals {
    * Completes a proposal and returns its waiter; undefined if it was completed before. Frees waiter and data at once,
    * since the record may stay in the queue for longer.
    */
-  #complete(pending: Pending, isApplied: boolean): ProposalWaiter | undefined {
+  #complete(pending: PendingProposal, isApplied: boolean): ProposalWaiter | undefined {
     const { waiter, durations, taken, startedMs } = pending
     if (waiter === undefined) return undefined
     durations?.observe(isApplied || taken, (this.#nowMs() - startedMs) / 1000)

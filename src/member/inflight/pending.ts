@@ -8,14 +8,14 @@ import type { KindDurations } from './request-durations.js'
  * First stage of a proposal. `unsent`: it goes to Raft with the next batch. `held`: it adds data, and waits for the
  * in-flight limit or for space. `following`: it adds none, and waits only because earlier writes of its connection do.
  */
-export type FirstStage = 'held' | 'following' | 'unsent'
-export type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
+export type FirstProposalStage = 'held' | 'following' | 'unsent'
+export type ProposalStage = FirstProposalStage | 'sent' | 'lost' | 'applied' | 'none'
 
 /**
  * Allowed transitions. `applied` can follow any pending stage, since the log decides it: an entry from before a restart
  * may have the same id.
  */
-export const NEXT: Readonly<Record<Stage, readonly Stage[]>> = {
+export const NEXT_PROPOSAL_STAGES: Readonly<Record<ProposalStage, readonly ProposalStage[]>> = {
   none: ['unsent', 'held', 'following'],
   held: ['unsent', 'none', 'applied'],
   following: ['unsent', 'none', 'applied'],
@@ -25,7 +25,7 @@ export const NEXT: Readonly<Record<Stage, readonly Stage[]>> = {
   applied: ['none', 'applied'],
 }
 
-export class Pending {
+export class PendingProposal {
   readonly id: bigint
   readonly startedMs: number
   readonly sizeBytes: number
@@ -39,7 +39,7 @@ export class Pending {
   /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
   boundTo: Term = NO_TERM
   /** `none` before it is added, and once it is completed. */
-  stage: Stage = 'none'
+  stage: ProposalStage = 'none'
   /** Address of the client's connection. Set only if the proposal had to wait. */
   peer: string | undefined = undefined
 
@@ -60,6 +60,6 @@ export class Pending {
 }
 
 /** Drops the completed proposals at the head of a queue. Others reach the head within one request timeout. */
-export function dropCompleted(queue: RingQueue<Pending>): void {
+export function dropCompleted(queue: RingQueue<PendingProposal>): void {
   while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
 }

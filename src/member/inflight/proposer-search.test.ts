@@ -11,7 +11,7 @@ import { PendingProposals } from './pending-proposals.js'
 import { Proposer, type ProposerOptions } from './proposer.js'
 import { RequestDurations } from './request-durations.js'
 import { RequestIds } from './request-ids.js'
-import type { Tally } from './waiting-writes.js'
+import type { CountAndBytes } from './waiting-writes.js'
 
 const { InternalRaftRequest, InternalRaftRequestCodec, RequestOp, TxnRequest } = etcdserverpb
 const { DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest } = etcdserverpb
@@ -44,7 +44,7 @@ interface Recorded {
 const isWaiting = ({ stage }: Recorded): boolean => stage === 'held' || stage === 'following'
 const bytesOf = (records: readonly Recorded[]): number => records.reduce((sum, one) => sum + one.sizeBytes, 0)
 
-function assertTally({ count, bytes }: Readonly<Tally>, records: readonly Recorded[]): void {
+function assertTally({ count, bytes }: Readonly<CountAndBytes>, records: readonly Recorded[]): void {
   assert.equal(count, records.length)
   assert.equal(bytes, bytesOf(records))
 }

@@ -27,7 +27,7 @@ import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import {
-  type Allowance,
+  type MemoryAllowance,
   type Caller,
   type Clock,
   MEMBER,
@@ -35,14 +35,14 @@ import {
   type Status,
   type Requester,
 } from '../../env/index.js'
-import { costOf, errors, etcdserverpb } from '../../proto/index.js'
-import type { Admission, Reason, Throttle } from '../admission.js'
+import { quotaCostOf, errors, etcdserverpb } from '../../proto/index.js'
+import type { Admission, AdmissionReason, Throttle } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { listAlarmsRequest } from '../requests.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
-import type { FirstStage } from './pending.js'
+import type { FirstProposalStage } from './pending.js'
 import { PendingProposals, waiterFor } from './pending-proposals.js'
 import type { RequestDurations } from './request-durations.js'
 import type { RequestIds } from './request-ids.js'
@@ -75,7 +75,7 @@ export interface ProposerOptions {
   /** Maximum size of the proposals in flight. Default 256 MiB. */
   readonly bytesMax?: number | undefined
   /** Further memory that waiting proposals may use once `bytesMax` is reached. */
-  readonly overflow?: Allowance | undefined
+  readonly overflow?: MemoryAllowance | undefined
   /** Returns the number of committed entries that are not applied. */
   readonly backlog?: () => number
   readonly admission?: Pick<Admission, 'throttles' | 'count'>
@@ -96,7 +96,7 @@ export class Proposer {
   readonly #bytesMax: number
   readonly #throttles: Admission['throttles']
   /** The reason for which a proposal was last made to wait. */
-  #heldBy: Reason = 'compaction'
+  #heldBy: AdmissionReason = 'compaction'
   /** Count of recently completed proposals, which `tick` decays exponentially. It raises the in-flight limit. */
   #completedLately = 0
   #tickedMs = 0
@@ -187,7 +187,7 @@ export class Proposer {
     if (!pending.full && !pending.takesReserve(sizeBytes)) return true
     // A request that adds no data, such as a delete, may free the space that the held writes wait for. Their memory
     // must not be the reason to refuse it.
-    if (!pending.isFullWithout(this.#waiting.held) && costOf(request) === 0) return true
+    if (!pending.isFullWithout(this.#waiting.held) && quotaCostOf(request) === 0) return true
     return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
   }
 
@@ -207,10 +207,14 @@ export class Proposer {
    * Decides whether a request waits. One that adds data is `held` if enough are in flight, if a throttle does not admit
    * it, or if others already wait. One that may delete keys is `following` if its connection has waiting writes.
    */
-  #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
+  #firstStage(
+    request: etcdserverpb.InternalRaftRequest,
+    sizeBytes: number,
+    waiter: ProposalWaiter,
+  ): FirstProposalStage {
     const hasWaiting = this.#waiting.all.count > 0
     if (!hasWaiting && !this.#hasEnoughInFlight() && !this.#throttles.some(isActive)) return 'unsent'
-    if (costOf(request) === 0)
+    if (quotaCostOf(request) === 0)
       return mayDelete(request) && this.#waiting.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
     return hasWaiting || !this.#admits(sizeBytes) ? 'held' : 'unsent'
@@ -360,4 +364,4 @@ export class Proposer {
 const mayDelete = ({ deleteRange, txn, leaseRevoke }: etcdserverpb.InternalRaftRequest): boolean =>
   (deleteRange ?? txn ?? leaseRevoke) !== undefined
 
-const isActive = (entry: readonly [Reason, Throttle]): boolean => entry[1].isActive
+const isActive = (entry: readonly [AdmissionReason, Throttle]): boolean => entry[1].isActive

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { REQUEST_MS } from '../../env/index.js'
+import { REQUEST_BUDGET_MS } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
-import { type LongBarrier, ReadBarrier } from './read-barrier.js'
+import { type SlowBarrierTimes, ReadBarrier } from './read-barrier.js'
 import { Told } from '#support/member.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
@@ -11,7 +11,7 @@ const setup = (options: { applied?: number; waitersMax?: number } = {}) => {
   const clock = new HandClock()
   const asked: Uint8Array[] = []
   const polls: (number | 'end')[] = []
-  const long: LongBarrier[] = []
+  const long: SlowBarrierTimes[] = []
   let id = 1000n
   let isAnsweredAtOnce = false
   const barrier: ReadBarrier = new ReadBarrier({
@@ -268,7 +268,7 @@ const slowReaders = async (count: number) => {
   const reader = (name: string) => ({
     onReady: () => {
       order.push(name)
-      nowMs += REQUEST_MS / 2
+      nowMs += REQUEST_BUDGET_MS / 2
     },
     onFailed: () => void order.push(`${name} failed`),
   })

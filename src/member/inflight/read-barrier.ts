@@ -40,7 +40,7 @@ interface Batch {
 }
 
 /** A batch of readers that waited long. Times are monotonic. */
-export interface LongBarrier {
+export interface SlowBarrierTimes {
   readonly startedMs: number
   readonly confirmedMs: number
   readonly endedMs: number
@@ -49,7 +49,7 @@ export interface LongBarrier {
   readonly appliedIndex: Index
 }
 
-interface ConfirmedBatch extends Omit<LongBarrier, 'endedMs'> {
+interface ConfirmedBatch extends Omit<SlowBarrierTimes, 'endedMs'> {
   waiters: ReadWaiter[]
   /** Whether the waiters with `readsNoData` have been released. */
   hasReleasedEarly: boolean
@@ -81,7 +81,7 @@ export class ReadBarrier {
   readonly #ids: Pick<RequestIds, 'next'>
   readonly #driver: Pick<RaftDriver, 'readIndex'>
   readonly #slow: Counter
-  readonly #onLong: ((barrier: LongBarrier) => void) | undefined
+  readonly #onLong: ((barrier: SlowBarrierTimes) => void) | undefined
   readonly #busyPoll: BusyPoll | undefined
   readonly #isMidEntry: () => boolean
   /** Readers of the next batch. */
@@ -116,7 +116,7 @@ export class ReadBarrier {
     /** Counts batches without a response within half a second. */
     slow: Counter
     /** Reports a batch that took longer than `LONG_MS`, before its readers continue. */
-    onLong?: ((barrier: LongBarrier) => void) | undefined
+    onLong?: ((barrier: SlowBarrierTimes) => void) | undefined
     /** Polls for the response to a lone reader; undefined disables busy polling. */
     busyPoll?: BusyPoll | undefined
     /** Reports whether the state machine is in the middle of a large entry. */

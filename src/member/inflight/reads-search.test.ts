@@ -5,7 +5,7 @@ import { type SeededRandom, forSeeds, hasFixedSeeds, seedsToRun } from '#support
 import { HandClock } from '#support/env.js'
 import { Told } from '#support/member.js'
 import { type Index, type MemberId, index } from '../../base/index.js'
-import { REQUEST_MS, type Status } from '../../env/index.js'
+import { REQUEST_BUDGET_MS, type Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { AppliedWaits } from './applied-waits.js'
 import { ReadBarrier } from './read-barrier.js'
@@ -109,7 +109,7 @@ class BarrierRun {
     const onReady = (): void => {
       assert(reader.readsNoData || this.#applied >= committed, 'a read is stale')
       end('ready')
-      if (random.chance(this.#slowPercent)) this.#clock.skip(REQUEST_MS)
+      if (random.chance(this.#slowPercent)) this.#clock.skip(REQUEST_BUDGET_MS)
       if (random.chance(15)) this.#read()
     }
     this.#barrier.wait({ readsNoData: reader.readsNoData, onReady, onFailed: end })

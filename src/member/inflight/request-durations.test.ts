@@ -3,7 +3,7 @@ import { type MemberId, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import { type LabelledMetrics, MEMBER, noMetrics } from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { Proposer } from './proposer.js'
-import { RequestDurations, kindOf } from './request-durations.js'
+import { RequestDurations, requestTypeLabel } from './request-durations.js'
 import { RequestIds } from './request-ids.js'
 import { Told } from '#support/member.js'
 import { HandClock } from '#support/env.js'
@@ -15,9 +15,9 @@ const requestOf = (fields: Partial<etcdserverpb.InternalRaftRequest>): etcdserve
 
 t.test('names a request by its kind', async (t) => {
   const header = new etcdserverpb.RequestHeader()
-  t.equal(kindOf(requestOf({ header, put: new PutRequest() })), 'Put')
-  t.equal(kindOf(requestOf({ header, leaseGrant: new etcdserverpb.LeaseGrantRequest() })), 'LeaseGrant')
-  t.equal(kindOf(requestOf({ header })), 'Unknown')
+  t.equal(requestTypeLabel(requestOf({ header, put: new PutRequest() })), 'Put')
+  t.equal(requestTypeLabel(requestOf({ header, leaseGrant: new etcdserverpb.LeaseGrantRequest() })), 'LeaseGrant')
+  t.equal(requestTypeLabel(requestOf({ header })), 'Unknown')
 })
 
 t.test('only requests that consensus never accepted count as failed', async (t) => {

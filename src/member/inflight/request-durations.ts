@@ -2,7 +2,7 @@
 // has failed only when consensus never accepted it; a refusal by the state machine counts as a success.
 
 import { type Clock, type Histogram, type LabelledMetrics, exponentialBuckets } from '../../env/index.js'
-import { type etcdserverpb, fieldOf } from '../../proto/index.js'
+import { type etcdserverpb, requestBodyField } from '../../proto/index.js'
 
 /** Durations of one kind of request. */
 export class KindDurations {
@@ -72,10 +72,10 @@ export class RequestDurations {
   }
 
   of(request: etcdserverpb.InternalRaftRequest): KindDurations {
-    return this.ofKind(kindOf(request))
+    return this.ofKind(requestTypeLabel(request))
   }
 
-  /** Returns the durations with the label `name`: a result of `kindOf`, or `Range` or `ReadonlyTxn` for reads. */
+  /** Returns the durations with the label `name`: a result of `requestTypeLabel`, or `Range` or `ReadonlyTxn` for reads. */
   ofKind(name: string): KindDurations {
     let kind = this.#kinds.get(name)
     if (kind === undefined) {
@@ -87,12 +87,12 @@ export class RequestDurations {
 }
 
 /** Returns the name under which etcd counts a request: that of its only set field, such as `Put`. */
-export function kindOf(request: etcdserverpb.InternalRaftRequest): string {
+export function requestTypeLabel(request: etcdserverpb.InternalRaftRequest): string {
   // Test the most frequent kinds first, to avoid the search through all fields.
   if (request.put !== undefined) return 'Put'
   if (request.txn !== undefined) return 'Txn'
   if (request.leaseGrant !== undefined) return 'LeaseGrant'
   if (request.leaseRevoke !== undefined) return 'LeaseRevoke'
-  const [name] = fieldOf(request) ?? ['unknown']
+  const [name] = requestBodyField(request) ?? ['unknown']
   return name.charAt(0).toUpperCase() + name.slice(1)
 }

@@ -1,14 +1,14 @@
 // A waiter that completes the response of an applied write: it reads the ranges and previous values that the client
 // asked for. It exists only on the member where the client waits, so other members and replays skip those reads.
 
-import { type AppliedResponse, type ApplyOutcome, succeeded } from '../../core/apply/index.js'
+import { type AppliedResponse, type ApplyOutcome, successOutcome } from '../../core/apply/index.js'
 import type { Status } from '../../env/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter, ResultWaiter } from '../api.js'
 import type { Reads } from '../reads.js'
 
 /** Reports whether the response to `request` may need values from the store: ranges, or previous values. */
-export const mayRead = ({ txn, put, deleteRange }: etcdserverpb.InternalRaftRequest): boolean =>
+export const responseMayNeedReads = ({ txn, put, deleteRange }: etcdserverpb.InternalRaftRequest): boolean =>
   txn !== undefined || put?.prevKv === true || deleteRange?.prevKv === true
 
 export class ResponseCompletion implements ProposalWaiter, ResultWaiter<AppliedResponse> {
@@ -35,7 +35,7 @@ export class ResponseCompletion implements ProposalWaiter, ResultWaiter<AppliedR
   }
 
   onResult(response: AppliedResponse): void {
-    this.#waiter.onApplied(succeeded(response))
+    this.#waiter.onApplied(successOutcome(response))
   }
 
   onFailed(status: Status): void {

@@ -7,7 +7,7 @@ import { errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../consensus/connectivity.js'
 
-export interface TimeoutFacts {
+export interface TimeoutContext {
   readonly self: MemberId
   /** Id of the leader; NO_MEMBER while none is known. */
   readonly leader: MemberId
@@ -20,7 +20,7 @@ export interface TimeoutFacts {
 }
 
 /** Returns the error for a request that began at `startedMs`. `taken`: consensus had accepted it. */
-export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutFacts): Status {
+export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutContext): Status {
   if (!taken) return errors.deadlineExceeded
   const { self, leader, electedMs, electionMs, members, links } = facts
   // The request began within two election timeouts before this member's election, so the previous leader may have

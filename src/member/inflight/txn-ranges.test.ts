@@ -1,13 +1,13 @@
 // Transactions logged without some of their ranges must look to their clients as if they were whole.
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { type ApplyOutcome, NEWEST_RELEASE, refused as refusal } from '../../core/apply/index.js'
+import { type ApplyOutcome, NEWEST_ETCD_MINOR, refusedOutcome as refusal } from '../../core/apply/index.js'
 import { RequestGenerator } from '#support/core/apply/generator.js'
 import { TestMachine, account, make, op, plain, request, stateOf } from '#support/core/apply.js'
 import { forSeeds, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { ANONYMOUS, type Caller, noMetrics, type Status } from '../../env/index.js'
 import { HandClock, quickClock } from '#support/env.js'
-import { finish, type Store } from '../../core/mvcc/index.js'
+import { runStepsToEnd, type Store } from '../../core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { matches } from '#support/match.js'
 import { closeResponse, errors, etcdserverpb, membershippb } from '../../proto/index.js'
@@ -45,7 +45,7 @@ const setUp = async (ver: string) => {
       metrics: noMetrics,
       clock: new HandClock(),
     }),
-    runner: { run: (steps, done) => done!(finish(steps)) },
+    runner: { run: (steps, done) => done!(runStepsToEnd(steps)) },
     barrier: { wait: (waiter) => void held.push(waiter) },
     submit: (one, caller, waiter) => {
       assert(waiter.peer === client.peer && waiter.canceled === client.canceled, 'the proposal has lost its client')
@@ -97,7 +97,7 @@ t.test('clients see no difference between releases', async (t) => {
     const [isBehind, failurePercent] = [random.chance(50), random.pick([0, 20])]
     const whole = (await setUp('3.7.0')).machine
     const { machine, logged, propose, state } = await setUp('3.6.0')
-    assert.equal(whole.membership.release, NEWEST_RELEASE)
+    assert.equal(whole.membership.etcdMinorVersion, NEWEST_ETCD_MINOR)
     for (let step = 0; step < STEPS; step++) {
       const one = generator.next(whole.store.revision)
       const { txn } = one

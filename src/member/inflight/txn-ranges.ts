@@ -14,23 +14,36 @@
 import {
   type AlarmSet,
   type ApplyOutcome,
-  type ResponseRead,
+  type DeferredResponseRead,
   checkRevision,
   headerAt,
   rangeQuery,
-  refused,
+  refusedOutcome,
 } from '../../core/apply/index.js'
-import { type AuthStore, type Permissions, isPending, isInverted, rangeOf } from '../../core/auth/index.js'
+import {
+  type AuthStore,
+  type Permissions,
+  isKeyCheckPending,
+  isInverted,
+  toPermissionRange,
+} from '../../core/auth/index.js'
 import type { Caller, Status, TaskQueue } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
-import { type AccessVisitor, closeResponse, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
+import {
+  type AccessVisitor,
+  closeResponse,
+  quotaCostOf,
+  errors,
+  etcdserverpb,
+  requestKindOf,
+} from '../../proto/index.js'
 import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import type { Reads } from '../reads.js'
 
 const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
 
 const NOT_INVERTED: AccessVisitor = {
-  range: (_, key, end) => end.length === 0 || !isInverted(rangeOf(key, end)),
+  range: (_, key, end) => end.length === 0 || !isInverted(toPermissionRange(key, end)),
   lease: () => true,
   leases: () => true,
 }
@@ -61,7 +74,7 @@ export class TxnRanges {
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const { store, authStore, alarms, barrier } = this.#options
     // Refuse before proposing: members of different versions disagree on whether NOSPACE refuses a nested put.
-    if (alarms.has(etcdserverpb.AlarmType.NOSPACE) && costOf(request) > 0) return waiter.onFailed(errors.noSpace)
+    if (alarms.has(etcdserverpb.AlarmType.NOSPACE) && quotaCostOf(request) > 0) return waiter.onFailed(errors.noSpace)
     const { success, failure } = request.txn!
     const ranges = [...success, ...failure].flatMap(({ requestRange }) => requestRange ?? [])
     const proceed = (): void => this.#check(request, caller, waiter)
@@ -78,7 +91,7 @@ export class TxnRanges {
     const proceed = (refusal: Status | undefined): void =>
       refusal === undefined ? this.#propose(request, caller, waiter) : waiter.onFailed(refusal)
     const verdict = permissions.beginKeyCheck(caller, request.txn!)
-    if (isPending(verdict)) runner.run(verdict, proceed)
+    if (isKeyCheckPending(verdict)) runner.run(verdict, proceed)
     else proceed(verdict)
   }
 
@@ -114,7 +127,7 @@ export class TxnRanges {
   }
 }
 
-interface TakenRange extends ResponseRead {
+interface TakenRange extends DeferredResponseRead {
   readonly into: etcdserverpb.RangeResponse
 }
 
@@ -151,7 +164,7 @@ class Rejoined implements ProposalWaiter {
     this.#closeAllBut(chosen)
     if (!(response instanceof TxnResponse)) return this.#waiter.onApplied(outcome)
     const { read, refusal } = chosen!
-    if (refusal !== undefined) return this.#waiter.onApplied(refused(refusal))
+    if (refusal !== undefined) return this.#waiter.onApplied(refusedOutcome(refusal))
     const logged = response.responses
     const { revision } = response.header!
     let writes = false

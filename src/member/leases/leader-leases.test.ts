@@ -2,8 +2,8 @@ import t from 'tap'
 import { index, leaseId, term } from '../../base/index.js'
 import { sleep } from '../../env/index.js'
 import { errors, messageOf, quoratepeer } from '../../proto/index.js'
-import { answered } from '../cluster/leader-calls.js'
-import { leaderLeases } from './leader-leases.js'
+import { okLeaderResult } from '../cluster/leader-calls.js'
+import { createLeaseForwarders } from './leader-leases.js'
 import { HandClock } from '#support/env.js'
 
 const [KNOWN, UNKNOWN, EXPIRED] = [
@@ -51,9 +51,9 @@ for (const { name, applied = 5, leader, here, current, ...wanted } of CASES) {
       const follower = {
         leaderCalls: {
           ask: async ({ request }: { request: unknown }) => {
-            if (request instanceof quoratepeer.LeaseBatchRequest) return answered(batch) as never
+            if (request instanceof quoratepeer.LeaseBatchRequest) return okLeaderResult(batch) as never
             await sleep(clock, 1000)
-            return answered(ALONE) as never
+            return okLeaderResult(ALONE) as never
           },
         },
         lessor: { grantedTtlOf: () => grantedTtl },
@@ -62,7 +62,7 @@ for (const { name, applied = 5, leader, here, current, ...wanted } of CASES) {
       }
       const options = { clock, timeoutMs: 7000, term: () => term(1), delayed: { inc: () => undefined } }
       const found: unknown[] = []
-      leaderLeases(follower, undefined as never, options)[kind].forward(leaseId(1n), {
+      createLeaseForwarders(follower, undefined as never, options)[kind].forward(leaseId(1n), {
         onResult: (result: number | { ttl: number }) => found.push(typeof result === 'object' ? result.ttl : result),
         onFailed: (status) => found.push(status),
       })

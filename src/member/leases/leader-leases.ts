@@ -12,9 +12,15 @@ import type { RawNode } from '../../core/raft/index.js'
 import type { Status } from '../../env/index.js'
 import { errors, messageOf, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, ResultWaiter } from '../api.js'
-import { type LeaderCalls, type LeaderResult, answered, readResult, refusedWith } from '../cluster/leader-calls.js'
+import {
+  type LeaderCalls,
+  type LeaderResult,
+  okLeaderResult,
+  decodeLeaderResult,
+  refusedWith,
+} from '../cluster/leader-calls.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
-import { type BatchResults, LeaseForwarder, type LeaseForwarderOptions } from './lease-forwarder.js'
+import { type LeaseBatchResults, LeaseForwarder, type LeaseForwarderOptions } from './lease-forwarder.js'
 
 const { methods } = quoratepeer.QueryService
 
@@ -35,23 +41,23 @@ interface Follower {
   readonly barrier: Pick<ReadBarrier, 'passed'>
 }
 
-export interface LeaderLeases {
+export interface LeaseForwarders {
   readonly renewals: LeaseForwarder<number>
   /** Asks only for the TTL of a lease. Every member knows its keys, which may be too many for one message. */
   readonly times: LeaseForwarder<LeaseTimeToLive>
 }
 
 /** Creates the forwarders. `here` serves a call locally if this member becomes the leader while the call waits. */
-export function leaderLeases(
+export function createLeaseForwarders(
   { leaderCalls, lessor, driver, barrier }: Follower,
   here: Pick<LeaseApi, 'renewHere' | 'timeToLiveHere' | 'batchHere'>,
   options: Pick<LeaseForwarderOptions<unknown>, 'clock' | 'timeoutMs' | 'term' | 'delayed'>,
-): LeaderLeases {
+): LeaseForwarders {
   async function askBatch<T>(
     ids: LeaseId[],
     renews: boolean,
     resultOf: (ttl: number, grantedTtl: number) => T,
-  ): Promise<LeaderResult<BatchResults<T>>> {
+  ): Promise<LeaderResult<LeaseBatchResults<T>>> {
     const request = messageOf(quoratepeer.LeaseBatchRequest, { ids, renews, completes: true })
     const result = await leaderCalls.ask({
       method: methods.leaseBatch,
@@ -59,14 +65,14 @@ export function leaderLeases(
       isRepeatable: true,
       ifUnknown: new quoratepeer.LeaseBatchResponse(),
       local: () => askLocally<quoratepeer.LeaseBatchResponse>((waiter) => here.batchHere(request, waiter)),
-      read: (response) => readResult(response.status, errors.leaseNotFound, response),
+      read: (response) => decodeLeaderResult(response.status, errors.leaseNotFound, response),
     })
     if (result.kind === 'refused') return result
     const { ttls, grantedTtls, behindAt } = result.value
     const told = (i: number): T | undefined => (grantedTtls[i] ? resultOf(ttls[i]!, grantedTtls[i]) : undefined)
-    if (behindAt === 0) return answered(ttls.map((_, i) => told(i)))
+    if (behindAt === 0) return okLeaderResult(ttls.map((_, i) => told(i)))
     // This member has applied less than the leader has stored, so its own state cannot complete the response.
-    if (driver.node.applied < behindAt) return answered(ttls.map((_, i) => (renews ? told(i) : undefined)))
+    if (driver.node.applied < behindAt) return okLeaderResult(ttls.map((_, i) => (renews ? told(i) : undefined)))
     const complete = (i: number): T | undefined => {
       const ttl = lessor.grantedTtlOf(ids[i]!)
       if (ttl === 0) return resultOf(NO_SUCH_LEASE.ttl, 0)
@@ -78,7 +84,7 @@ export function leaderLeases(
       (await (current ??= barrier.passed())) === undefined ? complete(i) : undefined
     const isLiving = (i: number): boolean => ttls[i] !== REVOKED_TTL && lessor.grantedTtlOf(ids[i]!) > 0
     // Answer the renewal of a live lease at once. Other results need a read barrier, which may wait for a disk.
-    return answered(ttls.map((_, i) => (renews && isLiving(i) ? complete(i) : whenCurrent(i))))
+    return okLeaderResult(ttls.map((_, i) => (renews && isLiving(i) ? complete(i) : whenCurrent(i))))
   }
 
   const isGone = async (id: LeaseId): Promise<boolean> =>
@@ -98,7 +104,7 @@ export function leaderLeases(
           request: messageOf(quoratepeer.LeaseRenewRequest, { id }),
           isRepeatable: true,
           local: () => askLocally<number>((waiter) => here.renewHere(id, waiter)),
-          read: ({ status, ttl }) => readResult(status, errors.leaseNotFound, ttl),
+          read: ({ status, ttl }) => decodeLeaderResult(status, errors.leaseNotFound, ttl),
         }),
     }),
     times: new LeaseForwarder<LeaseTimeToLive>({
@@ -111,7 +117,8 @@ export function leaderLeases(
           request: messageOf(quoratepeer.LeaseTimeToLiveRequest, { id }),
           isRepeatable: true,
           local: () => askLocally<LeaseTimeToLive>((waiter) => here.timeToLiveHere(id, false, waiter)),
-          read: ({ status, ttl, grantedTtl }) => readResult(status, errors.leaseNotFound, timeOf(ttl, grantedTtl)),
+          read: ({ status, ttl, grantedTtl }) =>
+            decodeLeaderResult(status, errors.leaseNotFound, timeOf(ttl, grantedTtl)),
         }),
     }),
   }
@@ -125,7 +132,7 @@ const NOT_NOW: ReadonlySet<Status> = new Set([errors.notPrimaryLessor, errors.le
 const askLocally = <T>(ask: (waiter: ResultWaiter<T>) => void): Promise<LeaderResult<T> | undefined> =>
   new Promise((resolve) =>
     ask({
-      onResult: (result) => resolve(answered(result)),
+      onResult: (result) => resolve(okLeaderResult(result)),
       onFailed: (status) => resolve(NOT_NOW.has(status) ? undefined : refusedWith(status)),
     }),
   )

@@ -1,15 +1,15 @@
 import t from 'tap'
 import type { LeaseId, Term } from '../../base/index.js'
 import { errors } from '../../proto/index.js'
-import { type LeaderResult, answered, refusedWith } from '../cluster/leader-calls.js'
-import { type BatchResults, LeaseForwarder } from './lease-forwarder.js'
+import { type LeaderResult, okLeaderResult, refusedWith } from '../cluster/leader-calls.js'
+import { type LeaseBatchResults, LeaseForwarder } from './lease-forwarder.js'
 import { HandClock } from '#support/env.js'
 import { Told } from '#support/member.js'
 
 function setup() {
   const clock = new HandClock()
   const state = { term: 1, delayed: 0 }
-  const batches: { ids: LeaseId[]; end: (result: LeaderResult<BatchResults<number>>) => void }[] = []
+  const batches: { ids: LeaseId[]; end: (result: LeaderResult<LeaseBatchResults<number>>) => void }[] = []
   const singles: { id: LeaseId; end: (result: LeaderResult<number>) => void }[] = []
   const forwarder = new LeaseForwarder<number>({
     clock,
@@ -35,7 +35,7 @@ t.test('50,000 renewals are under way within one round trip', async (t) => {
   const all = Array.from({ length: 50_000 }, (_, i) => forward(i + 1))
   await clock.advance(20)
   t.equal(batches.length, 49)
-  for (const { ids, end } of batches) end(answered(ids.map(Number)))
+  for (const { ids, end } of batches) end(okLeaderResult(ids.map(Number)))
   await clock.settle()
   t.ok(answersOf(all).every((answer, i) => answer === `ok ${i + 1}`))
   t.same([state.delayed, clock.timers], [0, 0])
@@ -51,7 +51,7 @@ t.test('repeats are merged until they are sent, and never afterwards', async (t)
     batches.map(({ ids }) => ids.join()),
     ['1', '1,2'],
   )
-  batches[0]!.end(answered([10]))
+  batches[0]!.end(okLeaderResult([10]))
   await clock.settle()
   t.same(answersOf(all), ['ok 10', 'ok 10', '', '', ''])
   batches[1]!.end(refusedWith(errors.noLeader))
@@ -63,12 +63,12 @@ t.test('leases without a result go alone, and delay no batch', async (t) => {
   const { clock, batches, singles, state, forward } = setup()
   const all = [1, 2, 3, 4].map(forward)
   await clock.settle()
-  batches[0]!.end(answered([undefined, 10, undefined]))
+  batches[0]!.end(okLeaderResult([undefined, 10, undefined]))
   await clock.settle()
   forward(5)
   await clock.settle()
   t.same([singles.map(({ id }) => id), batches.length, state.delayed], [[1n, 3n], 2, 1])
-  singles[0]!.end(answered(0))
+  singles[0]!.end(okLeaderResult(0))
   await clock.settle()
   t.same([answersOf(all), singles[2]?.id], [['ok 0', 'ok 10', '', ''], 4n])
 })
@@ -77,11 +77,11 @@ t.test('a leader without batches gets single calls until its term ends', async (
   const { clock, batches, singles, state, forward } = setup()
   forward(1)
   await clock.settle()
-  batches[0]!.end(answered([]))
+  batches[0]!.end(okLeaderResult([]))
   await clock.settle()
   const all = [2, 3, 3, 3].map(forward)
   for (let i = 0; i < 3; i++) {
-    singles[i]!.end(answered(10))
+    singles[i]!.end(okLeaderResult(10))
     await clock.settle()
   }
   t.same([answersOf(all), singles.length, batches.length], [Array(4).fill('ok 10'), 3, 1])
@@ -109,7 +109,7 @@ t.test('a batch without results is handed to single calls in slices', async (t) 
   for (let i = 0; i < 100; i++) forward(i)
   await clock.settle()
   clock.lookMs = 1
-  batches[0]!.end(answered([]))
+  batches[0]!.end(okLeaderResult([]))
   await Promise.resolve()
   await clock.turn()
   t.ok(state.delayed < 50, `${state.delayed} in one turn`)

@@ -12,7 +12,7 @@ import { type LeaseId, RingQueue, type Term } from '../../base/index.js'
 import { type Clock, type Counter, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ResultWaiter } from '../api.js'
-import { type LeaderResult, answered, refusedWith } from '../cluster/leader-calls.js'
+import { type LeaderResult, okLeaderResult, refusedWith } from '../cluster/leader-calls.js'
 
 /** Maximum number of leases in a batch. A full batch takes the leader about a millisecond. */
 export const BATCH_LEASES_MAX = 1024
@@ -30,7 +30,7 @@ const LOOK_MS = 400
  * The results of a batch, one per lease and possibly as a promise. Undefined means that the lease needs a query of its
  * own. The list is empty if the leader does not support batches.
  */
-export type BatchResults<T> = readonly (T | undefined | Promise<T | undefined>)[]
+export type LeaseBatchResults<T> = readonly (T | undefined | Promise<T | undefined>)[]
 
 export interface LeaseForwarderOptions<T> {
   readonly clock: Clock
@@ -41,7 +41,7 @@ export interface LeaseForwarderOptions<T> {
   /** Counts the leases that wait because too many calls are under way. */
   readonly delayed: Counter
   term(): Term
-  askBatch(ids: LeaseId[]): Promise<LeaderResult<BatchResults<T>>>
+  askBatch(ids: LeaseId[]): Promise<LeaderResult<LeaseBatchResults<T>>>
   askSingle(id: LeaseId): Promise<LeaderResult<T>>
   /** Resolves with the result if this member can tell that the lease does not exist. */
   ifGone?(id: LeaseId): Promise<T | undefined>
@@ -126,7 +126,7 @@ export class LeaseForwarder<T> {
     })
   };
 
-  *#endBatch(calls: readonly Call<T>[], result: LeaderResult<BatchResults<T>>): Steps<void> {
+  *#endBatch(calls: readonly Call<T>[], result: LeaderResult<LeaseBatchResults<T>>): Steps<void> {
     this.#batches--
     this.#sendBatch()
     for (const [i, call] of calls.entries()) {
@@ -135,9 +135,9 @@ export class LeaseForwarder<T> {
     }
   }
 
-  *#endCall(call: Call<T>, result: BatchResults<T>[number]): Steps<void> {
+  *#endCall(call: Call<T>, result: LeaseBatchResults<T>[number]): Steps<void> {
     if (result instanceof Promise) void result.then((later) => this.#tasks.add(this.#endCall(call, later)))
-    else if (result !== undefined) yield* deliver(call, answered(result))
+    else if (result !== undefined) yield* deliver(call, okLeaderResult(result))
     else {
       for (const waiter of call.waiters) this.#addAlone(call.id, call.startedMs, waiter)
       this.#sendSingle()
@@ -158,7 +158,7 @@ export class LeaseForwarder<T> {
     const look = async (): Promise<void> => {
       timer = this.#options.clock.after(LOOK_MS, () => void look())
       const gone = await this.#options.ifGone?.(call.id)
-      if (gone !== undefined) this.#tasks.add(deliver(call, answered(gone)))
+      if (gone !== undefined) this.#tasks.add(deliver(call, okLeaderResult(gone)))
     }
     let timer = this.#options.clock.after(LOOK_MS, () => void look())
     void asked.then((result) => {

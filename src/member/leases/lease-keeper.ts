@@ -11,7 +11,7 @@ import { waiterFor } from '../inflight/pending-proposals.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.js'
 import type { LeaseClock } from './lease-clock.js'
-import type { Revocations } from './revocations.js'
+import type { UnappliedRevocations } from './revocations.js'
 
 const REVOKES_IN_PARALLEL = 16
 /** Maximum of checkpoint entries that one scan proposes. They hold 10,000 leases, each due once in five minutes. */
@@ -22,7 +22,7 @@ export interface LeaseKeeperOptions {
   readonly leadership: Pick<LeaderTracker, 'confirm'>
   readonly driver: Pick<RaftDriver, 'tenure'>
   readonly proposer: Pick<Proposer, 'submit'>
-  readonly revocations: Pick<Revocations, 'has'>
+  readonly revocations: Pick<UnappliedRevocations, 'has'>
   readonly clock: Clock
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
 }

@@ -2,7 +2,7 @@
 // members forward the calls to it.
 
 import { type LeaseId, RingQueue, type Term, leaseId } from '../../base/index.js'
-import { type KeyVerdict, type Permissions, isPending } from '../../core/auth/index.js'
+import { type KeyCheckResult, type Permissions, isKeyCheckPending } from '../../core/auth/index.js'
 import {
   type Caller,
   type Clock,
@@ -11,7 +11,7 @@ import {
   type Status,
   type TaskQueue,
   schedulerOf,
-  behindEdge,
+  markExceptionsFatal,
 } from '../../env/index.js'
 import type { Lessor } from '../../core/lease/index.js'
 import type { RawNode } from '../../core/raft/index.js'
@@ -24,16 +24,16 @@ import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import { leaseCheckpointRequest } from '../requests.js'
-import { type LeaderLeases, NO_SUCH_LEASE, REVOKED_TTL, leaderLeases } from './leader-leases.js'
+import { type LeaseForwarders, NO_SUCH_LEASE, REVOKED_TTL, createLeaseForwarders } from './leader-leases.js'
 import type { LeaseClock } from './lease-clock.js'
 import { BATCH_LEASES_MAX } from './lease-forwarder.js'
 import { RenewalBacklog } from './renewal-backlog.js'
-import type { Revocations } from './revocations.js'
+import type { UnappliedRevocations } from './revocations.js'
 
-export interface LeaseHost {
+export interface LeaseRequestsParts {
   readonly permissions: Pick<Permissions, 'beginCheck' | 'beginKeyCheck'>
   readonly lessor: Lessor
-  readonly revocations: Pick<Revocations, 'has'>
+  readonly revocations: Pick<UnappliedRevocations, 'has'>
   readonly clock: Clock
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
   readonly onFatal: (error: Error) => void
@@ -66,22 +66,22 @@ const NOT_FOUND = { kind: 'not-found' } as const
 
 export class LeaseRequests implements LeaseApi {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly backlog: RenewalBacklog
-  readonly #host: LeaseHost
-  readonly #leader: LeaderLeases
+  readonly #host: LeaseRequestsParts
+  readonly #leader: LeaseForwarders
   readonly #runner: TaskQueue
   /** Listings that wait because `LISTS_MAX` are running. Each function starts one. */
   readonly #nextLists = new RingQueue<() => void>()
   #lists = 0
 
-  constructor(host: LeaseHost) {
+  constructor(host: LeaseRequestsParts) {
     const { clock, requestTimeoutMs: timeoutMs, delayed } = host
     this.#host = host
     this.backlog = new RenewalBacklog(host.backlogBytes)
-    this.#leader = leaderLeases(host, this, { clock, timeoutMs, delayed, term: () => host.member.term })
+    this.#leader = createLeaseForwarders(host, this, { clock, timeoutMs, delayed, term: () => host.member.term })
     this.#runner = schedulerOf(host.clock).queue('large', {
       onFailure: (cause) => host.onFatal(new Error('a lease call failed', { cause })),
     })
@@ -364,8 +364,8 @@ export class LeaseRequests implements LeaseApi {
     else this.#runner.soon(next)
   }
 
-  #whenAllowed(verdict: KeyVerdict, waiter: Failable, proceed: () => void): void {
-    if (isPending(verdict)) this.#runner.run(verdict, (refusal) => this.#whenAllowed(refusal, waiter, proceed))
+  #whenAllowed(verdict: KeyCheckResult, waiter: Failable, proceed: () => void): void {
+    if (isKeyCheckPending(verdict)) this.#runner.run(verdict, (refusal) => this.#whenAllowed(refusal, waiter, proceed))
     else if (verdict === undefined) proceed()
     else waiter.onFailed(verdict)
   }

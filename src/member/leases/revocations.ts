@@ -5,7 +5,7 @@
 import type { Index, LeaseId } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { LogEntry } from '../../env/index.js'
-import { MalformedMessage, decodeLogged } from '../../proto/index.js'
+import { MalformedMessage, decodeLogEntryRequest } from '../../proto/index.js'
 
 /** First byte of a request whose body is `lease_revoke`. Other entries are not decoded. */
 const REVOKE_TAG = 0x4a
@@ -13,7 +13,7 @@ const REVOKE_TAG = 0x4a
 type Node = Pick<RawNode, 'role' | 'applied'>
 
 /** The leases with an unapplied revocation. The leader's limit of unapplied entries bounds their number. */
-export class Revocations {
+export class UnappliedRevocations {
   readonly #node: Node
   /** Log index of each lease's latest revocation. The map is in ascending order of these indexes. */
   readonly #indexes = new Map<LeaseId, Index>()
@@ -45,7 +45,7 @@ export class Revocations {
 
   #add({ data, index }: LogEntry): void {
     try {
-      const id = decodeLogged(data).leaseRevoke?.id
+      const id = decodeLogEntryRequest(data).leaseRevoke?.id
       if (id === undefined) return
       this.#indexes.delete(id)
       this.#indexes.set(id, index)

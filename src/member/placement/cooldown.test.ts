@@ -1,14 +1,14 @@
 import t from 'tap'
-import { Cooldown } from './cooldown.js'
+import { TransferCooldown } from './cooldown.js'
 
 const HOUR_MS = 3_600_000
 
 t.test('doubles across members up to two hours, and starts afresh after two without a transfer', async (t) => {
-  let [cooldown, nowMs] = [new Cooldown(1000), 0]
+  let [cooldown, nowMs] = [new TransferCooldown(1000), 0]
   const lengths = []
   for (let term = 1; term <= 11; term++) {
     cooldown.begin(term, nowMs)
-    const next = new Cooldown(1000)
+    const next = new TransferCooldown(1000)
     next.learn(cooldown.told(nowMs), nowMs)
     const { cooldownMs } = next.told(nowMs)
     t.same([next.isOver(nowMs + cooldownMs - 1), next.isOver(nowMs + cooldownMs)], [false, true])
@@ -21,7 +21,7 @@ t.test('doubles across members up to two hours, and starts afresh after two with
 })
 
 t.test('late probes do not prolong it', async (t) => {
-  const cooldown = new Cooldown(1000)
+  const cooldown = new TransferCooldown(1000)
   cooldown.begin(3, 0)
   cooldown.learn(cooldown.told(0), 9000)
   cooldown.learn({ transferTerm: 2, cooldownMs: 80_000, sinceTransferMs: 0 }, 9000)

@@ -13,7 +13,7 @@ export const LONGEST_COOLDOWN = 7200
 
 type Told = Pick<LinkProbe, 'transferTerm' | 'cooldownMs' | 'sinceTransferMs'>
 
-export class Cooldown {
+export class TransferCooldown {
   readonly #electionMs: number
   #transferTerm = 0
   #cooldownMs = 0

@@ -1,11 +1,11 @@
 import t from 'tap'
 import { NO_INDEX } from '../../base/index.js'
-import { Fitness } from './fitness.js'
+import { LeaderFitness } from './fitness.js'
 
 /** Plays ticks of 100 ms at these intervals. */
 function hasPausedAfter(intervalsMs: readonly number[]): boolean {
   const node = { lastIndex: NO_INDEX, stable: NO_INDEX, committed: NO_INDEX, applied: NO_INDEX }
-  const fitness = new Fitness(node, { stall: 3, down: 10, memory: 100 }, 100)
+  const fitness = new LeaderFitness(node, { stall: 3, down: 10, memory: 100 }, 100)
   let nowMs = 0
   for (const ms of [0, ...intervalsMs]) fitness.tick((nowMs += ms))
   return fitness.hasPaused

@@ -2,7 +2,7 @@
 
 import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
-import type { GaugeTicks } from './link-gauge.js'
+import type { LinkThresholdTicks } from './link-gauge.js'
 
 /**
  * Fraction of the tick interval by which ticks may be late on average without counting as a stall. A fully loaded
@@ -12,9 +12,9 @@ const LATE_PART = 1 / 10
 /** Weight of the newest sample in `#slowShare`. Three slow or three quick samples in a row decide `isSlow`. */
 const SAMPLE_WEIGHT = 1 / 4
 
-export class Fitness {
+export class LeaderFitness {
   readonly #node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>
-  readonly #limits: GaugeTicks
+  readonly #limits: LinkThresholdTicks
   readonly #tickMs: number
   #ticks = 0
   #tickedMs: number | undefined
@@ -36,14 +36,14 @@ export class Fitness {
   #isSampleNew = false
   #slowShare = 0
   /**
-   * Longest lag in the current period of `GaugeTicks.memory` ticks. `#earlierLagTicks` is that of the period before.
+   * Longest lag in the current period of `LinkThresholdTicks.memory` ticks. `#earlierLagTicks` is that of the period before.
    */
   #lagTicks = 0
   #earlierLagTicks = 0
 
   constructor(
     node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>,
-    limits: GaugeTicks,
+    limits: LinkThresholdTicks,
     tickMs: number,
   ) {
     this.#node = node
@@ -57,7 +57,7 @@ export class Fitness {
   }
 
   /**
-   * Whether the process has stalled within `GaugeTicks.memory`. Many short stalls count too, because a process that
+   * Whether the process has stalled within `LinkThresholdTicks.memory`. Many short stalls count too, because a process that
    * lacks CPU reads a link probe only several turns after its arrival.
    */
   get hasPaused(): boolean {

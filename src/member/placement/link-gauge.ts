@@ -4,7 +4,7 @@
 /** Quality of a link. `unsure` is a wide margin, so that one end does not find a link clean and the other lossy. */
 export type LinkGrade = 'clean' | 'unsure' | 'lossy' | 'down'
 
-export interface GaugeTicks {
+export interface LinkThresholdTicks {
   /** Gap between two echoes that counts as a stall. */
   readonly stall: number
   /** Gap after which a link is down, and time without a stall after which it is clean. */
@@ -18,17 +18,17 @@ const LOSSY_STALLS = 2
 const LOSSY_SHARE = 0.2
 
 export class LinkGauge {
-  readonly #limits: GaugeTicks
+  readonly #limits: LinkThresholdTicks
   #echo: number
   #ticks = 0
   #silentTicks = 0
   /** Tick of the first echo. */
   #firstTick: number | undefined
-  /** The stalls that ended within the last `GaugeTicks.memory` ticks; at most `memory / stall` of them. */
+  /** The stalls that ended within the last `LinkThresholdTicks.memory` ticks; at most `memory / stall` of them. */
   readonly #stalls: { readonly endTick: number; readonly ticks: number }[] = []
 
   /** Echoes up to `seq` belong to an earlier measurement. */
-  constructor(limits: GaugeTicks, seq: number) {
+  constructor(limits: LinkThresholdTicks, seq: number) {
     this.#limits = limits
     this.#echo = seq
   }

@@ -2,7 +2,7 @@ import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { type MemberId, NO_MEMBER, memberId, term } from '../../base/index.js'
 import { type LinkProbe, noEventHistory, noMetrics, silentLogger } from '../../env/index.js'
-import { Placement, type PlacementParts } from './placement.js'
+import { LeaderPlacement, type PlacementParts } from './placement.js'
 
 const [A, PREFERRED, C] = [memberId(1n), memberId(2n), memberId(3n)]
 
@@ -38,7 +38,7 @@ function setUp() {
       network: { activeSinceMs: () => 0, failsOverFast: () => true, rankOf, sendProbe },
     } as unknown as PlacementParts
     const options = { heartbeatMs: 100, electionTicks: 10, failsOverFast: true, removeAfterMs: 0 }
-    return { node, placement: new Placement({ ...options, leaderPriority: rankOf(id).priority }, parts) }
+    return { node, placement: new LeaderPlacement({ ...options, leaderPriority: rankOf(id).priority }, parts) }
   })
   function elect(leader: MemberId): void {
     for (const { node, placement } of members) {

@@ -4,16 +4,16 @@
 import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import { EQUAL_RANK, type RaftEvent } from '../../core/raft/index.js'
-import type { LinkProbe, Clock, PeerNetwork, Rank } from '../../env/index.js'
+import type { LinkProbe, Clock, PeerNetwork, LeadershipRank } from '../../env/index.js'
 import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { Probes } from './probes.js'
-import { Fitness } from './fitness.js'
-import type { GaugeTicks } from './link-gauge.js'
-import { type Transfer, type Voter, badLinksOf, decide } from './policy.js'
-import { Preference } from './preference.js'
-import { PlacementReport, type ReportParts } from './report.js'
-import { Cooldown } from './cooldown.js'
+import { LinkProbeExchange } from './probes.js'
+import { LeaderFitness } from './fitness.js'
+import type { LinkThresholdTicks } from './link-gauge.js'
+import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer } from './policy.js'
+import { PreferredLeaderBackoff } from './preference.js'
+import { PlacementReport, type PlacementReportParts } from './report.js'
+import { TransferCooldown } from './cooldown.js'
 
 /**
  * A gap between echoes is a stall if it lasts both this many ticks and `STALL_MS_MIN`, which allows for TCP's first
@@ -21,7 +21,7 @@ import { Cooldown } from './cooldown.js'
  */
 const STALL_TICKS = 3
 const STALL_MS_MIN = 250
-/** Time for which the stalls of a link are remembered, as a multiple of `GaugeTicks.down`. */
+/** Time for which the stalls of a link are remembered, as a multiple of `LinkThresholdTicks.down`. */
 const MEMORY_DOWNS = 10
 /** Election timeouts for which a member counts as slow after a transfer because of its disk. */
 const SLOW_ELECTIONS = 600
@@ -36,7 +36,7 @@ export interface PlacementOptions {
   readonly removeAfterMs: number
 }
 
-export interface PlacementParts extends ReportParts {
+export interface PlacementParts extends PlacementReportParts {
   readonly driver: Pick<RaftDriver, 'node' | 'transferLeader' | 'resign'>
   readonly pace: Pick<LeaderPace, 'tick' | 'isStrained'>
   readonly membership: Pick<Membership, 'members' | 'get'>
@@ -44,16 +44,16 @@ export interface PlacementParts extends ReportParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
-export class Placement {
+export class LeaderPlacement {
   readonly #options: PlacementOptions
   readonly #parts: PlacementParts
-  readonly #limits: GaugeTicks
+  readonly #limits: LinkThresholdTicks
   readonly #electionMs: number
-  readonly #probes: Probes
-  readonly #fitness: Fitness
-  readonly #cooldown: Cooldown
-  readonly #preference: Preference
-  readonly #rank: Rank
+  readonly #probes: LinkProbeExchange
+  readonly #fitness: LeaderFitness
+  readonly #cooldown: TransferCooldown
+  readonly #preference: PreferredLeaderBackoff
+  readonly #rank: LeadershipRank
   readonly #report: PlacementReport
   #isOn = false
   /** Whether all voters use ranks for the order in which they campaign. Release 0.4.0 uses only member IDs. */
@@ -63,13 +63,13 @@ export class Placement {
   #ticks = 0
   /**
    * Consecutive ticks in which the policy has advised a transfer. Unless the disk is the cause, the transfer starts
-   * only after `GaugeTicks.stall` of them.
+   * only after `LinkThresholdTicks.stall` of them.
    */
   #betterTicks = 0
   /** The last two samples of the commit index, older first. One is taken every `2 * GaugeTicks.down` ticks. */
   #commits: readonly [number, number] = [0, 0]
   /** The leadership transfer that this class has started, and that Raft has not finished or aborted yet. */
-  #running: Transfer | undefined
+  #running: TransferDecision | undefined
   #slowUntilMs = -Infinity
   #term: Term = NO_TERM
   #lastLeader: MemberId = NO_MEMBER
@@ -83,10 +83,10 @@ export class Placement {
     this.#parts = parts
     this.#limits = { stall, down, memory: MEMORY_DOWNS * down }
     this.#electionMs = electionTicks * heartbeatMs
-    this.#probes = new Probes(this.#limits)
-    this.#fitness = new Fitness(parts.driver.node, this.#limits, heartbeatMs)
-    this.#cooldown = new Cooldown(this.#electionMs)
-    this.#preference = new Preference(this.#electionMs)
+    this.#probes = new LinkProbeExchange(this.#limits)
+    this.#fitness = new LeaderFitness(parts.driver.node, this.#limits, heartbeatMs)
+    this.#cooldown = new TransferCooldown(this.#electionMs)
+    this.#preference = new PreferredLeaderBackoff(this.#electionMs)
     this.#rank = { priority: options.leaderPriority, electionMs: this.#electionMs }
     this.#report = new PlacementReport(parts.driver.node.id, parts)
   }
@@ -112,7 +112,7 @@ export class Placement {
   }
 
   /** Returns a voter's rank in the order of succession. All ranks are equal unless every voter supports them. */
-  rankOf(id: MemberId): Rank {
+  rankOf(id: MemberId): LeadershipRank {
     if (!this.#hasRanks) return EQUAL_RANK
     return id === this.#parts.driver.node.id ? this.#rank : (this.#parts.network.rankOf?.(id) ?? EQUAL_RANK)
   }
@@ -210,7 +210,7 @@ export class Placement {
   #decide(voters: readonly Voter[], disk: DiskFault | undefined, nowMs: number): void {
     const { driver } = this.#parts
     const { hasPaused, isSlow } = this.#fitness
-    const transfer = decide({
+    const transfer = decideLeaderTransfer({
       voters,
       hasPaused,
       isSlow,
@@ -236,7 +236,7 @@ export class Placement {
    * Handles a transfer that consensus has given up, which it does after an election timeout. Over a bad link a transfer
    * may never be that quick, so the leader resigns if the policy allows it.
    */
-  #follow({ target, cause, mayResign }: Transfer, nowMs: number): void {
+  #follow({ target, cause, mayResign }: TransferDecision, nowMs: number): void {
     const { driver } = this.#parts
     if (driver.node.transferee === target) return
     this.#running = undefined
@@ -268,4 +268,4 @@ export class Placement {
   }
 }
 
-const isForDisk = ({ cause }: Transfer): boolean => cause !== 'links' && cause !== 'priority'
+const isForDisk = ({ cause }: TransferDecision): boolean => cause !== 'links' && cause !== 'priority'

@@ -2,7 +2,7 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import { memberId } from '../../base/index.js'
 import type { LinkGrade } from './link-gauge.js'
-import { type Situation, type Voter, decide } from './policy.js'
+import { type TransferPolicyInput, type Voter, decideLeaderTransfer } from './policy.js'
 
 const id = (n: number) => memberId(BigInt(n))
 /** The leader is 1. Without `clean` the voter sends no probes. */
@@ -24,12 +24,12 @@ const CALM = {
   hasPaused: false,
   isSlow: false,
 }
-const targetOf = (voters: Voter[], more: Partial<Situation> = {}) =>
-  Number(decide({ ...CALM, voters, ...more })?.target ?? 0)
+const targetOf = (voters: Voter[], more: Partial<TransferPolicyInput> = {}) =>
+  Number(decideLeaderTransfer({ ...CALM, voters, ...more })?.target ?? 0)
 const cut = (view = {}, match = 10) => [voter(2, 'down'), voter(3, 'clean', [1, 2], view, match)]
 
 t.test('links', async (t) => {
-  t.same(decide({ ...CALM, voters: cut() }), { target: id(3), cause: 'links', mayResign: true })
+  t.same(decideLeaderTransfer({ ...CALM, voters: cut() }), { target: id(3), cause: 'links', mayResign: true })
   t.equal(targetOf([voter(2, 'lossy', [3], {}, 9), voter(3, 'lossy', [2])]), 3, 'a lossy leader; the longer log')
   t.equal(targetOf(cut({ hasPaused: true })), 3, 'a busy member still cures a cut link')
   const stays: Record<string, Voter[]> = {
@@ -54,7 +54,7 @@ t.test('links', async (t) => {
   t.equal(targetOf(cut(), { hasPaused: true }), 3, 'a cut link counts against a leader that stalls')
   t.equal(targetOf(cut(), { isInCooldown: true }), 0, 'the cluster rests')
   const needsLeader = [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'clean', [1, 2])]
-  matches(t, decide({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })
+  matches(t, decideLeaderTransfer({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })
 })
 
 t.test('disks', async (t) => {
@@ -79,7 +79,7 @@ t.test('priorities', async (t) => {
   })
   const other = voter(2, 'clean', [1, 3])
   const best = (view = {}, match = 10) => [other, preferred(voter(3, 'clean', [1, 2], view, match))]
-  t.same(decide({ ...CALM, voters: best() }), { target: id(3), cause: 'priority', mayResign: false })
+  t.same(decideLeaderTransfer({ ...CALM, voters: best() }), { target: id(3), cause: 'priority', mayResign: false })
   t.equal(targetOf([preferred(other, 2), best()[1]!]), 2, 'the highest')
   t.equal(targetOf([voter(2, 'down'), preferred(voter(3, 'clean', [1]))]), 3, 'another member is down')
   t.equal(targetOf(best({ isSlow: true }), { isSlow: true }), 3, 'all disks are slow')

@@ -7,7 +7,7 @@
 
 import type { MemberId } from '../../base/index.js'
 import { compareRanks } from '../../core/raft/index.js'
-import type { LinkProbe, Rank } from '../../env/index.js'
+import type { LinkProbe, LeadershipRank } from '../../env/index.js'
 import { quorumOf } from '../consensus/connectivity.js'
 import type { DiskFault } from '../consensus/leader-pace.js'
 import type { LinkGrade } from './link-gauge.js'
@@ -17,14 +17,14 @@ export interface Voter {
   readonly id: MemberId
   readonly link: LinkGrade
   readonly match: number
-  readonly rank: Rank
+  readonly rank: LeadershipRank
   /** Whether this voter has a higher priority than the leader, and has been up long enough to take over. */
   readonly isPreferred: boolean
   /** The voter's report on itself, from its last link probe; undefined while it sends none. */
   readonly view: Pick<LinkProbe, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs' | 'isSlow'> | undefined
 }
 
-export interface Situation {
+export interface TransferPolicyInput {
   readonly voters: readonly Voter[]
   /** Whether the leader's own process has stalled recently. */
   readonly hasPaused: boolean
@@ -42,14 +42,14 @@ export interface Situation {
   readonly isInCooldown: boolean
 }
 
-export interface Transfer {
+export interface TransferDecision {
   readonly target: MemberId
   readonly cause: DiskFault | 'links' | 'priority'
   /** Whether the target has a quorum without this leader, which may then step down if the transfer fails. */
   readonly mayResign: boolean
 }
 
-export function decide(situation: Situation): Transfer | undefined {
+export function decideLeaderTransfer(situation: TransferPolicyInput): TransferDecision | undefined {
   const { disk, wasSlow, isInCooldown } = situation
   const isHung = disk === 'a write of the log hangs' || (disk === 'a write of the store hangs' && !wasSlow)
   if (isHung) return forHungDisk(situation, disk)
@@ -67,13 +67,13 @@ export const badLinksOf = (voters: readonly Voter[], hasPaused: boolean): Voter[
   voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && !hasPaused && view?.hasPaused !== true))
 
 /** A leader that cannot write serves nobody, so any voter that is up to date is better. */
-function forHungDisk(situation: Situation, cause: DiskFault): Transfer | undefined {
+function forHungDisk(situation: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
   const current = ranked(situation).filter(({ match }) => match >= situation.committed)
   const target = current.find((voter) => isFit(voter, situation)) ?? current[0]
   return target && { target: target.id, cause, mayResign: false }
 }
 
-function forSlowDisk(situation: Situation, cause: DiskFault): Transfer | undefined {
+function forSlowDisk(situation: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
   const { voters, committed } = situation
   const doubtful = voters.filter(({ link }) => link !== 'clean').length
   const isBetter = (voter: Voter): boolean =>
@@ -82,7 +82,7 @@ function forSlowDisk(situation: Situation, cause: DiskFault): Transfer | undefin
   return target && { target: target.id, cause, mayResign: false }
 }
 
-function forLinks(situation: Situation): Transfer | undefined {
+function forLinks(situation: TransferPolicyInput): TransferDecision | undefined {
   const { voters, hasPaused, earlierCommitted } = situation
   const quorum = quorumOf(voters.length + 1)
   const bad = badLinksOf(voters, hasPaused)
@@ -104,7 +104,7 @@ function forLinks(situation: Situation): Transfer | undefined {
  * Chooses a voter of higher priority. Its links and disk must be no worse than the leader's, or it would soon have to
  * hand the leadership back.
  */
-function forPriority(situation: Situation): Transfer | undefined {
+function forPriority(situation: TransferPolicyInput): TransferDecision | undefined {
   const { voters, earlierCommitted, isSlow } = situation
   const down = voters.filter(({ link }) => link === 'down').length
   const isHealthy = (voter: Voter): boolean =>
@@ -117,14 +117,14 @@ function forPriority(situation: Situation): Transfer | undefined {
   return target && { target: target.id, cause: 'priority', mayResign: false }
 }
 
-const isFit = ({ link, view }: Voter, { lagMsMax }: Situation): boolean =>
+const isFit = ({ link, view }: Voter, { lagMsMax }: TransferPolicyInput): boolean =>
   link !== 'down' && view !== undefined && !view.declines && view.lagMs <= lagMsMax
 
 /**
  * Counts a voter's links that are not clean. Its link to the leader is clean only if both ends say so, because a member
  * that has just restarted has forgotten that link's stalls.
  */
-function uncleanOf({ link, view }: Voter, { voters }: Situation): number {
+function uncleanOf({ link, view }: Voter, { voters }: TransferPolicyInput): number {
   const cleanIds = view?.cleanIds ?? []
   const toOthers = voters.filter(({ id }) => cleanIds.includes(id)).length
   const isCleanToLeader = link === 'clean' && cleanIds.length > toOthers
@@ -132,7 +132,7 @@ function uncleanOf({ link, view }: Voter, { voters }: Situation): number {
 }
 
 /** Returns the voters with the best links first, then the quick disks, the best ranks and the longest logs. */
-const ranked = (situation: Situation): Voter[] =>
+const ranked = (situation: TransferPolicyInput): Voter[] =>
   situation.voters.toSorted(
     (a, b) =>
       uncleanOf(a, situation) - uncleanOf(b, situation) ||

@@ -13,7 +13,7 @@ interface Failures {
   readonly lastMs: number
 }
 
-export class Preference {
+export class PreferredLeaderBackoff {
   readonly #electionMs: number
   /** Failures by member. Entries older than `LONGEST_COOLDOWN` are removed, which bounds the map. */
   readonly #failures = new Map<MemberId, Failures>()

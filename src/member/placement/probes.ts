@@ -4,21 +4,21 @@
 
 import type { MemberId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
-import { type GaugeTicks, LinkGauge, type LinkGrade } from './link-gauge.js'
+import { type LinkThresholdTicks, LinkGauge, type LinkGrade } from './link-gauge.js'
 
 /** Hops that a request for link probes travels from the member that has trouble. */
 const HOP_LIMIT_MAX = 2
 /**
- * Times in multiples of `GaugeTicks.down`: for how long a member sends probes after it was asked to, and for how long
+ * Times in multiples of `LinkThresholdTicks.down`: for how long a member sends probes after it was asked to, and for how long
  * `viewOf` returns a received probe.
  */
 const ASKED_DOWNS = 3
 const FRESH_DOWNS = 2
 
-export type View = Omit<LinkProbe, 'seq' | 'echo' | 'hopLimit' | 'cleanIds'>
+export type ProbeSelfReport = Omit<LinkProbe, 'seq' | 'echo' | 'hopLimit' | 'cleanIds'>
 
-export class Probes {
-  readonly #limits: GaugeTicks
+export class LinkProbeExchange {
+  readonly #limits: LinkThresholdTicks
   #tick = 0
   /** Indexed by hop limit: the tick until which this member sends probes with that limit. */
   readonly #untilTicks = new Array<number>(HOP_LIMIT_MAX + 1).fill(0)
@@ -26,7 +26,7 @@ export class Probes {
   /** The latest probe from each voter, and the tick of its arrival. */
   readonly #heard = new Map<MemberId, { readonly probe: LinkProbe; readonly tick: number }>()
 
-  constructor(limits: GaugeTicks) {
+  constructor(limits: LinkThresholdTicks) {
     this.#limits = limits
   }
 
@@ -34,7 +34,7 @@ export class Probes {
     return this.#gauges.size > 0
   }
 
-  /** Called while this member has trouble. It then sends probes, and asks for them, for `GaugeTicks.memory` ticks. */
+  /** Called while this member has trouble. It then sends probes, and asks for them, for `LinkThresholdTicks.memory` ticks. */
   want(): void {
     this.#untilTicks[HOP_LIMIT_MAX] = this.#tick + this.#limits.memory
   }
@@ -68,7 +68,7 @@ export class Probes {
   }
 
   /** Returns the probes of this tick, with their receivers. */
-  toSend(view: View): [MemberId, LinkProbe][] {
+  toSend(view: ProbeSelfReport): [MemberId, LinkProbe][] {
     const ids = [...this.#gauges.keys()]
     const probe = {
       ...view,

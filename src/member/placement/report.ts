@@ -5,9 +5,9 @@ import { type MemberId, type Term, hexId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import type { SuspicionCause } from '../../core/raft/index.js'
 import type { EventHistory, Gauge, LabelledMetrics, Logger } from '../../env/index.js'
-import type { Transfer, Voter } from './policy.js'
+import type { TransferDecision, Voter } from './policy.js'
 
-export interface ReportParts {
+export interface PlacementReportParts {
   readonly membership: Pick<Membership, 'get'>
   readonly logger: Logger
   readonly eventHistory: EventHistory
@@ -18,12 +18,12 @@ const TASK = 'serve all members'
 
 export class PlacementReport {
   readonly #self: MemberId
-  readonly #parts: ReportParts
+  readonly #parts: PlacementReportParts
   readonly #isBad: (to: string) => Gauge
   #bad: readonly MemberId[] = []
   #suspected: { readonly leader: MemberId; readonly cause: SuspicionCause; readonly term: Term } | undefined
 
-  constructor(self: MemberId, parts: ReportParts) {
+  constructor(self: MemberId, parts: PlacementReportParts) {
     this.#self = self
     this.#parts = parts
     const help = '1 while this member leads, and its link to a running voter is down or loses packets.'
@@ -44,7 +44,7 @@ export class PlacementReport {
     else eventHistory.did('took over from a leader that had fallen silent', fields)
   }
 
-  onTransfer({ target, cause }: Transfer, bad: readonly Voter[]): void {
+  onTransfer({ target, cause }: TransferDecision, bad: readonly Voter[]): void {
     const { logger, eventHistory } = this.#parts
     const to = this.#nameOf(target)
     if (cause === 'priority') return eventHistory.did('handing over to a member of higher priority', { to })

@@ -6,11 +6,11 @@ import type { ClusterId } from '../../base/index.js'
 import type { BackendView } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { encodeRows, isRowStream } from './row-stream.js'
-import type { ClaimSpace } from './snapshot-space.js'
+import type { CheckChunkSpace } from './snapshot-space.js'
 import { type ReceivedStore, StoreBuild } from './store-build.js'
 
 /** An etcd database file while it arrives. */
-export interface DatabaseReceipt {
+export interface IncomingDatabaseFile {
   /** Appends to the file. The caller may reuse `chunk` once the promise settles. */
   add(chunk: Uint8Array): Promise<void>
   /**
@@ -22,22 +22,22 @@ export interface DatabaseReceipt {
   remove(): Promise<void>
 }
 
-export type ReceiveDatabase = () => Promise<DatabaseReceipt>
+export type ReceiveDatabase = () => Promise<IncomingDatabaseFile>
 
 /** Thrown when the received data does not match its Raft message, or this member cannot accept it. */
 export class SnapshotUnusable extends Error {
   override readonly name = 'SnapshotUnusable'
 }
 
-export class ArrivingRows {
+export class SnapshotStoreWriter {
   readonly #build: StoreBuild
   readonly #receiveDatabase: ReceiveDatabase | undefined
-  readonly #claim: ClaimSpace | undefined
-  #database: DatabaseReceipt | undefined
+  readonly #claim: CheckChunkSpace | undefined
+  #database: IncomingDatabaseFile | undefined
   #hasBegun = false
   #isOver = false
 
-  constructor(build: StoreBuild, receiveDatabase: ReceiveDatabase | undefined, claim?: ClaimSpace) {
+  constructor(build: StoreBuild, receiveDatabase: ReceiveDatabase | undefined, claim?: CheckChunkSpace) {
     this.#claim = claim
     this.#build = build
     this.#receiveDatabase = receiveDatabase

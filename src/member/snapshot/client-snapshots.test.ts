@@ -4,7 +4,7 @@ import { type BackendView, silentLogger } from '../../env/index.js'
 import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.js'
 import { errors } from '../../proto/index.js'
 import type { ClientSnapshotBlob } from '../api.js'
-import type { Capture } from '../state/backend-committer.js'
+import type { CapturedState } from '../state/backend-committer.js'
 import { planTextFile } from '#support/member.js'
 import { HandClock } from '#support/env.js'
 import { rejects } from '#support/match.js'
@@ -21,7 +21,7 @@ const setUp = async () => {
     await commit(store, backend)
   }
   const state = { openViews: 0, observed: 0, turns: 0, waiting: undefined as Promise<void> | undefined }
-  const capture = async (): Promise<Capture> => {
+  const capture = async (): Promise<CapturedState> => {
     await state.waiting
     const view = backend.view()
     state.openViews++

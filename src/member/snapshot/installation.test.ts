@@ -1,9 +1,9 @@
 import t from 'tap'
 import { throws } from '#support/match.js'
-import { Installation, type InstallationStage } from './installation.js'
+import { SnapshotInstallation, type InstallationStage } from './installation.js'
 
 const walk = (...stages: InstallationStage[]): InstallationStage => {
-  const installation = new Installation()
+  const installation = new SnapshotInstallation()
   for (const stage of stages) installation.enter(stage)
   return installation.stage
 }

@@ -21,7 +21,7 @@ const NEXT: Readonly<Record<InstallationStage, readonly InstallationStage[]>> = 
   switching: ['idle'],
 }
 
-export class Installation {
+export class SnapshotInstallation {
   #stage: InstallationStage = 'idle'
 
   get stage(): InstallationStage {

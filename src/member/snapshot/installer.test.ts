@@ -1,11 +1,11 @@
 import t from 'tap'
 import { index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
-import { Restore } from '../../core/mvcc/index.js'
+import { IndexRebuilder } from '../../core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { rejects } from '#support/match.js'
 import type { LoadedState } from '../state/load-state.js'
-import { Installation } from './installation.js'
+import { SnapshotInstallation } from './installation.js'
 import { PeerSnapshotInstaller } from './installer.js'
 import { SwitchedBackend } from './switched-backend.js'
 import { MemoryDirectories } from '#support/member/snapshot.js'
@@ -22,7 +22,7 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
   const loading = new Promise<void>((resolve) => (begin = resolve))
   let end = (_: LoadedState): void => undefined
   const loaded = new Promise<LoadedState>((resolve) => (end = resolve))
-  const installation = new Installation()
+  const installation = new SnapshotInstallation()
   const installer = new PeerSnapshotInstaller({
     directories: new MemoryDirectories(() => next),
     logger: silentLogger,
@@ -30,7 +30,7 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
     take: async (point) => {
       steps.push(`took ${point.index}`)
       for (const stage of ['receiving', 'waiting-for-log', 'switching'] as const) installation.enter(stage)
-      return { directory: 'store.next', backend: next, restored: new Restore(next, { logger: silentLogger }) }
+      return { directory: 'store.next', backend: next, restored: new IndexRebuilder(next, { logger: silentLogger }) }
     },
     store: { directory: 'store', backend: old },
     switched: new SwitchedBackend(old),

@@ -8,36 +8,36 @@
 
 import { untilAborted } from '../../base/index.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
-import type { TokenKeeper } from '../../core/auth/index.js'
-import type { Restore } from '../../core/mvcc/index.js'
+import type { AuthTokenProvider } from '../../core/auth/index.js'
+import type { IndexRebuilder } from '../../core/mvcc/index.js'
 import type { Backend, BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { LoadedState } from '../state/load-state.js'
-import type { Installation } from './installation.js'
+import type { SnapshotInstallation } from './installation.js'
 import type { ReceivedStore } from './store-build.js'
-import { type OpenStore, discard, otherDirectory } from './stores.js'
-import type { Retired, SwitchedBackend } from './switched-backend.js'
+import { type OpenStore, discardStore, otherDirectory } from './stores.js'
+import type { RetiredBackend, SwitchedBackend } from './switched-backend.js'
 
 /** The parts of a running member whose state a snapshot replaces. */
-export interface ExchangedState extends Omit<LoadedState, 'applied'> {
+export interface ReplaceableMemberState extends Omit<LoadedState, 'applied'> {
   readonly machine: { readonly applied: AppliedPoint; adopt(point: AppliedPoint): void }
-  readonly tokens: Pick<TokenKeeper, 'forgetUser'> | undefined
+  readonly tokens: Pick<AuthTokenProvider, 'forgetUser'> | undefined
 }
 
 export interface InstallerOptions {
   readonly directories: BackendDirectories
   readonly logger: Logger
-  readonly installation: Installation
+  readonly installation: SnapshotInstallation
   /** Makes the received store of a snapshot valid, and returns it. */
   readonly take: (point: AppliedPoint) => Promise<ReceivedStore>
   /** The store that the member started with. Its backend is used through `switched`. */
   readonly store: OpenStore
   readonly switched: SwitchedBackend
   /** Loads the whole state from a received store, in slices and without metrics. */
-  readonly load: (backend: Backend, restored: Restore) => Promise<LoadedState>
+  readonly load: (backend: Backend, restored: IndexRebuilder) => Promise<LoadedState>
   /** Closes the server and opens it again. */
   readonly reopen: () => void
-  readonly state: ExchangedState
+  readonly state: ReplaceableMemberState
   readonly committer: Pick<BackendCommitter, 'pause' | 'resume'>
   /**
    * Called in the same turn in which the state was replaced, to update what depends on it, such as watches and peers.
@@ -132,15 +132,15 @@ export class PeerSnapshotInstaller {
       .finally(() => (this.#cleaning = undefined))
   }
 
-  async #clean(old: OpenStore, retired: Retired, drained: Promise<void>): Promise<void> {
+  async #clean(old: OpenStore, retired: RetiredBackend, drained: Promise<void>): Promise<void> {
     await drained
     await retired.idle()
-    await discard(this.#options.directories, old)
+    await discardStore(this.#options.directories, old)
   }
 }
 
 /** Exchanges the state in one turn. Resolves when the old one has no readers. */
-function adoptState(state: ExchangedState, next: LoadedState): Promise<void> {
+function adoptState(state: ReplaceableMemberState, next: LoadedState): Promise<void> {
   // Discard the rows that were not committed yet: they belong to the old state.
   state.rows.take()
   state.lessor.adopt(next.lessor)

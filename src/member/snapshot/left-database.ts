@@ -37,7 +37,7 @@ export interface DatabaseWrite {
   readonly prepare?: (() => Promise<void>) | undefined
 }
 
-export interface LeftDatabase {
+export interface WrittenEtcdDatabase {
   readonly path: string
   readonly sizeBytes: number
 }
@@ -46,12 +46,12 @@ export interface LeftDatabase {
  * Writes the file `name`; durable when it resolves. `rows` must have an applied index, and must not change.
  * @throws Error with path and bytes when the space is short. An older file is then unchanged.
  */
-export async function leaveDatabase(
+export async function writeDatabaseForEtcd(
   { fs, planFile, freeBytes, reserveBytes = 0, pause, prepare }: DatabaseWrite,
   snapDir: string,
   rows: RowSource,
   name = 'db',
-): Promise<LeftDatabase> {
+): Promise<WrittenEtcdDatabase> {
   // If a crash leaves the temporary file, both etcd and quorate remove it at their next start (`isSnapTemporary`).
   const [path, temporary] = [`${snapDir}/${name}`, `${snapDir}/tmp-${name}`]
   const sliceBytes = pause === undefined ? UNPACED_SLICE_BYTES : SLICE_BYTES
@@ -91,7 +91,7 @@ async function empty(file: FileHandle): Promise<void> {
 }
 
 /** Presents a received store as it will be after `completeStore`: with its applied index under the regular key. */
-export function asCompleted(received: RowSource): RowSource {
+export function asCompletedStore(received: RowSource): RowSource {
   async function* meta(slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice> {
     const rows: BackendSlice[number][] = []
     for await (const slice of slices) {

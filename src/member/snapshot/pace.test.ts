@@ -2,7 +2,7 @@ import t from 'tap'
 import { index } from '../../base/index.js'
 import { HandClock } from '#support/env.js'
 import { CommitTimes } from '../consensus/commit-times.js'
-import { paceLog, paced } from './pace.js'
+import { throttleLogCatchUp, throttleSnapshotChunks } from './pace.js'
 
 const MIB = 1024 * 1024
 const CHUNK = new Uint8Array(MIB / 4)
@@ -30,7 +30,7 @@ const send = async ({ commitMs = () => Infinity, disturb }: World): Promise<numb
   const given: number[] = []
   let isOver = false
   const taking = (async () => {
-    for await (const chunk of paced(chunks(2000), clock, commits, new AbortController().signal)) {
+    for await (const chunk of throttleSnapshotChunks(chunks(2000), clock, commits, new AbortController().signal)) {
       const second = Math.floor(clock.monotonicMs() / 1000) - 1
       given[second] = (given[second] ?? 0) + chunk.length / MIB
       recentMs.push(clock.monotonicMs())
@@ -76,7 +76,7 @@ t.test('yields to writers and to a late event loop, but ends in time', async (t)
 t.test('an abandoned transfer leaves no timer', async (t) => {
   const clock = new HandClock()
   const ended = new AbortController()
-  await paced(chunks(9), clock, new CommitTimes(clock), ended.signal).next()
+  await throttleSnapshotChunks(chunks(9), clock, new CommitTimes(clock), ended.signal).next()
   t.equal(clock.timers, 1)
   ended.abort()
   t.equal(clock.timers, 0)
@@ -94,7 +94,7 @@ t.test('slows the log down only while clients are delayed, and for a limited tim
     return slowed
   }
   commit(4)
-  paceLog(clock, commits, () => slowed++)
+  throttleLogCatchUp(clock, commits, () => slowed++)
   t.same([4, 50, 12, 50].map(commit), [0, 1, 1, 2])
   t.equal(commits.usualMs, 4)
   t.same([commit(50), clock.timers], [2, 0])

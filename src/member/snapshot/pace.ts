@@ -45,7 +45,7 @@ export type CommitSamples = Pick<CommitTimes, 'listen' | 'usualMs'>
 type PaceClock = Pick<Clock, 'monotonicMs' | 'after'>
 
 /** Passes `chunks` through, as fast as is possible without delaying clients. */
-export async function* paced(
+export async function* throttleSnapshotChunks(
   chunks: AsyncIterable<Uint8Array>,
   clock: PaceClock,
   commits: CommitSamples,
@@ -81,7 +81,7 @@ export async function* paced(
 }
 
 /** Calls `slowDown` whenever clients are delayed, for some seconds after a snapshot. */
-export const paceLog = (clock: PaceClock, commits: CommitSamples, slowDown: () => void): Timer =>
+export const throttleLogCatchUp = (clock: PaceClock, commits: CommitSamples, slowDown: () => void): Timer =>
   measureDelays(clock, commits, LOG_PACED_MS, (isDelayed) => {
     if (isDelayed) slowDown()
   })

@@ -1,12 +1,12 @@
 // Connects the sender, the receiver and the installer of the snapshots that members exchange.
 
 import { PeerSnapshotSender, type SenderOptions } from './sender.js'
-import { Installation } from './installation.js'
+import { SnapshotInstallation } from './installation.js'
 import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.js'
-import { type ExchangedState, type InstallerOptions, PeerSnapshotInstaller } from './installer.js'
+import { type ReplaceableMemberState, type InstallerOptions, PeerSnapshotInstaller } from './installer.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
-import type { Clock, Gauge, Logger, PeerNetwork, PlanDatabaseFile, SnapshotReceipt } from '../../env/index.js'
+import type { Clock, Gauge, Logger, PeerNetwork, PlanDatabaseFile, IncomingSnapshotWriter } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { TransferProgress } from '../consensus/catch-up-report.js'
@@ -18,7 +18,7 @@ export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' |
 
 export interface PeerSnapshotsOptions {
   readonly clusterId: ClusterId
-  readonly state: ExchangedState
+  readonly state: ReplaceableMemberState
   readonly snapshots: PeerSnapshotParts
   readonly network: PeerNetwork<raftpb.Message>
   readonly planFile: PlanDatabaseFile
@@ -35,7 +35,7 @@ export interface PeerSnapshotsOptions {
 
 export class PeerSnapshots {
   readonly #options: PeerSnapshotsOptions
-  readonly #installation = new Installation()
+  readonly #installation = new SnapshotInstallation()
   readonly #sender: PeerSnapshotSender
   readonly #receiver: PeerSnapshotReceiver
   readonly #installer: PeerSnapshotInstaller
@@ -117,7 +117,7 @@ export class PeerSnapshots {
     this.#sender.send(message)
   }
 
-  async begin(message: raftpb.Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined> {
+  async begin(message: raftpb.Message, sizeBytes?: number): Promise<IncomingSnapshotWriter | undefined> {
     return this.#receiver.begin(message, sizeBytes)
   }
 

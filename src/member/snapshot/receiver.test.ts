@@ -6,7 +6,7 @@ import { MemoryBackend, commit, openStore } from '#support/core/mvcc.js'
 import { rejects } from '#support/match.js'
 import type { raftpb } from '../../proto/index.js'
 import { SnapshotUnusable } from './arriving-rows.js'
-import { Installation } from './installation.js'
+import { SnapshotInstallation } from './installation.js'
 import { PeerSnapshotReceiver } from './receiver.js'
 import { MalformedRows } from './row-stream.js'
 import { type IndexBuilder, unlimitedIndexes } from './store-build.js'
@@ -52,7 +52,7 @@ const chunksAt = (at: number, clusterId = CLUSTER): Promise<Uint8Array[]> => {
 const setup = (indexes?: IndexBuilder) => {
   const directories = new MemoryDirectories(() => new MemoryBackend())
   const stepped: raftpb.Message[] = []
-  const installation = new Installation()
+  const installation = new SnapshotInstallation()
   const state = { committed: 10, restoring: 0, accepts: true, freeSlot: Promise.resolve<StoreDirectory>('store.next') }
   const receiver = new PeerSnapshotReceiver({
     directories,

@@ -3,15 +3,15 @@
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type ClusterId, NO_MEMBER } from '../../base/index.js'
-import type { Backend, BackendDirectories, Logger, SnapshotReceipt, StoreDirectory } from '../../env/index.js'
+import type { Backend, BackendDirectories, Logger, IncomingSnapshotWriter, StoreDirectory } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { ArrivingRows, type ReceiveDatabase } from './arriving-rows.js'
-import type { Installation } from './installation.js'
+import { SnapshotStoreWriter, type ReceiveDatabase } from './arriving-rows.js'
+import type { SnapshotInstallation } from './installation.js'
 import type { SnapshotSpace } from './snapshot-space.js'
 import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } from './store-build.js'
-import { SnapshotLost, completeStore, discard, isSamePoint } from './stores.js'
+import { SnapshotLost, completeStore, discardStore, isSamePoint } from './stores.js'
 
 export interface ReceiverOptions {
   readonly directories: BackendDirectories
@@ -19,7 +19,7 @@ export interface ReceiverOptions {
   /** Builds the key index; by default without a memory limit. */
   readonly indexes?: IndexBuilder | undefined
   readonly clusterId: ClusterId
-  readonly installation: Installation
+  readonly installation: SnapshotInstallation
   /** Returns the directory for the new store, after the old store in it has lost its readers and is removed. */
   readonly freeSlot: () => Promise<StoreDirectory>
   /** Starts receiving the database file of an etcd member. If absent, such snapshots are refused. */
@@ -48,7 +48,7 @@ export class PeerSnapshotReceiver {
   /** Complete store; set while the installation waits for the log. */
   #received: Received | undefined
   #progress = { peer: NO_MEMBER, doneBytes: 0, sizeBytes: 0 }
-  #arriving: ArrivingRows | undefined
+  #arriving: SnapshotStoreWriter | undefined
   /** The latest disk operation, which `close` waits for. Never rejects. */
   #lastStep: Promise<unknown> = Promise.resolve()
   #closed = false
@@ -62,7 +62,7 @@ export class PeerSnapshotReceiver {
   }
 
   /** Returns undefined when the snapshot is not needed, or cannot be received now. */
-  async begin(message: raftpb.Message, sizeBytes = 0): Promise<SnapshotReceipt | undefined> {
+  async begin(message: raftpb.Message, sizeBytes = 0): Promise<IncomingSnapshotWriter | undefined> {
     const { driver, installation } = this.#options
     const at = message.snapshot?.metadata
     if (at === undefined || at.index === 0 || installation.stage === 'receiving' || this.#closed) return undefined
@@ -111,22 +111,22 @@ export class PeerSnapshotReceiver {
     await this.#received?.store.backend.close()
   }
 
-  async #begin(): Promise<ArrivingRows> {
+  async #begin(): Promise<SnapshotStoreWriter> {
     const { directories, logger, freeSlot, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
     const directory = await freeSlot()
     const claim = await space?.begin()
     const build = await StoreBuild.begin(directories, directory, indexes)
-    this.#arriving = new ArrivingRows(build, receiveDatabase, claim)
+    this.#arriving = new SnapshotStoreWriter(build, receiveDatabase, claim)
     return this.#arriving
   }
 
   async #drop(store: ReceivedStore): Promise<void> {
     this.#received = undefined
     await this.#options.onDropped?.()
-    await discard(this.#options.directories, store)
+    await discardStore(this.#options.directories, store)
   }
 
-  #receipt(arriving: ArrivingRows, message: raftpb.Message, point: AppliedPoint): SnapshotReceipt {
+  #receipt(arriving: SnapshotStoreWriter, message: raftpb.Message, point: AppliedPoint): IncomingSnapshotWriter {
     const { clusterId, driver, installation, onReceived } = this.#options
     let isOver = false
     const abort = async (): Promise<void> => {

@@ -5,7 +5,7 @@ import { silentLogger } from '../../env/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { type MemberRecord, raftpb } from '../../proto/index.js'
 import { CommitTimes } from '../consensus/commit-times.js'
-import type { Capture } from '../state/backend-committer.js'
+import type { CapturedState } from '../state/backend-committer.js'
 import { HandClock } from '#support/env.js'
 import { planTextFile } from '#support/member.js'
 import { RowStreamReader } from './row-stream.js'
@@ -40,7 +40,7 @@ const setup = () => {
   const reports: string[] = []
   const captures: { give: () => void; fail: () => void }[] = []
   const state = { applied: 100, voters: [1n, 2n], firstIndex: 1, openViews: 0, closeTurns: 0, etcd: 0n }
-  const capture = async (): Promise<Capture> => {
+  const capture = async (): Promise<CapturedState> => {
     const at = state.applied
     const snapshot = {
       index: index(at),

@@ -16,10 +16,10 @@ import { raftpb } from '../../proto/index.js'
 import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { StoredLog } from '../consensus/stored-log.js'
-import type { BackendCommitter, Capture } from '../state/backend-committer.js'
+import type { BackendCommitter, CapturedState } from '../state/backend-committer.js'
 import { SLICE_BYTES } from './client-snapshots.js'
 import { planEtcdFile } from './etcd-file.js'
-import { paceLog, paced } from './pace.js'
+import { throttleLogCatchUp, throttleSnapshotChunks } from './pace.js'
 import { encodeRows } from './row-stream.js'
 
 /** Maximum of concurrent transfers; each holds about three chunks. */
@@ -185,7 +185,7 @@ export class PeerSnapshotSender {
     const { committer, logger } = this.#options
     const forgotten = this.#forgotten
     this.#preparingFrom = this.#options.driver.node.applied
-    let captured: Capture
+    let captured: CapturedState
     try {
       captured = await committer.capture()
     } catch (error) {
@@ -219,7 +219,7 @@ export class PeerSnapshotSender {
       const chunks = network.isEtcd(transfer.to)
         ? await this.#pages(prepared, signal)
         : encodeRows(prepared.view, { clusterId, index, term })
-      const sent = paced(counted(chunks, transfer), clock, driver.commitTimes, ended.signal)
+      const sent = throttleSnapshotChunks(counted(chunks, transfer), clock, driver.commitTimes, ended.signal)
       ok = await network.sendSnapshot(message, sent, signal, transfer.sizeBytes)
     } catch (error) {
       if (!signal.aborted) logger.error('failed to send a snapshot', { 'remote-peer-id': hexId(transfer.to), error })
@@ -245,7 +245,7 @@ export class PeerSnapshotSender {
     const earlier = clock.monotonicMs() < this.#holdUntilMs ? this.#catchingUp?.ids : undefined
     const ids = new Set(earlier).add(id)
     this.#catchingUp?.timer.cancel()
-    const timer = paceLog(clock, driver.commitTimes, () => ids.forEach((each) => driver.node.slowDown(each)))
+    const timer = throttleLogCatchUp(clock, driver.commitTimes, () => ids.forEach((each) => driver.node.slowDown(each)))
     this.#catchingUp = { ids, timer }
   }
 
@@ -291,7 +291,7 @@ async function* counted(chunks: AsyncIterable<Uint8Array>, transfer: Transfer): 
   }
 }
 
-function snapshotMessage({ snapshot: { index, term, confState, data } }: Capture): raftpb.Snapshot {
+function snapshotMessage({ snapshot: { index, term, confState, data } }: CapturedState): raftpb.Snapshot {
   const snapshot = new raftpb.Snapshot()
   snapshot.data = data
   snapshot.metadata = new raftpb.SnapshotMetadata()

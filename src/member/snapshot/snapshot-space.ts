@@ -12,7 +12,7 @@ const RETRY_MS = 30_000
  * Checks the space for a chunk, and for the rows before it that are not written yet.
  * @throws Error
  */
-export type ClaimSpace = (chunkBytes: number, waitingBytes: number) => Promise<void>
+export type CheckChunkSpace = (chunkBytes: number, waitingBytes: number) => Promise<void>
 
 /** Returns the space that a snapshot may take. An estimate will do if it is at least `enoughBytes`. */
 type SpareBytes = (enoughBytes?: number) => Promise<number>
@@ -34,7 +34,7 @@ export class SnapshotSpace {
    * Begins a transfer.
    * @throws Error if one was refused within `RETRY_MS`, and the space has grown by at most a tenth since
    */
-  async begin(): Promise<ClaimSpace> {
+  async begin(): Promise<CheckChunkSpace> {
     const spareBytes = await this.#spareBytes()
     const last = this.#refused
     const isRecent = last !== undefined && this.#clock.monotonicMs() - last.atMs < RETRY_MS

@@ -16,9 +16,9 @@ import type {
   Logger,
   StoreDirectory,
 } from '../../env/index.js'
-import { Restore } from '../../core/mvcc/index.js'
+import { IndexRebuilder } from '../../core/mvcc/index.js'
 import { MalformedRows, RowStreamReader } from './row-stream.js'
-import { type OpenStore, RECEIVED_INDEX, discard, isSamePoint, receivedPointOf } from './stores.js'
+import { type OpenStore, RECEIVED_INDEX, discardStore, isSamePoint, receivedPointOf } from './stores.js'
 
 /** Size of a batch. Each one is synced, so that no long sync at the end delays the log. */
 const BATCH_BYTES = 1024 * 1024
@@ -27,22 +27,22 @@ const BATCH_ROWS = 2000
 /** A complete store that the member does not use yet. */
 export interface ReceivedStore extends OpenStore {
   /** Key index of the new store; undefined if it did not fit into memory beside the index in use. */
-  readonly restored: Restore | undefined
+  readonly restored: IndexRebuilder | undefined
 }
 
 /** Makes the key index of an arriving store, within the member's memory. */
 export interface IndexBuilder {
-  begin(backend: Backend): Restore
+  begin(backend: Backend): IndexRebuilder
   /**
    * Called after each chunk. Returns false if the new index fits into memory only after the one in use is freed.
    * @throws Error when the index does not fit in any case
    */
-  check(restore: Restore): boolean
+  check(restore: IndexRebuilder): boolean
 }
 
 /** Builds indexes of any size. */
 export const unlimitedIndexes = (logger: Logger): IndexBuilder => ({
-  begin: (backend) => new Restore(backend, { logger, indexesAtOnce: true }),
+  begin: (backend) => new IndexRebuilder(backend, { logger, indexesAtOnce: true }),
   check: () => true,
 })
 
@@ -58,7 +58,7 @@ export class StoreBuild {
   #arenaBytes = 0
   #batch: BackendRow[] = []
   readonly #indexes: IndexBuilder
-  #restore: Restore | undefined
+  #restore: IndexRebuilder | undefined
   /** Rows of the current chunk for `#restore`. */
   #revisions: BackendSlice[number][] = []
 
@@ -122,7 +122,7 @@ export class StoreBuild {
 
   /** Removes the store. */
   async abort(): Promise<void> {
-    await discard(this.#directories, this.#store)
+    await discardStore(this.#directories, this.#store)
   }
 
   /** Closes the store without deleting it. The next start decides whether it is needed. */

@@ -4,7 +4,7 @@ import { index, term } from '../../base/index.js'
 import { type Backend, type BackendRow, silentLogger, StoreFileCorrupt, type StoreDirectory } from '../../env/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { matches, rejects } from '#support/match.js'
-import { appliedIndexOf, catchUpStore, logStartMax, openNewest, RECEIVED_INDEX } from './stores.js'
+import { appliedIndexOf, catchUpStore, logStartMax, openNewestStore, RECEIVED_INDEX } from './stores.js'
 import { appliedRows, MemoryDirectories } from '#support/member/snapshot.js'
 
 const row: BackendRow = { bucket: 'lease', key: Buffer.from('l'), value: Buffer.from('v') }
@@ -48,7 +48,7 @@ t.test('a corrupt store is replaced by the other one or a new one, if the log ha
   for (const [stores, expected] of cases) {
     const asked: number[] = []
     const { directories, parts } = await world(stores)
-    const opened = await openNewest(parts, async (from) => asked.push(from) > 0)
+    const opened = await openNewestStore(parts, async (from) => asked.push(from) > 0)
     matches(t, { directory: opened.directory, applied: appliedIndexOf(opened.backend) }, expected)
     t.same(asked, [expected.applied], 'the log was asked for what follows on the good one')
     t.ok(directories.steps.some((step) => step.endsWith('aside')))
@@ -57,21 +57,21 @@ t.test('a corrupt store is replaced by the other one or a new one, if the log ha
 
 t.test('a corrupt store that the log cannot replace fails the start and is kept', async (t) => {
   const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': undefined })
-  await rejects(t, openNewest(parts), { name: 'StoreFileCorrupt', message: 'store.next/000005.ldb: damaged' })
+  await rejects(t, openNewestStore(parts), { name: 'StoreFileCorrupt', message: 'store.next/000005.ldb: damaged' })
   t.same(directories.steps, ['open store', 'close store'])
 })
 
 t.test('rows without an applied index are set aside', async (t) => {
   const { directories, parts } = await world({ store: [row] })
   const calls = t.capture(directories, 'setAside', directories.setAside)
-  const { backend } = await openNewest(parts)
+  const { backend } = await openNewestStore(parts)
   t.same(calls.args(), [['store']])
   t.equal(backend.get('lease', row.key), undefined)
 })
 
 t.test('a received store that lost the batch which completed it is completed again', async (t) => {
   const { directories, parts } = await world({ 'store.next': [row, ...receivedRows(20)] })
-  const opened = await openNewest(parts)
+  const opened = await openNewestStore(parts)
   t.equal(await logStartMax(directories, opened), undefined, 'the log may begin with it')
   const store = await catchUpStore(parts, opened, { index: index(20), term: term(1) })
   t.equal(appliedIndexOf(store.backend), 20)
@@ -80,9 +80,9 @@ t.test('a received store that lost the batch which completed it is completed aga
 
 t.test("the log must start at the store's index, unless a received store waits", async (t) => {
   const alone = await world({ store: appliedRows(index(7), 1) })
-  t.equal(await logStartMax(alone.directories, await openNewest(alone.parts)), 7)
+  t.equal(await logStartMax(alone.directories, await openNewestStore(alone.parts)), 7)
   const waiting = await world({ store: appliedRows(index(7), 1), 'store.next': receivedRows(20) })
-  t.equal(await logStartMax(waiting.directories, await openNewest(waiting.parts)), undefined)
+  t.equal(await logStartMax(waiting.directories, await openNewestStore(waiting.parts)), undefined)
 })
 
 t.test('a log is never replayed over a received store', async (t) => {
@@ -94,7 +94,7 @@ t.test('a log is never replayed over a received store', async (t) => {
     { 'store.next': received },
   ]) {
     const { directories, parts } = await world(stores)
-    const { backend, directory } = await catchUpStore(parts, await openNewest(parts, async () => true), undefined)
+    const { backend, directory } = await catchUpStore(parts, await openNewestStore(parts, async () => true), undefined)
     t.equal(backend.get('lease', row.key), undefined)
     t.same(await directories.list(), [directory])
   }
@@ -102,9 +102,9 @@ t.test('a log is never replayed over a received store', async (t) => {
 
 t.test('a received store to which an earlier release has applied entries is corrupt', async (t) => {
   const { directories, parts } = await world({ 'store.next': [row, ...receivedRows(20), ...appliedRows(index(30), 1)] })
-  await rejects(t, openNewest(parts), { name: 'StoreFileCorrupt', message: /that held them/ })
+  await rejects(t, openNewestStore(parts), { name: 'StoreFileCorrupt', message: /that held them/ })
   t.same(await directories.list(), ['store.next'])
-  const { backend } = await openNewest(parts, async () => true)
+  const { backend } = await openNewestStore(parts, async () => true)
   t.equal(appliedIndexOf(backend), 0)
   t.ok(directories.steps.some((step) => step.endsWith('aside')))
 })

@@ -61,15 +61,15 @@ export const otherDirectory = (directory: StoreDirectory): StoreDirectory =>
   directory === 'store' ? 'store.next' : 'store'
 
 /** Reports whether the log holds every entry after an index. */
-export type LogReaches = (from: Index) => Promise<boolean>
+export type LogHasEntriesAfter = (from: Index) => Promise<boolean>
 
 /**
  * Opens the member's store, or creates one. Removes other stores, unless they were received and wait for the log.
  * @throws StoreFileCorrupt when a store cannot be opened and the log cannot replace it.
  */
-export async function openNewest(
+export async function openNewestStore(
   { directories, logger }: StoreParts,
-  logReaches: LogReaches = async () => false,
+  logReaches: LogHasEntriesAfter = async () => false,
 ): Promise<OpenStore> {
   const stores = await openAll(directories, logger, logReaches)
   // Two stores tie only if neither has an applied index. The first is then a new store, and the second an incomplete
@@ -78,7 +78,7 @@ export async function openNewest(
   for (const store of stores) if (appliedIndexOf(store.backend) > appliedIndexOf(newest.backend)) newest = store
   for (const store of stores) {
     if (store === newest) continue
-    if (receivedPointOf(store.backend) === undefined) await discard(directories, store)
+    if (receivedPointOf(store.backend) === undefined) await discardStore(directories, store)
     else await store.backend.close()
   }
   if (!(await isRemnant(newest.backend))) return newest
@@ -89,7 +89,11 @@ export async function openNewest(
 }
 
 /** Opens all stores, and sets corrupt ones aside if the log can replace them. Creates a store if none is left. */
-async function openAll(directories: BackendDirectories, logger: Logger, logReaches: LogReaches): Promise<OpenStore[]> {
+async function openAll(
+  directories: BackendDirectories,
+  logger: Logger,
+  logReaches: LogHasEntriesAfter,
+): Promise<OpenStore[]> {
   const found = await directories.list()
   const stores: OpenStore[] = []
   const corrupt: { readonly directory: StoreDirectory; readonly error: StoreFileCorrupt }[] = []
@@ -162,10 +166,10 @@ export async function catchUpStore(
   const applied = appliedIndexOf(opened.backend)
   if (snapshot === undefined || snapshot.index <= applied) {
     // The log has not recorded the received store's snapshot, so that store is not needed.
-    if (received !== undefined) await discard(directories, received)
+    if (received !== undefined) await discardStore(directories, received)
     if (receivedPointOf(opened.backend) === undefined) return opened
     // Only a received store was left; the member's own is lost. Replay the whole log on an empty store.
-    await discard(directories, opened)
+    await discardStore(directories, opened)
     return { directory: opened.directory, backend: await directories.open(opened.directory) }
   }
   if (isSamePoint(snapshot, receivedPointOf(opened.backend))) {
@@ -186,7 +190,7 @@ export async function catchUpStore(
     throw new SnapshotLost(applied, snapshot.index)
   }
   await completeStore(directories, received)
-  await discard(directories, opened)
+  await discardStore(directories, opened)
   return received
 }
 
@@ -203,7 +207,7 @@ export async function completeStore(directories: BackendDirectories, { directory
   await directories.sync(directory)
 }
 
-export async function discard(directories: BackendDirectories, { directory, backend }: OpenStore): Promise<void> {
+export async function discardStore(directories: BackendDirectories, { directory, backend }: OpenStore): Promise<void> {
   await backend.close()
   await directories.remove(directory)
 }

@@ -37,7 +37,7 @@ class Usage {
 }
 
 /** A backend that was replaced. */
-export type Retired = Pick<Usage, 'idle'>
+export type RetiredBackend = Pick<Usage, 'idle'>
 
 export class SwitchedBackend implements Backend {
   #usage: Usage
@@ -52,7 +52,7 @@ export class SwitchedBackend implements Backend {
   }
 
   /** Sends all new operations to `next`. The caller closes the old backend. */
-  switchTo(next: Backend): Retired {
+  switchTo(next: Backend): RetiredBackend {
     const usage = this.#usage
     this.#usage = new Usage(next)
     return usage

@@ -17,7 +17,16 @@
 
 import { asError, invariant } from '../../base/index.js'
 import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
-import type { Allowance, Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
+import type {
+  MemoryAllowance,
+  Backend,
+  BackendView,
+  Clock,
+  Histogram,
+  LogSnapshot,
+  Random,
+  Timer,
+} from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 
 export interface CommitPacing {
@@ -30,11 +39,11 @@ export interface CommitPacing {
   /** Bytes of changes not yet in the backend above which proposals and committed entries wait. */
   readonly unflushedBytesMax: number
   /** Lowers `unflushedBytesMax` while memory is short. */
-  readonly allowance?: Allowance
+  readonly allowance?: MemoryAllowance
 }
 
 /** A consistent view of the backend, with the Raft snapshot (index, term and members) that describes it. */
-export interface Capture {
+export interface CapturedState {
   readonly snapshot: LogSnapshot
   /** Holds exactly the state applied at `snapshot.index`. The caller closes it. */
   readonly view: BackendView
@@ -49,7 +58,7 @@ const BACKGROUND_MS = 100
 const SPREAD = 0.3
 
 interface CaptureWaiter {
-  readonly resolve: (capture: Capture) => void
+  readonly resolve: (capture: CapturedState) => void
   readonly reject: (error: Error) => void
 }
 
@@ -213,7 +222,7 @@ export class BackendCommitter {
    * batch is durable and before the next one begins.
    * @throws CommitFailed
    */
-  async capture(): Promise<Capture> {
+  async capture(): Promise<CapturedState> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#closed) throw new CommitFailed('the member is closing')
     return new Promise((resolve, reject) => {

@@ -40,7 +40,7 @@ export type FirstStart =
       readonly remotes: readonly PeerEndpoint[]
     }
 
-export interface Started {
+export interface OpenedMemberLog {
   readonly memberId: MemberId
   readonly clusterId: ClusterId
   readonly log: LogStorage
@@ -61,12 +61,12 @@ export class BootstrapFailed extends Error {
  * any entry. A crash between creation and the entries of a new cluster leaves a log in which nothing is committed: it
  * is then completed.
  */
-export async function startLog(provider: LogProvider, start: FirstStart): Promise<Started> {
+export async function startLog(provider: LogProvider, start: FirstStart): Promise<OpenedMemberLog> {
   if (!(await provider.exists())) return create(provider, start)
   const { log, recovered } = await provider.open()
   const { memberId, clusterId, snapshot, hardState } = recovered
   const remotes = start.kind === 'join' ? start.remotes : []
-  const opened: Started = { memberId, clusterId, log, recovered, isNew: false, remotes }
+  const opened: OpenedMemberLog = { memberId, clusterId, log, recovered, isNew: false, remotes }
   if (start.kind === 'join' || snapshot !== undefined || hardState.commit > 0) return opened
   let first: FirstEntries
   try {
@@ -84,7 +84,7 @@ export async function startLog(provider: LogProvider, start: FirstStart): Promis
   return bootstrap(log, first)
 }
 
-async function create(provider: LogProvider, start: FirstStart): Promise<Started> {
+async function create(provider: LogProvider, start: FirstStart): Promise<OpenedMemberLog> {
   if (start.kind === 'new') {
     const first = firstEntries(start)
     return bootstrap(await provider.create(first), first)
@@ -104,7 +104,7 @@ export interface RestoredLog {
 }
 
 /** Returns the index and term of a new cluster's log after its first entries, which add one member each. */
-export function pointAfter(members: readonly MemberRecord[]): RestoredLog['point'] {
+export function positionAfterBootstrap(members: readonly MemberRecord[]): RestoredLog['point'] {
   return { index: index(members.length), term: term(1) }
 }
 
@@ -118,7 +118,7 @@ export async function createRestoredLog(
   dataOf: (members: readonly MemberRecord[]) => Uint8Array,
 ): Promise<RestoredLog> {
   const members = initialMembers(start.initial, start.token)
-  const point = pointAfter(members)
+  const point = positionAfterBootstrap(members)
   const { log, clusterId } = await create(provider, start)
   try {
     const voters = members.map(({ id }) => id)
@@ -147,7 +147,7 @@ function firstEntries({ initial, ownName, token }: FirstStart & { kind: 'new' })
 }
 
 /** Writes the first entries; closes the log if that fails. */
-async function bootstrap(log: LogStorage, { memberId, clusterId, entries }: FirstEntries): Promise<Started> {
+async function bootstrap(log: LogStorage, { memberId, clusterId, entries }: FirstEntries): Promise<OpenedMemberLog> {
   const hardState: LogHardState = { term: term(1), vote: NO_MEMBER, commit: index(entries.length) }
   try {
     await log.append(hardState, entries)

@@ -5,8 +5,8 @@ import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '../../b
 import { type LogEntry, silentLogger } from '../../env/index.js'
 import { encodeMemberJson, raftpb } from '../../proto/index.js'
 import { MemoryLog } from '#support/member.js'
-import type { Started } from './bootstrap.js'
-import { forceNewCluster, withoutUnfinished } from './force-new-cluster.js'
+import type { OpenedMemberLog } from './bootstrap.js'
+import { forceNewCluster, withoutInterruptedForce } from './force-new-cluster.js'
 
 const OWN = 2n as MemberId
 const member = (id: number, isLearner = false) => ({
@@ -37,7 +37,14 @@ const force = async (members: ReturnType<typeof member>[], entries: readonly Log
   for (const each of members) membership.add(each)
   const hardState = { term: term(4), vote: OWN, commit: index(commit) }
   const recovered = { memberId: OWN, clusterId: 9n as ClusterId, hardState, snapshot: undefined, entries }
-  const started: Started = { memberId: OWN, clusterId: 9n as ClusterId, log, recovered, isNew: false, remotes: [] }
+  const started: OpenedMemberLog = {
+    memberId: OWN,
+    clusterId: 9n as ClusterId,
+    log,
+    recovered,
+    isNew: false,
+    remotes: [],
+  }
   const applied = { index: index(5), term: term(3) }
   const forced = await forceNewCluster(started, { applied, membership }, silentLogger)
   const changes = forced.recovered.entries.slice(entries.length === 0 ? 0 : -log.entries.length).map((entry) => {
@@ -91,13 +98,13 @@ t.test('discards changes without a hard state, which an interrupted start left',
   const { recovered } = forced
   const before = { term: term(4), vote: OWN, commit: index(6) }
   const torn = { ...forced, recovered: { ...recovered, hardState: before, entries: recovered.entries.slice(0, -1) } }
-  t.same(withoutUnfinished(torn, index(5)).recovered.entries, [...six, normal(7)])
-  t.equal(withoutUnfinished(forced, index(5)), forced, 'with the state they count')
+  t.same(withoutInterruptedForce(torn, index(5)).recovered.entries, [...six, normal(7)])
+  t.equal(withoutInterruptedForce(forced, index(5)), forced, 'with the state they count')
   const asked = {
     ...forced,
     recovered: { ...recovered, hardState: before, entries: [...six, { ...addition(7, 4), term: term(5) }] },
   }
-  t.equal(withoutUnfinished(asked, index(5)), asked, 'so do changes that somebody asked for')
+  t.equal(withoutInterruptedForce(asked, index(5)), asked, 'so do changes that somebody asked for')
 })
 
 t.test('promotes a learner first', async (t) => {

@@ -6,7 +6,7 @@ import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term }
 import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.js'
 import { confChange } from '../requests.js'
-import { type Started, recoveredCommit } from './bootstrap.js'
+import { type OpenedMemberLog, recoveredCommit } from './bootstrap.js'
 import type { LoadedState } from './load-state.js'
 import { type LogEnd, logEndOf } from './log-end.js'
 
@@ -18,14 +18,14 @@ class CannotStandAlone extends Error {
 /**
  * Returns the state to start with. The whole log is kept and committed, because the lost members may have acknowledged
  * any of it. Differs: etcd drops the entries that are not known to be committed. All changes become durable in one
- * write; if a crash interrupts it, the next start discards them (`withoutUnfinished`).
+ * write; if a crash interrupts it, the next start discards them (`withoutInterruptedForce`).
  * @throws CannotStandAlone
  */
 export async function forceNewCluster(
-  started: Started,
+  started: OpenedMemberLog,
   { applied, membership }: Pick<LoadedState, 'applied' | 'membership'>,
   logger: Logger,
-): Promise<Started> {
+): Promise<OpenedMemberLog> {
   const { memberId, clusterId, log, recovered } = started
   const commit = recoveredCommit(recovered, applied.index)
   // Start a new term, as after an election: the old leader may have sent another entry with its term and the same
@@ -61,7 +61,7 @@ export async function forceNewCluster(
  * cluster that still runs. They are recognized by their missing request id and a term above that of the hard state. No
  * entry of such a term was ever acknowledged, so dropping them is safe.
  */
-export function withoutUnfinished(started: Started, applied: Index): Started {
+export function withoutInterruptedForce(started: OpenedMemberLog, applied: Index): OpenedMemberLog {
   const { recovered } = started
   const first = recovered.entries.find(
     (entry) => entry.index > applied && entry.term > recovered.hardState.term && changeIn(entry)?.id === 0n,

@@ -5,7 +5,7 @@ import { AuthStore } from '../../core/auth/index.js'
 import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError } from '../../base/index.js'
 import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.js'
 import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.js'
-import { type CompactionObserver, type Restore, Store, type StoreOptions } from '../../core/mvcc/index.js'
+import { type CompactionObserver, type IndexRebuilder, Store, type StoreOptions } from '../../core/mvcc/index.js'
 
 export interface LoadedState {
   readonly applied: AppliedPoint
@@ -35,7 +35,11 @@ export interface LoadOptions {
 }
 
 /** Loads the state. If the caller has already built the key index of this backend, it passes that as `restored`. */
-export async function loadState(backend: Backend, options: LoadOptions, restored?: Restore): Promise<LoadedState> {
+export async function loadState(
+  backend: Backend,
+  options: LoadOptions,
+  restored?: IndexRebuilder,
+): Promise<LoadedState> {
   const { clock, logger, metrics } = options
   const rows = new RowBuffer()
   const alarms = new AlarmSet(rows)

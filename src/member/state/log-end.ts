@@ -23,7 +23,7 @@ export function logEndOf(
  * index on a disk may lag, so `kept` has to be as up to date as `own` (Raft paper, section 5.4.1). Its uncommitted
  * entries count only if both logs end in one term: a later leader may have replaced others (Figure 8).
  */
-export function covers(kept: LogEnd, own: LogEnd): boolean {
+export function hasAllAcknowledgedBy(kept: LogEnd, own: LogEnd): boolean {
   const isUpToDate = kept.term > own.term || (kept.term === own.term && kept.index >= own.index)
   return isUpToDate && (own.commit <= kept.commit || kept.term === own.term)
 }

@@ -7,7 +7,7 @@
 import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
 import { poison, EMPTY_BYTES } from '../../base/index.js'
 import {
-  type Allowance,
+  type MemoryAllowance,
   ANONYMOUS,
   type ServerCall,
   type CallMetadata,
@@ -21,13 +21,13 @@ import {
   type TaskQueue,
   type MessageSource,
 } from '../../env/index.js'
-import { grpcText } from './grpc-text.js'
+import { grpcStatuses } from './grpc-text.js'
 import type { Body } from '../http2/stream.js'
 import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, sizeOfBody } from '../http2/index.js'
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
-import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
-import type { LargeRequests } from './large-requests.js'
+import { MESSAGE_HEAD_BYTES, isStatus, decompressMessage } from './framing.js'
+import type { LargeRequestLimiter } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
 
 /** State shared by all calls of a server. */
@@ -37,9 +37,9 @@ export interface ServerContext {
   readonly receiveBytesMax: number
   readonly deadlines: Deadlines
   readonly slices: TaskQueue
-  readonly largeRequests: LargeRequests
+  readonly largeRequests: LargeRequestLimiter
   readonly partialBytesMax: number
-  readonly partialAllowance: Allowance | undefined
+  readonly partialAllowance: MemoryAllowance | undefined
   /** Sum of the connections' `partialBytes`. */
   partialBytes: number
   /** Part of `partialBytes` in large requests that flow control does not hold back (see `isPaced`), and its limit. */
@@ -164,7 +164,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   }
 
   onDeadline(): void {
-    this.cut('deadline', grpcText.deadline)
+    this.cut('deadline', grpcStatuses.deadline)
   }
 
   onShutdown(status: Status): void {
@@ -216,7 +216,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     // accepted even while memory is short, and so is a request whose memory is already reserved.
     const needsMemory = sizeBytes > 2 * GRPC_LIMITS.firstWindowBytes && !this.isReserved
     if (isWithin && (!needsMemory || server.partialAllowance?.fits(0) !== false)) return true
-    this.cut('canceled', grpcText.tooManyPartial)
+    this.cut('canceled', grpcStatuses.tooManyPartial)
     return false
   }
 
@@ -231,7 +231,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   protected keepRequest(sizeBytes: number): boolean {
     if (sizeBytes <= GRPC_LIMITS.largeRequestBytes) return true
     if (!this.server.hasRoomToKeep()) {
-      this.cut('canceled', grpcText.tooManyStreams)
+      this.cut('canceled', grpcStatuses.tooManyStreams)
       return false
     }
     this.#keptBytes = sizeBytes
@@ -250,7 +250,14 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   ): ReceivedRequest | undefined {
     try {
       if (flag !== 0) {
-        const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.receiveBytesMax)
+        const plain = decompressMessage(
+          flag,
+          this.#request.grpcEncoding,
+          bytes,
+          start,
+          end,
+          this.server.receiveBytesMax,
+        )
         if (isStatus(plain)) {
           this.cut('canceled', plain)
           return undefined
@@ -291,7 +298,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
       this.#stream.write(HEAD, bytes)
     } else if (source.sizeBytes > GRPC_LIMITS.sendBytes) {
       closeSource(source)
-      this.cut('canceled', grpcText.tooLargeToSend(source.sizeBytes, GRPC_LIMITS.sendBytes))
+      this.cut('canceled', grpcStatuses.tooLargeToSend(source.sizeBytes, GRPC_LIMITS.sendBytes))
     } else {
       this.#writeHead(source.sizeBytes)
       this.#stream.writeSource(HEAD, source)

@@ -5,8 +5,8 @@ import { TLSSocket } from 'node:tls'
 import { isUnary } from '../../api/invoker/index.js'
 import type { CallMetadata, Status, Timer } from '../../env/index.js'
 import type { GrpcServerOptions } from '../grpc-server.js'
-import { admit } from './admission.js'
-import { grpcText } from './grpc-text.js'
+import { checkGrpcHeaders } from './admission.js'
+import { grpcStatuses } from './grpc-text.js'
 import {
   type ConnectionOwner,
   Http2Connection,
@@ -21,7 +21,7 @@ import { isKnownEncoding } from './framing.js'
 import type { HttpBridge } from './http-bridge.js'
 import { GRPC_LIMITS } from './limits.js'
 import { FieldMetadata } from './metadata.js'
-import type { RaisedWindows } from './raised-windows.js'
+import type { InitialWindowTuner } from './raised-windows.js'
 import { StreamRpc } from './stream-call.js'
 import { UnaryRpc } from './unary-call.js'
 
@@ -30,7 +30,7 @@ export interface ConnectionSetup {
   readonly options: GrpcServerOptions
   readonly batcher: IoBatcher
   readonly server: ServerContext
-  readonly raisedWindows: RaisedWindows
+  readonly raisedWindows: InitialWindowTuner
   readonly http: HttpBridge | undefined
   /** Called when the connection is closed and all its calls have ended. */
   readonly onClosed: (connection: GrpcConnection) => void
@@ -131,7 +131,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
       this.#http.serve(stream, request)
       return
     }
-    const timeoutMs = admit(request)
+    const timeoutMs = checkGrpcHeaders(request)
     if (typeof timeoutMs !== 'number') {
       this.#refuse(stream, request, timeoutMs.httpStatus, timeoutMs.status)
       return
@@ -140,11 +140,11 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     const endpoint = this.server.invoker.find(request.path)
     if (endpoint === undefined) this.#refuse(stream, request, 200, this.#unknown(request.path))
     else if (!isKnownEncoding(request.grpcEncoding)) {
-      this.#refuse(stream, request, 200, grpcText.noDecompressor(request.grpcEncoding ?? ''))
+      this.#refuse(stream, request, 200, grpcStatuses.noDecompressor(request.grpcEncoding ?? ''))
     } else if (isUnary(endpoint)) {
       stream.reader = new UnaryRpc(stream, request, endpoint, this, deadlineMs)
     } else if (this.#setup.options.memory?.hasRoomFor('stream') === false) {
-      this.#refuse(stream, request, 200, grpcText.tooManyStreams)
+      this.#refuse(stream, request, 200, grpcStatuses.tooManyStreams)
     } else {
       const call = new StreamRpc(stream, request, endpoint, this, deadlineMs)
       stream.reader = call
@@ -193,11 +193,11 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
   #unknown(path: string): Status {
     const name = path.slice(1)
     const slash = name.lastIndexOf('/')
-    if (!path.startsWith('/') || slash === -1) return grpcText.malformedMethod(path)
+    if (!path.startsWith('/') || slash === -1) return grpcStatuses.malformedMethod(path)
     const service = name.slice(0, slash)
     return this.server.invoker.hasService(service)
-      ? grpcText.unknownMethod(service, name.slice(slash + 1))
-      : grpcText.unknownService(service)
+      ? grpcStatuses.unknownMethod(service, name.slice(slash + 1))
+      : grpcStatuses.unknownService(service)
   }
 
   /** Sets the keepalive timer. When it fires, pings the client if it has sent nothing for `keepaliveTimeMs`. */

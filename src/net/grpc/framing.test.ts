@@ -1,8 +1,8 @@
 import t from 'tap'
 import { gzipSync } from 'node:zlib'
 import { framed } from '#support/net.js'
-import { encodeText } from './response-fields.js'
-import { MessageReader, isStatus, unpack } from './framing.js'
+import { percentEncodeStatus } from './response-fields.js'
+import { MessageReader, isStatus, decompressMessage } from './framing.js'
 import { GRPC_LIMITS } from './limits.js'
 
 t.test('reads complete messages from bytes cut anywhere', async (t) => {
@@ -61,7 +61,7 @@ t.test('a stream of large messages needs one allocation for each, until one is m
 t.test('decompresses messages', async (t) => {
   const body = Buffer.from('hello')
   const open = (flag: number, encoding: string | undefined, bytes: Buffer, max = 100): string => {
-    const plain = unpack(flag, encoding, bytes, 0, bytes.length, max)
+    const plain = decompressMessage(flag, encoding, bytes, 0, bytes.length, max)
     return isStatus(plain) ? `${plain.code} ${plain.message}` : Buffer.from(plain).toString()
   }
   t.equal(open(1, 'gzip', gzipSync(body)), 'hello')
@@ -77,7 +77,7 @@ t.test('decompresses messages', async (t) => {
 })
 
 t.test('percent-encodes status texts like grpc-go', async (t) => {
-  t.equal(encodeText('etcdserver: "it" is fine ~'), 'etcdserver: "it" is fine ~')
-  t.equal(encodeText('50% ä\n'), '50%25 %C3%A4%0A')
-  t.ok(encodeText('ä'.repeat(100_000)).length < GRPC_LIMITS.statusTextBytes + 10)
+  t.equal(percentEncodeStatus('etcdserver: "it" is fine ~'), 'etcdserver: "it" is fine ~')
+  t.equal(percentEncodeStatus('50% ä\n'), '50%25 %C3%A4%0A')
+  t.ok(percentEncodeStatus('ä'.repeat(100_000)).length < GRPC_LIMITS.statusTextBytes + 10)
 })

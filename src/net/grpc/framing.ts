@@ -3,7 +3,7 @@
 import { gunzipSync } from 'node:zlib'
 import { EMPTY_BYTES, errorCode } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
-import { grpcText } from './grpc-text.js'
+import { grpcStatuses } from './grpc-text.js'
 import { readUint32 } from '../http2/protocol.js'
 
 export const MESSAGE_HEAD_BYTES = 5
@@ -123,7 +123,7 @@ export class MessageReader {
 
   #allows(sizeBytes: number): boolean {
     if (sizeBytes <= this.bytesMax) return true
-    this.problem = grpcText.tooLarge(sizeBytes, this.bytesMax)
+    this.problem = grpcStatuses.tooLarge(sizeBytes, this.bytesMax)
     return false
   }
 }
@@ -133,7 +133,7 @@ export const isKnownEncoding = (encoding: string | undefined): boolean =>
   encoding === undefined || encoding === 'gzip' || encoding === 'identity' || encoding === ''
 
 /** Decompresses a message whose flag byte is not 0. Returns a new buffer, or the status that ends the call. */
-export function unpack(
+export function decompressMessage(
   flag: number,
   encoding: string | undefined,
   bytes: Uint8Array,
@@ -142,12 +142,12 @@ export function unpack(
   bytesMax: number,
 ): Uint8Array | Status {
   if (flag !== 1) return { code: Code.internal, message: `grpc: received unexpected payload format ${flag}` }
-  if (encoding !== 'gzip') return grpcText.notCompressed
+  if (encoding !== 'gzip') return grpcStatuses.notCompressed
   try {
     return gunzipSync(bytes.subarray(start, end), { maxOutputLength: Math.max(bytesMax, 1) })
   } catch (error) {
     const tooLarge = error instanceof RangeError && errorCode(error) === 'ERR_BUFFER_TOO_LARGE'
-    return tooLarge ? grpcText.tooLargeInflated(bytesMax) : grpcText.decompressFailed
+    return tooLarge ? grpcStatuses.tooLargeInflated(bytesMax) : grpcStatuses.decompressFailed
   }
 }
 

@@ -1,20 +1,20 @@
 // Statuses that the gRPC server itself returns, with the texts of grpc-go, which clients of etcd see.
 
 import { Code, type Status } from '../../env/index.js'
-import { quoted, headerText } from './header-text.js'
+import { quoteHeaderValue, headerText } from './header-text.js'
 
 const status = (code: Code, message: string): Status => ({ code, message })
 
 /** The statuses by name. Arguments taken from header fields are raw strings, with one character per byte. */
-export const grpcText = {
+export const grpcStatuses = {
   unknownService: (service: string) => status(Code.unimplemented, `unknown service ${headerText(service)}`),
   unknownMethod: (service: string, method: string) =>
     status(Code.unimplemented, `unknown method ${headerText(method)} for service ${headerText(service)}`),
-  malformedMethod: (path: string) => status(Code.unimplemented, `malformed method name: ${quoted(path)}`),
+  malformedMethod: (path: string) => status(Code.unimplemented, `malformed method name: ${quoteHeaderValue(path)}`),
   badContentType: (contentType: string) =>
-    status(Code.invalidArgument, `invalid gRPC request content-type ${quoted(contentType)}`),
+    status(Code.invalidArgument, `invalid gRPC request content-type ${quoteHeaderValue(contentType)}`),
   notPost: (method: string) =>
-    status(Code.internal, `Received a HEADERS frame with :method ${quoted(method)} which should be POST`),
+    status(Code.internal, `Received a HEADERS frame with :method ${quoteHeaderValue(method)} which should be POST`),
   manyHosts: (authorities: number, hosts: number) =>
     status(
       Code.internal,
@@ -23,7 +23,7 @@ export const grpcText = {
   badBinary: (name: string, value: string, at: number) =>
     status(
       Code.internal,
-      `malformed binary metadata ${quoted(value)} in header ${quoted(name)}: illegal base64 data at input byte ${at}`,
+      `malformed binary metadata ${quoteHeaderValue(value)} in header ${quoteHeaderValue(name)}: illegal base64 data at input byte ${at}`,
     ),
   badTimeout: (reason: string) => status(Code.internal, `malformed grpc-timeout: ${reason}`),
   tooLarge: (sizeBytes: number | string, maxBytes: number) =>
@@ -33,7 +33,7 @@ export const grpcText = {
   tooLargeInflated: (maxBytes: number) =>
     status(Code.resourceExhausted, `grpc: received message after decompression larger than max ${maxBytes}`),
   noDecompressor: (encoding: string) =>
-    status(Code.unimplemented, `grpc: Decompressor is not installed for grpc-encoding ${quoted(encoding)}`),
+    status(Code.unimplemented, `grpc: Decompressor is not installed for grpc-encoding ${quoteHeaderValue(encoding)}`),
   deadline: status(Code.deadlineExceeded, 'context deadline exceeded'),
   canceled: status(Code.canceled, 'context canceled'),
   missingRequest: status(

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { quoted, headerText } from './header-text.js'
+import { quoteHeaderValue, headerText } from './header-text.js'
 
 const latin1 = (text: string): string => Buffer.from(text, 'utf8').toString('latin1')
 
@@ -21,7 +21,7 @@ t.test('quotes values like Go', async (t) => {
     ['\xc0\xaf', '"\\xc0\\xaf"'],
     ['\xe2\x82', '"\\xe2\\x82"'],
   ] as const) {
-    t.equal(quoted(value), expected)
+    t.equal(quoteHeaderValue(value), expected)
   }
 })
 

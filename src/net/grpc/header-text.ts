@@ -23,7 +23,7 @@ const CHARACTER = new RegExp(
 )
 
 /** Quotes a value like Go's `%q`, which etcd's error messages use. */
-export const quoted = (value: string): string => `"${value.replace(CHARACTER, escaped)}"`
+export const quoteHeaderValue = (value: string): string => `"${value.replace(CHARACTER, escaped)}"`
 
 function escaped(bytes: string): string {
   const unit = bytes.charCodeAt(0)

@@ -4,7 +4,7 @@
 //
 // Rejected: pausing the socket. Small requests, pings and window updates would wait behind the large ones.
 
-import type { Allowance, Clock, Timer } from '../../env/index.js'
+import type { MemoryAllowance, Clock, Timer } from '../../env/index.js'
 import { GRPC_LIMITS } from './limits.js'
 
 export interface LargeRequest {
@@ -14,10 +14,10 @@ export interface LargeRequest {
   onReserved(): void
 }
 
-export class LargeRequests {
+export class LargeRequestLimiter {
   readonly #clock: Clock
   readonly #bytesMax: number
-  readonly #allowance: Allowance | undefined
+  readonly #allowance: MemoryAllowance | undefined
   readonly #reserved = new Map<LargeRequest, { readonly sizeBytes: number; readonly sinceMs: number }>()
   /** Sizes of the waiting requests, oldest first. */
   readonly #waiting = new Map<LargeRequest, number>()
@@ -25,7 +25,7 @@ export class LargeRequests {
   /** Timer for `#passSlowSenders`. It runs only while requests wait. */
   #timer: Timer | undefined
 
-  constructor(clock: Clock, bytesMax: number, allowance?: Allowance) {
+  constructor(clock: Clock, bytesMax: number, allowance?: MemoryAllowance) {
     this.#clock = clock
     this.#bytesMax = bytesMax
     this.#allowance = allowance

@@ -10,7 +10,7 @@
 // Rejected: counting only one request per connection. A burst would then exceed the limit and be refused, whereas with
 // a small window it only waits.
 
-import type { Allowance } from '../../env/index.js'
+import type { MemoryAllowance } from '../../env/index.js'
 import { HTTP2_LIMITS, type StreamWindows } from '../http2/index.js'
 import { MESSAGE_HEAD_BYTES } from './framing.js'
 import { GRPC_LIMITS } from './limits.js'
@@ -30,9 +30,9 @@ interface PartialRequests {
   readonly partialBytes: number
 }
 
-export class RaisedWindows {
+export class InitialWindowTuner {
   readonly #requests: PartialRequests
-  readonly #allowance: Allowance | undefined
+  readonly #allowance: MemoryAllowance | undefined
   readonly #raised = new Map<StreamWindows, State>()
   /** Set if a request had to wait since the last check. No window is raised then, as it would soon be lowered again. */
   #isBusy = false
@@ -42,7 +42,7 @@ export class RaisedWindows {
   #isWanted = false
 
   /** `allowance.isFree` tells whether memory is free. If it is missing, no window is ever raised. */
-  constructor(requests: PartialRequests, allowance: Allowance | undefined) {
+  constructor(requests: PartialRequests, allowance: MemoryAllowance | undefined) {
     this.#requests = requests
     this.#allowance = allowance
   }

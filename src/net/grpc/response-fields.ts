@@ -21,7 +21,7 @@ export function trailersOf(status: Status): readonly PreparedField[] {
   if (fields === undefined) {
     fields = [
       new PreparedField('grpc-status', String(status.code)),
-      new PreparedField('grpc-message', encodeText(status.message)),
+      new PreparedField('grpc-message', percentEncodeStatus(status.message)),
     ]
     prepared.set(status, fields)
   }
@@ -38,7 +38,7 @@ export const failureFields = (status: Status, httpStatus = 200): readonly Prepar
 const PERCENT = 0x25
 
 /** Percent-encodes a grpc-message: printable ASCII except `%` stays. */
-export function encodeText(text: string): string {
+export function percentEncodeStatus(text: string): string {
   let plain = text.length <= GRPC_LIMITS.statusTextBytes
   for (let i = 0; i < text.length && plain; i++) plain = isPlain(text.charCodeAt(i))
   if (plain) return text

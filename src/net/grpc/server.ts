@@ -3,14 +3,14 @@
 import type { Socket } from 'node:net'
 import type { Timer } from '../../env/index.js'
 import type { GrpcServer, GrpcServerOptions } from '../grpc-server.js'
-import { HTTP2_LIMITS, OutputTotal, IoBatcher } from '../http2/index.js'
+import { HTTP2_LIMITS, ResponseMemoryBudget, IoBatcher } from '../http2/index.js'
 import type { ServerContext } from './call.js'
 import { GrpcConnection } from './connection.js'
 import { Deadlines } from './deadlines.js'
 import { HttpBridge } from './http-bridge.js'
-import { LargeRequests } from './large-requests.js'
+import { LargeRequestLimiter } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
-import { RaisedWindows } from './raised-windows.js'
+import { InitialWindowTuner } from './raised-windows.js'
 
 export function createGrpcServer(options: GrpcServerOptions): GrpcServer {
   return new OwnGrpcServer(options)
@@ -20,7 +20,7 @@ class OwnGrpcServer implements GrpcServer {
   readonly #options: GrpcServerOptions
   readonly #batcher: IoBatcher
   readonly #context: ServerContext
-  readonly #raisedWindows: RaisedWindows
+  readonly #raisedWindows: InitialWindowTuner
   readonly #http: HttpBridge | undefined
   readonly #connections = new Set<GrpcConnection>()
   #check: Timer | undefined
@@ -31,7 +31,7 @@ class OwnGrpcServer implements GrpcServer {
     this.#options = options
     this.#batcher = new IoBatcher(
       options.clock,
-      new OutputTotal(
+      new ResponseMemoryBudget(
         options.sendQueueBytes,
         () => options.memory?.outputBytesMax() ?? Infinity,
         options.memory?.outputFloorBytes,
@@ -45,7 +45,7 @@ class OwnGrpcServer implements GrpcServer {
       receiveBytesMax: options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
       slices: this.#batcher.slices,
-      largeRequests: new LargeRequests(
+      largeRequests: new LargeRequestLimiter(
         options.clock,
         options.largeRequestBytes ?? Number.POSITIVE_INFINITY,
         options.memory?.largeRequests,
@@ -63,7 +63,7 @@ class OwnGrpcServer implements GrpcServer {
       hasRoomToKeep: () =>
         options.memory?.hasRoomFor(this.#context.keptBytes < GRPC_LIMITS.fewKeptBytes ? 'stream' : 'request') !== false,
     }
-    this.#raisedWindows = new RaisedWindows(
+    this.#raisedWindows = new InitialWindowTuner(
       this.#context,
       options.largeRequestBytes === undefined ? undefined : partialRequests,
     )

@@ -2,7 +2,7 @@
 
 import type { InvokedStream, StreamEndpoint } from '../../api/invoker/index.js'
 import type { CancelCause, Status, StreamHandler, StreamMethod, Steps } from '../../env/index.js'
-import { grpcText } from './grpc-text.js'
+import { grpcStatuses } from './grpc-text.js'
 import type { Http2Stream, Http2Request } from '../http2/index.js'
 import { BaseCall, type ConnectionContext } from './call.js'
 import { MessageReader } from './framing.js'
@@ -211,7 +211,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     const { flag, bytes, start, end } = this.#reader
     this.#reader.forget()
     if (this.#isReceived && this.#method.kind === 'server_stream') return
-    const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
+    const decoded = this.decode(this.#method, flag, bytes, start, end, grpcStatuses.malformedMessage)
     if (decoded === undefined) return
     // The invoker keeps such a request until the call ends (`onlyRequest`), so its memory must be counted.
     const isKept = this.#method.kind === 'server_stream' && !this.isEndless
@@ -228,8 +228,9 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   #endRequests(): void {
     if (this.isEnded || this.#isHalfClosed) return
     this.#isHalfClosed = true
-    if (this.#reader.isPartial) this.cut('canceled', grpcText.cutMessage)
-    else if (!this.#isReceived && this.#method.kind === 'server_stream') this.cut('canceled', grpcText.missingRequest)
+    if (this.#reader.isPartial) this.cut('canceled', grpcStatuses.cutMessage)
+    else if (!this.#isReceived && this.#method.kind === 'server_stream')
+      this.cut('canceled', grpcStatuses.missingRequest)
     else {
       try {
         this.#handler?.onHalfClose()

@@ -1,8 +1,8 @@
 // A call with one request and one response.
 
 import type { InvokedUnary, UnaryEndpoint } from '../../api/invoker/index.js'
-import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
-import { grpcText } from './grpc-text.js'
+import type { ResponseWatcher, CancelCause, Status } from '../../env/index.js'
+import { grpcStatuses } from './grpc-text.js'
 import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.js'
 import { readUint32 } from '../http2/protocol.js'
 import { BaseCall, type ConnectionContext } from './call.js'
@@ -14,12 +14,12 @@ const NO_BYTES = new Uint8Array(0)
 
 export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
   /** Observer of the call's result, set by the invoker. It may decode the request until it has been told the result. */
-  watcher: AnswerWatcher | undefined = undefined
+  watcher: ResponseWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint
   /** Only used for a request that arrives in pieces. */
   #reader: MessageReader | undefined = undefined
   #isReceived = false
-  /** Set while this call has memory reserved in `LargeRequests`, or waits for it there. */
+  /** Set while this call has memory reserved in `LargeRequestLimiter`, or waits for it there. */
   #isLarge = false
   /** The encoded request is `#bytes[#start, #end)`. It is kept only while the call waits to start, or for `watcher`. */
   #bytes: Uint8Array = NO_BYTES
@@ -102,7 +102,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
 
   onEnd(): void {
     if (this.#isReceived || this.isEnded) return
-    this.finish(this.#reader === undefined ? grpcText.missingRequest : grpcText.cutMessage)
+    this.finish(this.#reader === undefined ? grpcStatuses.missingRequest : grpcStatuses.cutMessage)
   }
 
   /** Starts a call that had to wait. */
@@ -181,7 +181,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
 
   /** Decodes the request, and passes it to the invoker. */
   #invoke(flag: number, bytes: Uint8Array, start: number, end: number): void {
-    const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcText.malformedRequest)
+    const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcStatuses.malformedRequest)
     if (received === undefined) return
     if (this.#endpoint.method.endless === true && !this.keepRequest(received.end - received.start)) return
     this.#bytes = received.bytes

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, connect, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
-import { Arrivals } from './arrivals.js'
+import { SharedReadBuffers } from './arrivals.js'
 
 /** A socket accepted by a server, and the client's end of it. */
 const pair = async (t: Test): Promise<{ accepted: Socket; client: Socket }> => {
@@ -25,7 +25,7 @@ const bytesOf = (chunks: readonly Buffer[]): number => chunks.reduce((sum, { len
 t.test('small chunks share their memory and stay unchanged', async (t) => {
   const { accepted, client } = await pair(t)
   const chunks: Buffer[] = []
-  new Arrivals().listen(accepted, (chunk) => chunks.push(chunk))
+  new SharedReadBuffers().listen(accepted, (chunk) => chunks.push(chunk))
   let sent = ''
   for (let i = 0; i < 100; i++) {
     client.write(`piece ${i}.`)
@@ -38,7 +38,7 @@ t.test('small chunks share their memory and stay unchanged', async (t) => {
 })
 
 t.test('reads two sockets at once, more than fits into the memory', async (t) => {
-  const arrivals = new Arrivals()
+  const arrivals = new SharedReadBuffers()
   const ends = [await pair(t), await pair(t)]
   const received = ends.map(({ accepted }) => {
     const chunks: Buffer[] = []
@@ -58,7 +58,7 @@ t.test('delivers unshifted bytes first; a pause stops reading, and the end is re
   accepted.unshift(accepted.read() as Buffer)
   const chunks: Buffer[] = []
   const ended = once(accepted, 'end')
-  new Arrivals().listen(accepted, (chunk) => chunks.push(chunk))
+  new SharedReadBuffers().listen(accepted, (chunk) => chunks.push(chunk))
   client.write('second ')
   await until(() => bytesOf(chunks) === 13)
   accepted.pause()
@@ -76,7 +76,7 @@ t.test('delivers unshifted bytes first; a pause stops reading, and the end is re
 t.test('reads a stream that is not a socket of Node.js as usual', async (t) => {
   const stream = new PassThrough()
   const chunks: Buffer[] = []
-  new Arrivals().listen(stream as unknown as Socket, (chunk) => chunks.push(chunk))
+  new SharedReadBuffers().listen(stream as unknown as Socket, (chunk) => chunks.push(chunk))
   stream.end('all of it')
   await once(stream, 'end')
   t.equal(Buffer.concat(chunks).toString(), 'all of it')

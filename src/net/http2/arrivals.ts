@@ -20,7 +20,7 @@ type OnRead = (sizeBytes: number, buffer: Buffer) => boolean
 type Internals = Record<symbol, unknown> & { readonly _handle?: { useUserBuffer?(buffer: Buffer): void } | null }
 
 /** Read buffers shared by the connections of a server. */
-export class Arrivals {
+export class SharedReadBuffers {
   /** The buffer into which all sockets read. Each read is copied out of it before the next one. */
   readonly #landing = Buffer.allocUnsafeSlow(READ_BYTES)
   #memory = Buffer.allocUnsafeSlow(HTTP2_LIMITS.sharedBytes)

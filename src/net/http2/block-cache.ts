@@ -5,7 +5,7 @@
 const ENTRIES_MAX = 8
 const BLOCK_BYTES_MAX = 64
 
-export class BlockCache<T> {
+export class HeaderBlockCache<T> {
   readonly #blocks: Buffer[] = []
   readonly #values: T[] = []
   #generation = -1

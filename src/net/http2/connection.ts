@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import type { Clock, Steps } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
-import { addressOf } from '../remote.js'
+import { remoteAddressText } from '../remote.js'
 import { HTTP2_PREFACE } from '../sniff.js'
 import { verifiedCommonName } from '../tls/tls-settings.js'
 import { StreamEnd } from './closed-streams.js'
@@ -107,7 +107,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#clock = clock
     this.#batcher = options.batcher
     this.#owner = options.owner
-    this.peer = addressOf(socket)
+    this.peer = remoteAddressText(socket)
     this.lastReceivedMs = clock.monotonicMs()
     this.#output = new Output(socket, options.batcher, clock, () => this.#onOutputTaken())
     this.control = new ControlFrames(this.#output, () => this.onQueued())

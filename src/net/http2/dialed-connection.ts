@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../../env/index.js'
 import { CompressionError, type HeaderField, HpackDecoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_PREFACE } from '../sniff.js'
-import { BlockCache } from './block-cache.js'
+import { HeaderBlockCache } from './block-cache.js'
 import { ControlFrames } from './control-frames.js'
 import { FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, headerFragment } from './header-block.js'
@@ -37,7 +37,7 @@ export interface ResponseReceiver {
   onReset(code: number): void
 }
 
-export interface DialedOwner {
+export interface DialedConnectionOwner {
   /** Called when `hasRoom` or `isLeaving` may have become true; first for the server's SETTINGS. */
   onChanged(): void
   /** Called once, when the socket is closed. Readers of open streams are not told. */
@@ -72,7 +72,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   readonly #socket: Socket
   readonly #clock: Clock
   readonly #batcher: IoBatcher
-  readonly #owner: DialedOwner
+  readonly #owner: DialedConnectionOwner
   readonly #output: Output
   readonly #control: ControlFrames
   readonly #sender: Sender
@@ -81,7 +81,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   readonly #exchanges = new Map<number, DialedStream>()
   /** Streams whose readers wait for `onDrained`. */
   readonly #undrained = new Set<DialedStream>()
-  readonly #blocks = new BlockCache<readonly HeaderField[]>()
+  readonly #blocks = new HeaderBlockCache<readonly HeaderField[]>()
   readonly #windowBytes: number
   #block: HeaderBlock | undefined
   #nextId = 1
@@ -100,7 +100,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     socket: Socket,
     clock: Clock,
     batcher: IoBatcher,
-    owner: DialedOwner,
+    owner: DialedConnectionOwner,
     windowBytes: number = HTTP2_LIMITS.streamWindowBytes,
   ) {
     this.#windowBytes = windowBytes

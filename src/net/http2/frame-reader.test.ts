@@ -1,7 +1,7 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { frame } from '#support/net/http2.js'
-import { EARLY_PIECE, FrameReader } from './frame-reader.js'
+import { PARTIAL_FRAME_FLAG, FrameReader } from './frame-reader.js'
 import { Flag, FrameType } from './protocol.js'
 
 const FRAME_BYTES = 40
@@ -26,7 +26,8 @@ t.test('frames that are cut anywhere arrive unchanged, and full DATA frames are 
       const before = got[id]
       if (isStopped) faults.push(`${id} follows the stop`)
       if (mayBeCut && (bytes.buffer !== input.buffer || start === end)) faults.push(`${id} is copied or empty`)
-      if (before !== undefined && (!mayBeCut || before.flags !== EARLY_PIECE)) faults.push(`${id} has a further piece`)
+      if (before !== undefined && (!mayBeCut || before.flags !== PARTIAL_FRAME_FLAG))
+        faults.push(`${id} has a further piece`)
       isStopped = id === stoppingId
       const payload = Buffer.concat([before?.payload ?? Buffer.of(), bytes.subarray(start, end)])
       if (!isStopped) got[id] = { type, flags, id, payload }

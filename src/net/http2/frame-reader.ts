@@ -5,7 +5,7 @@
 import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
 
 /** Internal flag on all but the last piece of a DATA frame that is passed on in pieces. It never occurs on the wire. */
-export const EARLY_PIECE = 0x100
+export const PARTIAL_FRAME_FLAG = 0x100
 
 export interface FrameSink {
   /** Receives a frame with the read-only payload `bytes[start, end)`. Returning false stops the reader permanently. */
@@ -99,7 +99,7 @@ export class FrameReader {
     this.#missingBytes -= end - pos
     const isLast = this.#missingBytes === 0
     if (isLast) this.#partial = undefined
-    const flags = isLast ? head[4]! : EARLY_PIECE
+    const flags = isLast ? head[4]! : PARTIAL_FRAME_FLAG
     if (!this.#sink.onFrame(FrameType.data, flags, readUint31(head, 5), chunk, pos, end)) this.stop()
     return end
   }

@@ -1,7 +1,7 @@
 export { type ConnectionOwner, Http2Connection } from './connection.js'
 export {
   DialedConnection,
-  type DialedOwner,
+  type DialedConnectionOwner,
   ONLY_HTTP1,
   ProtocolError,
   type ResponseReceiver,
@@ -12,4 +12,4 @@ export { Http2Error } from './protocol.js'
 export type { Http2Request } from './request.js'
 export { type Body, type Http2Stream, type StreamReader, sizeOfBody } from './stream.js'
 export type { StreamWindows } from './stream-windows.js'
-export { OutputTotal } from './output-total.js'
+export { ResponseMemoryBudget } from './output-total.js'

@@ -11,7 +11,7 @@ interface Waiter {
   onQueued(): void
 }
 
-export class OutputTotal {
+export class ResponseMemoryBudget {
   /** Bytes of large responses that have been produced but not sent yet. */
   #pulledBytes = 0
   /** Part of `#pulledBytes` that does not belong to watches. */

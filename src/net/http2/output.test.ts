@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type Clock, REQUEST_MS } from '../../env/index.js'
+import { type Clock, REQUEST_BUDGET_MS } from '../../env/index.js'
 import { realClock } from '#support/net.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { IoBatcher } from './output.js'
@@ -61,7 +61,7 @@ t.test('connections cut off by the deadline go first next turn', async (t) => {
     batcher.add({
       onTurnEnd: () => {
         ended.push(name)
-        time.ms += REQUEST_MS / 2
+        time.ms += REQUEST_BUDGET_MS / 2
       },
     })
   }

@@ -4,9 +4,9 @@
 import type { Socket } from 'node:net'
 import { RingQueue } from '../../base/index.js'
 import { type Clock, type Scheduler, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
-import { Arrivals } from './arrivals.js'
+import { SharedReadBuffers } from './arrivals.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { OutputTotal } from './output-total.js'
+import { ResponseMemoryBudget } from './output-total.js'
 
 /** Size of an output buffer, which limits most writes. */
 export const CHUNK_BYTES = 64 * 1024
@@ -16,7 +16,7 @@ export const CHUNK_BYTES = 64 * 1024
  */
 const FEW_CONNECTIONS = 4
 /** With less free space than this a buffer counts as full. */
-export const ROOM_BYTES_MIN = 1024
+export const BUFFER_FREE_BYTES_MIN = 1024
 const SLOW_FOR_MS = 1000
 /** Entry in `#written` for a buffer that went back to the pool before its write callback ran. */
 const RETURNED = Buffer.alloc(0)
@@ -37,8 +37,8 @@ interface BatchMember {
 export class IoBatcher {
   /** Task queue for work on large messages. It runs after small messages have been written. */
   readonly slices: TaskQueue
-  readonly output: OutputTotal
-  readonly arrivals = new Arrivals()
+  readonly output: ResponseMemoryBudget
+  readonly arrivals = new SharedReadBuffers()
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #reading: TaskQueue
@@ -56,7 +56,7 @@ export class IoBatcher {
   readonly #run = (): void => this.#endTurn()
 
   /** With `alwaysGathers`, output waits for the end of the turn even when few connections have some. */
-  constructor(clock: Clock, output = new OutputTotal(), alwaysGathers = false) {
+  constructor(clock: Clock, output = new ResponseMemoryBudget(), alwaysGathers = false) {
     this.output = output
     this.#clock = clock
     this.#alwaysGathers = alwaysGathers
@@ -214,7 +214,8 @@ export class Output {
    */
   flush(): number {
     const sizeBytes = this.#length
-    if (sizeBytes === 0 || (this.#inFlightBytes > 0 && (this.roomBytes >= ROOM_BYTES_MIN || this.isBlocked))) return 0
+    if (sizeBytes === 0 || (this.#inFlightBytes > 0 && (this.roomBytes >= BUFFER_FREE_BYTES_MIN || this.isBlocked)))
+      return 0
     this.#seal()
     this.#chunk = undefined
     return sizeBytes

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import t from 'tap'
-import { type Clock, REQUEST_MS } from '../../env/index.js'
+import { type Clock, REQUEST_BUDGET_MS } from '../../env/index.js'
 import { HTTP2_PREFACE } from '../sniff.js'
 import { realClock } from '#support/net.js'
 import { Http2Connection } from './connection.js'
@@ -35,7 +35,7 @@ const setup = (chunkMs: number) => {
 }
 
 t.test('a turn reads within its budget, and the next ones continue in order of arrival', async (t) => {
-  const { add, read, endTurn, soon } = setup(REQUEST_MS / 2)
+  const { add, read, endTurn, soon } = setup(REQUEST_BUDGET_MS / 2)
   for (const name of ['a', 'b', 'c', 'd', 'e']) add(name)
   t.same(read, ['a', 'b'])
   t.equal(soon.length, 1)
@@ -49,7 +49,7 @@ t.test('a turn reads within its budget, and the next ones continue in order of a
 })
 
 t.test('reads single chunks at once', async (t) => {
-  const { add, read, sleep, endTurn } = setup(REQUEST_MS / 2)
+  const { add, read, sleep, endTurn } = setup(REQUEST_BUDGET_MS / 2)
   for (let i = 1; i < 20; i++) {
     add(String(i))
     t.equal(read.length, i)
@@ -93,7 +93,7 @@ t.test('pauses a socket at the unread-bytes limit', async (t) => {
         stream.reader = {
           onData: (_bytes, start, end) => {
             received.push(end - start)
-            nowMs += REQUEST_MS // one chunk per turn
+            nowMs += REQUEST_BUDGET_MS // one chunk per turn
           },
           onEnd: () => undefined,
           onReset: () => undefined,

@@ -6,11 +6,11 @@
 
 import type { Clock } from '../../env/index.js'
 import { CompressionError, type HeaderField, HpackDecoder } from '../hpack/index.js'
-import { BlockCache } from './block-cache.js'
+import { HeaderBlockCache } from './block-cache.js'
 import { ClosedStreams, StreamEnd } from './closed-streams.js'
 import type { ControlFrames } from './control-frames.js'
 import { FloodGuard } from './flood-guard.js'
-import { EARLY_PIECE, FrameReader, type FrameSink } from './frame-reader.js'
+import { PARTIAL_FRAME_FLAG, FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error, Flag, FrameType, STREAM_ID_MAX, readUint31, readUint32 } from './protocol.js'
@@ -47,7 +47,7 @@ export class Receiver implements FrameSink {
   readonly #streamsMax: number
   readonly #reader: FrameReader
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
-  readonly #requests = new BlockCache<Http2Request>()
+  readonly #requests = new HeaderBlockCache<Http2Request>()
   readonly #closedStreams = new ClosedStreams()
   readonly #guard: FloodGuard
   readonly #openedMs: number
@@ -218,7 +218,7 @@ export class Receiver implements FrameSink {
    * have reset: an honest client may still have much of that in flight. A frame that arrives in pieces counts once.
    */
   #onLateData(id: number, flags: number, isEmpty: boolean): void {
-    if (flags === EARLY_PIECE) return
+    if (flags === PARTIAL_FRAME_FLAG) return
     if (isEmpty || id > this.lastStreamId || this.#closedStreams.endOf(id) === StreamEnd.byPeer) this.#countIdleFrame()
     else this.#guard.onUse()
   }

@@ -16,7 +16,7 @@
 
 import { RingQueue } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { isSmall } from './send-queue.js'
+import { isSmallSource } from './send-queue.js'
 import type { Http2Stream } from './stream.js'
 
 export class SendOrder {
@@ -69,7 +69,7 @@ export class SendOrder {
     if (source?.isPulling === true) return false
     stream.isReady = true
     if (source === undefined) (queue.sizeBytes <= HTTP2_LIMITS.smallBytes ? this.#small : this.#large).push(stream)
-    else if (isSmall(source)) (source.readyBytes > 0 ? this.#small : this.#urgent).push(stream)
+    else if (isSmallSource(source)) (source.readyBytes > 0 ? this.#small : this.#urgent).push(stream)
     else if (source.readyBytes > 0) this.#pulled.push(stream)
     else (stream.isWatch ? this.#starvedWatches : this.#starvedReads).push(stream)
     return true

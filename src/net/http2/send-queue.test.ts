@@ -4,21 +4,21 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { SourceReader } from '../../api/invoker/index.js'
-import { BLOCK_BYTES, type LentBytes } from '../../base/index.js'
-import { type Blocks, sourceOf } from '../../env/index.js'
+import { BLOCK_BYTES, type PooledBytes } from '../../base/index.js'
+import { type BlockGenerator, createMessageSource } from '../../env/index.js'
 import { SendQueue } from './send-queue.js'
 
 const out = new Uint8Array(BLOCK_BYTES)
 
 /** Returns a queue with a long source, of which `block` has been pulled. */
-function pulled(block: LentBytes): SendQueue {
-  function* produce(rest: LentBytes[]): Blocks {
+function pulled(block: PooledBytes): SendQueue {
+  function* produce(rest: PooledBytes[]): BlockGenerator {
     yield rest.pop()
     return undefined
   }
   const listener = { onPulled: () => undefined, onPullFailed: () => t.fail('the pull failed') }
   const queue = new SendQueue()
-  queue.push(new SourceReader(sourceOf(10 * BLOCK_BYTES, produce([block])), listener))
+  queue.push(new SourceReader(createMessageSource(10 * BLOCK_BYTES, produce([block])), listener))
   queue.source!.pull()
   return queue
 }

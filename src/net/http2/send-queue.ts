@@ -1,15 +1,15 @@
 // Body bytes of one stream that wait to be sent, in order: buffers ("pieces") and lazily produced messages ("sources").
 
-import { type LentBytes, RingQueue } from '../../base/index.js'
+import { type PooledBytes, RingQueue } from '../../base/index.js'
 import { SourceReader } from '../../api/invoker/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 
 /**
  * Reports whether a source is small enough to skip the memory limits for pulling. Its whole size then counts at once.
  */
-export const isSmall = (source: SourceReader): boolean =>
+export const isSmallSource = (source: SourceReader): boolean =>
   source.sizeBytes <= HTTP2_LIMITS.smallBytes && !source.isDeferred
-const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmall(source)
+const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmallSource(source)
 
 export class SendQueue {
   /** All bytes, those that sources have yet to produce included. */
@@ -25,7 +25,7 @@ export class SendQueue {
   countedPulledBytes = 0
   /** Number of periodic checks since this queue last sent bytes; used to detect a stalled stream. */
   idleChecks = 0
-  readonly #items = new RingQueue<LentBytes | SourceReader>(4)
+  readonly #items = new RingQueue<PooledBytes | SourceReader>(4)
   /** Bytes of the first piece that are already sent. */
   #offset = 0
 
@@ -47,7 +47,7 @@ export class SendQueue {
     return source !== undefined && source.leftBytes < source.sizeBytes
   }
 
-  push(item: LentBytes | SourceReader): void {
+  push(item: PooledBytes | SourceReader): void {
     this.#items.push(item)
     const isSource = item instanceof SourceReader
     const sizeBytes = isSource ? item.sizeBytes : item.length

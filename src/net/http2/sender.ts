@@ -4,8 +4,8 @@ import { SourceReader } from '../../api/invoker/index.js'
 import type { MessageSource } from '../../env/index.js'
 import { HpackEncoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, ROOM_BYTES_MIN } from './output.js'
-import { OutputTotal } from './output-total.js'
+import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, BUFFER_FREE_BYTES_MIN } from './output.js'
+import { ResponseMemoryBudget } from './output-total.js'
 import {
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -16,7 +16,7 @@ import {
   writeFrameHead,
 } from './protocol.js'
 import { SendOrder } from './send-order.js'
-import { SendQueue, isSmall } from './send-queue.js'
+import { SendQueue, isSmallSource } from './send-queue.js'
 import { type Body, type Http2Stream, sizeOfBody, type SourceWriter } from './stream.js'
 
 /**
@@ -40,7 +40,7 @@ export class Sender implements SourceWriter {
   idleChecks = 0
   readonly #output: Output
   readonly #owner: SenderOwner
-  readonly #total: OutputTotal
+  readonly #total: ResponseMemoryBudget
   readonly #encoder = new HpackEncoder()
   readonly #order = new SendOrder()
   #window = INITIAL_WINDOW_BYTES
@@ -65,7 +65,7 @@ export class Sender implements SourceWriter {
   /** The stream that holds the most bytes, as of the last search. */
   #largest: Http2Stream | undefined
 
-  constructor(output: Output, owner: SenderOwner, total = new OutputTotal()) {
+  constructor(output: Output, owner: SenderOwner, total = new ResponseMemoryBudget()) {
     this.#total = total
     this.#output = output
     this.#owner = owner
@@ -196,7 +196,7 @@ export class Sender implements SourceWriter {
   writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void {
     const queue = (stream.queue ??= new SendQueue())
     const onPulled = (): void => {
-      if (!isSmall(reader)) this.#pulls--
+      if (!isSmallSource(reader)) this.#pulls--
       this.#count(stream, queue)
       this.#order.add(stream)
       this.#owner.onQueued()
@@ -206,7 +206,7 @@ export class Sender implements SourceWriter {
       {
         onPulled,
         onPullFailed: (status) => {
-          if (!isSmall(reader)) this.#pulls--
+          if (!isSmallSource(reader)) this.#pulls--
           this.#owner.onQueued()
           stream.reader?.onSourceFailed?.(status)
         },
@@ -222,7 +222,7 @@ export class Sender implements SourceWriter {
   dropSources(stream: Http2Stream): void {
     const { queue } = stream
     if (queue === undefined || queue.sourceCount === 0) return
-    if (queue.source?.isPulling === true && !isSmall(queue.source)) this.#pulls--
+    if (queue.source?.isPulling === true && !isSmallSource(queue.source)) this.#pulls--
     queue.dropSources()
     this.#count(stream, queue)
     this.#owner.onQueued()
@@ -258,7 +258,7 @@ export class Sender implements SourceWriter {
     const order = this.#order
     if (order.isEmpty) return false
     let moved = false
-    while (this.#window > 0 && this.#output.roomBytes >= ROOM_BYTES_MIN) {
+    while (this.#window > 0 && this.#output.roomBytes >= BUFFER_FREE_BYTES_MIN) {
       const isLarge = this.canPumpLarge && (order.isLargeOverdue || (withLarge && !order.hasSmall))
       const stream = isLarge ? order.nextLarge() : order.nextSmall()
       if (stream === undefined) break
@@ -320,7 +320,7 @@ export class Sender implements SourceWriter {
   #pull(stream: Http2Stream): boolean {
     const source = stream.queue?.source
     if (source === undefined || stream.isClosed || stream.sendWindow <= 0) return true
-    if (!isSmall(source)) this.#pulls++
+    if (!isSmallSource(source)) this.#pulls++
     return source.pull()
   }
 

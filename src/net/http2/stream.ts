@@ -1,6 +1,6 @@
 // One request and its response on a connection.
 
-import type { LentBytes } from '../../base/index.js'
+import type { PooledBytes } from '../../base/index.js'
 import { closeSource, type MessageSource, type Status, sizeOfParts } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -42,7 +42,7 @@ export interface StreamOwner {
 }
 
 /** Body bytes: one buffer, or several that are sent as if they were concatenated. */
-export type Body = LentBytes | readonly Uint8Array[]
+export type Body = PooledBytes | readonly Uint8Array[]
 
 export const sizeOfBody = (body: Body): number => (body instanceof Uint8Array ? body.length : sizeOfParts(body))
 

@@ -7,7 +7,7 @@ import { index } from '../../base/index.js'
 import { runSeed, seededRandom, until } from '#support/base.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, helloFrame, pingFrame, tracesFrame } from './frames.js'
-import { helloOf } from './handshake.js'
+import { buildHello } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
 import { CLUSTER, connected, entries, join, message, startMember } from '#support/net/peer.js'
 
@@ -93,7 +93,7 @@ t.test(`survives mutated streams, SEED=${SEED}`, async (t) => {
       })
       const frames = random.below(8)
       for (let i = 0; i < frames; i++) {
-        const hello = helloOf(
+        const hello = buildHello(
           dialer as unknown as PeerNetworkOptions,
           lane + 1,
           b.id,

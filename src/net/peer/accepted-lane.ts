@@ -6,12 +6,12 @@ import { Code, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { messageOf, quoratepeer } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
-import { ReceivedBatch, type ReceivedFrame, creditOf } from './frames.js'
-import { PeerCode, ackOf, codeText, historyOf } from './handshake.js'
+import { ReceivedBatch, type ReceivedFrame, frameCreditCost } from './frames.js'
+import { PeerCode, buildHelloAck, codeText, buildHandshakeHistory } from './handshake.js'
 import type { BatchSource, Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerInstruments } from './peer-metrics.js'
-import { type AcceptedControl, Tunnels } from './tunnel.js'
+import { type AcceptedControlLane, Tunnels } from './tunnel.js'
 
 const STREAM_BROKEN = { code: Code.invalidArgument, message: 'peer: not the frames of a member' } as const
 const STREAM_OVERFLOW = { code: Code.resourceExhausted, message: 'peer: sent more than its credit' } as const
@@ -36,7 +36,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #owedBytes = 0
   from: MemberId = NO_MEMBER
   incarnationId = 0n
-  control: AcceptedControl | undefined
+  control: AcceptedControlLane | undefined
 
   constructor(
     context: PeerContext,
@@ -116,7 +116,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   // ---- called by the inbox
 
   onConsumed(batch: ReceivedBatch): void {
-    const credit = creditOf(batch.sizeBytes)
+    const credit = frameCreditCost(batch.sizeBytes)
     this.#heldBytes -= credit
     this.#owedBytes += credit
     if (this.#owedBytes < this.#creditBytes / 4 || this.#isOver) return
@@ -145,9 +145,9 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
       const tunnels = new Tunnels()
       this.control = { hello, tunnels, connect: () => this.#requestCallback(tunnels) }
     }
-    const ack = ackOf(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
+    const ack = buildHelloAck(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
     ack.incarnationId = this.#context.incarnationId
-    this.#reply({ ack: Object.assign(ack, historyOf(this.#context.options, hello.fromId)) })
+    this.#reply({ ack: Object.assign(ack, buildHandshakeHistory(this.#context.options, hello.fromId)) })
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())
   }
 
@@ -167,7 +167,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
       return
     }
     this.#largestBytes = Math.max(this.#largestBytes, batch.sizeBytes)
-    this.#heldBytes += creditOf(batch.sizeBytes)
+    this.#heldBytes += frameCreditCost(batch.sizeBytes)
     this.#inbox.push(this, batch, this.#isControl)
     this.onArriving()
   }

@@ -13,8 +13,15 @@ import {
   type StreamMethod,
 } from '../../env/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
-import { BatchWriter, ReceivedBatch, type ReceivedFrame, creditOf, helloFrame, receivedFrameCodec } from './frames.js'
-import { helloOf } from './handshake.js'
+import {
+  BatchWriter,
+  ReceivedBatch,
+  type ReceivedFrame,
+  frameCreditCost,
+  helloFrame,
+  receivedFrameCodec,
+} from './frames.js'
+import { buildHello } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions } from './options.js'
@@ -71,7 +78,7 @@ function setup() {
   const methods = network.services[0]!.methods
   const open = <Req, Res>(name: string, call: StreamCall<Res>): StreamHandler<Req> =>
     (methods.find((method: Method) => method.name === name) as unknown as StreamMethod<Req, Res>).open(call, MEMBER)
-  const hello = (lane: number) => helloOf({ ...options, memberId: OTHER }, lane, SELF, 5n)
+  const hello = (lane: number) => buildHello({ ...options, memberId: OTHER }, lane, SELF, 5n)
   const lane = (name: 'Control' | 'Append', fields: Partial<quoratepeer.Hello> = {}) => {
     const call = new MemoryCall<quoratepeer.LaneReply>()
     const handler = open<ReceivedFrame, quoratepeer.LaneReply>(name, call)
@@ -103,7 +110,7 @@ t.test('returns credit for decoded batches, a quarter at a time', async (t) => {
   send(frame)
   t.equal(credits().length, 0, 'not before it is decoded')
   await turn()
-  t.equal(credits()[0]?.credit?.addBytes, 4 * creditOf(frame.length))
+  t.equal(credits()[0]?.credit?.addBytes, 4 * frameCreditCost(frame.length))
   await network.close()
 })
 

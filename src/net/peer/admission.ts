@@ -2,11 +2,11 @@
 
 import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
-import { Complaints } from './complaints.js'
+import { ThrottledWarnings } from './complaints.js'
 import type { NetworkHooks, PeerContext } from './context.js'
 import { type ClusterView, Lane, PeerCode, checkHello, refusalLog } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
-import type { AcceptedControl } from './tunnel.js'
+import type { AcceptedControlLane } from './tunnel.js'
 
 /** The list of members, as seen by the handshake. */
 export interface ListedMembers extends Pick<NetworkHooks, 'onOtherOrigin'> {
@@ -34,7 +34,7 @@ export interface AcceptedStream {
   readonly from: MemberId
   readonly incarnationId: bigint
   /** The hello and the callback tunnels, if this stream is an accepted control lane. */
-  readonly control?: AcceptedControl | undefined
+  readonly control?: AcceptedControlLane | undefined
   /** Ends the stream and tells its dialer the reason. Idempotent. */
   goAway(code: PeerCode): void
   /**
@@ -49,14 +49,14 @@ export class AdmittedStreams implements ClusterView {
   /** Streams without a finished handshake. */
   readonly #nameless = new Set<AcceptedStream>()
   readonly #streams = new Map<MemberId, Set<AcceptedStream>>()
-  readonly #complaints: Complaints
+  readonly #complaints: ThrottledWarnings
   isReady = false
   #isClosed = false
 
   constructor(context: PeerContext, members: ListedMembers) {
     this.#context = context
     this.#members = members
-    this.#complaints = new Complaints(context)
+    this.#complaints = new ThrottledWarnings(context)
   }
 
   /** Adds a new stream. False when too many are waiting for their handshake. */
@@ -104,7 +104,7 @@ export class AdmittedStreams implements ClusterView {
     return this.#streams.has(id)
   }
 
-  controlOf(id: MemberId): AcceptedControl | undefined {
+  controlOf(id: MemberId): AcceptedControlLane | undefined {
     for (const { control } of this.#streams.get(id) ?? []) if (control !== undefined) return control
     return undefined
   }

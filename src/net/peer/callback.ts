@@ -16,9 +16,9 @@ import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { Lane, PeerCode, ackOf, codeText } from './handshake.js'
+import { Lane, PeerCode, buildHelloAck, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
-import type { Carrier, Tunnel } from './tunnel.js'
+import type { TunnelTransport, Tunnel } from './tunnel.js'
 
 const { CallbackFrame, CallbackFrameCodec, RaftService } = quoratepeer
 type CallbackFrame = quoratepeer.CallbackFrame
@@ -28,7 +28,7 @@ const PATH = `/${RaftService.name}/${RaftService.methods.callback.name}`
 const frameOf = (fields: Partial<CallbackFrame>): CallbackFrame => Object.assign(new CallbackFrame(), fields)
 
 /** The dialling end: calls a member back, and lets our gRPC server serve the tunnel. */
-export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
+export class DialedCallback implements CallListener<CallbackFrame>, TunnelTransport {
   readonly sendBytesMax = PEER_LIMITS.tunnelPieceBytes
   readonly #context: PeerContext
   readonly #to: MemberId
@@ -89,7 +89,7 @@ export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
 }
 
 /** The accepting end: carries one tunnel that this member has requested. */
-export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedStream, Carrier {
+export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedStream, TunnelTransport {
   readonly lane = Lane.LANE_CALLBACK
   readonly sendBytesMax = PEER_LIMITS.tunnelPieceBytes
   from: MemberId = NO_MEMBER
@@ -127,7 +127,7 @@ export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedS
     const code = this.#admission.admit(this, hello)
     if (code === PeerCode.ACCEPTED) this.#tunnel = this.#admission.controlOf(this.from)?.tunnels.claim()
     const isUnwanted = code === PeerCode.ACCEPTED && this.#tunnel === undefined
-    this.#call.send(frameOf({ ack: ackOf(this.#context.options, isUnwanted ? PeerCode.CLOSING : code, 0) }))
+    this.#call.send(frameOf({ ack: buildHelloAck(this.#context.options, isUnwanted ? PeerCode.CLOSING : code, 0) }))
     if (this.#tunnel === undefined) this.close()
     else this.#tunnel.attach(this)
   }

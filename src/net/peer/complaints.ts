@@ -4,10 +4,10 @@ import type { LogFields } from '../../env/index.js'
 import type { PeerContext } from './context.js'
 
 /** Interval after which the same complaint is logged again. */
-export const COMPLAIN_AGAIN_MS = 30_000
+export const WARNING_REPEAT_MS = 30_000
 const COMPLAINTS_MAX = 256
 
-export class Complaints {
+export class ThrottledWarnings {
   readonly #context: PeerContext
   readonly #saidMs = new Map<string, number>()
 
@@ -15,11 +15,11 @@ export class Complaints {
     this.#context = context
   }
 
-  /** Logs a warning, unless one with the same `key` was logged within `COMPLAIN_AGAIN_MS`. */
+  /** Logs a warning, unless one with the same `key` was logged within `WARNING_REPEAT_MS`. */
   warn(key: string, message: string, fields: LogFields): void {
     const nowMs = this.#context.nowMs()
     const lastMs = this.#saidMs.get(key)
-    if (lastMs !== undefined && nowMs - lastMs < COMPLAIN_AGAIN_MS) return
+    if (lastMs !== undefined && nowMs - lastMs < WARNING_REPEAT_MS) return
     if (this.#saidMs.size >= COMPLAINTS_MAX) this.#saidMs.clear()
     this.#saidMs.set(key, nowMs)
     this.#context.options.logger.warn(message, fields)

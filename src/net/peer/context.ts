@@ -8,14 +8,14 @@ import type { PreparedField } from '../hpack/index.js'
 import { IoBatcher } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
-import { type History, helloOf } from './handshake.js'
+import { type HandshakeHistory, buildHello } from './handshake.js'
 import { dialTunnel } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { messageName } from './messages.js'
-import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.js'
+import type { SupportedEntryKinds, PeerNetworkOptions, TunnelServer } from './options.js'
 import { PeerMetrics } from './peer-metrics.js'
-import { Redials } from './redials.js'
-import type { AcceptedControl } from './tunnel.js'
+import { RedialThrottle } from './redials.js'
+import type { AcceptedControlLane } from './tunnel.js'
 
 /** One way to connect to a member: a URL to dial, or a callback (routes.ts). */
 export interface Route {
@@ -34,7 +34,7 @@ export interface Route {
 export class PeerContext {
   readonly options: PeerNetworkOptions
   readonly metrics: PeerMetrics
-  readonly redials: Redials
+  readonly redials: RedialThrottle
   readonly batches = new BatchWriter()
   /** Distinguishes this process from another one with the same member id. */
   readonly incarnationId: bigint
@@ -60,7 +60,7 @@ export class PeerContext {
     this.options = options
     setMaxListeners(0, this.closed.signal)
     this.metrics = new PeerMetrics(options.metrics, options.memberId)
-    this.redials = new Redials(options.clock)
+    this.redials = new RedialThrottle(options.clock)
     this.incarnationId = options.random.uint64()
     this.queueBytesMax = Math.min(options.queueBytes ?? Infinity, PEER_LIMITS.appendQueueBytes)
     this.readTimeoutMs = options.readTimeoutMs ?? PEER_LIMITS.silenceMs
@@ -89,7 +89,7 @@ export class PeerContext {
 
   /** Returns the first frame of a stream on `route`. */
   hello(lane: number, to: MemberId, route: Route): quoratepeer.Hello {
-    const hello = helloOf(this.options, lane, to, this.incarnationId)
+    const hello = buildHello(this.options, lane, to, this.incarnationId)
     hello.isDetour = route.isDetour
     hello.callsBack = this.callsBackOn(route)
     if (route.connect === undefined) hello.dialedUrl = route.url
@@ -106,7 +106,7 @@ export class PeerContext {
   }
 
   /** Tells whether a member that understands the `known` kinds of log entries can apply this cluster's log. */
-  isEnough(known: KnownEntries): boolean {
+  isEnough(known: SupportedEntryKinds): boolean {
     return this.options.isEnough?.(known) ?? true
   }
 
@@ -141,9 +141,9 @@ export interface NetworkHooks {
    * A handshake with the member, in either direction, was refused because its data has a different origin, as after a
    * restore of only one of the two.
    */
-  onOtherOrigin(id: MemberId, history: History): void
+  onOtherOrigin(id: MemberId, history: HandshakeHistory): void
   /** Returns the control lane that the member has opened to us. */
-  controlOf(id: MemberId): AcceptedControl | undefined
+  controlOf(id: MemberId): AcceptedControlLane | undefined
   /** The process `incarnationId` responds at a listed URL of the member. */
   onListed(id: MemberId, incarnationId: bigint): void
   /** Another running process has been found to use our member ID. */

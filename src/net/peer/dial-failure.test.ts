@@ -1,5 +1,5 @@
 import t from 'tap'
-import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
+import { closedAfterTlsText, connectFailure, handshakeFailure } from './dial-failure.js'
 
 const failed = (code: string, more: object = {}): Error => Object.assign(new Error('as Node.js says'), { code }, more)
 
@@ -29,8 +29,8 @@ t.test('explains handshakes that failed on this side', async (t) => {
 })
 
 t.test('explains connections closed after the handshake', async (t) => {
-  t.equal(closedFailure(undefined), 'remote error: tls: bad certificate')
+  t.equal(closedAfterTlsText(undefined), 'remote error: tls: bad certificate')
   const alert =
     'error:0A:SSL routines:ssl3_read_bytes:tlsv13 alert certificate required:rec_layer_s3.c:1:SSL alert number 116'
-  t.equal(closedFailure(new Error(alert)), 'remote error: tls: certificate required')
+  t.equal(closedAfterTlsText(new Error(alert)), 'remote error: tls: certificate required')
 })

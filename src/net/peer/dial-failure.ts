@@ -1,6 +1,6 @@
 // Explains why a member could not be reached, with Go's texts: operators and tools search the log for them.
 
-import { type TlsError, alertOf, alertText, plainText } from '../tls/handshake-text.js'
+import { type TlsError, alertOf, alertText, opensslErrorText } from '../tls/handshake-text.js'
 
 const SYSTEM: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connect: connection refused',
@@ -17,14 +17,14 @@ export function handshakeFailure(error: TlsError): string {
   const alert = alertOf(code)
   if (alert !== undefined) return alert
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER') return 'tls: first record does not look like a TLS handshake'
-  return code === 'ECONNRESET' ? 'EOF' : plainText(error)
+  return code === 'ECONNRESET' ? 'EOF' : opensslErrorText(error)
 }
 
 /**
  * Explains a connection that the other member closed after the handshake, before its first frame. In TLS 1.3 it checks
  * our certificate only then, and a quorate member closes without an alert when it refuses the certificate.
  */
-export const closedFailure = (error: TlsError | undefined): string =>
+export const closedAfterTlsText = (error: TlsError | undefined): string =>
   alertText(/\balert ([a-z ]+)/.exec(error?.message ?? '')?.[1] ?? 'bad certificate')
 
 /** Explains a connection that could not be made, from the message of its error. */

@@ -6,11 +6,17 @@ import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, isIP } from 'node:net'
 import type { HostPort, MemberAddress } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
-import { DialedConnection, type DialedOwner, ONLY_HTTP1, ProtocolError, type IoBatcher } from '../http2/index.js'
+import {
+  DialedConnection,
+  type DialedConnectionOwner,
+  ONLY_HTTP1,
+  ProtocolError,
+  type IoBatcher,
+} from '../http2/index.js'
 import { memberAddresses } from '../name-lookup.js'
 import { systemSockets } from '../sockets.js'
-import { secured } from '../tls/peer-tls.js'
-import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
+import { startPeerTls } from '../tls/peer-tls.js'
+import { closedAfterTlsText, connectFailure, handshakeFailure } from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'> {
@@ -135,7 +141,7 @@ export class Dial {
     try {
       const { secure, name } = this.#address
       if (this.#options.tunnel !== undefined) await this.#options.tunnel.open(socket)
-      this.#greet(socket, secure ? await secured(socket, this.#options.tls!, name) : socket)
+      this.#greet(socket, secure ? await startPeerTls(socket, this.#options.tls!, name) : socket)
     } catch (error) {
       const failure = handshakeFailure(error as Error)
       this.#onFailed(socket, failure.endsWith('no application protocol') ? `${failure}: ${ONLY_HTTP1}` : failure)
@@ -145,7 +151,7 @@ export class Dial {
   /** Starts HTTP/2 on `carrier`, which is `socket` itself or TLS on top of it. */
   #greet(socket: Socket, carrier: Socket): void {
     const { clock, batcher, windowBytes } = this.#options
-    const owner: DialedOwner = {
+    const owner: DialedConnectionOwner = {
       onChanged: () => {
         if (!this.#sockets.has(socket)) return
         if (this.connection === undefined) this.#keepOnly(socket)
@@ -154,7 +160,8 @@ export class Dial {
       },
       onClosed: (error) => {
         if (this.connection === connection) this.#lose(error?.message ?? 'Connection dropped')
-        else if (carrier !== socket && !(error instanceof ProtocolError)) this.#onFailed(socket, closedFailure(error))
+        else if (carrier !== socket && !(error instanceof ProtocolError))
+          this.#onFailed(socket, closedAfterTlsText(error))
         else this.#onFailed(socket, error?.message ?? 'Failed to connect')
       },
     }

@@ -3,7 +3,7 @@
 import { poison } from '../../base/index.js'
 import { Code, type Codec, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.js'
-import { grpcText } from '../grpc/grpc-text.js'
+import { grpcStatuses } from '../grpc/grpc-text.js'
 import type { HeaderField } from '../hpack/index.js'
 import {
   type Body,
@@ -118,7 +118,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     const messages = this.#messages
     for (let pos = start; pos < end && !this.#isOver && messages.next(bytes, pos, end); pos = messages.pos) {
       if (messages.flag === 0) this.#onMessage(messages)
-      else this.finish(grpcText.notCompressed)
+      else this.finish(grpcStatuses.notCompressed)
     }
     if (messages.problem !== undefined) this.finish(messages.problem)
   }
@@ -131,7 +131,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
 
   onEnd(): void {
     const isCut = this.#status?.code === Code.ok && this.#messages.isPartial
-    this.finish(isCut ? grpcText.cutMessage : (this.#status ?? NO_STATUS))
+    this.finish(isCut ? grpcStatuses.cutMessage : (this.#status ?? NO_STATUS))
   }
 
   onReset(code: number): void {

@@ -10,9 +10,9 @@
 // Rejected: a trial call before every connection, which costs direct links a round trip.
 
 import type { PeerContext, Route } from './context.js'
-import { identifyOn, noGrpc } from './identify.js'
+import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
 
-export class Fallback {
+export class TunnelFallback {
   readonly #context: PeerContext
   readonly #onReturn: (route: Route) => void
   /** Routes that have switched from the tunnel back to gRPC, and on which no lane has opened since. */
@@ -30,7 +30,7 @@ export class Fallback {
    */
   onFailed(route: Route, reason: string, isUncarried: boolean): boolean {
     const triesTunnel = isUncarried && route.connect === undefined
-    route.tunnelCause = triesTunnel ? noGrpc(reason) : undefined
+    route.tunnelCause = triesTunnel ? grpcNotForwardedText(reason) : undefined
     if (!triesTunnel) this.#returned.delete(route)
     return triesTunnel
   }
@@ -40,7 +40,7 @@ export class Fallback {
     // Do not probe again if the last return to gRPC failed. Behind a proxy that buffers responses the short probe
     // succeeds, but a lane never does, so the route would switch back and forth forever.
     if (this.#returned.delete(route) || route.tunnelCause === undefined) return
-    const { identity } = await identifyOn(this.#context, { ...route, tunnelCause: undefined })
+    const { identity } = await identifyPeerOnRoute(this.#context, { ...route, tunnelCause: undefined })
     if (typeof identity === 'string' || route.tunnelCause === undefined) return
     route.tunnelCause = undefined
     this.#returned.add(route)

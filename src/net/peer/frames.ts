@@ -37,7 +37,7 @@ export function messageBytes(message: raftpb.Message): number {
 }
 
 /** Returns the flow-control credit that a frame costs. The fixed overhead also limits the number of tiny frames. */
-export const creditOf = (frameBytes: number): number => frameBytes + 64
+export const frameCreditCost = (frameBytes: number): number => frameBytes + 64
 
 /** Encodes the batches of all lanes of a server. */
 export class BatchWriter {

@@ -3,7 +3,7 @@ import { until } from '#support/base.js'
 import { matches } from '#support/match.js'
 import { clusterId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
-import { type ClusterView, PeerCode, ackOf, helloOf, checkHello } from './handshake.js'
+import { type ClusterView, PeerCode, buildHelloAck, buildHello, checkHello } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
 import { type TestMember, connected, join, message, startMember } from '#support/net/peer.js'
 
@@ -34,9 +34,9 @@ t.test('each check comes before those below it', (t) => {
     adopt: () => false,
     hasOtherIncarnation: () => true,
   }
-  const hello = helloOf(other, 1, 1n as never, 5n)
+  const hello = buildHello(other, 1, 1n as never, 5n)
   t.equal(checkHello(self, hello, 1, open), PeerCode.ACCEPTED)
-  const worst = Object.assign(helloOf(other, 1, 9n as never, 5n), { serverVersion: '3.3.9', clusterId: 8n })
+  const worst = Object.assign(buildHello(other, 1, 9n as never, 5n), { serverVersion: '3.3.9', clusterId: 8n })
   const cluster = { ...everythingWrong }
   const steps: [number, () => void][] = [
     [PeerCode.INCOMPATIBLE_VERSION, () => (worst.serverVersion = '3.4.0')],
@@ -50,10 +50,11 @@ t.test('each check comes before those below it', (t) => {
   ]
   for (const [code, mend] of steps) {
     t.equal(checkHello(self, worst, 1, cluster), code)
-    t.equal(ackOf(self, checkHello(self, worst, 1, cluster), 0).code, code)
+    t.equal(buildHelloAck(self, checkHello(self, worst, 1, cluster), 0).code, code)
     mend()
   }
-  const with_ = (fields: object) => checkHello(self, Object.assign(helloOf(other, 1, 1n as never, 5n), fields), 1, open)
+  const with_ = (fields: object) =>
+    checkHello(self, Object.assign(buildHello(other, 1, 1n as never, 5n), fields), 1, open)
   t.equal(with_({ minClusterVersion: '3.8.0' }), PeerCode.INCOMPATIBLE_VERSION)
   t.equal(with_({ minClusterVersion: '3.7.9' }), PeerCode.ACCEPTED)
   t.equal(with_({ serverVersion: '' }), PeerCode.INCOMPATIBLE_VERSION)
@@ -68,7 +69,7 @@ t.test('each check comes before those below it', (t) => {
     Array.from({ length: 9 }, () => 'http://a:1'),
   ]) {
     t.equal(
-      checkHello(self, Object.assign(helloOf(other, 1, 1n as never, 5n), { peerUrls }), 1, stranger),
+      checkHello(self, Object.assign(buildHello(other, 1, 1n as never, 5n), { peerUrls }), 1, stranger),
       PeerCode.UNKNOWN_MEMBER,
     )
   }

@@ -27,7 +27,7 @@ const TEXTS: Readonly<Record<PeerCode, string>> = {
 /** Describes a code for logs and responses, including unknown codes of newer members. */
 export const codeText = (code: number): string => (TEXTS as Readonly<Record<number, string>>)[code] ?? `code ${code}`
 
-export function helloOf(
+export function buildHello(
   options: PeerNetworkOptions,
   lane: number,
   to: quoratepeer.Hello['toId'],
@@ -44,18 +44,21 @@ export function helloOf(
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
   hello.maxFrameBytes = PEER_LIMITS.frameBytes
-  return Object.assign(hello, failoverOf(options), historyOf(options, to))
+  return Object.assign(hello, failoverOf(options), buildHandshakeHistory(options, to))
 }
 
 /** Handshake fields: the origin of the sender's data, and whether it knows that the receiver has served before. */
-export type History = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
+export type HandshakeHistory = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
 
-export const historyOf = ({ origin, hasServed }: PeerNetworkOptions, to: quoratepeer.Hello['toId']): History => ({
+export const buildHandshakeHistory = (
+  { origin, hasServed }: PeerNetworkOptions,
+  to: quoratepeer.Hello['toId'],
+): HandshakeHistory => ({
   origin: origin ?? '',
   toPast: hasServed === undefined ? Past.PAST_UNTOLD : hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE,
 })
 
-export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: number): quoratepeer.HelloAck {
+export function buildHelloAck(options: PeerNetworkOptions, code: PeerCode, creditBytes: number): quoratepeer.HelloAck {
   const ack = new quoratepeer.HelloAck()
   ack.code = code
   ack.message = codeText(code)
@@ -70,9 +73,9 @@ export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: 
   return Object.assign(ack, failoverOf(options))
 }
 
-export type Failover = Pick<quoratepeer.Hello, 'failsOverFast' | 'leaderPriority' | 'electionMs'>
+export type FailoverHandshakeFields = Pick<quoratepeer.Hello, 'failsOverFast' | 'leaderPriority' | 'electionMs'>
 
-const failoverOf = ({ failsOverFast = false, rank }: PeerNetworkOptions): Failover => ({
+const failoverOf = ({ failsOverFast = false, rank }: PeerNetworkOptions): FailoverHandshakeFields => ({
   failsOverFast,
   leaderPriority: rank?.priority ?? 0,
   electionMs: rank?.electionMs ?? 0,

@@ -22,7 +22,7 @@ import { peerRequestOptions } from '../tls/peer-tls.js'
 import { requestFailure } from './dial-failure.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions, TunnelServer } from './options.js'
-import { type Carrier, Tunnel } from './tunnel.js'
+import { type TunnelTransport, Tunnel } from './tunnel.js'
 
 /** Path of the tunnel's requests. It is under `/raft`, because some proxies forward only etcd's paths. */
 export const TUNNEL_PATH = '/raft/tunnel'
@@ -38,7 +38,7 @@ const BYPASS = 'let the proxy forward TCP, or advertise a URL that bypasses it'
 const tunnelFailure = (cause: string, reason: string): string => `${cause}, and the tunnel through it failed: ${reason}`
 
 /** Returns the error text for a tunnel that timed out. `cause` says why the tunnel was used. */
-export const silentTunnel = (cause = ONLY_HTTP1): string =>
+export const tunnelTimeoutText = (cause = ONLY_HTTP1): string =>
   tunnelFailure(cause, `i/o timeout; if the member runs, turn off response buffering, ${BYPASS}`)
 
 function statusFailure(status: number): string {
@@ -60,7 +60,7 @@ export function dialTunnel(url: string, options: TunnelOptions, cause = ONLY_HTT
 }
 
 /** The client's end of a tunnel: receives through one endless GET, and sends through POSTs. */
-class DialedTunnel implements Carrier {
+class DialedTunnel implements TunnelTransport {
   readonly #url: string
   readonly #options: TunnelOptions
   readonly #tunnel: Tunnel

@@ -14,18 +14,22 @@ import { CONTROL_LANE } from './lane.js'
 type Identity = quoratepeer.HelloAck | string
 
 /** Returns the error text for a gRPC call that a proxy seems to have dropped (`DialedCall.isUncarried`). */
-export const noGrpc = (reason: string): string => `the URL accepts HTTP/2, but gRPC reaches no member (${reason})`
+export const grpcNotForwardedText = (reason: string): string =>
+  `the URL accepts HTTP/2, but gRPC reaches no member (${reason})`
 
 /** Tries gRPC, and then the tunnel if a proxy may be in the way. Never rejects. */
 export async function identify(context: PeerContext, url: string): Promise<Identity> {
   const route = { url, isDetour: false }
-  const { identity, isUncarried } = await identifyOn(context, route)
+  const { identity, isUncarried } = await identifyPeerOnRoute(context, route)
   if (typeof identity !== 'string' || !isUncarried) return identity
-  return (await identifyOn(context, { ...route, tunnelCause: noGrpc(identity) })).identity
+  return (await identifyPeerOnRoute(context, { ...route, tunnelCause: grpcNotForwardedText(identity) })).identity
 }
 
 /** Asks once for the identity of the member on `route`. Never rejects. */
-export function identifyOn(context: PeerContext, route: Route): Promise<{ identity: Identity; isUncarried: boolean }> {
+export function identifyPeerOnRoute(
+  context: PeerContext,
+  route: Route,
+): Promise<{ identity: Identity; isUncarried: boolean }> {
   const { clock, dialTimeoutMs } = context.options
   const { signal } = context.closed
   return new Promise((resolve) => {

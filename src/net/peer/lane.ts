@@ -15,18 +15,18 @@ import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { LinkProbe, Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { DialedCallback } from './callback.js'
-import { COMPLAIN_AGAIN_MS } from './complaints.js'
+import { WARNING_REPEAT_MS } from './complaints.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { sizeOfBody } from '../http2/index.js'
-import { probeFrame, creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
+import { probeFrame, frameCreditCost, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
-import { silentTunnel } from './http-tunnel.js'
+import { tunnelTimeoutText } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { isProposal, isUrgent } from './messages.js'
-import type { KnownEntries } from './options.js'
+import type { SupportedEntryKinds } from './options.js'
 import type { PeerInstruments } from './peer-metrics.js'
 import { Tunnels } from './tunnel.js'
 
@@ -45,7 +45,7 @@ export interface LaneOwner {
    * Asks the member which kinds of log entries its release understands, when its handshake does not say.
    * @throws PeerUnavailable
    */
-  queryRelease(): Promise<KnownEntries>
+  queryRelease(): Promise<SupportedEntryKinds>
   onRoundTrip(seconds: number, driftMs: number): void
 }
 
@@ -117,7 +117,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #wasUncarried = false
   #wasSilent = false
   /** Kinds of entries known to the member at the other end, as far as it has reported them. */
-  #known: KnownEntries = { hasAccounts: false, hasDowngrades: false }
+  #known: SupportedEntryKinds = { hasAccounts: false, hasDowngrades: false }
   /** The stream for which a `#queryRelease` is in progress; prevents a second query. */
   #queried: DialedCall<quoratepeer.LaneReply> | undefined
 
@@ -317,7 +317,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   /** Explains a dial that timed out. */
   #silence(): string {
-    if (this.isOverHttp1) return silentTunnel(this.#route?.tunnelCause)
+    if (this.isOverHttp1) return tunnelTimeoutText(this.#route?.tunnelCause)
     if (this.#channel?.isConnected === true) return 'i/o timeout: the connection was taken, and nothing was answered'
     return `dial ${this.#route?.url}: i/o timeout`
   }
@@ -370,7 +370,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#hooks.onTooOld(this.#owner.id)
   }
 
-  #open(known: KnownEntries, creditBytes: number): void {
+  #open(known: SupportedEntryKinds, creditBytes: number): void {
     const { options } = this.#context
     this.#state = 'open'
     this.#known = known
@@ -423,7 +423,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   #complain(message: string, fields: Readonly<Record<string, unknown>>): void {
     const nowMs = this.#context.nowMs()
-    if (this.#complaint === message && nowMs - this.#complainedMs < COMPLAIN_AGAIN_MS) return
+    if (this.#complaint === message && nowMs - this.#complainedMs < WARNING_REPEAT_MS) return
     this.#complaint = message
     this.#complainedMs = nowMs
     this.#context.options.logger.warn(message, { 'local-member-id': hexId(this.#context.options.memberId), ...fields })
@@ -481,7 +481,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     const frame = this.#context.batches.write(this.#batch, ++this.#seq)
     const frameBytes = sizeOfBody(frame)
     this.#batch.length = 0
-    this.#creditBytes -= creditOf(frameBytes)
+    this.#creditBytes -= frameCreditCost(frameBytes)
     this.#instruments.sentBytes.inc(frameBytes)
     // The backlog is gone, so report the member as unreachable again if another message is dropped.
     if (this.#isReported && queue.length === 0) this.#isReported = false

@@ -8,7 +8,7 @@ import type { PeerContext } from './context.js'
 const DRIFT_MAX_MS = 1000
 const COMPLAIN_AGAIN_MS = 30_000
 /** Interval of warnings about a member that is not connected. */
-export const UNHEALTHY_AGAIN_MS = 5000
+export const UNHEALTHY_LOG_INTERVAL_MS = 5000
 
 export class LinkHealth {
   readonly #context: PeerContext

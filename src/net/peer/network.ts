@@ -7,7 +7,7 @@
 import { type MemberId, ORIGIN_REMEDY, hexId, originText, parseOrigin } from '../../base/index.js'
 import {
   type LinkProbe,
-  type Rank,
+  type LeadershipRank,
   Code,
   type PeerEndpoint,
   type PeerReceiver,
@@ -23,30 +23,37 @@ import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admi
 import { AcceptedCallback } from './callback.js'
 import { type NetworkHooks, PeerContext } from './context.js'
 import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
-import { type History, Past, PeerCode } from './handshake.js'
+import { type HandshakeHistory, Past, PeerCode } from './handshake.js'
 import { identify } from './identify.js'
 import { Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
 import { isForLanes } from './messages.js'
-import type { LinkReport, LinkSurvey, Occupant, PeerNetworkOptions, RaftNetwork, TunnelServer } from './options.js'
+import type {
+  LinkReport,
+  LinkInspector,
+  PeerUrlOccupant,
+  PeerNetworkOptions,
+  RaftNetwork,
+  TunnelServer,
+} from './options.js'
 import { Peer } from './peer.js'
 import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
-import type { AcceptedControl } from './tunnel.js'
+import type { AcceptedControlLane } from './tunnel.js'
 import { LinkDriver, type LinkOwner } from './link-driver.js'
-import { Complaints } from './complaints.js'
+import { ThrottledWarnings } from './complaints.js'
 
 const { RaftService, QueryService } = quoratepeer
 
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new GrpcPeerNetwork(new PeerContext(options))
 
-export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, ListedMembers, LinkOwner {
+export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks, ListedMembers, LinkOwner {
   readonly services: readonly Service[]
-  readonly survey: LinkSurvey = this
+  readonly survey: LinkInspector = this
   readonly #context: PeerContext
   readonly #inbox: Inbox
-  readonly #complaints: Complaints
+  readonly #complaints: ThrottledWarnings
   readonly #admitted: AdmittedStreams
   readonly #peers = new Map<MemberId, Peer>()
   #removed: ReadonlySet<MemberId> = new Set()
@@ -61,7 +68,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   constructor(context: PeerContext) {
     const { options } = context
     this.#context = context
-    this.#complaints = new Complaints(context)
+    this.#complaints = new ThrottledWarnings(context)
     this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
     this.#inbox = new Inbox(options.memberId, options.clock)
@@ -124,7 +131,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     return this.#peers.get(id)?.presence.failsOverFast !== false
   }
 
-  rankOf(id: MemberId): Rank | undefined {
+  rankOf(id: MemberId): LeadershipRank | undefined {
     return this.#peers.get(id)?.presence.rank
   }
 
@@ -177,7 +184,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     return [...this.#peers.values()].filter(({ isStranger }) => !isStranger).map(({ report }) => report)
   }
 
-  async occupantOf(url: string): Promise<Occupant> {
+  async occupantOf(url: string): Promise<PeerUrlOccupant> {
     const { options, incarnationId } = this.#context
     const response = await identify(this.#context, url)
     if (typeof response === 'string' || response.clusterId !== options.clusterId) return 'nobody'
@@ -284,7 +291,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
 
   // ---- called by the links
 
-  controlOf(id: MemberId): AcceptedControl | undefined {
+  controlOf(id: MemberId): AcceptedControlLane | undefined {
     return this.#admitted.controlOf(id)
   }
 
@@ -320,7 +327,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     this.#admitted.goAway(id, PeerCode.INCOMPATIBLE_VERSION)
   }
 
-  onOtherOrigin(id: MemberId, history: History): void {
+  onOtherOrigin(id: MemberId, history: HandshakeHistory): void {
     const { options } = this.#context
     const origin = parseOrigin(history.origin)
     const peer = this.#peers.get(id)

@@ -3,7 +3,7 @@ import t from 'tap'
 import { until } from '#support/base.js'
 import { type UnaryCall, unaryMethod } from '../../env/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
-import type { KnownEntries } from './options.js'
+import type { SupportedEntryKinds } from './options.js'
 import { guardedQueries } from './queries.js'
 import { CLUSTER, connected, join, message, startMember } from '#support/net/peer.js'
 
@@ -16,7 +16,7 @@ const pair = async (
   cluster = { hasAccounts: true },
 ) => {
   let queryCount = 0
-  const isEnough = (known: KnownEntries): boolean =>
+  const isEnough = (known: SupportedEntryKinds): boolean =>
     !cluster.hasAccounts || (known instanceof VersionResponse && known.hasAccounts)
   const handle = (_request: unknown, call: UnaryCall<quoratepeer.VersionResponse>): void => {
     queryCount++

@@ -11,7 +11,7 @@ import type {
   PeerNetwork,
   PeerReceiver,
   Random,
-  Rank,
+  LeadershipRank,
   Service,
 } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
@@ -19,7 +19,7 @@ import type { Sockets } from '../sockets.js'
 import type { PeerDialTls } from '../tls/peer-tls.js'
 
 /** The kinds of log entries that a member's release understands. It would silently skip the others. */
-export type KnownEntries = Pick<quoratepeer.HelloAck, 'hasAccounts' | 'hasDowngrades'>
+export type SupportedEntryKinds = Pick<quoratepeer.HelloAck, 'hasAccounts' | 'hasDowngrades'>
 
 /** The gRPC server of the peer port. */
 export interface TunnelServer {
@@ -54,15 +54,15 @@ export interface LinkReport {
  * The process at a peer URL: this one, another one with its member ID, another member of the cluster, any etcd, or none
  * of these.
  */
-export type Occupant = 'self' | 'twin' | 'member' | 'etcd' | 'nobody'
+export type PeerUrlOccupant = 'self' | 'twin' | 'member' | 'etcd' | 'nobody'
 
 /** Inspects the peer links: for status reports, and for a member whose address has changed. */
-export interface LinkSurvey {
+export interface LinkInspector {
   links(): readonly LinkReport[]
   /**
    * Finds out who responds at `url`. If another process has our ID, this one stops accepting detours. Never rejects.
    */
-  occupantOf(url: string): Promise<Occupant>
+  occupantOf(url: string): Promise<PeerUrlOccupant>
 }
 
 export interface PeerNetworkOptions {
@@ -97,7 +97,7 @@ export interface PeerNetworkOptions {
   readonly localAddress?: string | undefined
   /** Whether this member takes part in fast failover. */
   readonly failsOverFast?: boolean
-  readonly rank?: Rank
+  readonly rank?: LeadershipRank
   /** Lowers `PEER_LIMITS.appendQueueBytes`. */
   readonly queueBytes?: number
   readonly sockets?: Sockets | undefined
@@ -113,7 +113,7 @@ export interface PeerNetworkOptions {
    * Tells whether a member that understands the `known` kinds of log entries can apply this cluster's log. Default:
    * true.
    */
-  readonly isEnough?: (known: KnownEntries) => boolean
+  readonly isEnough?: (known: SupportedEntryKinds) => boolean
   /**
    * Called when another member announces that it proposes a traced request. `request` is read-only, and may share
    * memory with other received data.
@@ -140,7 +140,7 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
   /** Bytes of Raft messages that are queued for sending, on all lanes. */
   readonly queuedBytes?: number
   /** State of the links; undefined in networks without peer ports. */
-  readonly survey?: LinkSurvey
+  readonly survey?: LinkInspector
   /**
    * Starts dialling, and delivering messages to `receiver`. Called once. `server` is the gRPC server that serves
    * `services`. If it is given, this member calls back members that cannot dial it (callback.ts).

@@ -5,15 +5,15 @@ import { type MemberId, type Origin, hexId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
-import { Fallback } from './fallback.js'
+import { TunnelFallback } from './fallback.js'
 import { PeerCode, areUrls } from './handshake.js'
 import { identify } from './identify.js'
 import { APPEND_LANE, CONTROL_LANE, Lane, type LaneOwner } from './lane.js'
 import { PEER_LIMITS } from './limits.js'
-import { LinkHealth, UNHEALTHY_AGAIN_MS } from './link-health.js'
+import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from './link-health.js'
 import { isForAppendLane, isProposal } from './messages.js'
-import type { KnownEntries, LinkReport } from './options.js'
-import { Presence } from './presence.js'
+import type { SupportedEntryKinds, LinkReport } from './options.js'
+import { PeerLiveness } from './presence.js'
 import { QueryLane } from './queries.js'
 import { Routes, type RoutesOwner } from './routes.js'
 
@@ -33,14 +33,14 @@ export class Peer implements LaneOwner, RoutesOwner {
   /** Largest frame that the member accepts, from its last hello. It stays known while the member is down. */
   frameBytesMax: number = PEER_LIMITS.frameBytes
   readonly queries: QueryLane
-  readonly presence: Presence
+  readonly presence: PeerLiveness
   readonly #context: PeerContext
   readonly #hooks: NetworkHooks
   readonly #control: Lane
   readonly #append: Lane
   readonly #health: LinkHealth
   readonly #routes: Routes
-  readonly #fallback: Fallback
+  readonly #fallback: TunnelFallback
   /** Time since which the member has refused us because another process has our ID. */
   #duplicateSinceMs: number | undefined
   /** Set while the member speaks etcd's protocol, so that our lanes to it are not dialled. */
@@ -53,14 +53,14 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.id = id
     this.#urls = urls
     this.#routes = new Routes(this, urls)
-    this.#fallback = new Fallback(context, (route) => {
+    this.#fallback = new TunnelFallback(context, (route) => {
       if (route === this.#control.route) this.onDetour()
     })
     this.isStranger = isStranger
     this.#control = new Lane(context, hooks, this, CONTROL_LANE)
     this.#append = new Lane(context, hooks, this, APPEND_LANE)
     this.queries = new QueryLane(context, id, () => this.routes)
-    this.presence = new Presence(id, hooks)
+    this.presence = new PeerLiveness(id, hooks)
     this.#health = new LinkHealth(context, id)
     this.#probedMs = context.nowMs()
   }
@@ -171,9 +171,9 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#control.check(nowMs, pausedMs)
     this.#append.check(nowMs, pausedMs)
     this.#routes.check(nowMs)
-    if (this.#isResting || nowMs - this.#probedMs < UNHEALTHY_AGAIN_MS) return
+    if (this.#isResting || nowMs - this.#probedMs < UNHEALTHY_LOG_INTERVAL_MS) return
     this.#probedMs = nowMs
-    const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_AGAIN_MS
+    const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_LOG_INTERVAL_MS
     const { failure } = this.#routes
     // If a proxy may have dropped the gRPC dial, log the route's failure, which has both that error and the tunnel's.
     const last = (this.#control.wasUncarried && failure) || this.#control.failure
@@ -280,7 +280,7 @@ export class Peer implements LaneOwner, RoutesOwner {
    * Asks the member which kinds of log entries it understands.
    * @throws PeerUnavailable
    */
-  queryRelease(): Promise<KnownEntries> {
+  queryRelease(): Promise<SupportedEntryKinds> {
     const { name, methods } = quoratepeer.QueryService
     const { dialTimeoutMs } = this.#context.options
     return this.queries.query(name, methods.version, new quoratepeer.VersionRequest(), dialTimeoutMs)

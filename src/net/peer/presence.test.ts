@@ -1,10 +1,10 @@
 import t from 'tap'
 import { memberId } from '../../base/index.js'
-import { Presence } from './presence.js'
+import { PeerLiveness } from './presence.js'
 
 const setup = () => {
   const state = { isHeard: true, reports: 0 }
-  const presence = new Presence(memberId(2n), { hears: () => state.isHeard, onGone: () => void state.reports++ })
+  const presence = new PeerLiveness(memberId(2n), { hears: () => state.isHeard, onGone: () => void state.reports++ })
   presence.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
   return { state, presence }
 }

@@ -4,14 +4,14 @@
 // ended and a dial is refused or closed before the handshake, or when another process has taken its place.
 
 import type { MemberId } from '../../base/index.js'
-import type { Rank } from '../../env/index.js'
+import type { LeadershipRank } from '../../env/index.js'
 import type { NetworkHooks } from './context.js'
-import type { Failover } from './handshake.js'
+import type { FailoverHandshakeFields } from './handshake.js'
 
-export class Presence {
+export class PeerLiveness {
   /** Whether the member takes part in fast failover, as of its last handshake; undefined before the first. */
   failsOverFast: boolean | undefined
-  rank: Rank | undefined
+  rank: LeadershipRank | undefined
   readonly #id: MemberId
   readonly #hooks: Pick<NetworkHooks, 'hears' | 'onGone'>
   #incarnationId = 0n
@@ -23,7 +23,12 @@ export class Presence {
   }
 
   /** Records a handshake with the member. A new incarnation ID means that its previous process has ended. */
-  onMet({ incarnationId, failsOverFast, leaderPriority, electionMs }: Failover & { incarnationId: bigint }): void {
+  onMet({
+    incarnationId,
+    failsOverFast,
+    leaderPriority,
+    electionMs,
+  }: FailoverHandshakeFields & { incarnationId: bigint }): void {
     if (this.#incarnationId !== 0n && this.#incarnationId !== incarnationId) this.#hooks.onGone(this.#id)
     this.#incarnationId = incarnationId
     this.failsOverFast = failsOverFast

@@ -19,7 +19,7 @@ import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { PeerCode, REMOVED_TEXT, codeText } from './handshake.js'
 import { lacksTunnel } from './http-tunnel.js'
-import { identifyOn, noGrpc } from './identify.js'
+import { identifyPeerOnRoute, grpcNotForwardedText } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
 
@@ -243,8 +243,8 @@ export async function queryPeer<Req, Res>(
       if (lacksTunnel(error.message)) throw new PeerUnavailable(error.message, { cause: { code: Code.unimplemented } })
       if (!lane.wasUncarried) throw error
       // Repeat the query only if the tunnel reaches the member and gRPC does not.
-      const isAt = async (route: Route) => typeof (await identifyOn(context, route)).identity !== 'string'
-      const tunneled = { ...routes[0]!, tunnelCause: noGrpc(error.message) }
+      const isAt = async (route: Route) => typeof (await identifyPeerOnRoute(context, route)).identity !== 'string'
+      const tunneled = { ...routes[0]!, tunnelCause: grpcNotForwardedText(error.message) }
       if (!(await isAt(tunneled)) || (await isAt(routes[0]!))) throw error
       routes = [tunneled]
       lane.reroute()

@@ -1,11 +1,14 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
-import { Redials } from './redials.js'
+import { RedialThrottle } from './redials.js'
 
 t.test('secure redials take a turn each, in order; a lone or a plain one does not wait', async (t) => {
   const clock = new HandClock()
   const nextTurn: (() => void)[] = []
-  const redials = new Redials({ after: (ms, run) => clock.after(ms, run), soon: (run) => void nextTurn.push(run) })
+  const redials = new RedialThrottle({
+    after: (ms, run) => clock.after(ms, run),
+    soon: (run) => void nextTurn.push(run),
+  })
   const dialed: string[] = []
   const redial = (url: string) => redials.after(100, url, () => dialed.push(url))
   const turn = (): string[] => {

@@ -8,7 +8,7 @@ import type { Clock, Timer } from '../../env/index.js'
 
 const SECURE = /^(https|unixs):/i
 
-export class Redials {
+export class RedialThrottle {
   readonly #clock: Pick<Clock, 'after' | 'soon'>
   /** Dials that wait for their turn, oldest first; at most one for each lane or stream. */
   readonly #due = new Set<() => void>()

@@ -4,7 +4,7 @@
 import { poison } from '../../base/index.js'
 import { Code, type MemberCall, type ResponseListener, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES } from '../grpc/framing.js'
-import { grpcText } from '../grpc/grpc-text.js'
+import { grpcStatuses } from '../grpc/grpc-text.js'
 import type { HeaderField, PreparedField } from '../hpack/index.js'
 import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
 import { readUint32, writeUint32 } from '../http2/protocol.js'
@@ -115,7 +115,7 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
   onEnd(): void {
     const status = this.#status
     const isCut = status?.code === Code.ok && (this.#restBytes > 0 || this.#head !== undefined)
-    this.finish(isCut ? grpcText.cutMessage : (status ?? brokenOff(NO_STATUS)))
+    this.finish(isCut ? grpcStatuses.cutMessage : (status ?? brokenOff(NO_STATUS)))
   }
 
   onReset(code: number): void {
@@ -124,8 +124,8 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
 
   /** Starts a message whose body begins at `start`. Returns the position of the first unread byte. */
   #onHead(flag: number, sizeBytes: number, bytes: Buffer, start: number, end: number): number {
-    if (flag !== 0) this.finish(grpcText.notCompressed)
-    else if (sizeBytes > this.#receiveBytesMax) this.finish(grpcText.tooLarge(sizeBytes, this.#receiveBytesMax))
+    if (flag !== 0) this.finish(grpcStatuses.notCompressed)
+    else if (sizeBytes > this.#receiveBytesMax) this.finish(grpcStatuses.tooLarge(sizeBytes, this.#receiveBytesMax))
     else if (sizeBytes <= end - start) {
       this.#listener.onMessage(bytes.subarray(start, start + sizeBytes))
       return start + sizeBytes

@@ -1,14 +1,20 @@
 // Receives one snapshot from another member. Chunks wait in a short queue, limited by the sender's window, and are
-// written to storage (a `SnapshotReceipt`) one by one. Each chunk's offset and checksum are verified, and the total
+// written to storage (a `IncomingSnapshotWriter`) one by one. Each chunk's offset and checksum are verified, and the total
 // size.
 
 import { crc32c } from '@node-rs/crc32'
 import { type MemberId, NO_MEMBER, RingQueue, hexId, errorText, formatMs, humanBytes } from '../../base/index.js'
-import { Code, type PeerReceiver, type SnapshotReceipt, type StreamCall, type StreamHandler } from '../../env/index.js'
+import {
+  Code,
+  type PeerReceiver,
+  type IncomingSnapshotWriter,
+  type StreamCall,
+  type StreamHandler,
+} from '../../env/index.js'
 import { MalformedMessage, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
-import { Lane, PeerCode, ackOf, codeText } from './handshake.js'
+import { Lane, PeerCode, buildHelloAck, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 
 const { SnapshotCode, SnapshotReply } = quoratepeer
@@ -18,7 +24,7 @@ interface Transfer {
   /** The sender's estimate of the size. */
   readonly expectedBytes?: number
   /** Writes the snapshot's data to `receipt`, which stores it, and returns the number of bytes. */
-  copy(receipt: SnapshotReceipt): Promise<number>
+  copy(receipt: IncomingSnapshotWriter): Promise<number>
 }
 
 /** State shared by all incoming snapshots of a server. */
@@ -195,7 +201,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     this.incarnationId = hello.incarnationId
     const code = this.#admission.admit(this, hello)
     this.#isAdmitted = code === PeerCode.ACCEPTED
-    this.#call.send(messageOf(SnapshotReply, { ack: ackOf(this.#context.options, code, 0) }))
+    this.#call.send(messageOf(SnapshotReply, { ack: buildHelloAck(this.#context.options, code, 0) }))
     if (!this.#isAdmitted) this.#end()
   }
 
@@ -236,7 +242,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   }
 
   /** Writes and verifies all chunks. */
-  async #copy(receipt: SnapshotReceipt, transferId: bigint): Promise<number> {
+  async #copy(receipt: IncomingSnapshotWriter, transferId: bigint): Promise<number> {
     const { snapshotWindowBytes: windowBytes, snapshotChunkBytes: maxChunkBytes } = PEER_LIMITS
     const accept = messageOf(quoratepeer.SnapshotAccept, {
       transferId,

@@ -7,7 +7,7 @@ import type { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 
 /** The stream that carries a tunnel. */
-export interface Carrier {
+export interface TunnelTransport {
   /** Maximum number of bytes in one `send`. Default: any number. */
   readonly sendBytesMax?: number
   /** Sends `data`, which is valid only during the call. False pauses sending until `Tunnel.onWritable` is called. */
@@ -17,7 +17,7 @@ export interface Carrier {
 }
 
 export class Tunnel extends Duplex {
-  #carrier: Carrier | undefined
+  #carrier: TunnelTransport | undefined
   #isBlocked = true
   #unsent: { readonly data: Uint8Array; readonly done: () => void } | undefined
 
@@ -37,7 +37,7 @@ export class Tunnel extends Duplex {
   }
 
   /** Starts sending; writes wait until then. */
-  attach(carrier: Carrier): void {
+  attach(carrier: TunnelTransport): void {
     this.#carrier = carrier
     this.onWritable()
   }
@@ -117,7 +117,7 @@ export class Tunnels {
 }
 
 /** The control lane that a member has opened to us. */
-export interface AcceptedControl {
+export interface AcceptedControlLane {
   readonly hello: quoratepeer.Hello
   readonly tunnels: Tunnels
   /**

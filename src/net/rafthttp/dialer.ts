@@ -8,7 +8,7 @@ import { type HttpResponse, plainAgent, requestMember, secureAgent } from '../ht
 import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
-import { OWN_PROTOCOL } from './headers.js'
+import { QUORATE_PEER_HEADER } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 
 /** Idle timeout of our keep-alive connections; below the 5 s after which etcd would close them. */
@@ -82,7 +82,7 @@ export class Dialer {
       'X-Etcd-Cluster-ID': hexId(clusterId),
       'X-Raft-To': hexId(to),
       'X-PeerURLs': peerUrls.join(','),
-      ...OWN_PROTOCOL,
+      ...QUORATE_PEER_HEADER,
     }
   }
 

@@ -6,12 +6,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, hexId, memberId } from '../../base/index.js'
 import { isFatal } from '../../env/index.js'
 import { MalformedMessage, type quoratepeer, raftpb } from '../../proto/index.js'
-import type { Complaints } from '../peer/complaints.js'
+import type { ThrottledWarnings } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
 import { PeerCode, areUrls, isCompatible, refusalLog } from '../peer/handshake.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
-import { OWN_PROTOCOL, helloIn, idIn, isFromQuorate } from './headers.js'
+import { QUORATE_PEER_HEADER, helloFromHeaders, parseHeaderId, isFromQuorate } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { RequestBody } from './request-body.js'
 import { receiveSnapshot } from './snapshot-receiver.js'
@@ -25,19 +25,19 @@ export interface EndpointOwner {
   /** Called for each stream and post of an etcd member, before anything that it carries is delivered. */
   onRequest(id: MemberId): void
   /** Returns the member; undefined when the list does not have it. */
-  find(id: MemberId): StreamTaker | undefined
+  find(id: MemberId): RaftStreamAcceptor | undefined
   /** Delivers one message that was posted. False when it is not for this member, or not acceptable from its sender. */
   onPosted(message: raftpb.Message): boolean
 }
 
-export interface StreamTaker {
+export interface RaftStreamAcceptor {
   /** Takes a stream that the member has opened to get our messages. */
   attach(kind: StreamKind, response: ServerResponse): void
 }
 
 export interface EndpointParts {
   readonly context: PeerContext
-  readonly complaints: Complaints
+  readonly complaints: ThrottledWarnings
   readonly snapshots: IncomingSnapshots
 }
 
@@ -52,7 +52,7 @@ export function respond(
 ): boolean {
   const [path = ''] = (request.url ?? '').split('?')
   if (path !== '/raft' && !path.startsWith('/raft/')) return false
-  for (const [name, value] of Object.entries(OWN_PROTOCOL)) response.setHeader(name, value)
+  for (const [name, value] of Object.entries(QUORATE_PEER_HEADER)) response.setHeader(name, value)
   const handler = new RaftRequest(parts, owner, request, response)
   // Most errors are network failures, and only close the connection. A fatal one, thrown while the member handled a
   // posted message, must stop the process.
@@ -103,7 +103,7 @@ class RaftRequest {
     const hello = this.#identify()
     if (hello === undefined) return
     const [, kind, name = ''] = STREAM.exec(path) ?? []
-    const from = idIn(name)
+    const from = parseHeaderId(name)
     // Refuse a quorate member too. The marker header of the response tells it to use quorate's protocol instead.
     if ((kind !== 'message' && kind !== 'msgapp') || isFromQuorate(this.#request.headers)) {
       this.refuse(404, 'invalid path')
@@ -192,7 +192,7 @@ class RaftRequest {
   #identify(): quoratepeer.Hello | undefined {
     const { options } = this.#parts.context
     this.#response.setHeader('X-Etcd-Cluster-ID', hexId(options.clusterId))
-    const hello = helloIn(this.#request)
+    const hello = helloFromHeaders(this.#request)
     if (!isCompatible(options, hello)) {
       this.#refuseHello(412, 'incompatible version', PeerCode.INCOMPATIBLE_VERSION, hello)
     } else if (hello.clusterId !== options.clusterId) {

@@ -3,11 +3,11 @@
 import type { ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
-import { LinkHealth, UNHEALTHY_AGAIN_MS } from '../peer/link-health.js'
+import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from '../peer/link-health.js'
 import type { LinkReport } from '../peer/options.js'
-import { versionIn } from './headers.js'
+import { versionFromHeaders } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
-import { Posts } from './posts.js'
+import { RaftMessagePoster } from './posts.js'
 import { probe, probeTunnel } from './probe.js'
 import type { StreamKind } from './stream-codecs.js'
 import { type StreamReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.js'
@@ -38,7 +38,7 @@ export class EtcdPeer implements EtcdStreamOwner {
   readonly #events: PeerEvents
   readonly #readers: Readonly<Record<StreamKind, EtcdStreamReader>>
   readonly #writers: Readonly<Record<StreamKind, EtcdStreamWriter>>
-  readonly #posts: Posts
+  readonly #posts: RaftMessagePoster
   readonly #health: LinkHealth
   #isEtcd: boolean
   #triedMs: number
@@ -70,7 +70,7 @@ export class EtcdPeer implements EtcdStreamOwner {
       message: new EtcdStreamWriter(context, id, 'message', onLost),
       msgapp: new EtcdStreamWriter(context, id, 'msgapp', onLost),
     }
-    this.#posts = new Posts(context, parts.dialer, this)
+    this.#posts = new RaftMessagePoster(context, parts.dialer, this)
     this.#health = new LinkHealth(context, id)
   }
 
@@ -126,7 +126,7 @@ export class EtcdPeer implements EtcdStreamOwner {
 
   /** Takes a stream that the member has opened to get our messages. */
   attach(kind: StreamKind, response: ServerResponse): void {
-    this.version = versionIn(response.req)
+    this.version = versionFromHeaders(response.req)
     this.#writers[kind].attach(response)
   }
 
@@ -154,7 +154,7 @@ export class EtcdPeer implements EtcdStreamOwner {
       void probe(this.#parts, this.id, this.urls.current, this.#health)
       void probeTunnel(this.#parts, this.id, this.urls.current).then((error) => (this.#tunnelError = error))
     }
-    if (this.activeSinceMs !== undefined || nowMs - this.#complainedMs < UNHEALTHY_AGAIN_MS) return
+    if (this.activeSinceMs !== undefined || nowMs - this.#complainedMs < UNHEALTHY_LOG_INTERVAL_MS) return
     this.#complainedMs = nowMs
     this.#health.reportUnhealthy(this.urls.all, this.#failure)
   }

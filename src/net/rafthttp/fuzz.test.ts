@@ -6,7 +6,7 @@ import { hexId, index, memberId } from '../../base/index.js'
 import { seededRandom, until } from '#support/base.js'
 import { raftpb } from '../../proto/index.js'
 import { connected, entries, message, snapshotMessage } from '#support/net/peer.js'
-import { writeLong } from './stream-codecs.js'
+import { writeLengthPrefixed } from './stream-codecs.js'
 import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const { MessageType } = raftpb
@@ -58,7 +58,7 @@ t.test('survives mutated requests and streams', async (t) => {
     const posted = message(random.below(25), etcd.id, member, { index: index(random.below(9)), entries: list })
     if (path !== '/raft/snapshot') return mutated(Buffer.from(raftpb.MessageCodec.encode(posted)))
     const parts: Uint8Array[] = []
-    writeLong(random.below(5) === 0 ? posted : snapshotMessage(etcd.id, member), parts)
+    writeLengthPrefixed(random.below(5) === 0 ? posted : snapshotMessage(etcd.id, member), parts)
     return mutated(Buffer.concat([...parts, Buffer.alloc(random.below(9000))]))
   }
 

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, NO_TERM } from '../../base/index.js'
 import { type PeerEndpoint, type PeerReceiver, PeerUnavailable, type QueryMethod } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
-import { Complaints } from '../peer/complaints.js'
+import { ThrottledWarnings } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import { isForLanes, isForwarded, isProposal } from '../peer/messages.js'
@@ -15,7 +15,7 @@ import { IncomingSnapshots } from '../peer/snapshot-receiver.js'
 import { LinkDriver, type LinkOwner } from '../peer/link-driver.js'
 import { Dialer } from './dialer.js'
 import { EtcdPeer, type PeerEvents } from './etcd-peer.js'
-import { type EndpointOwner, type StreamTaker, respond } from './endpoints.js'
+import { type EndpointOwner, type RaftStreamAcceptor, respond } from './endpoints.js'
 import { isEtcdAt } from './probe.js'
 import { queryEtcd } from './queries.js'
 import { postSnapshot } from './snapshot-sender.js'
@@ -48,7 +48,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     this.#owner = owner
     this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
-    this.#parts = { context, dialer: new Dialer(context), complaints: new Complaints(context) }
+    this.#parts = { context, dialer: new Dialer(context), complaints: new ThrottledWarnings(context) }
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {
@@ -168,7 +168,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     if (!this.#owner.isLinked(id)) this.#peers.get(id)?.onProtocol(true)
   }
 
-  find(id: MemberId): StreamTaker | undefined {
+  find(id: MemberId): RaftStreamAcceptor | undefined {
     const peer = this.#peers.get(id)
     return peer?.isStranger === false ? peer : undefined
   }

@@ -7,7 +7,7 @@
 // only once, each on a new connection, so that none is lost on a stale one.
 
 import type { ClientRequest } from 'node:http'
-import { type MemberId, RingQueue, piecesOf } from '../../base/index.js'
+import { type MemberId, RingQueue, splitBytes } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { requestFailure } from '../peer/dial-failure.js'
@@ -26,7 +26,7 @@ export interface PostOwner {
   onLost(): void
 }
 
-export class Posts {
+export class RaftMessagePoster {
   readonly #context: PeerContext
   readonly #dialer: Dialer
   readonly #owner: PostOwner
@@ -102,7 +102,7 @@ export class Posts {
     })
     request.setHeader('Content-Type', 'application/protobuf')
     request.setHeader('Content-Length', bytes.length)
-    const pieces = piecesOf(bytes)
+    const pieces = splitBytes(bytes)
     const writeNext = (error?: Error | null): void => {
       if (error || !this.#inFlight.has(request)) return
       timer.cancel()

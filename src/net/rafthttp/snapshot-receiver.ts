@@ -1,7 +1,7 @@
 // Receives a snapshot from an etcd member: the raft message and then the database file, in one request.
 
 import { type MemberId, errorText } from '../../base/index.js'
-import type { SnapshotReceipt } from '../../env/index.js'
+import type { IncomingSnapshotWriter } from '../../env/index.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
@@ -76,7 +76,7 @@ async function receive(
   }
 }
 
-async function copy(receipt: SnapshotReceipt, rest: Uint8Array, body: RequestBody): Promise<number> {
+async function copy(receipt: IncomingSnapshotWriter, rest: Uint8Array, body: RequestBody): Promise<number> {
   let sizeBytes = 0
   for (let chunk: Uint8Array | undefined = rest; chunk !== undefined; chunk = await body.next()) {
     if (chunk.length === 0) continue

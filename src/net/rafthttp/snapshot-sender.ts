@@ -2,7 +2,7 @@
 // server/etcdserver/api/rafthttp/snapshot_sender.go).
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { type MemberId, formatMs, hexId, humanBytes, piecesOf } from '../../base/index.js'
+import { type MemberId, formatMs, hexId, humanBytes, splitBytes } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { requestFailure } from '../peer/dial-failure.js'
@@ -10,7 +10,7 @@ import { PEER_LIMITS } from '../peer/limits.js'
 import type { Dialer } from './dialer.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { readText } from './response-text.js'
-import { writeLong } from './stream-codecs.js'
+import { writeLengthPrefixed } from './stream-codecs.js'
 
 /** Position and bytes of the magic number in a bbolt file. */
 const MAGIC_AT = 16
@@ -53,7 +53,7 @@ export async function postSnapshot(
         // The request starts with the first chunk, because etcd gives up an upload that stalls for 5 s.
         upload = new Upload(context, dialer.request(url, '/raft/snapshot', 'POST', id, true), signal)
         const head: Uint8Array[] = []
-        writeLong(message, head)
+        writeLengthPrefixed(message, head)
         await upload.write(Buffer.concat(head))
       }
       await upload.write(chunk)
@@ -115,7 +115,7 @@ class Upload {
    * @throws Error when the request has ended
    */
   async write(bytes: Uint8Array): Promise<void> {
-    for (const piece of piecesOf(bytes)) {
+    for (const piece of splitBytes(bytes)) {
       const taken = new Promise<void>((resolve, reject) => {
         this.#request.write(piece, (error) => (error ? reject(error) : resolve()))
       })

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { seededRandom, until } from '#support/base.js'
 import { raftpb } from '../../proto/index.js'
 import { Source, type TestMember, TestReceipt, snapshotMessage } from '#support/net/peer.js'
-import { writeLong } from './stream-codecs.js'
+import { writeLengthPrefixed } from './stream-codecs.js'
 import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const MIB = 1024 * 1024
@@ -76,7 +76,7 @@ t.test('receives the message and the file', async (t) => {
   const receipt = new TestReceipt(member)
   const database = Buffer.concat([databaseHead(), seededRandom().bytes(2 * MIB)])
   const parts: Uint8Array[] = []
-  writeLong(snapshotMessage(etcd.id, member), parts)
+  writeLengthPrefixed(snapshotMessage(etcd.id, member), parts)
   const body = Buffer.concat([...parts, database])
   const reply = await etcd.ask(member, 'POST', '/raft/snapshot', {}, body)
   t.equal(reply.status, 204)
@@ -99,7 +99,7 @@ t.test('a file that is cut off is never taken', async (t) => {
   const [member, etcd] = await start(t)
   const receipt = new TestReceipt(member)
   const parts: Uint8Array[] = []
-  writeLong(snapshotMessage(etcd.id, member), parts)
+  writeLengthPrefixed(snapshotMessage(etcd.id, member), parts)
   const body = Buffer.concat([...parts, databaseHead()])
   const cut = etcd.ask(member, 'POST', '/raft/snapshot', { 'Content-Length': String(body.length + 1) }, body)
   cut.catch(() => undefined)

@@ -46,7 +46,7 @@ export const parserOf = (
 ): RecordParser => (kind === 'message' ? messages(onMessage) : appends(from, to, onMessage))
 
 /** Appends a message, preceded by its 8-byte length. Streams and snapshot uploads both use this form. */
-export function writeLong(message: raftpb.Message, parts: Uint8Array[]): void {
+export function writeLengthPrefixed(message: raftpb.Message, parts: Uint8Array[]): void {
   const bytes = raftpb.MessageCodec.encode(message)
   parts.push(numberBytes(bytes.length), bytes)
 }
@@ -56,7 +56,7 @@ export function writeLong(message: raftpb.Message, parts: Uint8Array[]): void {
 const MESSAGE_ENCODER: StreamEncoder = {
   // A link heartbeat is a MsgHeartbeat without `from` and `to`, which Raft itself never sends.
   heartbeat: Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 2, 8, MessageType.MsgHeartbeat),
-  encode: writeLong,
+  encode: writeLengthPrefixed,
 }
 
 function* messages(onMessage: (message: raftpb.Message) => void): RecordParser {
@@ -84,7 +84,7 @@ class AppendEncoder implements StreamEncoder {
     const { term, logTerm, index, entries, commit } = message
     if (index !== this.#index || logTerm !== this.#term || logTerm !== term) {
       parts.push(Uint8Array.of(APPEND))
-      writeLong(message, parts)
+      writeLengthPrefixed(message, parts)
       this.#term = term
       this.#index = lastIndexOf(message)
       return

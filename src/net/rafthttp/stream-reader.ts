@@ -10,13 +10,13 @@ import type { ClientRequest, IncomingMessage } from 'node:http'
 import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { MalformedMessage, type raftpb } from '../../proto/index.js'
-import type { Complaints } from '../peer/complaints.js'
+import type { ThrottledWarnings } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
-import { closedFailure, requestFailure } from '../peer/dial-failure.js'
+import { closedAfterTlsText, requestFailure } from '../peer/dial-failure.js'
 import { REMOVED_TEXT } from '../peer/handshake.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import type { Dialer } from './dialer.js'
-import { speaksEtcd, versionIn } from './headers.js'
+import { speaksEtcd, versionFromHeaders } from './headers.js'
 import { RecordReader } from './records.js'
 import { readText } from './response-text.js'
 import { type StreamKind, parserOf } from './stream-codecs.js'
@@ -42,7 +42,7 @@ export interface EtcdStreamOwner {
 export interface StreamReaderParts {
   readonly context: PeerContext
   readonly dialer: Dialer
-  readonly complaints: Complaints
+  readonly complaints: ThrottledWarnings
 }
 
 export class EtcdStreamReader {
@@ -114,7 +114,7 @@ export class EtcdStreamReader {
       // A reset right after the TLS handshake counts as a refused certificate: if the member now runs quorate, it
       // refuses without a TLS alert.
       const isRefused = isSecured && !this.#isOpen && error.code === 'ECONNRESET'
-      if (isCurrent()) this.#fail(isRefused ? closedFailure(undefined) : requestFailure(error))
+      if (isCurrent()) this.#fail(isRefused ? closedAfterTlsText(undefined) : requestFailure(error))
     })
     request.on('response', (response) => {
       response.on('error', () => undefined) // 'close' follows
@@ -136,7 +136,7 @@ export class EtcdStreamReader {
     this.#isOpen = true
     this.#heardMs = context.nowMs()
     context.options.logger.info('established TCP streaming connection with remote peer', this.#fields())
-    this.#owner.version = versionIn(response)
+    this.#owner.version = versionFromHeaders(response)
     this.#owner.onProtocol(true)
     this.#owner.onOpen(this.#kind)
     response.on('data', (chunk: Buffer) => {

@@ -1,7 +1,7 @@
 // Sends messages on a stream that the other member has opened: the endless response to its request.
 
 import type { ServerResponse } from 'node:http'
-import { type MemberId, RingQueue, hexId, piecesOf } from '../../base/index.js'
+import { type MemberId, RingQueue, hexId, splitBytes } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { messageBytes } from '../peer/frames.js'
@@ -101,7 +101,7 @@ export class EtcdStreamWriter {
     const response = this.#response
     if (response === undefined) return
     this.#context.metrics.of(this.#to).sentBytes.inc(bytes.length)
-    for (const piece of piecesOf(bytes)) this.#unsent.push(piece)
+    for (const piece of splitBytes(bytes)) this.#unsent.push(piece)
     this.#unsentBytes += bytes.length
     if (!response.writableNeedDrain) this.#writeUnsent(response)
   }

@@ -3,14 +3,14 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
-import type { LinkProbe, Rank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
+import type { LinkProbe, LeadershipRank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from '../peer/context.js'
 import { GrpcPeerNetwork } from '../peer/network.js'
 import type {
   LinkReport,
-  LinkSurvey,
-  Occupant,
+  LinkInspector,
+  PeerUrlOccupant,
   PeerNetworkOptions,
   RaftNetwork,
   TunnelServer,
@@ -21,8 +21,8 @@ import { EtcdLinks, type LinksOwner } from './links.js'
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new SwitchedNetwork(new PeerContext(options))
 
-class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
-  readonly survey: LinkSurvey = this
+class SwitchedNetwork implements RaftNetwork, LinkInspector, LinksOwner {
+  readonly survey: LinkInspector = this
   readonly #context: PeerContext
   readonly #own: GrpcPeerNetwork
   readonly #etcd: EtcdLinks
@@ -86,7 +86,7 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     return !this.isEtcd(id) && this.#own.failsOverFast(id)
   }
 
-  rankOf(id: MemberId): Rank | undefined {
+  rankOf(id: MemberId): LeadershipRank | undefined {
     return this.#own.rankOf(id)
   }
 
@@ -116,7 +116,7 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     return this.#own.links().map((link) => (this.isEtcd(link.id) ? (this.#etcd.reportOf(link.id) ?? link) : link))
   }
 
-  async occupantOf(url: string): Promise<Occupant> {
+  async occupantOf(url: string): Promise<PeerUrlOccupant> {
     const occupant = await this.#own.occupantOf(url)
     return occupant === 'nobody' && (await this.#etcd.isEtcdAt(url)) ? 'etcd' : occupant
   }

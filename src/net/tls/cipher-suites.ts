@@ -39,7 +39,7 @@ export const opensslCiphers = (names: readonly string[]): string => {
 }
 
 /** Tells whether one of these TLS 1.2 suites works with the certificate's key type. No names means the defaults. */
-export const suitesFit = (names: readonly string[], certificate: Uint8Array): boolean => {
+export const cipherSuitesMatchKey = (names: readonly string[], certificate: Uint8Array): boolean => {
   const isRsa = new X509Certificate(certificate).publicKey.asymmetricKeyType === 'rsa'
   return opensslCiphers(names)
     .split(':')

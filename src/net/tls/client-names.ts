@@ -80,7 +80,7 @@ async function leadsTo(address: string, dns: readonly string[], names: NameLooku
 }
 
 /** Looks names up with the machine's resolver. */
-export const systemNames: NameLookup = {
+export const systemNameLookup: NameLookup = {
   reverse: async (address) => {
     // Read /etc/hosts ourselves: Node's `reverse` returns only the aliases of a line there, not its first name.
     const listed = systemResolver.listedNames(address)

@@ -84,11 +84,11 @@ export function acceptFailure(error: TlsError, socket: TLSSocket | undefined): s
     return unverifiedText(code) ?? `tls: failed to verify certificate: x509: ${code.toLowerCase().replaceAll('_', ' ')}`
   }
   const { code = '' } = error
-  return FAILURES[code] ?? alertOf(code) ?? plainText(error)
+  return FAILURES[code] ?? alertOf(code) ?? opensslErrorText(error)
 }
 
 /** Returns OpenSSL's message without error numbers and source positions. */
-export const plainText = ({ message, reason }: TlsError): string => {
+export const opensslErrorText = ({ message, reason }: TlsError): string => {
   const text = reason ?? /:error:[0-9A-F]+:[^:]*:[^:]*:([^:]+)/.exec(message)?.[1]
   return text === undefined ? message : `tls: ${text}`
 }

@@ -8,7 +8,7 @@ import { ipBytes } from '../../base/index.js'
 import { Extension, Signature, Usage } from '../../trust/index.js'
 
 /** The subject, names and permitted uses of a certificate. */
-export interface Profile {
+export interface CertificateProfile {
   readonly subject: { readonly commonName: string } | { readonly organization: string }
   /** DNS names and IP addresses; duplicates are kept. */
   readonly hosts: readonly string[]
@@ -20,7 +20,7 @@ export interface Profile {
 
 export interface CertificateRequest {
   /** What to certify: a profile, or an existing certificate whose subject and extensions are copied. */
-  readonly holder: Profile | X509Certificate
+  readonly holder: CertificateProfile | X509Certificate
   /** Replaces the holder's alternative names. */
   readonly hosts?: readonly string[] | undefined
   readonly publicKey: KeyObject
@@ -89,7 +89,7 @@ export async function issueCertificate(request: CertificateRequest, issuer: Issu
   return new X509Certificate(Buffer.from(certificate.toSchema().toBER()))
 }
 
-function encode(profile: Profile, { asn1, pki }: Library): Pick<Pki.Certificate, 'subject' | 'extensions'> {
+function encode(profile: CertificateProfile, { asn1, pki }: Library): Pick<Pki.Certificate, 'subject' | 'extensions'> {
   const { subject, hosts, keyUsages, sides, isCa } = profile
   const name =
     'commonName' in subject

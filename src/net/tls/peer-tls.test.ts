@@ -12,7 +12,7 @@ import { IoBatcher } from '../http2/index.js'
 import { getFromMember, secureAgent } from '../http-client.js'
 import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
-import { type PeerDialTls, peerRequestOptions, secured } from './peer-tls.js'
+import { type PeerDialTls, peerRequestOptions, startPeerTls } from './peer-tls.js'
 import { selfSignedPair } from './self-signed.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { echoService, grpcOptions, path, realClock, textCodec } from '#support/net.js'
@@ -81,7 +81,7 @@ const channelTo = (host: string, tcpPort: number, tls: PeerDialTls, backoffMs: n
   new GrpcChannel({
     clock: realClock,
     endpoint: { target: `${host}:${tcpPort}`, secure: true },
-    credentials: handshakeCredentials((socket) => secured(socket, tls, host)),
+    credentials: handshakeCredentials((socket) => startPeerTls(socket, tls, host)),
     settings: { 'grpc.initial_reconnect_backoff_ms': backoffMs, 'grpc.max_reconnect_backoff_ms': backoffMs },
   })
 

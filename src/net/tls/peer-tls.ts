@@ -5,7 +5,7 @@ import { type Socket, isIP } from 'node:net'
 import type { PeerCertificate, SecureVersion } from 'node:tls'
 import { connectTrusted } from '../../trust/index.js'
 import type { TlsMaterial } from './tls-files.js'
-import { type AllowedNames, REJECTED, hasNames, namesAdmit } from './tls-settings.js'
+import { type AllowedNames, CERT_REJECTED_TEXT, restrictsCertNames, hasAllowedName } from './tls-settings.js'
 
 export interface PeerDialTls extends AllowedNames {
   /** Returns the certificate and key to present, for each connection. Undefined presents none. */
@@ -25,7 +25,7 @@ export interface PeerDialTls extends AllowedNames {
 }
 
 /** Runs the client's TLS handshake for HTTP/2 on a connected socket, with the current certificate, key and CA files. */
-export const secured = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
+export const startPeerTls = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
   new Promise((resolve, reject) => {
     const name = settings.serverName ?? host
     const tls = connectTrusted({
@@ -69,8 +69,8 @@ const contextOf = ({ material, cas, minVersion, maxVersion, ciphers }: PeerDialT
 
 const checks = (settings: PeerDialTls) => ({
   // As in etcd, a list of allowed names forces verification: an unverified certificate could claim any name.
-  rejectUnauthorized: settings.verifyServer || hasNames(settings),
+  rejectUnauthorized: settings.verifyServer || restrictsCertNames(settings),
   otherName: settings.otherName,
   checkCertificate: (certificate: PeerCertificate): Error | undefined =>
-    namesAdmit(certificate, settings) ? undefined : new Error(REJECTED),
+    hasAllowedName(certificate, settings) ? undefined : new Error(CERT_REJECTED_TEXT),
 })

@@ -5,7 +5,7 @@ import { seededRandom, seedsToRun } from '#support/base.js'
 import { rejects } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { revocationList } from '#support/net/tls/der-writer.js'
-import { MalformedDer, serialsIn } from '../../trust/index.js'
+import { MalformedDer, revokedSerialsIn } from '../../trust/index.js'
 import { RevocationFile } from './revocation-file.js'
 
 const lab = new CertificateLab()
@@ -80,7 +80,7 @@ t.test('a changed byte is called malformed, or changes at most one serial number
     const at = random.below(bytes.length)
     bytes[at]! ^= 1 + random.below(255)
     try {
-      const found = [...serialsIn(bytes)]
+      const found = [...revokedSerialsIn(bytes)]
       const lost = serials.filter((serial) => !found.includes(serial.toString(16)))
       outcomes.add(lost.length <= 1 ? 'read' : `SEED=${seed} lost ${lost.length}`)
     } catch (error) {

@@ -1,9 +1,9 @@
 // A certificate revocation list in a file (DER or PEM). It is decoded after each change, spread over several turns.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { COMMENTED_OUT, asError, pemCause, readPem } from '../../base/index.js'
-import { FILE_BYTES_MAX, fileStamp, readOperatorFileNow } from '../../files/index.js'
-import { MalformedDer, serialsIn } from '../../trust/index.js'
+import { PEM_COMMENTED_OUT, asError, pemFailureHint, readPem } from '../../base/index.js'
+import { FILE_BYTES_MAX, fileStamp, readOperatorFileSync } from '../../files/index.js'
+import { MalformedDer, revokedSerialsIn } from '../../trust/index.js'
 
 /** Largest file: about 900,000 entries with 16-byte serial numbers. A larger one counts as unreadable. */
 const BYTES_MAX = 32 * 1024 * 1024
@@ -25,16 +25,16 @@ interface Version {
  * @throws MalformedDer; Error for a broken PEM block, since skipping it would admit revoked certificates
  */
 function* serialsOfFile(bytes: Buffer): Generator<string, void> {
-  if (bytes[0] === DER_START) return yield* serialsIn(bytes)
+  if (bytes[0] === DER_START) return yield* revokedSerialsIn(bytes)
   // PEM has a lower size limit, because it is decoded in one go and blocks the event loop.
   if (bytes.length > FILE_BYTES_MAX) throw new Error(`${MALFORMED} (above ${FILE_BYTES_MAX} bytes it must be in DER)`)
   const pem = readPem(bytes)
-  const broken = pem.skipped.find((cause) => !cause.endsWith(COMMENTED_OUT))
+  const broken = pem.skipped.find((cause) => !cause.endsWith(PEM_COMMENTED_OUT))
   if (broken !== undefined) throw new Error(`${MALFORMED} (skipped the block at ${broken})`)
   const lists = pem.blocks.filter(({ type }) => type === 'X509 CRL')
   if (lists.length === 0)
-    throw new Error(MALFORMED + (pem.blocks.length === 0 ? pemCause(pem) : ' (no PEM block "X509 CRL")'))
-  for (const { der } of lists) yield* serialsIn(der)
+    throw new Error(MALFORMED + (pem.blocks.length === 0 ? pemFailureHint(pem) : ' (no PEM block "X509 CRL")'))
+  for (const { der } of lists) yield* revokedSerialsIn(der)
 }
 
 export class RevocationFile {
@@ -75,7 +75,7 @@ export class RevocationFile {
   #current(): Version {
     const now = fileStamp(this.path)
     if (this.#version?.stamp === now) return this.#version
-    const bytes = readOperatorFileNow(this.path, BYTES_MAX)
+    const bytes = readOperatorFileSync(this.path, BYTES_MAX)
     const version: Version = { stamp: now, serials: new Set(), decoded: undefined, error: undefined }
     this.#version = version
     version.decoded = this.#decode(bytes, version)

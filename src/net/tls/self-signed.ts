@@ -4,7 +4,7 @@ import { generateKeyPairSync } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Clock, Logger } from '../../env/index.js'
-import { type Profile, issueCertificate } from './issue.js'
+import { type CertificateProfile, issueCertificate } from './issue.js'
 
 export interface SelfSignedRequest {
   /** Directory with `cert.pem` and `key.pem`; created when it is missing. */
@@ -14,14 +14,14 @@ export interface SelfSignedRequest {
   readonly validityYears: number
 }
 
-export interface PairFiles {
+export interface KeyPairFiles {
   readonly certFile: string
   readonly keyFile: string
 }
 
 const DAY_MS = 24 * 60 * 60_000
 /** The same subject and uses as in etcd's self-signed certificates. The hosts are added for each server. */
-const PROFILE: Omit<Profile, 'hosts'> = {
+const PROFILE: Omit<CertificateProfile, 'hosts'> = {
   subject: { organization: 'etcd' },
   keyUsages: ['digitalSignature', 'keyEncipherment', 'cRLSign'],
   sides: ['server'],
@@ -35,7 +35,7 @@ const PROFILE: Omit<Profile, 'hosts'> = {
 export async function selfSignedPair(
   { directory, hosts, validityYears }: SelfSignedRequest,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-): Promise<PairFiles> {
+): Promise<KeyPairFiles> {
   if (validityYears === 0) {
     const error = 'selfSignedCertValidity is invalid,it should be greater than 0'
     logger.warn('cannot generate cert', { error })

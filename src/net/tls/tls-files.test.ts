@@ -5,7 +5,7 @@ import { throws } from '#support/match.js'
 import { whileUnreadable } from '#support/host/unreadable.js'
 import { errorText } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
-import { opensslCiphers, suitesFit } from './cipher-suites.js'
+import { opensslCiphers, cipherSuitesMatchKey } from './cipher-suites.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { trustedCas, tlsFiles } from './tls-files.js'
 
@@ -101,9 +101,9 @@ t.test('suites of TLS 1.2 have to fit the key', async (t) => {
   lab.createCa('ca')
   lab.certificate('ca', 'a')
   const certificate = lab.read('a.crt')
-  t.equal(suitesFit([], certificate), true)
-  t.equal(suitesFit(['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256'], certificate), true)
-  t.equal(suitesFit(['TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256', 'TLS_AES_128_GCM_SHA256'], certificate), false)
+  t.equal(cipherSuitesMatchKey([], certificate), true)
+  t.equal(cipherSuitesMatchKey(['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256'], certificate), true)
+  t.equal(cipherSuitesMatchKey(['TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256', 'TLS_AES_128_GCM_SHA256'], certificate), false)
 })
 
 t.test('the last good files stay in use until others can be used', async (t) => {

@@ -3,21 +3,21 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import {
-  COMMENTED_OUT,
+  PEM_COMMENTED_OUT,
   type Pem,
   type PemBlock,
   asError,
-  fileText,
-  keyBlockOf,
-  pemCause,
-  pemText,
+  decodeTextFile,
+  firstPrivateKeyBlock,
+  pemFailureHint,
+  encodePem,
   readPem,
   warnOfPem,
 } from '../../base/index.js'
 import { type Logger, silentLogger } from '../../env/index.js'
-import { fileStamp, readOperatorFileNow } from '../../files/index.js'
+import { fileStamp, readOperatorFileSync } from '../../files/index.js'
 import { withGoKeySizes } from '../../trust/index.js'
-import { type TlsError, plainText } from './handshake-text.js'
+import { type TlsError, opensslErrorText } from './handshake-text.js'
 
 /** A certificate, or a chain, and its private key, both as PEM. */
 export interface TlsMaterial {
@@ -28,7 +28,7 @@ export interface TlsMaterial {
 type TlsLogger = Pick<Logger, 'info' | 'warn'>
 
 /** Logs that TLS files were reloaded or, with `error`, that the new ones are invalid and the old ones stay in use. */
-export function logReplaced(logger: TlsLogger, files: readonly string[], error?: Error): void {
+export function logTlsReload(logger: TlsLogger, files: readonly string[], error?: Error): void {
   if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files })
   else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files, error })
 }
@@ -55,10 +55,10 @@ export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() 
       logger.warn('skipped a PEM block', { file: path, cause: `line ${line}: its type is ${type}, not CERTIFICATE` })
     const cas = file.blocks.filter(isCertificate).map((block) => parseCertificate(block, path).certificate.toString())
     if (cas.length > 0) return cas
-    const error = new Error(`the file holds no certificate${pemCause(file)}`)
+    const error = new Error(`the file holds no certificate${pemFailureHint(file)}`)
     // On a reload, a file without certificates may be half written, so the old CAs stay. But if its CAs are commented
     // out, the operator wants them gone.
-    if (isReload && !file.skipped.some((cause) => cause.endsWith(COMMENTED_OUT))) throw error
+    if (isReload && !file.skipped.some((cause) => cause.endsWith(PEM_COMMENTED_OUT))) throw error
     logger.warn('the CA file trusts nobody', { file: path, error })
     return cas
   })
@@ -74,7 +74,7 @@ function lastGood<T>(
   parse: (contents: readonly Buffer[], isReload: boolean) => T,
 ): () => T {
   const look = (): string => paths.map(fileStamp).join(' ')
-  const read = (): Buffer[] => paths.map((path) => readOperatorFileNow(path))
+  const read = (): Buffer[] => paths.map((path) => readOperatorFileSync(path))
   let parsedStamp = look()
   let value = parse(read(), false)
   let failure = ''
@@ -86,9 +86,9 @@ function lastGood<T>(
       if (contents === undefined) return value
       parsedStamp = stamp
       value = parse(contents, true)
-      logReplaced(logger, paths)
+      logTlsReload(logger, paths)
     } catch (error) {
-      if (String(error) !== failure) logReplaced(logger, paths, asError(error))
+      if (String(error) !== failure) logTlsReload(logger, paths, asError(error))
       failure = String(error)
     }
     return value
@@ -100,7 +100,7 @@ interface PemFile extends Pem {
 }
 
 function pemFileOf(path: string, bytes: Buffer, logger: TlsLogger, mustBeWhole = false): PemFile {
-  if (mustBeWhole && endsWithinBlock(fileText(bytes))) throw new Error('the file ends within a certificate')
+  if (mustBeWhole && endsWithinBlock(decodeTextFile(bytes))) throw new Error('the file ends within a certificate')
   const pem = readPem(bytes)
   warnOfPem(logger, path, bytes, pem)
   return { ...pem, path }
@@ -126,8 +126,8 @@ function pairOf(certFile: PemFile, keyFile: PemFile): TlsMaterial {
   const { publicKey, certificate } = parseCertificate(leaf, certFile.path)
   const problem = keyProblem(publicKey)
   if (problem !== undefined) throw new Error(problem)
-  const cert = Buffer.from(pemText(certFile.blocks.slice(certFile.blocks.indexOf(leaf)).filter(isCertificate)))
-  const key = Buffer.from(pemText([keyBlock(keyFile)]))
+  const cert = Buffer.from(encodePem(certFile.blocks.slice(certFile.blocks.indexOf(leaf)).filter(isCertificate)))
+  const key = Buffer.from(encodePem([keyBlock(keyFile)]))
   const privateKey = parseKey(key)
   if (publicKey.asymmetricKeyType !== privateKey.asymmetricKeyType) {
     throw new Error('tls: private key type does not match public key type')
@@ -136,7 +136,7 @@ function pairOf(certFile: PemFile, keyFile: PemFile): TlsMaterial {
   try {
     createSecureContext({ cert, key, ciphers: withGoKeySizes() })
   } catch (error) {
-    throw new Error(plainText(error as TlsError), { cause: error })
+    throw new Error(opensslErrorText(error as TlsError), { cause: error })
   }
   return { cert, key }
 }
@@ -155,7 +155,7 @@ const keyProblem = ({ asymmetricKeyType: type, asymmetricKeyDetails: details }: 
 }
 
 /** Creates an error with Go's `text`, followed by the likely cause in the PEM file, which Go does not report. */
-const lack = (text: string, file: PemFile): Error => new Error(`tls: ${text}${pemCause(file, file.path)}`)
+const lack = (text: string, file: PemFile): Error => new Error(`tls: ${text}${pemFailureHint(file, file.path)}`)
 
 const leafBlock = (file: PemFile): PemBlock => {
   const { blocks } = file
@@ -172,7 +172,7 @@ const leafBlock = (file: PemFile): PemBlock => {
 
 const keyBlock = (file: PemFile): PemBlock => {
   const { blocks } = file
-  const key = keyBlockOf(file)
+  const key = firstPrivateKeyBlock(file)
   if (key?.isEncrypted === true) throw lack('failed to parse private key', file)
   if (key !== undefined) return key
   if (blocks.length === 0) throw lack('failed to find any PEM data in key input', file)
@@ -191,7 +191,7 @@ const parseCertificate = (
   path: string,
 ): { readonly certificate: X509Certificate; readonly publicKey: KeyObject } => {
   try {
-    const certificate = new X509Certificate(pemText([block]))
+    const certificate = new X509Certificate(encodePem([block]))
     return { certificate, publicKey: certificate.publicKey }
   } catch (error) {
     throw new Error(`x509: malformed certificate (${path}: line ${block.line})`, { cause: error })

@@ -3,9 +3,9 @@
 import type { Socket } from 'node:net'
 import { type PeerCertificate, type SecureVersion, TLSSocket } from 'node:tls'
 import { errorText } from '../../base/index.js'
-import { type TrustedCas, clientRefusal, matchesHost } from '../../trust/index.js'
+import { type TrustedCas, clientCertificateError, matchesHost } from '../../trust/index.js'
 import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
-import { addressOf } from '../remote.js'
+import { remoteAddressText } from '../remote.js'
 import type { RevocationFile } from './revocation-file.js'
 import type { TlsMaterial } from './tls-files.js'
 
@@ -36,24 +36,25 @@ export interface TlsSettings extends AllowedNames {
  * Checks a client certificate's chain and names, which needs no waiting. Returns the reason for refusing the client, or
  * undefined to accept it.
  */
-export const refusalOf = (
+export const checkClientCert = (
   socket: TLSSocket,
   cas: TrustedCas,
   settings: TlsSettings,
   revoked?: ReadonlySet<string>,
 ): string | undefined =>
-  clientRefusal(socket, cas, revoked) ?? (namesAdmit(socket.getPeerCertificate(), settings) ? undefined : REJECTED)
+  clientCertificateError(socket, cas, revoked) ??
+  (hasAllowedName(socket.getPeerCertificate(), settings) ? undefined : CERT_REJECTED_TEXT)
 
-/** Like `refusalOf`, but also checks the revocation list, and whether the certificate is valid from that address. */
-export async function lateRefusalOf(
+/** Like `checkClientCert`, but also checks the revocation list, and whether the certificate is valid from that address. */
+export async function checkClientCertAsync(
   socket: TLSSocket,
   cas: TrustedCas,
   settings: TlsSettings,
 ): Promise<string | undefined> {
   try {
-    const refusal = refusalOf(socket, cas, settings, await settings.revoked?.serials())
+    const refusal = checkClientCert(socket, cas, settings, await settings.revoked?.serials())
     if (refusal !== undefined || settings.clientNames === undefined) return refusal
-    const address = addressOf(socket)
+    const address = remoteAddressText(socket)
       .replace(/:\d+$/, '')
       .replace(/^\[|\]$/g, '')
     return await addressRefusal(socket.getPeerCertificate(), address, settings.clientNames)
@@ -62,23 +63,23 @@ export async function lateRefusalOf(
   }
 }
 
-/** Tells whether `lateRefusalOf` has more to check than `refusalOf`. */
-export const checksLate = ({ clientNames, revoked }: TlsSettings): boolean =>
+/** Tells whether `checkClientCertAsync` has more to check than `checkClientCert`. */
+export const needsAsyncCertCheck = ({ clientNames, revoked }: TlsSettings): boolean =>
   clientNames !== undefined || revoked !== undefined
 
 /** Tells whether a verified certificate has one of the allowed names, or whether none is required. */
-export function namesAdmit(certificate: PeerCertificate, allowed: AllowedNames): boolean {
-  if (!hasNames(allowed)) return true
+export function hasAllowedName(certificate: PeerCertificate, allowed: AllowedNames): boolean {
+  if (!restrictsCertNames(allowed)) return true
   // The last of several common names counts, as in Go.
   const commonName = commonNames(certificate).at(-1)
   if (allowed.allowedCommonNames.some((name) => name === commonName)) return true
   return allowed.allowedHostnames.some((host) => matchesHost(alternativeNames(certificate), host))
 }
 
-export const hasNames = ({ allowedCommonNames, allowedHostnames }: AllowedNames): boolean =>
+export const restrictsCertNames = ({ allowedCommonNames, allowedHostnames }: AllowedNames): boolean =>
   allowedCommonNames.length > 0 || allowedHostnames.length > 0
 
-export const REJECTED = 'client certificate authentication failed'
+export const CERT_REJECTED_TEXT = 'client certificate authentication failed'
 
 /**
  * Returns the common name of the client's verified certificate, empty when it has none; undefined without such a

@@ -2,7 +2,7 @@
 
 import { invariant } from '../../base/index.js'
 import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
-import { isWritten, valueText } from './write-message.js'
+import { shouldWriteField, fieldValueJson } from './write-message.js'
 
 /** An object whose closing brace is not written yet. */
 interface OpenObject {
@@ -25,9 +25,9 @@ export class JsonPartWriter {
     const object = this.#open.at(-1)!
     for (const field of object.type.fields) {
       const value = fields[field.name]
-      if (!isWritten(field, value)) continue
+      if (!shouldWriteField(field, value)) continue
       for (const item of field.isList ? (value as readonly unknown[]) : [value])
-        this.#text += leadOf(object, field) + valueText(field, item)
+        this.#text += leadOf(object, field) + fieldValueJson(field, item)
     }
   }
 

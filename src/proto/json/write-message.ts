@@ -6,15 +6,15 @@ export function writeMessage(type: JsonMessageType, message: AnyRecord): string 
   let out = ''
   for (const field of type.fields) {
     const value = message[field.name]
-    if (!isWritten(field, value)) continue
+    if (!shouldWriteField(field, value)) continue
     out += out === '' ? field.firstLabel : field.label
     if (!field.isList) {
-      out += valueText(field, value)
+      out += fieldValueJson(field, value)
       continue
     }
     let mark = '['
     for (const item of value as readonly unknown[]) {
-      out += mark + valueText(field, item)
+      out += mark + fieldValueJson(field, item)
       mark = ','
     }
     out += ']'
@@ -22,14 +22,14 @@ export function writeMessage(type: JsonMessageType, message: AnyRecord): string 
   return out === '' ? '{}' : out + '}'
 }
 
-export function isWritten({ isList, hasPresence }: JsonField, value: unknown): boolean {
+export function shouldWriteField({ isList, hasPresence }: JsonField, value: unknown): boolean {
   if (isList) return (value as readonly unknown[]).length > 0
   if (hasPresence) return value !== undefined
   if (value instanceof Uint8Array) return value.length > 0
   return value !== 0 && value !== 0n && value !== false && value !== ''
 }
 
-export function valueText(field: JsonField, value: unknown): string {
+export function fieldValueJson(field: JsonField, value: unknown): string {
   switch (field.kind) {
     case 'message':
       return writeMessage(field.type, value as AnyRecord)

@@ -18,7 +18,7 @@ const TXN_SUCCESS = (2 << 3) | 2
 const TXN_FAILURE = (3 << 3) | 2
 const OP_TXN = (4 << 3) | 2
 
-export interface DeepRequest {
+export interface FlattenedTxnRequest {
   /** The request with every compare and operation of every branch: for permissions, costs and logs. */
   readonly request: etcdserverpb.InternalRaftRequest
   /** The operations of the chosen branches, in order. */
@@ -26,10 +26,10 @@ export interface DeepRequest {
 }
 
 /**
- * Decodes the request in a log entry. A transaction that is nested too deeply is flattened (`DeepRequest.request`).
+ * Decodes the request in a log entry. A transaction that is nested too deeply is flattened (`FlattenedTxnRequest.request`).
  * @throws MalformedMessage
  */
-export function decodeLogged(data: Uint8Array): etcdserverpb.InternalRaftRequest {
+export function decodeLogEntryRequest(data: Uint8Array): etcdserverpb.InternalRaftRequest {
   try {
     return InternalRaftRequestCodec.decode(data, 0, data.length)
   } catch (error) {
@@ -39,10 +39,10 @@ export function decodeLogged(data: Uint8Array): etcdserverpb.InternalRaftRequest
 }
 
 /**
- * `holds` tells the result of a compare by its position in `DeepRequest.request`.
+ * `holds` tells the result of a compare by its position in `FlattenedTxnRequest.request`.
  * @throws MalformedMessage also for a request without a transaction
  */
-export function readDeepRequest(data: Uint8Array, holds: (position: number) => boolean): DeepRequest {
+export function readDeepRequest(data: Uint8Array, holds: (position: number) => boolean): FlattenedTxnRequest {
   const r = new Reader(data, 0, data.length, DEPTH_MAX)
   while (r.pos < data.length) {
     const before = r.pos

@@ -11,7 +11,7 @@ import type * as v3electionpb from '../generated/v3electionpb.js'
 import type * as v3lockpb from '../generated/v3lockpb.js'
 import type { WireCodec } from '../wire.js'
 import {
-  type Attribute,
+  type SpanAttribute,
   compactionText,
   cutText,
   deleteText,
@@ -20,13 +20,13 @@ import {
   putText,
   rangeAttributes,
   rangeText,
-  text,
+  decodeUtf8Text,
   txnAttributes,
   txnText,
 } from './text.js'
 
 /** The identity that a request requires. Permissions for its keys are checked separately. */
-export type Need =
+export type AuthRequirement =
   /** Anybody may make the request, given permission for its keys. */
   | 'nothing'
   /** Everybody with a token or a client certificate, even one without a name (etcd's `requireAuthInfo`). */
@@ -36,7 +36,7 @@ export type Need =
   | 'root'
 
 /**
- * The members that check the `Need` of a request that goes through Raft. Permissions for keys are always checked when a
+ * The members that check the `AuthRequirement` of a request that goes through Raft. Permissions for keys are always checked when a
  * write is applied.
  */
 type Authorizer =
@@ -77,7 +77,7 @@ export type ClientMethod = MethodNames<
 export type TracedOperation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | 'lease_grant' | 'lease_revoke'
 
 export interface RequestKind<Req = object> {
-  readonly need: Need | ((request: Req) => Need)
+  readonly need: AuthRequirement | ((request: Req) => AuthRequirement)
   readonly authorizedBy?: Authorizer
   /**
    * Visits every range of keys that the request may read or write, in any branch, until the visitor stops it. Returns
@@ -92,7 +92,7 @@ export interface RequestKind<Req = object> {
   readonly text?: (request: Req) => string
   /** Name of the trace span that etcd creates as a child of the gRPC call's span. */
   readonly span?: TracedOperation
-  readonly attributes?: (request: Req) => Attribute[]
+  readonly attributes?: (request: Req) => SpanAttribute[]
   /** Codecs of the request and its response, if log lines state their sizes. */
   readonly codecs?: { readonly request: WireCodec<Req>; readonly response: Pick<WireCodec<never>, 'encode'> }
 }
@@ -122,7 +122,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     text: putText,
     span: 'put',
     codecs: KVService.methods.put,
-    attributes: ({ key }) => [['key', text(key)]],
+    attributes: ({ key }) => [['key', decodeUtf8Text(key)]],
   }),
   row(etcdserverpb.DeleteRangeRequest, {
     need: 'nothing',
@@ -133,8 +133,8 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     span: 'delete_range',
     codecs: KVService.methods.deleteRange,
     attributes: ({ key, rangeEnd }) => [
-      ['range_begin', text(key)],
-      ['range_end', text(rangeEnd)],
+      ['range_begin', decodeUtf8Text(key)],
+      ['range_end', decodeUtf8Text(rangeEnd)],
     ],
   }),
   row(etcdserverpb.TxnRequest, {
@@ -244,37 +244,41 @@ const CLOSED: RequestKind = { need: 'root' }
 
 export const requestKindOf = (request: object): RequestKind => KINDS.get(request.constructor) ?? CLOSED
 
-export function needOf(request: object): Need {
+export function authRequirementOf(request: object): AuthRequirement {
   const { need } = requestKindOf(request)
   return typeof need === 'string' ? need : need(request)
 }
 
 /** Returns the body of a logged request, which is its only message besides the header, and the name of its field. */
-export function fieldOf(request: etcdserverpb.InternalRaftRequest): readonly [name: string, body: object] | undefined {
+export function requestBodyField(
+  request: etcdserverpb.InternalRaftRequest,
+): readonly [name: string, body: object] | undefined {
   for (const [name, value] of Object.entries(request) as [string, unknown][]) {
     if (name !== 'header' && typeof value === 'object' && value !== null) return [name, value]
   }
   return undefined
 }
 
-/** Returns the body like `fieldOf`, with a fast path for the common requests. */
-export const bodyOf = (request: etcdserverpb.InternalRaftRequest): object | undefined =>
+/** Returns the body like `requestBodyField`, with a fast path for the common requests. */
+export const raftRequestBody = (request: etcdserverpb.InternalRaftRequest): object | undefined =>
   request.put ??
   request.txn ??
   request.deleteRange ??
   request.leaseGrant ??
   request.leaseRevoke ??
   request.leaseCheckpoint ??
-  fieldOf(request)?.[1]
+  requestBodyField(request)?.[1]
 
 /** Returns the operations of both branches at any depth: which ones run is known only when they are applied. */
-export const operationsOf = (txn: etcdserverpb.TxnRequest | undefined): readonly etcdserverpb.RequestOp[] =>
+export const allTxnOperations = (txn: etcdserverpb.TxnRequest | undefined): readonly etcdserverpb.RequestOp[] =>
   txn === undefined
     ? []
-    : [...txn.success, ...txn.failure].flatMap((op) => (op.requestTxn === undefined ? op : operationsOf(op.requestTxn)))
+    : [...txn.success, ...txn.failure].flatMap((op) =>
+        op.requestTxn === undefined ? op : allTxnOperations(op.requestTxn),
+      )
 
-export function costOf(request: etcdserverpb.InternalRaftRequest): number {
-  const body = bodyOf(request)
+export function quotaCostOf(request: etcdserverpb.InternalRaftRequest): number {
+  const body = raftRequestBody(request)
   return body === undefined ? 0 : (requestKindOf(body).costBytes?.(body) ?? 0)
 }
 
@@ -326,7 +330,7 @@ export function requestText(request: unknown): string {
 /** Returns the text of a logged request, header first. */
 export function proposalText(request: etcdserverpb.InternalRaftRequest): string {
   const header = `header:<${request.header === undefined ? `ID:${request.id}` : headerText(request.header)}>`
-  const found = fieldOf(request)
+  const found = requestBodyField(request)
   if (found === undefined) return cutText(header)
   const [name, body] = found
   const field = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)

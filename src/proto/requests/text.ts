@@ -9,14 +9,14 @@ const TEXT_MAX = 4096
 type Fields = readonly [name: string, value: string | number | boolean | bigint | Uint8Array][]
 
 /** Attribute of a span. */
-export type Attribute = readonly [name: string, value: string | number | boolean | bigint]
+export type SpanAttribute = readonly [name: string, value: string | number | boolean | bigint]
 
 const decoder = new TextDecoder()
-export const text = (bytes: Uint8Array): string => decoder.decode(bytes)
+export const decodeUtf8Text = (bytes: Uint8Array): string => decoder.decode(bytes)
 
-export const rangeAttributes = (request: etcdserverpb.RangeRequest): Attribute[] => [
-  ['range_begin', text(request.key)],
-  ['range_end', text(request.rangeEnd)],
+export const rangeAttributes = (request: etcdserverpb.RangeRequest): SpanAttribute[] => [
+  ['range_begin', decodeUtf8Text(request.key)],
+  ['range_end', decodeUtf8Text(request.rangeEnd)],
   ['rev', request.revision],
   ['limit', request.limit],
   ['count_only', request.countOnly],
@@ -40,13 +40,13 @@ export const isSerializable = ({ compare, success, failure }: etcdserverpb.TxnRe
 
 const isSerializableRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange?.serializable === true
 
-export function txnAttributes(txn: etcdserverpb.TxnRequest): Attribute[] {
+export function txnAttributes(txn: etcdserverpb.TxnRequest): SpanAttribute[] {
   const { compare, success, failure } = txn
   const keys = success.map(({ requestPut, requestRange, requestDeleteRange }) =>
-    text((requestPut ?? requestRange ?? requestDeleteRange)?.key ?? new Uint8Array()),
+    decodeUtf8Text((requestPut ?? requestRange ?? requestDeleteRange)?.key ?? new Uint8Array()),
   )
   return [
-    ['compare_first_key', text(compare.find(({ key }) => key.length > 0)?.key ?? new Uint8Array())],
+    ['compare_first_key', decodeUtf8Text(compare.find(({ key }) => key.length > 0)?.key ?? new Uint8Array())],
     ['success_first_key', keys.find((key) => key !== '') ?? ''],
     ['success_first_type', typeOf(success[0])],
     ['success_first_lease', success.find(({ requestPut }) => requestPut !== undefined)?.requestPut?.lease ?? -1],

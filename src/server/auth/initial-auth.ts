@@ -2,7 +2,7 @@
 // authentication before clients are served.
 
 import { errorText } from '../../base/index.js'
-import { type AuthStore, FIRST_REVISION, ROOT } from '../../core/auth/index.js'
+import { type AuthStore, FIRST_AUTH_REVISION, ROOT } from '../../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../../api/invoker/index.js'
 import { type ServerCall, type Clock, type EventHistory, MEMBER, type Status, sleep } from '../../env/index.js'
 import type { Member } from '../../member/index.js'
@@ -18,7 +18,7 @@ const UPGRADE_PAUSE_MS = 1000
  * Auth revision after root is created and has its role. A higher one shows that somebody else has changed users or
  * roles, or has disabled authentication.
  */
-const LAST_REVISION = FIRST_REVISION + 2
+const LAST_REVISION = FIRST_AUTH_REVISION + 2
 const TASK = 'create the user root'
 
 type RootPassword = Pick<PasswordFile, 'password' | 'refusal'>

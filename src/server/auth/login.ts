@@ -6,14 +6,14 @@ import {
   type Bcrypt,
   BcryptHasher,
   SimpleTokens,
-  type TokenKeeper,
+  type AuthTokenProvider,
   noTokens,
   openJwtTokens,
-  storedHash,
+  toEtcdBcryptHash,
 } from '../../core/auth/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { LoginParts } from '../../member/index.js'
-import type { WaitingRoom } from '../../env/index.js'
+import type { WaitingCallMemory } from '../../env/index.js'
 import { cpuLimit } from '../../host/index.js'
 import { waitingRoomFor } from '../client-room.js'
 import { HashThreads } from './hash-threads.js'
@@ -54,8 +54,8 @@ async function openTokens(
   { authToken, flags }: LoginConfig,
   { clock, random, logger, fs }: LoginEnvironment,
   authRevision: () => number,
-  room: WaitingRoom,
-): Promise<TokenKeeper> {
+  room: WaitingCallMemory,
+): Promise<AuthTokenProvider> {
   switch (authToken.kind) {
     case 'none':
       return noTokens
@@ -70,5 +70,5 @@ async function openTokens(
 /** Hashes a password synchronously, which blocks the event loop. Each member picks its own salt, as in etcd 3.4. */
 function hashNow(password: string, cost: number): Uint8Array {
   const bcrypt = createRequire(import.meta.url)('@node-rs/bcrypt') as Pick<typeof import('@node-rs/bcrypt'), 'hashSync'>
-  return storedHash(bcrypt.hashSync(password, cost))
+  return toEtcdBcryptHash(bcrypt.hashSync(password, cost))
 }

@@ -1,6 +1,6 @@
 // Reads --quorate-root-password-file.
 
-import { fileText } from '../../base/index.js'
+import { decodeTextFile } from '../../base/index.js'
 import { PASSWORD_BYTES_MAX } from '../../core/auth/index.js'
 import type { FileSystem } from '../../env/index.js'
 import { StartFailed } from '../start-failed.js'
@@ -28,7 +28,7 @@ export async function readRootPassword(fs: Pick<FileSystem, 'readOperatorFile'>,
     .toString()
     .replace(/\r?\n$/, '')
   if (released === '') throw refused(new Error(`${path} is empty`))
-  const lines = fileText(bytes).split('\n')
+  const lines = decodeTextFile(bytes).split('\n')
   const password = lines.filter((line) => line.trim() !== '').join('\n')
   const flaw = flawOf(password)
   return { password, released, refusal: flaw === undefined ? undefined : refused(new Error(`${path} ${flaw}`)) }

@@ -3,7 +3,7 @@ import { recordOf } from '#support/server/bootstrap.js'
 import { EMPTY_BYTES, memberId } from '../../base/index.js'
 import { computeMemberId } from '../../proto/index.js'
 import { loadConfig } from '../config/index.js'
-import { copyRefusal, statedCluster } from './copied-disk.js'
+import { copiedDiskError, configuredCluster } from './copied-disk.js'
 import type { ReplacementRecord } from './replacement-record.js'
 
 /** As releases before 0.9.0 wrote it. */
@@ -38,5 +38,5 @@ const CASES: readonly [string, boolean, string, ReplacementRecord?][] = [
 for (const [name, isCopy, flags, record = NAMED] of CASES) {
   const loaded = loadConfig(['--name=a', ...flags.split(' ')], {}, () => EMPTY_BYTES)
   if (loaded.kind !== 'run') throw new Error(`wrong flags: ${flags}`)
-  t.equal(copyRefusal(statedCluster(loaded.config), record) !== undefined, isCopy, name)
+  t.equal(copiedDiskError(configuredCluster(loaded.config), record) !== undefined, isCopy, name)
 }

@@ -8,7 +8,7 @@ import { type ServerConfig, urlTexts } from '../config/index.js'
 import type { ReplacementRecord } from './replacement-record.js'
 
 /** The member and its cluster, as the flags describe them. */
-export interface StatedCluster {
+export interface ConfiguredCluster {
   readonly ownUrls: readonly string[]
   readonly token: string
   /** Names and URLs in `--initial-cluster`. */
@@ -17,10 +17,10 @@ export interface StatedCluster {
 }
 
 /**
- * Reads the `StatedCluster` from the flags. Returns undefined if they do not list the member's URLs and its peers, and
+ * Reads the `ConfiguredCluster` from the flags. Returns undefined if they do not list the member's URLs and its peers, and
  * with the states `auto` and `join`, in which a member may move freely.
  */
-export function statedCluster(config: ServerConfig): StatedCluster | undefined {
+export function configuredCluster(config: ServerConfig): ConfiguredCluster | undefined {
   const { initialCluster, initialClusterState: state, discovery } = config
   const hasFixedList =
     (state === 'new' || state === 'existing') && discovery.srvDomain === '' && discovery.endpoints.length === 0
@@ -37,8 +37,8 @@ export function statedCluster(config: ServerConfig): StatedCluster | undefined {
  * Returns an error if the replacement must not go ahead, because the data directory looks like a copy: the flags name
  * neither the old member's URLs nor any other member of its cluster.
  */
-export function copyRefusal(
-  stated: StatedCluster | undefined,
+export function copiedDiskError(
+  stated: ConfiguredCluster | undefined,
   { oldId, peerUrls, others, otherNames }: ReplacementRecord,
 ): Error | undefined {
   if (stated === undefined) return undefined

@@ -2,11 +2,11 @@
 
 import { type Index, type Origin, invariant } from '../../base/index.js'
 import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.js'
-import type { DatabaseReceipt, VersionMark } from '../../member/index.js'
+import type { IncomingDatabaseFile, HeldVersionStorage } from '../../member/index.js'
 import type { DiskSpace } from '../disk/disk-space.js'
 import type { StateStorage } from '../environment.js'
 import type { Resources } from '../resources.js'
-import type { Needs } from './disk-steps.js'
+import type { StepSpaceEstimate } from './disk-steps.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 
@@ -20,7 +20,7 @@ export interface DataDir {
   /** Tracks the free disk space and the reserve files; undefined if the data is in memory. */
   readonly space: DiskSpace | undefined
   /** Begins to receive a snapshot from an etcd member. Undefined for an in-memory member, which has no etcd peers. */
-  readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
+  readonly receiveDatabase: (() => Promise<IncomingDatabaseFile>) | undefined
   /** The state from which the cluster began, empty or restored. Set by `survey`, and when a log is created. */
   readonly origin: Origin
   /** True if the last `survey` found no data that a leader or a restore has written. */
@@ -31,7 +31,10 @@ export interface DataDir {
   hasLog(): Promise<boolean>
   survey(): Promise<DirectorySurvey>
   /** Returns the disk space that a start-up step needs, and the free space. Undefined if the need is negligible. */
-  needs(step: StartStep, survey: DirectorySurvey): Promise<(Needs & { readonly freeBytes: number }) | undefined>
+  needs(
+    step: StartStep,
+    survey: DirectorySurvey,
+  ): Promise<(StepSpaceEstimate & { readonly freeBytes: number }) | undefined>
   /**
    * Makes etcd and releases without encryption refuse the directory of an encrypted member. Call it before a step that
    * writes encrypted data (`seals` in plan.ts).
@@ -47,7 +50,7 @@ export interface DataDir {
   watchKeys(resources: Resources): Promise<void>
   /** Removes other users' permissions from the data files. etcd and earlier releases leave some of them accessible. */
   closeToOthers(): Promise<void>
-  openVersionMark(): Promise<VersionMark | undefined>
+  openVersionMark(): Promise<HeldVersionStorage | undefined>
 }
 
 const nothing = async (): Promise<undefined> => undefined

@@ -3,7 +3,7 @@
 import { errorText } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
-import { UNFINISHED_RESTORE, damagedPlaces, hasWal, isEncrypted } from '../../storage/index.js'
+import { UNFINISHED_RESTORE, damagedDataDirs, hasWal, isEncrypted } from '../../storage/index.js'
 import { StartFailed } from '../start-failed.js'
 
 type DataDirParts = Pick<ServerEnvironment, 'directories' | 'fs' | 'logger'>
@@ -55,8 +55,8 @@ export async function prepareDataDir(config: ServerConfig, parts: DataDirParts):
     await makeDirectory(config.memberDir, 'access member directory', parts)
   }
   await makeDirectory(config.snapDir, 'access snap directory', parts)
-  if (await isSnapApart(config, parts)) {
-    const { message, remedy } = SNAP_APART
+  if (await isSnapOnOtherDisk(config, parts)) {
+    const { message, remedy } = SNAP_DISK_WARNING
     parts.logger.warn(message, { 'snap-dir': config.snapDir, 'member-dir': config.memberDir, remedy })
   }
   if (!(await hasWal(parts.fs, config.walDir))) return
@@ -67,7 +67,7 @@ export async function prepareDataDir(config: ServerConfig, parts: DataDirParts):
  * Tells whether `member/snap` is on another disk than `member`. Operators arrange that because etcd has its database
  * there, but quorate's store is in `member/store` and would not use that disk.
  */
-export async function isSnapApart(
+export async function isSnapOnOtherDisk(
   { memberDir, snapDir }: ServerConfig,
   { directories }: Pick<DataDirParts, 'directories'>,
 ): Promise<boolean> {
@@ -76,7 +76,7 @@ export async function isSnapApart(
   return disks[0]?.device !== disks[1]?.device
 }
 
-export const SNAP_APART = {
+export const SNAP_DISK_WARNING = {
   message: 'member/snap is on a disk of its own, which the store does not use',
   remedy: 'mount that disk at --data-dir and give the log a --wal-dir, as docs/operating/migration.md describes',
 } as const
@@ -106,7 +106,7 @@ async function failAs(purpose: string, work: () => Promise<void>): Promise<void>
  * Returns the `*.damaged` paths that are links to the live snap or WAL directory, and so hold no old data. If that
  * directory was a symbolic link, self-healing up to 0.7.0 renamed the link, and the operator may have created it again.
  */
-export async function liveAliases(
+export async function linksToLiveDirectories(
   { snapDir, walDir }: Pick<ServerConfig, 'snapDir' | 'walDir'>,
   { directories }: Pick<DataDirParts, 'directories'>,
 ): Promise<string[]> {
@@ -115,7 +115,7 @@ export async function liveAliases(
     [snapDir, 'snap'],
     [walDir, 'wal'],
   ] as const) {
-    const { beside } = damagedPlaces(directory, kind)
+    const { beside } = damagedDataDirs(directory, kind)
     const held = await directories.hold(beside)
     try {
       if (await held?.isInPlace(directory)) aliases.push(beside)

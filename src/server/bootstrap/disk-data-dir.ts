@@ -15,15 +15,20 @@ import {
   exponentialBuckets,
   sleep,
 } from '../../env/index.js'
-import { type DatabaseReceipt, type IndexBuilder, type VersionMark, receivedPointOf } from '../../member/index.js'
+import {
+  type IncomingDatabaseFile,
+  type IndexBuilder,
+  type HeldVersionStorage,
+  receivedPointOf,
+} from '../../member/index.js'
 import { ReceivedDatabase, openVersionMark } from '../import/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
   BackendLocked,
   type DiskStoreOptions,
-  JournalMissing,
+  LevelLogMissing,
   SEGMENT_BYTES,
-  type StoreMark,
+  type StoreOriginMark,
   type StoreSurvey,
   WalCorrupt,
   type WalOptions,
@@ -34,8 +39,8 @@ import {
   openDiskStore,
   openLevelCopy,
   openWal,
-  originOf,
-  ownIn,
+  computeDatabaseOrigin,
+  memberPathFilter,
   readWal,
   surveyStore,
   writeMark,
@@ -44,8 +49,8 @@ import { DiskSpace } from '../disk/disk-space.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { DataDir } from './data-dir.js'
-import { isSnapApart, liveAliases, prepareDataDir } from './directory-checks.js'
-import { type DiskParts, needsOf, runDiskStep } from './disk-steps.js'
+import { isSnapOnOtherDisk, linksToLiveDirectories, prepareDataDir } from './directory-checks.js'
+import { type DiskParts, estimateStepSpace, runDiskStep } from './disk-steps.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { type DirectorySurvey, surveyDirectory } from './survey.js'
 
@@ -79,7 +84,7 @@ export class DiskDataDir implements DataDir {
   readonly #options: DiskOptions
   readonly #encryption: MemberEncryption | undefined
   /** Identity and origin of the WAL, which are recorded in each store directory. Undefined without a readable WAL. */
-  #mark: StoreMark | undefined
+  #mark: StoreOriginMark | undefined
   /**
    * Caches the origin of a restored etcd database. Computing it reads the whole file, and a start runs `survey` often.
    */
@@ -114,12 +119,12 @@ export class DiskDataDir implements DataDir {
     const { MemberEncryption } = await import('../../storage/encryption/index.js')
     const { clock, logger, metrics } = env
     const parts = { clock, fs: space.fs, logger, metrics, onProgress: options.onProgress }
-    const directories = { ...config, aliases: await liveAliases(config, env) }
+    const directories = { ...config, aliases: await linksToLiveDirectories(config, env) }
     const encryption = await MemberEncryption.open(config.encryptionKeys, directories, parts)
     return new DiskDataDir(config, env, options, space, encryption)
   }
 
-  readonly receiveDatabase = (): Promise<DatabaseReceipt> =>
+  readonly receiveDatabase = (): Promise<IncomingDatabaseFile> =>
     ReceivedDatabase.begin(this.fs, this.#config.snapDir, this.#config.flags['max-learners'])
 
   async prepare(): Promise<void> {
@@ -136,7 +141,7 @@ export class DiskDataDir implements DataDir {
       fs: this.#env.fs,
       encryption: this.#encryption,
       surveyStore: (directory) => this.#surveyRepairedStore(directory),
-      originOf: (database) => (this.#restored ??= originOf(database, this.#options.onProgress)),
+      originOf: (database) => (this.#restored ??= computeDatabaseOrigin(database, this.#options.onProgress)),
     })
     const { wal, origin } = survey
     if (origin instanceof Error) return survey
@@ -147,8 +152,8 @@ export class DiskDataDir implements DataDir {
   }
 
   async needs(step: StartStep, survey: DirectorySurvey): ReturnType<DataDir['needs']> {
-    const isApart = step.kind === 'import' && (await isSnapApart(this.#config, this.#env))
-    const needs = await needsOf(step, survey, this.#config, this.#diskParts(), isApart)
+    const isApart = step.kind === 'import' && (await isSnapOnOtherDisk(this.#config, this.#env))
+    const needs = await estimateStepSpace(step, survey, this.#config, this.#diskParts(), isApart)
     return needs && { ...needs, freeBytes: await this.#env.directories.freeBytes(needs.path) }
   }
 
@@ -197,12 +202,12 @@ export class DiskDataDir implements DataDir {
   }
 
   async closeToOthers(): Promise<void> {
-    await this.#env.directories.closeToOthers(this.#config.memberDir, ownIn('member'))
+    await this.#env.directories.closeToOthers(this.#config.memberDir, memberPathFilter('member'))
     // `snapDir` needs its own call: it may be a symbolic link, which the call above does not follow.
-    await this.#env.directories.closeToOthers(this.#config.snapDir, ownIn('snap'))
+    await this.#env.directories.closeToOthers(this.#config.snapDir, memberPathFilter('snap'))
   }
 
-  openVersionMark(): Promise<VersionMark> {
+  openVersionMark(): Promise<HeldVersionStorage> {
     return openVersionMark(this.fs, this.#config.memberDir)
   }
 
@@ -249,7 +254,7 @@ export class DiskDataDir implements DataDir {
     try {
       return await this.#surveyStore(directory)
     } catch (error) {
-      if (!(error instanceof JournalMissing) || !(await this.logReaches(await this.#repairedIndex()))) throw error
+      if (!(error instanceof LevelLogMissing) || !(await this.logReaches(await this.#repairedIndex()))) throw error
       return this.#surveyStore(directory, { mayLoseJournal: true })
     }
   }

@@ -4,14 +4,14 @@
 import { SERVER_VERSION } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
 import { type FileSystem, STORE_DIRECTORIES, moveFile } from '../../env/index.js'
-import { type LogReaches, appliedIndexOf, openNewest } from '../../member/index.js'
+import { type LogHasEntriesAfter, appliedIndexOf, openNewestStore } from '../../member/index.js'
 import {
   type EtcdDirectory,
   type ImportParts,
   finishImport,
   importEtcd,
   measureDatabase,
-  sourceOf,
+  importSourcePath,
   moveLog,
 } from '../import/index.js'
 import {
@@ -28,16 +28,16 @@ import {
   storeBytesOf,
   walDirIn,
   withSource,
-  writeWhole,
+  writeTextAtomically,
 } from '../../storage/index.js'
 import type { DiskStep, StartStep } from './plan.js'
-import { removeRecord } from './replacement-record.js'
+import { removeReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
   /** Set if encryption at rest is on. `fs` is then the encrypting file system. */
   readonly encryption: MemberEncryption | undefined
-  readonly logReaches: LogReaches
+  readonly logReaches: LogHasEntriesAfter
   /** etcd's database stays in `member/snap` after an import. */
   readonly keepsDatabase: boolean
 }
@@ -68,7 +68,7 @@ export async function runDiskStep(
         logger.warn(
           'ignored --quorate-force-once, because the data directory is empty or just restored; to force it, give a new ID',
         )
-      return writeWhole(fs, memberDir, step.name, '')
+      return writeTextAtomically(fs, memberDir, step.name, '')
     case 'cut tail':
       return wal?.kind === 'read' && wal.tail !== undefined ? cutTail(fs, wal.tail, parts) : undefined
     case 'clean up':
@@ -81,7 +81,7 @@ export async function runDiskStep(
       await removeKeyring(fs, memberDir)
       return logger.warn('removed a keyring that had encrypted nothing; the data of this member stays plain')
     case 'cancel replacement':
-      return removeRecord(fs, memberDir)
+      return removeReplacementRecord(fs, memberDir)
     case 'set database aside': {
       const to = `${memberDir}/db.${database.kind === 'corrupt' ? 'broken' : 'unused'}`
       await whileLocked(fs, path, () => moveFile(fs, path, to))
@@ -105,7 +105,7 @@ export async function runDiskStep(
     case 'encrypt': {
       // Opening the store upgrades or encrypts it. It stays open while the WAL is converted, because its lock keeps
       // other processes away.
-      const { backend, directory: slot } = await openNewest(parts, parts.logReaches)
+      const { backend, directory: slot } = await openNewestStore(parts, parts.logReaches)
       try {
         // A newly encrypted store lacks the file that names its WAL (storage/store-mark.ts). `sync` writes it.
         await directories.sync(slot)
@@ -127,7 +127,7 @@ async function whileLocked(fs: FileSystem, path: string, work: () => Promise<voi
 }
 
 /** Free space that a step needs at its peak, and bytes that it processes. */
-export interface Needs {
+export interface StepSpaceEstimate {
   readonly path: string
   readonly spaceBytes: number
   readonly workBytes: number
@@ -141,17 +141,17 @@ const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 10
  * says that `member/snap` is on another disk than the store.
  * @throws BboltCorrupt
  */
-export async function needsOf(
+export async function estimateStepSpace(
   { kind }: StartStep,
   { store, database, log, inUse }: DirectorySurvey,
   directory: EtcdDirectory,
   { fs, encryption, keepsDatabase, onProgress }: Pick<DiskParts, 'fs' | 'encryption' | 'keepsDatabase' | 'onProgress'>,
   isSnapApart: boolean,
-): Promise<Needs | undefined> {
+): Promise<StepSpaceEstimate | undefined> {
   const { memberDir, snapDir, walDir } = directory
   // `verify --plan` asks without having run the step `move log`, so the log may still be in its old directory.
   const logBytes = async (): Promise<number> =>
-    bytesIn(
+    totalFileBytes(
       fs,
       log === 'moving' ? movingLogIn(memberDir) : (await hasWal(fs, walDir)) ? walDir : walDirIn(memberDir),
       /\.wal$/,
@@ -166,7 +166,7 @@ export async function needsOf(
         return withSource(fs, source, async ({ sizeBytes }) => sizeBytes)
       },
     )
-  const needs = (spaceBytes: number, workBytes: number, path = memberDir): Needs => ({
+  const needs = (spaceBytes: number, workBytes: number, path = memberDir): StepSpaceEstimate => ({
     path,
     spaceBytes: withSlack(spaceBytes),
     workBytes,
@@ -175,10 +175,11 @@ export async function needsOf(
     case 'move log':
       return needs(await logBytes(), 0, walDir)
     case 'import': {
-      const bytes = await newStoreBytes(await sourceOf(fs, directory))
+      const bytes = await newStoreBytes(await importSourcePath(fs, directory))
       if (store.kind === 'found' && database.kind === 'newer') return needs(bytes, bytes)
       const copiesDatabase = keepsDatabase || isSnapApart
-      const keptBytes = (await logBytes()) + (await bytesIn(fs, snapDir, copiesDatabase ? /\.snap$|db$/ : /\.snap$/))
+      const keptBytes =
+        (await logBytes()) + (await totalFileBytes(fs, snapDir, copiesDatabase ? /\.snap$|db$/ : /\.snap$/))
       return needs(bytes + keptBytes, bytes)
     }
     case 'restore': {
@@ -195,7 +196,7 @@ export async function needsOf(
       // is copied. So the peak is less than their sum.
       const isPlain = store.kind === 'found' && !store.isSealed
       const bytes = isPlain ? storeBytesOf(store.volume, true) : 0
-      const freedBytes = isPlain ? await bytesIn(fs, `${memberDir}/${store.directory}`, /./) : 0
+      const freedBytes = isPlain ? await totalFileBytes(fs, `${memberDir}/${store.directory}`, /./) : 0
       const restBytes = Math.max(await logBytes(), await encryption!.keptBytesMax())
       return needs(Math.max(bytes, bytes - freedBytes + restBytes), bytes)
     }
@@ -205,7 +206,7 @@ export async function needsOf(
 }
 
 /** Adds up the files in a directory whose names match. */
-export async function bytesIn(fs: FileSystem, dir: string, names: RegExp): Promise<number> {
+export async function totalFileBytes(fs: FileSystem, dir: string, names: RegExp): Promise<number> {
   let bytes = 0
   for (const name of (await fs.list(dir)).filter((name) => names.test(name))) {
     // Ignore errors: a running server may have removed the file since it was listed.

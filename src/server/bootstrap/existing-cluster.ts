@@ -7,7 +7,7 @@ import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
 import type { FirstStart } from '../../member/index.js'
 
 /** Requests an HTTP endpoint of a peer port. Rejects if the member does not respond in time. */
-export type FetchPage = (
+export type PeerHttpGet = (
   /** Peer URL of the member. */
   url: string,
   path: string,
@@ -32,10 +32,10 @@ export interface ExistingCluster {
  * Returns the cluster as described by the first of `urls` that responds.
  * @throws Error with etcd's message when none does
  */
-export async function clusterFrom(
+export async function fetchCluster(
   urls: readonly string[],
   timeoutMs: number,
-  fetch: FetchPage,
+  fetch: PeerHttpGet,
   logger: Logger | undefined,
 ): Promise<ExistingCluster> {
   for (const url of urls) {
@@ -62,14 +62,14 @@ export async function clusterFrom(
  * Returns the cluster with the hex id `id` as the fastest of `urls` describes it; undefined if none does. Another
  * cluster at one of the addresses is ignored.
  */
-export function clusterWithId(
+export function fetchClusterWithId(
   id: string,
   urls: readonly string[],
   timeoutMs: number,
-  fetch: FetchPage,
+  fetch: PeerHttpGet,
 ): Promise<ExistingCluster | undefined> {
   const asked = urls.map(async (url) => {
-    const cluster = await clusterFrom([url], timeoutMs, fetch, undefined)
+    const cluster = await fetchCluster([url], timeoutMs, fetch, undefined)
     if (hexId(cluster.clusterId) !== id) throw new Error('another cluster answers')
     return cluster
   })
@@ -80,10 +80,10 @@ export function clusterWithId(
 export function originToJoin(
   start: FirstStart & { kind: 'join' },
   timeoutMs: number,
-  fetch: FetchPage,
+  fetch: PeerHttpGet,
 ): Promise<Origin> {
   const ask = async (url: string): Promise<Origin> => {
-    const cluster = await clusterWithId(hexId(start.clusterId), [url], timeoutMs, fetch)
+    const cluster = await fetchClusterWithId(hexId(start.clusterId), [url], timeoutMs, fetch)
     if (cluster?.members.some(({ id }) => id === start.memberId) !== true) throw new Error('this member is not listed')
     return cluster.origin ?? 'unknown'
   }
@@ -94,8 +94,8 @@ export function originToJoin(
  * Wraps `fetch`, so that a response from a member of another origin counts as a failure (412). The cluster ID is not
  * enough to tell: a cluster that was restored with the old token has the old ID.
  */
-export const withinOrigin =
-  (fetch: FetchPage, own: () => Origin): FetchPage =>
+export const rejectOtherOrigins =
+  (fetch: PeerHttpGet, own: () => Origin): PeerHttpGet =>
   async (...request) => {
     const response = await fetch(...request)
     return originsDiffer(own(), parseOrigin(response.headers[ORIGIN_HEADER])) ? { ...response, status: 412 } : response
@@ -108,10 +108,10 @@ class NoMembers extends Error {
 }
 
 /** Returns the cluster version that a member reports; undefined if it does not respond, or none is decided yet. */
-export async function clusterVersionFrom(
+export async function fetchClusterVersion(
   urls: readonly string[],
   timeoutMs: number,
-  fetch: FetchPage,
+  fetch: PeerHttpGet,
   logger: Logger,
 ): Promise<string | undefined> {
   for (const url of urls) {
@@ -135,10 +135,10 @@ export async function clusterVersionFrom(
  * Returns whether a downgrade is in progress, according to the first of `members` that responds. Members without that
  * endpoint do not count.
  */
-export async function downgradeFrom(
+export async function fetchDowngradeEnabled(
   members: readonly Pick<MemberRecord, 'peerUrls'>[],
   timeoutMs: number,
-  fetch: FetchPage,
+  fetch: PeerHttpGet,
   logger: Logger,
 ): Promise<boolean> {
   for (const url of members.flatMap(({ peerUrls }) => peerUrls)) {

@@ -6,7 +6,7 @@ import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlT
 import type { DiscoveryAccess, DiscoveryView } from '../discovery/index.js'
 import type { Logger } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
-import { type PeerDialTls, opensslCiphers, secured, trustedCas, tlsFiles } from '../../net/index.js'
+import { type PeerDialTls, opensslCiphers, startPeerTls, trustedCas, tlsFiles } from '../../net/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import { DiscoveryFailed } from '../start-failed.js'
 
@@ -96,9 +96,9 @@ export async function openDiscovery(
     [...initialCluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) })),
     initialClusterToken,
   )
-  const { viewService } = await import('../discovery/index.js')
+  const { openDiscoveryView } = await import('../discovery/index.js')
   const request = { token: discovery.token, memberId: own!.id, record: clusterText(initialCluster) }
-  return viewService(request, accessTo(discovery, logger), clock)
+  return openDiscoveryView(request, accessTo(discovery, logger), clock)
 }
 
 const accessTo = (discovery: ServerConfig['discovery'], logger: Logger): DiscoveryAccess => {
@@ -114,7 +114,7 @@ const accessTo = (discovery: ServerConfig['discovery'], logger: Logger): Discove
     isSecure: !insecureTransport || skipVerify || [caFile, certFile, keyFile].some((path) => path !== ''),
     openTls: () => {
       const tls = discoveryTls(discovery, logger)
-      return (host) => (socket) => secured(socket, tls, host)
+      return (host) => (socket) => startPeerTls(socket, tls, host)
     },
   }
 }

@@ -6,9 +6,9 @@ import { type LogEnd, logEndOf } from '../../member/index.js'
 import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/index.js'
 
 /** Result of inspecting a WAL. A bad record that later writes follow is not a torn write, so it counts as `corrupt`. */
-export type FoundLog = ReadLog | { readonly kind: 'corrupt'; readonly error: WalCorrupt }
+export type WalInspection = WalSummary | { readonly kind: 'corrupt'; readonly error: WalCorrupt }
 
-export interface ReadLog {
+export interface WalSummary {
   readonly kind: 'read'
   readonly clusterId: ClusterId
   readonly memberId: MemberId
@@ -37,7 +37,7 @@ export async function findLog(
   directory: string,
   snapDir: string,
   applied: Index,
-): Promise<{ readonly found: FoundLog; readonly recovered?: RecoveredLog } | undefined> {
+): Promise<{ readonly found: WalInspection; readonly recovered?: RecoveredLog } | undefined> {
   if (!(await hasWal(fs, directory))) return undefined
   try {
     const { log, tail } = await inspectWal(fs, directory, snapDir, { logger: silentLogger }, applied)

@@ -11,7 +11,7 @@
 
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, PeerReceiver } from '../../env/index.js'
-import { isServedVoter } from '../../member/index.js'
+import { isPublishedVoter } from '../../member/index.js'
 import type { MemberRecord, raftpb } from '../../proto/index.js'
 
 /**
@@ -100,7 +100,7 @@ export class LostDiskCheck {
     void this.#parts.membersAt(id).then((members) => {
       this.#held.delete(id)
       if (members === undefined) this.#onFailure(id)
-      else this.#learn(id, isServedVoter(members, this.#parts.self))
+      else this.#learn(id, isPublishedVoter(members, this.#parts.self))
       if (this.#hears(id)) this.#parts.receiver.onMessages([...held.values()])
     })
     return held

@@ -3,8 +3,8 @@ import { hexId } from '../../base/index.js'
 import { type ServerConfig, loadConfig } from '../config/index.js'
 import { initialMembers } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
-import type { FetchPage } from './existing-cluster.js'
-import { patientLookup, planJoin, planNew, planRestart } from './new-member.js'
+import type { PeerHttpGet } from './existing-cluster.js'
+import { retryingLookup, planJoin, planNewCluster, planRestart } from './new-member.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
 import { matches, rejects } from '#support/match.js'
@@ -17,7 +17,7 @@ const configOf = (...flags: string[]): ServerConfig => {
 
 /** Serves endpoints of other members by address; all other requests fail. */
 const pagesOf =
-  (pages: Readonly<Record<string, { readonly body: string; readonly clusterId?: string }>>): FetchPage =>
+  (pages: Readonly<Record<string, { readonly body: string; readonly clusterId?: string }>>): PeerHttpGet =>
   (url, path) => {
     const page = pages[url + path]
     if (page === undefined) return Promise.reject(new Error('connection refused'))
@@ -27,7 +27,7 @@ const pagesOf =
 
 const world = (
   lookup: (hostname: string) => Promise<string> = () => Promise.reject(new Error('not asked')),
-  fetch: FetchPage = pagesOf({}),
+  fetch: PeerHttpGet = pagesOf({}),
 ) => {
   const clock = new HandClock()
   const { logger, lines } = recordingLogger()
@@ -70,7 +70,7 @@ t.test('flags are checked only for the starts that they concern', async (t) => {
   ]
   for (const [flags, start, message] of cases) {
     const [config, { parts }] = [configOf(...flags), world()]
-    const first = config.initialClusterState === 'new' ? planNew : planJoin
+    const first = config.initialClusterState === 'new' ? planNewCluster : planJoin
     const outcome = start === 'restart' ? Promise.resolve(planRestart(config, parts.logger)) : first(config, parts)
     const name = `${start} ${flags.join(' ')}`
     if (message === undefined) await t.resolves(outcome, name)
@@ -94,7 +94,7 @@ t.test('waits half a minute for names to resolve', async (t) => {
     asked++
     return asked < 4 ? Promise.reject(new Error('lookup h: no such host')) : Promise.resolve('10.0.0.1')
   })
-  const found = patientLookup(parts)('h')
+  const found = retryingLookup(parts)('h')
   for (let i = 0; i < 3; i++) {
     await new Promise(setImmediate)
     t.equal(clock.timers, 1)
@@ -104,7 +104,7 @@ t.test('waits half a minute for names to resolve', async (t) => {
   t.equal(lines.length, 3)
 
   const never = world(() => Promise.reject(new Error('lookup h: no such host')))
-  const failed = patientLookup(never.parts)('h').then(
+  const failed = retryingLookup(never.parts)('h').then(
     () => 'found',
     (error: Error) => error.message,
   )
@@ -186,22 +186,22 @@ t.test('a cluster that is downgrading only accepts members of the next lower ver
 
 t.test('a member that has served before does not start as a new one', async (t) => {
   const config = configOf(...TWO.map((flag) => flag.replace('http://b:1', 'http://127.0.0.1:5')))
-  const plan = await planNew(config, world().parts)
+  const plan = await planNewCluster(config, world().parts)
   const initial = initialMembers(plan.kind === 'new' ? plan.initial : [], 'etcd-cluster')
   const own = initial.find(({ name }) => name === 'a')!
   const known = (clientUrls: string, id: bigint = own.id, clusterId = 'c1') =>
     pagesOf({
       'http://127.0.0.1:5/members': { body: `[{"id":${id},"peerURLs":["http://a:1"]${clientUrls}}]`, clusterId },
     })
-  await t.resolves(planNew(config, world(undefined, known('')).parts), 'it never published itself')
-  await rejects(t, planNew(config, world(undefined, known(',"clientURLs":["http://a:9"]')).parts), {
+  await t.resolves(planNewCluster(config, world(undefined, known('')).parts), 'it never published itself')
+  await rejects(t, planNewCluster(config, world(undefined, known(',"clientURLs":["http://a:9"]')).parts), {
     message: `member ${hexId(own.id)} has already been bootstrapped`,
   })
 
   const rebuilt = (clusterId: string) => world(undefined, known(',"clientURLs":["http://a:9"]', 77n, clusterId)).parts
   const same = hexId(computeClusterId(initial.map(({ id }) => id)))
-  await rejects(t, planNew(config, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
-  await t.resolves(planNew(config, rebuilt('c1')), 'an older cluster at the same addresses')
+  await rejects(t, planNewCluster(config, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
+  await t.resolves(planNewCluster(config, rebuilt('c1')), 'an older cluster at the same addresses')
 })
 
 t.test('a first start waits for the lookups of a majority, and not for those of the rest', async (t) => {
@@ -211,11 +211,11 @@ t.test('a first start waits for the lookups of a majority, and not for those of 
     ['ab', true],
     ['abc', false],
   ] as const) {
-    const fetch: FetchPage = (url, ...rest) =>
+    const fetch: PeerHttpGet = (url, ...rest) =>
       slow.includes(new URL(url).hostname) ? new Promise(() => undefined) : pagesOf({})(url, ...rest)
     const { clock, parts } = world(undefined, fetch)
     let hasPlan = false
-    void planNew(config, parts).then(() => (hasPlan = true))
+    void planNewCluster(config, parts).then(() => (hasPlan = true))
     await clock.advance(5000)
     t.equal(hasPlan, isPlanned, slow)
   }

@@ -12,14 +12,14 @@ import {
   urlTexts,
 } from '../config/index.js'
 import { type Logger, pause, retry } from '../../env/index.js'
-import { type FirstStart, type InitialMember, initialMembers, isServedVoter } from '../../member/index.js'
+import { type FirstStart, type InitialMember, initialMembers, isPublishedVoter } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import {
   type ExistingCluster,
-  type FetchPage,
-  clusterFrom,
-  clusterVersionFrom,
-  downgradeFrom,
+  type PeerHttpGet,
+  fetchCluster,
+  fetchClusterVersion,
+  fetchDowngradeEnabled,
 } from './existing-cluster.js'
 import type { ServerEnvironment } from '../environment.js'
 import { AlreadyBootstrapped } from '../start-failed.js'
@@ -27,7 +27,7 @@ import type { KnownCluster } from './formation/known-cluster.js'
 import { registeredMembers } from './found-members.js'
 
 export interface StartCheckParts extends Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'signal'> {
-  readonly fetch: FetchPage
+  readonly fetch: PeerHttpGet
 }
 
 /**
@@ -45,7 +45,7 @@ const CLUSTER_LIMIT_MS = 10_000
 const WITHOUT_MAJORITY = 'if most members have lost their data, follow docs/operating/lost-majority.md'
 
 const remedyForEmpty = (id: MemberId, members: readonly MemberRecord[]): string =>
-  isServedVoter(members, id)
+  isPublishedVoter(members, id)
     ? 'start it with --initial-cluster-state=join, and it replaces itself when the others have a quorum; beside etcd ' +
       'members, remove it from its cluster, add it again, and start it with the settings that `member add` prints; ' +
       WITHOUT_MAJORITY
@@ -77,12 +77,12 @@ const listOf = (cluster: ServerConfig['initialCluster']): InitialMember[] =>
  * Plans the first start of a member of a new cluster.
  * @throws Error with the reason why it must not start
  */
-export async function planNew(
+export async function planNewCluster(
   config: ServerConfig,
   parts: StartCheckParts,
   memory?: Pick<KnownCluster, 'recallFor' | 'remember'>,
 ): Promise<FirstStart> {
-  const problem = await newClusterProblem(config, patientLookup(parts))
+  const problem = await newClusterProblem(config, retryingLookup(parts))
   if (problem !== undefined) throw new Error(problem)
   const plan = newClusterOf(config)
   const initial = initialMembers(plan.initial, plan.token)
@@ -101,7 +101,7 @@ export async function planNew(
   }
   // If a working cluster lists this member as never started, the member is just late, and may start without data.
   const isAwaited = twin !== undefined && known!.members.some(({ clientUrls }) => clientUrls.length > 0)
-  const seen = isAwaited ? undefined : memory && (await seenBefore(config, planned, memory))
+  const seen = isAwaited ? undefined : memory && (await seenClusterError(config, planned, memory))
   if (seen !== undefined) throw new Error(seen)
   if (config.discovery.endpoints.length === 0) return plan
   return { ...plan, initial: listOf(await registeredMembers(config, own.id, parts)) }
@@ -116,7 +116,7 @@ async function runningCluster(
   config: ServerConfig,
   { clock, fetch }: StartCheckParts,
 ): Promise<ExistingCluster | undefined> {
-  const ask = (url: string) => clusterFrom([url], KNOWN_LIMIT_MS, fetch, undefined).catch(() => undefined)
+  const ask = (url: string) => fetchCluster([url], KNOWN_LIMIT_MS, fetch, undefined).catch(() => undefined)
   const responses = new Map(otherUrls(config).map((url) => [url, ask(url)]))
   const done = new AbortController()
   const late = new Promise<void>((resolve) => {
@@ -146,7 +146,7 @@ export const plannedClusterId = ({ initialCluster, initialClusterToken }: Server
  * Returns an error message if this member, which has no data, has seen its cluster running and so must not bootstrap.
  * Differs: etcd bootstraps an empty cluster once the other members are stopped.
  */
-export async function seenBefore(
+export async function seenClusterError(
   { dataDir }: ServerConfig,
   planned: ClusterId,
   memory: Pick<KnownCluster, 'recallFor'>,
@@ -168,7 +168,7 @@ export async function planJoin(config: ServerConfig, parts: StartCheckParts): Pr
   const problem = joinProblem(config)
   if (problem !== undefined) throw new Error(problem)
   const { fetch, logger } = parts
-  const existing = await clusterFrom(otherUrls(config), CLUSTER_LIMIT_MS, fetch, logger).catch((error: unknown) => {
+  const existing = await fetchCluster(otherUrls(config), CLUSTER_LIMIT_MS, fetch, logger).catch((error: unknown) => {
     throw new Error(`cannot fetch cluster info from peer urls: ${errorText(error)}`, { cause: error })
   })
   const memberId = await ownIdIn(existing, config, parts)
@@ -190,7 +190,7 @@ async function ownIdIn(existing: ExistingCluster, config: ServerConfig, parts: S
     throw new Error(`error validating peerURLs ${describe(existing)}: ${why}`)
   }
   if (existing.members.length !== config.initialCluster.size) return refuse('member count is unequal')
-  const lookup = patientLookup(parts)
+  const lookup = retryingLookup(parts)
   let own: MemberId | undefined
   for (const { id, peerUrls } of existing.members) {
     const urls = peerUrls.map(parseListenUrl).flatMap((url) => (url.ok ? [url.value] : []))
@@ -216,10 +216,10 @@ async function ownIdIn(existing: ExistingCluster, config: ServerConfig, parts: S
  * version.
  */
 async function fitsVersions(others: readonly MemberRecord[], parts: StartCheckParts): Promise<boolean> {
-  const isDowngrading = await downgradeFrom(others, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
+  const isDowngrading = await fetchDowngradeEnabled(others, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
   let known = 0
   for (const { id, peerUrls } of others) {
-    const version = await clusterVersionFrom(peerUrls, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
+    const version = await fetchClusterVersion(peerUrls, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
     if (version === undefined) continue
     if (!isServable(version, isDowngrading)) {
       parts.logger.warn('cluster version of remote member is not compatible; ignored', {
@@ -259,7 +259,7 @@ function describe({ clusterId, members }: ExistingCluster): string {
 }
 
 /** Returns a lookup of host names that retries each second, until `RESOLVE_LIMIT_MS` after this call. */
-export function patientLookup({ clock, logger, lookup, signal }: Omit<StartCheckParts, 'fetch'>): LookupHost {
+export function retryingLookup({ clock, logger, lookup, signal }: Omit<StartCheckParts, 'fetch'>): LookupHost {
   const deadlineMs = clock.monotonicMs() + RESOLVE_LIMIT_MS
   return (host) => {
     const shouldRetry = (error: unknown): boolean => {

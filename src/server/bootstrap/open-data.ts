@@ -16,22 +16,22 @@ import {
   type LoadedState,
   type OpenStore,
   SnapshotLost,
-  type Started,
+  type OpenedMemberLog,
   SwitchedBackend,
   catchUpStore,
   forceNewCluster,
   loadState,
   logStartMax,
-  openNewest,
+  openNewestStore,
   receivedPointOf,
   startLog,
-  withoutUnfinished,
+  withoutInterruptedForce,
 } from '../../member/index.js'
-import type { CompactionObserver, Restore } from '../../core/mvcc/index.js'
+import type { CompactionObserver, IndexRebuilder } from '../../core/mvcc/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
-import type { StoreMemory } from '../memory/store-memory.js'
+import type { BudgetedIndexBuilder } from '../memory/store-memory.js'
 import type { DataDir } from './data-dir.js'
 import { REPLACE_BY_HAND } from './plan.js'
 import { type Origin, invariant } from '../../base/index.js'
@@ -40,13 +40,13 @@ export interface OpenData {
   readonly store: OpenStore
   readonly backend: SwitchedBackend
   readonly state: LoadedState
-  readonly started: Started
+  readonly started: OpenedMemberLog
 }
 
 export interface OpenParts {
   readonly dataDir: DataDir
   readonly report: Pick<StartReport, 'step'>
-  readonly indexes: StoreMemory
+  readonly indexes: BudgetedIndexBuilder
   /** Called when the state machine has changes that must be written to the store. */
   readonly onRows: () => void
 }
@@ -66,7 +66,7 @@ export async function openData(
   resources: Resources,
 ): Promise<OpenData> {
   const stores = { directories: dataDir.stores, logger: env.logger }
-  const opened = await openNewest(stores, (from) => dataDir.logReaches(from))
+  const opened = await openNewestStore(stores, (from) => dataDir.logReaches(from))
   const backend = resources.use(new SwitchedBackend(opened.backend))
   report.step('bootstrapping cluster')
   report.step('bootstrapping storage')
@@ -95,15 +95,15 @@ export async function openData(
   const { hardState } = started.recovered
   if (state.applied.index > hardState.commit)
     await started.log.append({ ...hardState, commit: state.applied.index }, [])
-  const whole = withoutUnfinished(started, state.applied.index)
+  const whole = withoutInterruptedForce(started, state.applied.index)
   const isForced = config.forceNewCluster && !started.isNew
   return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
 }
 
 /** Returns a function that loads the state of a received snapshot. Pass the same `onRows` as to `openData`. */
 export const snapshotLoader =
-  (config: ServerConfig, env: LoadEnvironment, indexes: StoreMemory, onRows: () => void) =>
-  async (backend: Backend, restored: Restore): Promise<LoadedState> => {
+  (config: ServerConfig, env: LoadEnvironment, indexes: BudgetedIndexBuilder, onRows: () => void) =>
+  async (backend: Backend, restored: IndexRebuilder): Promise<LoadedState> => {
     const state = await loadState(backend, loadOptions(config, env, onRows), restored)
     indexes.use(restored)
     return state
@@ -144,7 +144,7 @@ function compactionMetrics(metrics: LabelledMetrics, wallMs: () => number): Comp
  * Checks that the log and the store belong together, as neither may be replaced alone.
  * @throws Error with both positions
  */
-function checkRecovered({ recovered }: Started, { applied }: LoadedState): void {
+function checkRecovered({ recovered }: OpenedMemberLog, { applied }: LoadedState): void {
   const first = recovered.snapshot?.index ?? 0
   const last = recovered.entries.at(-1)?.index ?? first
   const has = `the store holds everything up to index ${applied.index}`

@@ -14,23 +14,23 @@ import {
   OriginMismatch,
   WRITTEN_TXID,
   databaseIn,
-  emptyBeginningOf,
+  emptyBootstrapEndIndex,
   isMarkOf,
-  partText,
+  describePathOrigin,
   readMarks,
   storeMismatch,
   withSource,
 } from '../../storage/index.js'
 import type { EtcdDirectory } from '../import/index.js'
-import type { FoundLog, ReadLog } from './log-survey.js'
+import type { WalInspection, WalSummary } from './log-survey.js'
 
 /** Computes the origin of an etcd database, like `originOf`. It may return a cached result. */
-export type OriginOf = (database: EtcdDatabase) => Promise<Origin>
+export type DatabaseOriginReader = (database: EtcdDatabase) => Promise<Origin>
 
 interface Surveyed {
   /** The member's store, if entries were applied to one. */
   readonly store: StoreDirectory | undefined
-  readonly log: FoundLog | undefined
+  readonly log: WalInspection | undefined
   /** quorate has run on this data directory. */
   readonly hasRun: boolean
   /** etcd has run on the directory after quorate, so an import will replace the store. */
@@ -56,7 +56,7 @@ export async function surveyOrigin(
   fs: FileSystem,
   { memberDir, snapDir, walDir }: EtcdDirectory,
   { store, log, hasRun, isLeftBehind }: Surveyed,
-  originOf: OriginOf,
+  originOf: DatabaseOriginReader,
 ): Promise<Origin | OriginMismatch> {
   if (log === undefined) return 'unknown'
   // Without a usable store, look in all store directories: an interrupted import may have recorded the origin in one.
@@ -74,20 +74,20 @@ export async function surveyOrigin(
   if (mismatch !== undefined && !hasRejoined) return mismatch
 
   const marked = marks.find((mark) => mark.origin !== 'unknown' && isMarkOf(mark, log))?.origin ?? 'unknown'
-  const emptyUntil = await emptyBeginningOf(fs, walDir)
+  const emptyUntil = await emptyBootstrapEndIndex(fs, walDir)
   const restored = await findRestored(fs, databasePath, log, emptyUntil, originOf)
   const origin = restored?.origin ?? marked
-  const state = partText(restored === undefined ? storePath : databasePath, origin)
+  const state = describePathOrigin(restored === undefined ? storePath : databasePath, origin)
   if (store !== undefined && originsDiffer(origin, marked)) {
     const remedy =
       `${IF_COPIED}, with its log, move only ${storePath} away, and keep it. ` +
       'Otherwise, to keep the store, move that database away; to use the database, restore into empty directories'
-    return new OriginMismatch(state, partText(storePath, marked), remedy)
+    return new OriginMismatch(state, describePathOrigin(storePath, marked), remedy)
   }
   // A log that records no origin may still show that its cluster began empty. Restored data must not use such a log.
   const logged = log.origin ?? (emptyUntil === NO_INDEX ? 'unknown' : 'empty')
   if (originsDiffer(origin, logged) || restored?.memberIds?.includes(log.memberId) === false)
-    return new OriginMismatch(state, partText(walDir, logged, log))
+    return new OriginMismatch(state, describePathOrigin(walDir, logged, log))
   // A database that was never opened cannot belong to a log that a leader has written. This catches the log of an
   // earlier restore, which may have the same IDs, and the same origin or none.
   if (restored?.isUnopened === true && !hasRun && log.lastWriter === 'leader')
@@ -95,13 +95,13 @@ export async function surveyOrigin(
   return log.origin ?? origin
 }
 
-/** Describes etcd's database if it is freshly restored. `emptyUntil` is the result of `emptyBeginningOf`. */
+/** Describes etcd's database if it is freshly restored. `emptyUntil` is the result of `emptyBootstrapEndIndex`. */
 async function findRestored(
   fs: FileSystem,
   path: string,
-  log: ReadLog,
+  log: WalSummary,
   emptyUntil: number,
-  originOf: OriginOf,
+  originOf: DatabaseOriginReader,
 ): Promise<Restored | undefined> {
   if (!(await fs.exists(path))) return undefined
   return withSource(fs, path, async (source) => {

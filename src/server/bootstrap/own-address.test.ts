@@ -2,8 +2,14 @@ import t from 'tap'
 import { UNKNOWN_PLATFORM, loadConfig } from '../config/index.js'
 import { Code, type Status, noEventHistory } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
-import type { LinkReport, Occupant } from '../../net/index.js'
-import { type AddressFacts, OwnAddress, STEADY_MS, decide, keepOwnAddress } from './own-address.js'
+import type { LinkReport, PeerUrlOccupant } from '../../net/index.js'
+import {
+  type PeerUrlObservations,
+  PeerUrlUpdater,
+  URL_UPDATE_DELAY_MS,
+  decidePeerUrlUpdate,
+  startPeerUrlUpdater,
+} from './own-address.js'
 
 const [OLD, NEW, ASIDE] = ['http://old:2380', 'http://new:2380', 'http://new:02380']
 const link = (dialedAt: string | undefined, isEtcd = false): LinkReport => ({
@@ -17,7 +23,7 @@ const link = (dialedAt: string | undefined, isEtcd = false): LinkReport => ({
 })
 
 t.test('decides by who is reached where', async (t) => {
-  const moved: AddressFacts = {
+  const moved: PeerUrlObservations = {
     listed: [OLD],
     advertised: [NEW],
     taken: [],
@@ -25,7 +31,7 @@ t.test('decides by who is reached where', async (t) => {
     atAdvertised: ['self'],
     links: [link(NEW)],
   }
-  const cases: readonly (readonly [string, Partial<AddressFacts>, string])[] = [
+  const cases: readonly (readonly [string, Partial<PeerUrlObservations>, string])[] = [
     ['it has moved', {}, NEW],
     ['it is alone', { links: [] }, NEW],
     ['beside etcd', { links: [link(undefined, true)] }, NEW],
@@ -49,7 +55,7 @@ t.test('decides by who is reached where', async (t) => {
     ['the swap ends', { listed: [ASIDE], atListed: ['self'], links: [link(ASIDE)] }, NEW],
   ]
   for (const [name, facts, expected] of cases) {
-    const step = decide({ ...moved, ...facts })
+    const step = decidePeerUrlUpdate({ ...moved, ...facts })
     t.equal(step.kind === 'update' ? step.urls.join() : step.kind, expected, name)
   }
 })
@@ -59,14 +65,14 @@ function start(listed = OLD, isCurrent = true) {
   const world = {
     listed,
     isCurrent,
-    atOld: 'nobody' as Occupant,
+    atOld: 'nobody' as PeerUrlOccupant,
     dialedAt: NEW as string | undefined,
     refusal: undefined as Status | undefined,
     updates: 0,
     steps: [] as string[],
     why: undefined as string | undefined,
   }
-  new OwnAddress({
+  new PeerUrlUpdater({
     advertised: [NEW],
     clock,
     eventHistory: { did: (step) => world.steps.push(step), waits: (_task, why) => (world.why = why) },
@@ -91,24 +97,24 @@ function start(listed = OLD, isCurrent = true) {
 
 t.test('updates once, after the facts have held without a break', async (t) => {
   const { world, wait, clock } = start()
-  await wait(STEADY_MS - 1000)
+  await wait(URL_UPDATE_DELAY_MS - 1000)
   world.dialedAt = undefined
   await wait(1000)
   t.match(world.why, /reached neither/)
   world.dialedAt = NEW
-  await wait(STEADY_MS - 1000)
+  await wait(URL_UPDATE_DELAY_MS - 1000)
   t.equal(world.updates, 0)
   await wait(3000)
   t.same([world.listed, world.steps, world.why], [NEW, ['updated its peer URLs'], undefined])
   world.listed = OLD
-  await wait(3 * STEADY_MS)
+  await wait(3 * URL_UPDATE_DELAY_MS)
   t.same([world.updates, clock.timers], [1, 0])
 })
 
 t.test('tries again after a refusal', async (t) => {
   const { world, wait } = start()
   world.refusal = { code: Code.unavailable, message: 'timed out' }
-  await wait(STEADY_MS + 1000)
+  await wait(URL_UPDATE_DELAY_MS + 1000)
   t.same([world.why, world.steps], ['timed out', []])
   world.refusal = undefined
   await wait(2000)
@@ -120,7 +126,7 @@ for (const listed of [OLD, NEW]) {
     const { world, wait } = start(listed)
     await wait(2000)
     world.listed = 'http://next:2380'
-    await wait(3 * STEADY_MS)
+    await wait(3 * URL_UPDATE_DELAY_MS)
     t.same([world.updates, world.steps], [0, []])
   })
 }
@@ -129,10 +135,10 @@ t.test('checks the list only when it has caught up', async (t) => {
   const { world, wait } = start(NEW, false)
   await wait(2000)
   world.listed = OLD
-  await wait(3 * STEADY_MS)
+  await wait(3 * URL_UPDATE_DELAY_MS)
   t.equal(world.updates, 0)
   world.isCurrent = true
-  await wait(STEADY_MS + 2000)
+  await wait(URL_UPDATE_DELAY_MS + 2000)
   t.equal(world.updates, 1)
 })
 
@@ -142,7 +148,7 @@ for (const occupant of ['twin', 'self'] as const) {
     world.atOld = occupant
     await wait(2000)
     Object.assign(world, { atOld: 'nobody', isCurrent: true })
-    await wait(3 * STEADY_MS)
+    await wait(3 * URL_UPDATE_DELAY_MS)
     t.equal(world.updates, 0)
     t.equal(world.why !== undefined, occupant === 'twin')
   })
@@ -154,7 +160,7 @@ t.test('acts only with auto, and only for URLs that were given', async (t) => {
     if (outcome.kind !== 'run') throw new Error(outcome.stderr)
     const member = { leader: 0n, state: { membership: { members: () => [] } } } as never
     const parts = { clock: new HandClock(), eventHistory: noEventHistory, member, network: { survey: {} } as never }
-    const keeper = keepOwnAddress(outcome.config, parts)
+    const keeper = startPeerUrlUpdater(outcome.config, parts)
     keeper?.close()
     return keeper !== undefined
   }

@@ -1,15 +1,15 @@
 // Updates the peer URLs of a member that has moved, with --initial-cluster-state=auto or join.
 //
 // The member compares its advertised URLs with the member list once it has caught up. It changes the list only after
-// `decide` has found for `STEADY_MS` that nobody reaches it at the listed URLs, and that it is reached at the
+// `decide` has found for `URL_UPDATE_DELAY_MS` that nobody reaches it at the listed URLs, and that it is reached at the
 // advertised ones. It does so at most once in a process, and never after somebody else has changed its URLs: an
 // operator who announces a move with `etcdctl member update` is not overruled.
 
 import { type ServerConfig, urlTexts } from '../config/index.js'
 import type { Clock, EventHistory, Status, Timer } from '../../env/index.js'
 import type { Member } from '../../member/index.js'
-import type { LinkReport, LinkSurvey, Occupant, RaftNetwork } from '../../net/index.js'
-import { findsCluster } from './plan.js'
+import type { LinkReport, LinkInspector, PeerUrlOccupant, RaftNetwork } from '../../net/index.js'
+import { findsClusterAutomatically } from './plan.js'
 
 const TASK = 'update its peer URLs'
 const ROUND_MS = 1000
@@ -17,19 +17,19 @@ const ROUND_MS = 1000
  * Time for which `decide` must keep asking for an update. It lets a proxy come up that starts with the member, and
  * every other member dial it several times.
  */
-export const STEADY_MS = 10_000
+export const URL_UPDATE_DELAY_MS = 10_000
 
-export interface AddressFacts {
+export interface PeerUrlObservations {
   readonly listed: readonly string[]
   readonly advertised: readonly string[]
   /** Peer URLs of the other members in the member list. */
   readonly taken: readonly string[]
-  readonly atListed: readonly Occupant[]
-  readonly atAdvertised: readonly Occupant[]
+  readonly atListed: readonly PeerUrlOccupant[]
+  readonly atAdvertised: readonly PeerUrlOccupant[]
   readonly links: readonly Pick<LinkReport, 'isEtcd' | 'works' | 'dialedAt' | 'isDuplicate'>[]
 }
 
-export type AddressStep =
+export type PeerUrlDecision =
   | { readonly kind: 'keep' }
   | { readonly kind: 'refuse' | 'wait'; readonly why: string }
   | { readonly kind: 'update'; readonly urls: readonly string[] }
@@ -38,7 +38,14 @@ export type AddressStep =
  * Decides what to do when a member's URLs in the member list differ from those that it advertises. After `keep` or
  * `refuse`, the member stops checking.
  */
-export function decide({ listed, advertised, taken, atListed, atAdvertised, links }: AddressFacts): AddressStep {
+export function decidePeerUrlUpdate({
+  listed,
+  advertised,
+  taken,
+  atListed,
+  atAdvertised,
+  links,
+}: PeerUrlObservations): PeerUrlDecision {
   const [old, own] = [listed.join(', '), advertised.join(', ')]
   if (atListed.includes('twin')) {
     const why = `another process answered as this member at ${old}: stop this copy, or stop that process and restart this one`
@@ -72,20 +79,20 @@ const respelled = (url: string): string => url.replace(/(?<=^https?:.*:)\d+$/, '
 
 const isSame = (a: readonly string[], b: readonly string[]): boolean => [...a].sort().join() === [...b].sort().join()
 
-export interface AddressHost {
+export interface PeerUrlUpdaterParts {
   readonly advertised: readonly string[]
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
   readonly eventHistory: EventHistory
-  readonly survey: LinkSurvey
+  readonly survey: LinkInspector
   /** Returns this member's listed URLs, those of the others, and its position in the list; undefined while unlisted. */
-  entry(): (Pick<AddressFacts, 'listed' | 'taken'> & { readonly pos: number }) | undefined
+  entry(): (Pick<PeerUrlObservations, 'listed' | 'taken'> & { readonly pos: number }) | undefined
   /** Resolves with true when the member has applied all that was committed before the call. */
   isCurrent(): Promise<boolean>
   update(urls: readonly string[]): Promise<Status | undefined>
 }
 
-export class OwnAddress {
-  readonly #host: AddressHost
+export class PeerUrlUpdater {
+  readonly #host: PeerUrlUpdaterParts
   #timer: Timer | undefined
   #isOver = false
   /** This member's URLs in the member list when it first caught up. They reveal a later change by somebody else. */
@@ -94,7 +101,7 @@ export class OwnAddress {
   #proposed: readonly string[] | undefined
   #steadySinceMs: number | undefined
 
-  constructor(host: AddressHost) {
+  constructor(host: PeerUrlUpdaterParts) {
     this.#host = host
   }
 
@@ -131,7 +138,7 @@ export class OwnAddress {
     const occupants = (urls: readonly string[]) => Promise.all(urls.map((url) => survey.occupantOf(url)))
     const [atListed, atAdvertised] = await Promise.all([occupants(listed), occupants(advertised)])
     if (this.#isOver || !isSame(this.#host.entry()?.listed ?? [], listed)) return
-    const step = decide({ ...entry, advertised, atListed, atAdvertised, links: survey.links() })
+    const step = decidePeerUrlUpdate({ ...entry, advertised, atListed, atAdvertised, links: survey.links() })
     if (step.kind === 'refuse') return this.#end(step.why)
     if (step.kind === 'keep' && isCurrent) return this.#end(undefined)
     eventHistory.waits(TASK, step.kind === 'wait' ? step.why : undefined)
@@ -142,7 +149,7 @@ export class OwnAddress {
     const nowMs = clock.monotonicMs()
     this.#steadySinceMs ??= nowMs
     // Stagger the members by their position in the list: Raft drops a membership change while another is under way.
-    if (nowMs - this.#steadySinceMs < STEADY_MS + entry.pos * ROUND_MS) return
+    if (nowMs - this.#steadySinceMs < URL_UPDATE_DELAY_MS + entry.pos * ROUND_MS) return
     this.#proposed = step.urls
     const refusal = await this.#host.update(step.urls)
     if (!this.#isOver) eventHistory.waits(TASK, refusal?.message)
@@ -155,17 +162,17 @@ export class OwnAddress {
 }
 
 /** Starts updating the member's peer URLs after a move. Needs the state `auto` or `join`, and explicit peer URLs. */
-export function keepOwnAddress(
+export function startPeerUrlUpdater(
   config: ServerConfig,
   {
     clock,
     eventHistory,
     member,
     network,
-  }: Pick<AddressHost, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
-): OwnAddress | undefined {
-  if (!findsCluster(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
-  return new OwnAddress({
+  }: Pick<PeerUrlUpdaterParts, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
+): PeerUrlUpdater | undefined {
+  if (!findsClusterAutomatically(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
+  return new PeerUrlUpdater({
     clock,
     eventHistory,
     advertised: urlTexts(config.advertisePeerUrls).sort(),

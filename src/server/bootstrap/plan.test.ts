@@ -2,8 +2,8 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { FileLocked } from '../../env/index.js'
-import { foresee } from '../forecast.js'
-import type { Intent, Learnt } from './plan.js'
+import { simulateStartSteps } from '../forecast.js'
+import type { StartSettings, StepResults } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
 
@@ -12,10 +12,10 @@ const ETCD: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, databa
 const ORDER = { forceOrder: 'order.1' }
 const KEYS = { hasKeys: true }
 const AUTO = { initialClusterState: 'auto' } as const
-const CORRUPT: Learnt = { corruption: STORES.corrupt.error }
+const CORRUPT: StepResults = { corruption: STORES.corrupt.error }
 const DAY_MS = 24 * 60 * 60_000
 
-const CASES: readonly [string, Partial<DirectorySurvey>, Partial<Intent>, string | RegExp, Learnt?][] = [
+const CASES: readonly [string, Partial<DirectorySurvey>, Partial<StartSettings>, string | RegExp, StepResults?][] = [
   ['a new member', {}, {}, 'bootstrap, open'],
   ['an added member', {}, { initialClusterState: 'existing' }, 'join, open'],
   ['a restart', MEMBER, {}, 'open'],
@@ -103,7 +103,7 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<Intent>, string
 
 for (const [name, disk, flags, expected, learnt] of CASES) {
   t.test(name, async (t) => {
-    const steps = [...foresee({ ...PLAIN_FLAGS, ...flags }, { ...EMPTY_DIRECTORY, ...disk }, learnt)]
+    const steps = [...simulateStartSteps({ ...PLAIN_FLAGS, ...flags }, { ...EMPTY_DIRECTORY, ...disk }, learnt)]
     const text = steps
       .map(({ step }) => (step.kind === 'refuse' ? `refuse: ${step.error.message}` : step.kind))
       .join(', ')

@@ -8,20 +8,20 @@ import { NO_INDEX, hexId } from '../../base/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
 import { WalCorrupt, walDirIn } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
-import { type StatedCluster, copyRefusal, statedCluster } from './copied-disk.js'
-import type { FoundLog } from './log-survey.js'
+import { type ConfiguredCluster, copiedDiskError, configuredCluster } from './copied-disk.js'
+import type { WalInspection } from './log-survey.js'
 import { otherOriginRefusal } from './other-origin.js'
 import type { ReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
 /** The flags that a plan depends on, and the circumstances of the start. */
-export interface Intent extends Pick<
+export interface StartSettings extends Pick<
   ServerConfig,
   'initialClusterState' | 'forceNewCluster' | 'selfHealing' | 'memberDir' | 'snapDir' | 'walDir'
 > {
   /** With `--quorate-force-once`, the name of the file which records that its ID has been used. */
   readonly forceOrder?: string | undefined
-  readonly stated?: StatedCluster | undefined
+  readonly stated?: ConfiguredCluster | undefined
   readonly hasKeys: boolean
   /** The flags have `--quorate-restore-from`. */
   readonly restores: boolean
@@ -31,7 +31,7 @@ export interface Intent extends Pick<
   readonly nowMs: number
 }
 
-export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: number): Intent {
+export function startSettingsOf(config: ServerConfig, canBeReplaced: boolean, nowMs: number): StartSettings {
   const { initialClusterState, forceNewCluster, selfHealing, memberDir, snapDir, walDir } = config
   const [hasKeys, restores] = [config.encryptionKeys !== '', config.restoreFrom !== '']
   return {
@@ -43,7 +43,7 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
     memberDir,
     snapDir,
     walDir,
-    stated: statedCluster(config),
+    stated: configuredCluster(config),
     hasKeys,
     restores,
     canBeReplaced,
@@ -52,7 +52,7 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
 }
 
 /** Results of the earlier steps of this start that cannot be read from the data directory. */
-export interface Learnt {
+export interface StepResults {
   /** Corruption that a step has run into. */
   readonly corruption?: Error | undefined
   /**
@@ -114,7 +114,7 @@ export type StartStep =
       readonly order: string | undefined
     }
   /**
-   * Ends the start with `error`. `remedy` is omitted if the error includes one. `isRepeat` means that the data is
+   * Ends the start with `error`. `remedy` is omitted if the error includes one. `wasReplacedRecently` means that the data is
    * corrupt again soon after a replacement.
    */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
@@ -123,7 +123,7 @@ export type StartStep =
  * Returns the facts that follow from the success of a step. Its callers, run.ts and ../forecast.ts, add the facts that
  * depend on the responses of other members.
  */
-export function learntAfter({ kind }: StartStep): Learnt {
+export function resultsAfterStep({ kind }: StartStep): StepResults {
   switch (kind) {
     case 'check membership':
     case 'find cluster':
@@ -141,7 +141,7 @@ export function learntAfter({ kind }: StartStep): Learnt {
   }
 }
 
-type Rule = (intent: Intent, survey: DirectorySurvey, learnt: Learnt) => StartStep | undefined
+type Rule = (intent: StartSettings, survey: DirectorySurvey, learnt: StepResults) => StartStep | undefined
 
 const RULES: readonly Rule[] = [
   access,
@@ -156,7 +156,7 @@ const RULES: readonly Rule[] = [
   firstStart,
 ]
 
-export function nextStep(flags: Intent, survey: DirectorySurvey, learnt: Learnt = {}): StartStep {
+export function nextStep(flags: StartSettings, survey: DirectorySurvey, learnt: StepResults = {}): StartStep {
   const order = openOrder(flags, survey)
   const intent = order !== undefined && hasHistory(survey) ? { ...flags, forceNewCluster: true } : flags
   let step: StartStep | undefined
@@ -164,17 +164,20 @@ export function nextStep(flags: Intent, survey: DirectorySurvey, learnt: Learnt 
   const start = joinOf(intent, survey) ?? learnt.start ?? unfinishedJoin(intent, survey)
   step ??= { kind: 'open', start, isForced: intent.forceNewCluster, order }
   // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
-  return intent.hasKeys && survey.keyring === 'missing' && seals(intent, step) ? { kind: 'create keyring' } : step
+  return intent.hasKeys && survey.keyring === 'missing' && writesEncryptedData(intent, step)
+    ? { kind: 'create keyring' }
+    : step
 }
 
 /** Tells whether a step writes data that must be encrypted, if the member has encryption keys. */
-export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: StartStep): boolean =>
+export const writesEncryptedData = ({ restores }: Pick<StartSettings, 'restores'>, { kind }: StartStep): boolean =>
   ['import', 'finish import', 'encrypt', 'restore', 'open'].includes(kind) ||
   (restores && (kind === 'find cluster' || kind === 'bootstrap'))
 
 /** Tells whether the member looks for its cluster by itself. */
-export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initialClusterState'>): boolean =>
-  state === 'auto' || state === 'join'
+export const findsClusterAutomatically = ({
+  initialClusterState: state,
+}: Pick<StartSettings, 'initialClusterState'>): boolean => state === 'auto' || state === 'join'
 
 const refuse = (error: Error, remedy?: string): StartStep => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
 
@@ -187,7 +190,7 @@ export const REPLACE_BY_HAND =
   'again with an empty data directory; if they cannot have one, force a new cluster from the one with the most recent log; ' +
   'go back to a copy or a snapshot only if no other member has data'
 
-const openOrder = ({ forceOrder }: Intent, { orders }: DirectorySurvey): string | undefined =>
+const openOrder = ({ forceOrder }: StartSettings, { orders }: DirectorySurvey): string | undefined =>
   forceOrder === undefined || orders.includes(forceOrder) ? undefined : forceOrder
 
 /** Tells whether the member has a log in which something may be committed. */
@@ -196,7 +199,7 @@ const hasHistory = ({ log, wal }: DirectorySurvey): boolean =>
 
 /** Rule: no other process may use the directory, encrypted data needs keys, and temporary files are removed first. */
 function access(
-  { hasKeys, memberDir }: Intent,
+  { hasKeys, memberDir }: StartSettings,
   { inUse, keyring, hasLeftovers }: DirectorySurvey,
 ): StartStep | undefined {
   if (inUse !== undefined) return refuse(inUse, 'stop the other server that uses this directory')
@@ -212,11 +215,11 @@ function access(
  * the wrong entries would be replayed over the data.
  */
 function twoLogs(
-  { memberDir, walDir }: Intent,
+  { memberDir, walDir }: StartSettings,
   { wal, otherWal, store, database }: DirectorySurvey,
 ): StartStep | undefined {
   if (wal === undefined || otherWal?.kind !== 'read' || logText(wal) === logText(otherWal)) return undefined
-  const reaches = (log: FoundLog, index: number): boolean => log.kind === 'read' && log.end.index >= index
+  const reaches = (log: WalInspection, index: number): boolean => log.kind === 'read' && log.end.index >= index
   const belongsToOther =
     store.kind === 'found'
       ? wal.kind === 'read' && !reaches(wal, store.index) && reaches(otherWal, store.index)
@@ -231,7 +234,7 @@ function twoLogs(
   )
 }
 
-const logText = (log: FoundLog): string =>
+const logText = (log: WalInspection): string =>
   log.kind === 'corrupt'
     ? 'corrupt'
     : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
@@ -240,7 +243,10 @@ const logText = (log: FoundLog): string =>
  * Rule: refuse the start if the log and the data have different origins, because entries may be applied only to the
  * state from which their log began. Neither is corrupt, so self-healing does not apply.
  */
-function oneOrigin({ memberDir }: Intent, { origin, hasMetOtherOrigin }: DirectorySurvey): StartStep | undefined {
+function oneOrigin(
+  { memberDir }: StartSettings,
+  { origin, hasMetOtherOrigin }: DirectorySurvey,
+): StartStep | undefined {
   if (hasMetOtherOrigin && origin === 'empty') return refuse(otherOriginRefusal(memberDir))
   return origin instanceof Error ? refuse(origin) : undefined
 }
@@ -249,7 +255,7 @@ function oneOrigin({ memberDir }: Intent, { origin, hasMetOtherOrigin }: Directo
  * Rule: a new or just restored data directory cannot tell whether --quorate-force-once was already carried out. So its
  * ID is recorded as used, before a store is built and the directory no longer looks new.
  */
-function forgottenOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefined {
+function forgottenOrder(intent: StartSettings, survey: DirectorySurvey): StartStep | undefined {
   const name = openOrder(intent, survey)
   return name !== undefined && survey.isNewDirectory ? { kind: 'record order', name } : undefined
 }
@@ -263,7 +269,11 @@ const NO_LEARNER_SLOT =
   'promote or remove one, and start this member again'
 
 /** Rule: a replacement that has begun continues before any data is touched (replacement-record.ts has its stages). */
-function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
+function replacement(
+  intent: StartSettings,
+  { record, log, wal }: DirectorySurvey,
+  learnt: StepResults,
+): StartStep | undefined {
   if (learnt.loss !== undefined) return refuse(learnt.loss)
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
   // --force-new-cluster keeps the data as it is, so it cancels a pending replacement.
@@ -283,7 +293,7 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
     )
   }
   const isPending = record?.stage === 'replacing' && record.reason !== 'empty'
-  const copy = isPending ? copyRefusal(intent.stated, record) : undefined
+  const copy = isPending ? copiedDiskError(intent.stated, record) : undefined
   if (isPending && copy !== undefined) {
     // The directory looks like a copy of another machine's, so it is not replaced. It may still start if the operator
     // has exchanged or repaired the data since. Any remaining corruption is found and refused again.
@@ -292,11 +302,17 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
   }
   if (isPending && intent.selfHealing && learnt.replacement === undefined) return { kind: 'replace', record }
   const hasIdentity = log === 'present' || record?.stage === 'joining'
-  return findsCluster(intent) && hasIdentity && learnt.isMember !== true ? { kind: 'check membership' } : undefined
+  return findsClusterAutomatically(intent) && hasIdentity && learnt.isMember !== true
+    ? { kind: 'check membership' }
+    : undefined
 }
 
 /** Rule: etcd's database becomes the store if it holds the newer state, or the only one. */
-function etcdFiles(intent: Intent, survey: DirectorySurvey, { corruption, isImported }: Learnt): StartStep | undefined {
+function etcdFiles(
+  intent: StartSettings,
+  survey: DirectorySurvey,
+  { corruption, isImported }: StepResults,
+): StartStep | undefined {
   const { store, database, log } = survey
   // An import can repair only a corrupt store. It is tried only once, since a second one would have the same result.
   if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreFileCorrupt))) return undefined
@@ -343,20 +359,20 @@ const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
  */
 const REPEAT_MS = 24 * 60 * 60_000
 
-export const isRepeat = (record: ReplacementRecord | undefined, nowMs: number): boolean =>
+export const wasReplacedRecently = (record: ReplacementRecord | undefined, nowMs: number): boolean =>
   record !== undefined &&
   record.stage !== 'replacing' &&
   record.reason !== 'empty' &&
   nowMs - record.beganMs < REPEAT_MS
 
 /** Rule: a corrupt member is replaced if possible. A member that has data but cannot find its log does not start. */
-function consistency(intent: Intent, survey: DirectorySurvey, learnt: Learnt): StartStep | undefined {
+function consistency(intent: StartSettings, survey: DirectorySurvey, learnt: StepResults): StartStep | undefined {
   const { store, log, record } = survey
   const corruption = learnt.corruption ?? corruptionIn(intent, survey)
   if (corruption !== undefined) {
     const heals = intent.selfHealing && intent.canBeReplaced && !intent.forceNewCluster
     if (!heals || learnt.replacement === 'refused') return refuse(corruption, REPLACE_BY_HAND)
-    if (isRepeat(record, intent.nowMs))
+    if (wasReplacedRecently(record, intent.nowMs))
       return { kind: 'refuse', error: corruption, remedy: REPLACE_BY_HAND, isRepeat: true }
     return { kind: 'begin replacement', corruption }
   }
@@ -374,7 +390,7 @@ function consistency(intent: Intent, survey: DirectorySurvey, learnt: Learnt): S
 
 /** Returns an error if the state cannot be recovered: a file is corrupt, or the log and the store have a gap. */
 function corruptionIn(
-  { walDir }: Intent,
+  { walDir }: StartSettings,
   { store, database, log, wal, receivedIndex }: DirectorySurvey,
 ): Error | undefined {
   if (database.kind === 'unknown') return database.error
@@ -399,9 +415,9 @@ function corruptionIn(
  * start leaves the data unchanged. Encrypting also upgrades the store's format.
  */
 function conversion(
-  { hasKeys }: Intent,
+  { hasKeys }: StartSettings,
   { store, log, wal, keyring }: DirectorySurvey,
-  { isEncrypted }: Learnt,
+  { isEncrypted }: StepResults,
 ): StartStep | undefined {
   if (wal?.kind === 'read' && wal.tail !== undefined) return { kind: 'cut tail' }
   if (hasKeys && keyring !== 'complete' && log === 'present' && isEncrypted !== true) return { kind: 'encrypt' }
@@ -412,7 +428,7 @@ function conversion(
  * Rule: a member without data records the ID of --quorate-force-once as used. Otherwise it would join a cluster now,
  * and force a new one at its next start.
  */
-function voidOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefined {
+function voidOrder(intent: StartSettings, survey: DirectorySurvey): StartStep | undefined {
   const name = openOrder(intent, survey)
   return name === undefined || hasHistory(survey) ? undefined : { kind: 'record order', name }
 }
@@ -420,12 +436,16 @@ function voidOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefin
 const NOTHING_TO_FORCE = '--force-new-cluster needs the data of a member: start without it, or on that data'
 
 /** Rule: a member without a log gets its identity from the flags, or from other members. */
-function firstStart(intent: Intent, survey: DirectorySurvey, { start, isRestored }: Learnt): StartStep | undefined {
+function firstStart(
+  intent: StartSettings,
+  survey: DirectorySurvey,
+  { start, isRestored }: StepResults,
+): StartStep | undefined {
   if (survey.log === 'present' || joinOf(intent, survey) !== undefined) return undefined
   if (start !== undefined) {
     return start.kind === 'new' && intent.restores && isRestored !== true ? { kind: 'restore', start } : undefined
   }
-  if (!findsCluster(intent)) return { kind: intent.initialClusterState === 'new' ? 'bootstrap' : 'join' }
+  if (!findsClusterAutomatically(intent)) return { kind: intent.initialClusterState === 'new' ? 'bootstrap' : 'join' }
   if (!intent.forceNewCluster) return { kind: 'find cluster' }
   return refuse(new Error(NOTHING_TO_FORCE))
 }
@@ -433,24 +453,27 @@ function firstStart(intent: Intent, survey: DirectorySurvey, { start, isRestored
 /**
  * Returns the identity in the log of an interrupted join. It needs no peer addresses: the other members dial this one.
  */
-function unfinishedJoin({ initialClusterState }: Intent, { wal }: DirectorySurvey): FirstStart | undefined {
+function unfinishedJoin({ initialClusterState }: StartSettings, { wal }: DirectorySurvey): FirstStart | undefined {
   if (wal?.kind !== 'read') return undefined
   const isJoin = wal.stage === 'joining' || (wal.stage === 'blank' && initialClusterState === 'existing')
   return isJoin ? { kind: 'join', memberId: wal.memberId, clusterId: wal.clusterId, remotes: [] } : undefined
 }
 
 /** Returns the new identity that the cluster has given this member in a replacement or an automatic join. */
-function joinOf({ canBeReplaced, forceNewCluster }: Intent, { record }: DirectorySurvey): FirstStart | undefined {
+function joinOf(
+  { canBeReplaced, forceNewCluster }: StartSettings,
+  { record }: DirectorySurvey,
+): FirstStart | undefined {
   if (record?.stage !== 'joining' || !canBeReplaced || forceNewCluster) return undefined
   return { kind: 'join', memberId: record.newId, clusterId: record.clusterId, remotes: record.others }
 }
 
-const databaseWithoutLog = ({ memberDir, snapDir, walDir }: Intent): string =>
+const databaseWithoutLog = ({ memberDir, snapDir, walDir }: StartSettings): string =>
   `${snapDir}/db holds data, but there is no log in ${walDir}${walDir === walDirIn(memberDir) ? '' : ` or ${memberDir}/wal`}. ` +
   `If the member had its log in another directory, start it with that --wal-dir. If the log is lost, restore the database into a new ` +
   `data directory: quorate snapshot restore --skip-hash-check ${snapDir}/db --data-dir NEW_DIRECTORY`
 
-const twoStates = ({ memberDir, snapDir }: Intent, store: number, database: number): string =>
+const twoStates = ({ memberDir, snapDir }: StartSettings, store: number, database: number): string =>
   `two states of this member: ${memberDir}/store contains everything up to entry ${store}, ${snapDir}/db, which etcd has made since, ` +
   `everything up to entry ${database}. Move one of them away: without the store, etcd's data is imported; ` +
   `without the database, the store goes on with the log`

@@ -9,7 +9,7 @@
 
 import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../base/index.js'
 import type { FileSystem, PeerEndpoint } from '../../env/index.js'
-import { REPLACEMENT_FILE, writeWhole } from '../../storage/index.js'
+import { REPLACEMENT_FILE, writeTextAtomically } from '../../storage/index.js'
 
 type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]
@@ -46,25 +46,25 @@ export interface ReplacementRecord {
 const pathIn = (directory: string): string => `${directory}/${REPLACEMENT_FILE}`
 
 /** Reads `rebuild.json`. Returns undefined if it is missing or invalid. */
-export async function readRecord(fs: FileSystem, directory: string): Promise<ReplacementRecord | undefined> {
+export async function readReplacementRecord(fs: FileSystem, directory: string): Promise<ReplacementRecord | undefined> {
   if (!(await fs.exists(pathIn(directory)))) return undefined
-  return decodeRecord(Buffer.from(await fs.readFile(pathIn(directory))).toString())
+  return decodeReplacementRecord(Buffer.from(await fs.readFile(pathIn(directory))).toString())
 }
 
 /** Writes the record atomically and durably. */
-export const writeRecord = (fs: FileSystem, directory: string, record: ReplacementRecord): Promise<void> =>
-  writeWhole(fs, directory, REPLACEMENT_FILE, encodeRecord(record))
+export const writeReplacementRecord = (fs: FileSystem, directory: string, record: ReplacementRecord): Promise<void> =>
+  writeTextAtomically(fs, directory, REPLACEMENT_FILE, encodeReplacementRecord(record))
 
-export async function removeRecord(fs: FileSystem, directory: string): Promise<void> {
+export async function removeReplacementRecord(fs: FileSystem, directory: string): Promise<void> {
   await fs.remove(pathIn(directory))
   await fs.syncDirectory(directory)
 }
 
-export const encodeRecord = (record: ReplacementRecord): string =>
+export const encodeReplacementRecord = (record: ReplacementRecord): string =>
   JSON.stringify(record, (_, value: unknown) => (typeof value === 'bigint' ? hexId(value) : value), 2)
 
-export function decodeRecord(text: string): ReplacementRecord | undefined {
-  const value = objectOf(text)
+export function decodeReplacementRecord(text: string): ReplacementRecord | undefined {
+  const value = parseJsonObject(text)
   if (value === undefined) return undefined
   const { stage, reason, beganMs, peerUrls, isVoter, others, otherNames } = value
   const [cluster, oldId, newId] = [value['clusterId'], value['oldId'], value['newId']].map(idOf)
@@ -95,7 +95,7 @@ function endpointOf(value: unknown): PeerEndpoint | undefined {
 }
 
 /** Returns undefined unless the text is the JSON of an object. */
-export function objectOf(text: string): Readonly<Record<string, unknown>> | undefined {
+export function parseJsonObject(text: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(text)
     return isObject(value) ? value : undefined

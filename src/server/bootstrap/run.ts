@@ -14,27 +14,34 @@ import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import { AlreadyBootstrapped, NEEDS_DATA_DIR, StartFailed } from '../start-failed.js'
 import type { DataDir } from './data-dir.js'
-import { type FetchPage, originToJoin } from './existing-cluster.js'
-import { UNREAD } from './formation/decide.js'
-import type { FirstState } from './formation/first-state.js'
-import { BootstrapLost, type Formation } from './formation/formation.js'
+import { type PeerHttpGet, originToJoin } from './existing-cluster.js'
+import { ARCHIVE_UNREAD } from './formation/decide.js'
+import type { InitialRestore } from './formation/first-state.js'
+import { BootstrapLost, type ClusterFormation } from './formation/formation.js'
 import type { KnownCluster } from './formation/known-cluster.js'
-import { planJoin, planNew, planRestart } from './new-member.js'
+import { planJoin, planNewCluster, planRestart } from './new-member.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
-import { type Learnt, type StartStep, intentOf, learntAfter, nextStep, seals } from './plan.js'
+import {
+  type StepResults,
+  type StartStep,
+  startSettingsOf,
+  resultsAfterStep,
+  nextStep,
+  writesEncryptedData,
+} from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
 import type { SelfReplacement } from './replace/self-replacement.js'
 import type { DirectorySurvey } from './survey.js'
-import { MEMBERS_LIMIT_MS } from './replace/replace.js'
+import { MEMBER_LIST_TIMEOUT_MS } from './replace/replace.js'
 
 export interface BootstrapParts extends OpenParts {
-  readonly fetch: FetchPage
+  readonly fetch: PeerHttpGet
   readonly rebuild: SelfReplacement
   readonly known?: KnownCluster
   /** Bootstraps or finds the cluster. Set only with --initial-cluster-state=auto or join. */
-  readonly formation: Formation | undefined
+  readonly formation: ClusterFormation | undefined
   /** Archive of `--quorate-restore-from`, if the flag is given. */
-  readonly firstState: FirstState | undefined
+  readonly firstState: InitialRestore | undefined
 }
 
 type StepEnvironment = Pick<
@@ -43,7 +50,7 @@ type StepEnvironment = Pick<
 >
 
 /** Result of a step: the opened data, or new facts for the plan. `isUnchanged` saves reading the directory again. */
-type Outcome = { readonly data: OpenData } | { readonly learnt: Learnt; readonly isUnchanged?: boolean }
+type Outcome = { readonly data: OpenData } | { readonly learnt: StepResults; readonly isUnchanged?: boolean }
 
 /**
  * Runs start-up steps until the store and the log are open, and adds both to `resources`. A failure leaves nothing
@@ -56,8 +63,8 @@ export async function bootstrap(
   resources: Resources,
 ): Promise<OpenData> {
   const { dataDir } = parts
-  const intent = intentOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
-  let learnt: Learnt = {}
+  const intent = startSettingsOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
+  let learnt: StepResults = {}
   let survey: DirectorySurvey | undefined
   let hasCreatedKeyring = false
   let remedy: string | undefined
@@ -76,7 +83,7 @@ export async function bootstrap(
       }
       hasCreatedKeyring ||= step.kind === 'create keyring'
       const outcome = await withSpace(step, found, dataDir, async () => {
-        if (seals(intent, step)) await dataDir.guard()
+        if (writesEncryptedData(intent, step)) await dataDir.guard()
         return run(step, found, config, env, parts, resources)
       }).catch((error: unknown) => learnFrom(error, step, env))
       if ('data' in outcome) return outcome.data
@@ -105,7 +112,7 @@ async function run(
 ): Promise<Outcome> {
   const { dataDir, fetch, firstState, formation, rebuild } = parts
   const { clock, logger, lookup, signal } = env
-  const learnt = learntAfter(step)
+  const learnt = resultsAfterStep(step)
   switch (step.kind) {
     case 'check membership': {
       const removed = await rebuild.checkRemoved(survey.wal)
@@ -126,11 +133,11 @@ async function run(
       return { learnt }
     case 'bootstrap':
     case 'join': {
-      const plan = step.kind === 'bootstrap' ? planNew : planJoin
+      const plan = step.kind === 'bootstrap' ? planNewCluster : planJoin
       const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }, parts.known))
-      // With the state `new`, only a cluster of one member can be restored. It has no `Formation` that would read the
+      // With the state `new`, only a cluster of one member can be restored. It has no `ClusterFormation` that would read the
       // archive, so read it here.
-      while (start.kind === 'new' && (await firstState?.describe()) === UNREAD) {
+      while (start.kind === 'new' && (await firstState?.describe()) === ARCHIVE_UNREAD) {
         await untilAborted(signal, firstState!.read('bootstrap a cluster'))
       }
       return { learnt: { ...learnt, start }, isUnchanged: true }
@@ -167,7 +174,7 @@ async function open(
   const isNewJoin = start.kind === 'join' && survey.log !== 'present'
   const data = await openData(
     start,
-    isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBERS_LIMIT_MS, parts.fetch)) : 'empty',
+    isNewJoin ? await untilAborted(env.signal, originToJoin(start, MEMBER_LIST_TIMEOUT_MS, parts.fetch)) : 'empty',
     { ...config, forceNewCluster: isForced },
     env,
     parts,

@@ -15,15 +15,21 @@ import {
   type StoreDirectory,
 } from '../../env/index.js'
 import { receivedPointOf } from '../../member/index.js'
-import { type DatabaseSurvey, type EtcdDirectory, Original, findDatabase, surveyDatabase } from '../import/index.js'
+import {
+  type DatabaseSurvey,
+  type EtcdDirectory,
+  OriginalEtcdFiles,
+  findDatabase,
+  surveyDatabase,
+} from '../import/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import {
   OTHER_ORIGIN_FILE,
   type OriginMismatch,
   type StoreSurvey,
-  type StoreVolume,
+  type StoreRowTotals,
   type WalCorrupt,
-  hasUsualLog,
+  usesDefaultWalDir,
   hasWal,
   isEncrypted,
   isSegment,
@@ -31,14 +37,14 @@ import {
   listFiles,
   mayNeedKeyring,
   movingLogIn,
-  originOf,
-  originalName,
-  surveyLog,
+  computeDatabaseOrigin,
+  etcdOriginalsDirName,
+  salvageLogIdentity,
   walDirIn,
 } from '../../storage/index.js'
-import { type FoundLog, findLog } from './log-survey.js'
-import { type ReplacementRecord, readRecord } from './replacement-record.js'
-import { type OriginOf, surveyOrigin } from './origin-survey.js'
+import { type WalInspection, findLog } from './log-survey.js'
+import { type ReplacementRecord, readReplacementRecord } from './replacement-record.js'
+import { type DatabaseOriginReader, surveyOrigin } from './origin-survey.js'
 
 export interface DirectorySurvey {
   /** The error from trying to lock the log, if another process holds that lock. */
@@ -56,9 +62,9 @@ export interface DirectorySurvey {
    */
   readonly log: 'missing' | 'present' | 'misplaced' | 'moving'
   /** The log in `--wal-dir`, while `log` is `present`. */
-  readonly wal: FoundLog | undefined
+  readonly wal: WalInspection | undefined
   /** A log in `member/wal`, while `--wal-dir` names another directory. */
-  readonly otherWal: FoundLog | undefined
+  readonly otherWal: WalInspection | undefined
   readonly store: StoreState
   /** The origin of the log and the data, or an error if their origins differ. */
   readonly origin: Origin | OriginMismatch
@@ -89,7 +95,7 @@ type StoreState =
       readonly index: Index
       readonly needsUpgrade: boolean
       readonly isSealed: boolean
-      readonly volume: StoreVolume
+      readonly volume: StoreRowTotals
     }
 
 export const EMPTY_DIRECTORY: DirectorySurvey = {
@@ -117,7 +123,7 @@ export interface SurveyParts {
   readonly encryption: { readonly fs: FileSystem; readonly isConverted: boolean; reread(): Promise<void> } | undefined
   /** Resolves with undefined for a directory without a store. Waits while another process has the store open. */
   readonly surveyStore: (slot: StoreDirectory) => Promise<StoreSurvey | undefined>
-  readonly originOf?: OriginOf
+  readonly originOf?: DatabaseOriginReader
 }
 
 /** @throws KeyRefused, BackendNotOpened, and errors of the disk */
@@ -131,7 +137,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
     return { ...EMPTY_DIRECTORY, keyring: 'converting' }
   }
   // An encrypted log on its own disk may have outlived the keyring. Reading the log throws `KeyRefused` in that case.
-  if (!hasKeyring && encryption !== undefined) await surveyLog(plain, walDir, snapDir)
+  if (!hasKeyring && encryption !== undefined) await salvageLogIdentity(plain, walDir, snapDir)
 
   const stores = await surveyStores(parts)
   // `surveyStores` may have waited for another process to close the store, and that one may have changed the keyring.
@@ -140,8 +146,8 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   const logs = await surveyLogs(fs, directory, stores)
   const store = stores.state.kind === 'found' ? stores.state.directory : undefined
   const names = await fs.list(memberDir)
-  const hasRun = [...STORE_DIRECTORIES, originalName(1)].some((name) => names.includes(name))
-  const isLogAlone = logs.log === 'present' && !hasUsualLog(directory) && logs.database.kind === 'missing'
+  const hasRun = [...STORE_DIRECTORIES, etcdOriginalsDirName(1)].some((name) => names.includes(name))
+  const isLogAlone = logs.log === 'present' && !usesDefaultWalDir(directory) && logs.database.kind === 'missing'
   const isRestored = logs.wal?.kind === 'read' && logs.wal.first > 0 && logs.wal.lastWriter === 'bootstrap'
   const survey: DirectorySurvey = {
     ...logs,
@@ -149,7 +155,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
       fs,
       directory,
       { store, log: logs.wal, hasRun, isLeftBehind: logs.database.kind === 'newer' },
-      parts.originOf ?? originOf,
+      parts.originOf ?? computeDatabaseOrigin,
     ),
     hasMetOtherOrigin: names.includes(OTHER_ORIGIN_FILE),
     isNewDirectory: !hasRun && (isLogAlone || isRestored),
@@ -159,8 +165,8 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
     store: stores.state,
     receivedIndex: stores.received?.index,
     orders: names.filter((name) => name.startsWith('order.')),
-    isImportUnfinished: await new Original(fs, directory).isTaken(),
-    record: await readRecord(fs, memberDir),
+    isImportUnfinished: await new OriginalEtcdFiles(fs, directory).isTaken(),
+    record: await readReplacementRecord(fs, memberDir),
   }
   if (!(await isEncrypted(fs, memberDir))) return survey
   if (encryption?.isConverted === true) return { ...survey, keyring: 'complete' }
@@ -266,7 +272,7 @@ async function hasSealedFiles(fs: FileSystem, directory: EtcdDirectory, survey: 
 }
 
 const isLogSealed = (fs: FileSystem, { walDir, snapDir }: EtcdDirectory): Promise<boolean> =>
-  surveyLog(fs, walDir, snapDir).then(
+  salvageLogIdentity(fs, walDir, snapDir).then(
     () => false,
     (error: unknown) => {
       if (error instanceof KeyRefused) return true

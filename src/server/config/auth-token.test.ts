@@ -1,7 +1,7 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { parseAuthToken } from './auth-token.js'
-import type { DeferredLine } from './outcome.js'
+import type { DeferredLogLine } from './outcome.js'
 import type { AuthTokenConfig } from './server-config.js'
 import { load, mustExit, mustRun } from '#support/server/config.js'
 
@@ -22,24 +22,24 @@ t.test('parses kinds of tokens and the options of signed ones', async (t) => {
     ['jwt,ttl=-5s', { ...JWT, ttlMs: -5000 }],
   ]
   for (const [text, value] of cases) {
-    const lines: DeferredLine[] = []
+    const lines: DeferredLogLine[] = []
     t.same(parseAuthToken(text, lines), { ok: true, value }, text)
     t.same(lines, [], text)
   }
 })
 
 t.test('refuses invalid values with the errors of etcd', async (t) => {
-  const refusal: DeferredLine = {
+  const refusal: DeferredLogLine = {
     level: 'warn',
     message: 'failed to create token provider',
     fields: { error: INVALID },
   }
-  const option = (text: string, name?: string): DeferredLine => ({
+  const option = (text: string, name?: string): DeferredLogLine => ({
     level: 'error',
     message: 'invalid token option',
     fields: { option: text, ...(name === undefined ? {} : { 'duplicate-parameter': name }) },
   })
-  const cases: readonly (readonly [string, DeferredLine])[] = [
+  const cases: readonly (readonly [string, DeferredLogLine])[] = [
     ['jwt,', option('jwt,')],
     ['simple,x', option('simple,x')],
     ['jwt,a=1=2', option('jwt,a=1=2')],
@@ -52,14 +52,14 @@ t.test('refuses invalid values with the errors of etcd', async (t) => {
   ]
   for (const [text, detail] of cases) {
     const { lines, code } = mustExit({ argv: [`--auth-token=${text}`] })
-    const fatal: DeferredLine = { level: 'fatal', message: 'discovery failed', fields: { error: INVALID } }
+    const fatal: DeferredLogLine = { level: 'fatal', message: 'discovery failed', fields: { error: INVALID } }
     t.same(lines.slice(-3), [detail, refusal, fatal], text)
     t.equal(code, 1)
   }
 })
 
 t.test('unknown options of signed tokens only cause warnings', async (t) => {
-  const lines: DeferredLine[] = []
+  const lines: DeferredLogLine[] = []
   t.equal(parseAuthToken('jwt,foo=x,bar=y,sign-method=ES256', lines).ok, true)
   t.same(lines, [{ level: 'warn', message: 'unknown JWT options', fields: { keys: ['bar', 'foo'] } }])
 })

@@ -2,9 +2,9 @@
 // `jwt,sign-method=RS256,priv-key=file,pub-key=file,ttl=5m`.
 
 import { MILLISECOND_NS, MINUTE_NS, parseDuration } from './duration.js'
-import { type Parsed, failed, parsed } from './go-number.js'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
 import { compareText } from './go-text.js'
-import { type DeferredLine, line } from './outcome.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { AuthTokenConfig } from './server-config.js'
 
 const INVALID = 'auth: invalid auth options'
@@ -12,15 +12,15 @@ const JWT_TTL_NS = 5 * MINUTE_NS
 const JWT_OPTIONS: ReadonlySet<string> = new Set(['sign-method', 'pub-key', 'priv-key', 'ttl'])
 
 /** Parses the value of `--auth-token`, and appends to `lines` the warnings and errors that etcd logs for it. */
-export const parseAuthToken = (text: string, lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
+export const parseAuthToken = (text: string, lines: DeferredLogLine[]): ParseResult<AuthTokenConfig> => {
   const options = optionsOf(text, lines)
   if (options === undefined) return refuse(lines)
   const kind = text.split(',', 1)[0]!
   switch (kind) {
     case '':
-      return parsed({ kind: 'none' })
+      return parseSuccess({ kind: 'none' })
     case 'simple':
-      return parsed({ kind: 'simple' })
+      return parseSuccess({ kind: 'simple' })
     case 'jwt':
       return jwtConfig(options, lines)
     default:
@@ -29,13 +29,13 @@ export const parseAuthToken = (text: string, lines: DeferredLine[]): Parsed<Auth
   }
 }
 
-const refuse = (lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
+const refuse = (lines: DeferredLogLine[]): ParseResult<AuthTokenConfig> => {
   lines.push(line('warn', 'failed to create token provider', { error: INVALID }))
-  return failed(INVALID)
+  return parseFailure(INVALID)
 }
 
 /** Parses the options. Returns undefined if one is not a pair or appears twice. */
-const optionsOf = (text: string, lines: DeferredLine[]): ReadonlyMap<string, string> | undefined => {
+const optionsOf = (text: string, lines: DeferredLogLine[]): ReadonlyMap<string, string> | undefined => {
   const options = new Map<string, string>()
   for (const option of text.split(',').slice(1)) {
     const [name = '', value, ...rest] = option.split('=')
@@ -52,16 +52,16 @@ const optionsOf = (text: string, lines: DeferredLine[]): ReadonlyMap<string, str
   return options
 }
 
-const jwtConfig = (options: ReadonlyMap<string, string>, lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
+const jwtConfig = (options: ReadonlyMap<string, string>, lines: DeferredLogLine[]): ParseResult<AuthTokenConfig> => {
   const given = (name: string): string => options.get(name) ?? ''
-  const ttl = given('ttl') === '' ? parsed(JWT_TTL_NS) : parseDuration(given('ttl'))
+  const ttl = given('ttl') === '' ? parseSuccess(JWT_TTL_NS) : parseDuration(given('ttl'))
   if (!ttl.ok) {
     lines.push(line('error', 'problem loading JWT options', { error: ttl.error }))
     return refuse(lines)
   }
   const keys = [...options.keys()].filter((name) => !JWT_OPTIONS.has(name)).sort(compareText)
   if (keys.length > 0) lines.push(line('warn', 'unknown JWT options', { keys }))
-  return parsed({
+  return parseSuccess({
     kind: 'jwt',
     signMethod: given('sign-method'),
     publicKeyFile: given('pub-key'),

@@ -8,7 +8,7 @@ import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
 import { etcdDatabaseMs } from './etcd-database.js'
 import { formatGates, isGateOn, resolveGates } from './feature-gates.js'
 import { memoryLimitBytes } from './memory-limit.js'
-import { type DeferredLine, line } from './outcome.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { Retention } from './retention.js'
 import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig } from './server-config.js'
 import type { Settings } from './settings.js'
@@ -34,7 +34,7 @@ export interface ConfigParts {
 }
 
 /** Builds the `ServerConfig`, and appends to `lines` the log lines about values that are unusual or were adjusted. */
-export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerConfig => {
+export const buildConfig = (parts: ConfigParts, lines: DeferredLogLine[]): ServerConfig => {
   const { settings, logging, authToken, cluster, retention } = parts
   const name = settings.get('name')
   const dataDir = dataDirOf(settings, lines)
@@ -137,7 +137,7 @@ const timerMs = (nanoseconds: number): number => Math.min(2 ** 31 - 1, Math.max(
  * Returns the source address for connections to peers, if the feature gate `SetMemberLocalAddr` is on. It is the first
  * advertised IP address that other machines can reach.
  */
-const peerLocalAddress = (settings: Settings, lines: DeferredLine[]): string | undefined => {
+const peerLocalAddress = (settings: Settings, lines: DeferredLogLine[]): string | undefined => {
   if (!isGateOn(resolveGates(settings.get('feature-gates')), 'SetMemberLocalAddr')) return undefined
   const urls = settings.get('initial-advertise-peer-urls')
   const fields = { 'advertise-peer-urls': urlTexts(urls) }
@@ -155,7 +155,7 @@ const peerLocalAddress = (settings: Settings, lines: DeferredLine[]): string | u
 /** Loopback and unspecified addresses. */
 const NO_SOURCES = /^(?:127\..*|0\.0\.0\.0|\[?::1?\]?)$/
 
-const dataDirOf = (settings: Settings, lines: DeferredLine[]): string => {
+const dataDirOf = (settings: Settings, lines: DeferredLogLine[]): string => {
   const given = settings.get('data-dir')
   if (given !== '') return given
   const dataDir = `${settings.get('name')}.etcd`
@@ -169,7 +169,7 @@ const orDefault = (
   settings: Settings,
   flag: 'snapshot-count' | 'snapshot-catchup-entries',
   initial: number,
-  lines: DeferredLine[],
+  lines: DeferredLogLine[],
 ): number => {
   const given = settings.get(flag)
   if (given !== 0) return given
@@ -194,7 +194,7 @@ const keepalive = (
   }
 }
 
-const watchProgressNotifyNs = (settings: Settings, lines: DeferredLine[]): number => {
+const watchProgressNotifyNs = (settings: Settings, lines: DeferredLogLine[]): number => {
   const given = settings.get('watch-progress-notify-interval')
   if (given === 0) return 10 * MINUTE_NS
   if (given >= PROGRESS_NOTIFY_MIN_NS) return given
@@ -204,7 +204,7 @@ const watchProgressNotifyNs = (settings: Settings, lines: DeferredLine[]): numbe
   return PROGRESS_NOTIFY_MIN_NS
 }
 
-const bcryptCost = (given: number, lines: DeferredLine[]): number => {
+const bcryptCost = (given: number, lines: DeferredLogLine[]): number => {
   const { min, max, initial } = BCRYPT_COSTS
   if (given >= min && given <= max) return given
   lines.push(
@@ -222,7 +222,7 @@ const quotaBytesOf = (configured: number): number | undefined =>
   configured < 0 ? undefined : configured === 0 ? DEFAULT_QUOTA_BYTES : configured
 
 /** Log lines about the quota, which etcd writes when its backend is open. */
-export const quotaLines = (configured: number): DeferredLine[] => {
+export const quotaLogLines = (configured: number): DeferredLogLine[] => {
   const common = { 'quota-name': 'v3-applier' }
   if (configured < 0) {
     return [line('info', 'disabled backend quota', { ...common, 'quota-size-bytes': configured })]

@@ -1,6 +1,6 @@
 // Parses the command line by the rules of Go's flag package.
 
-import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
+import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.js'
 import { quote } from './go-text.js'
 import { flagHelp, usage } from './help.js'
 import { type ExitOutcome, exit } from './outcome.js'
@@ -29,7 +29,7 @@ export const parseCommandLine = (
       return refuseUnknown(name)
     }
     if (value === undefined) {
-      if (isBooleanFlag(rowOf(name))) value = 'true'
+      if (isBooleanFlag(flagDefinition(name))) value = 'true'
       else if (i + 1 < argv.length) value = argv[++i]!
       else return refuse(`flag needs an argument: -${name}`)
     }
@@ -40,7 +40,7 @@ export const parseCommandLine = (
 }
 
 const badValue = (name: FlagName, value: string, error: string): string =>
-  rowOf(name).kind === 'bool'
+  flagDefinition(name).kind === 'bool'
     ? `invalid boolean value ${quote(value)} for -${name}: ${error}`
     : `invalid value ${quote(value)} for flag -${name}: ${error}`
 

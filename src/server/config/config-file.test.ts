@@ -2,7 +2,7 @@ import { normalize } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
-import { FLAG_NAMES, fileKeyOf, rowOf } from './flag-table.js'
+import { FLAG_NAMES, fileKeyOf, flagDefinition } from './flag-table.js'
 import { readDocument } from './file-schema.js'
 import { type Given, errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
 
@@ -343,7 +343,7 @@ t.test('unknown keys are named with the one that was probably meant', async (t) 
 
 t.test('every duration may be written as on the command line', async (t) => {
   const random = seededRandom()
-  const flags = FLAG_NAMES.filter((flag) => rowOf(flag).kind === 'duration' && fileKeyOf(flag) !== undefined)
+  const flags = FLAG_NAMES.filter((flag) => flagDefinition(flag).kind === 'duration' && fileKeyOf(flag) !== undefined)
   t.ok(flags.length > 15)
   for (const flag of flags) {
     const [minutes, ms] = [random.below(1000), random.below(1000)]

@@ -2,13 +2,13 @@
 
 import { type FileEntry, readDocument } from './file-schema.js'
 import { parseGates } from './feature-gates.js'
-import { type Parsed, parsed } from './go-number.js'
-import { FLAG_NAMES, type FlagName, fileKeyOf, isFlagName, isOwnText, rowOf } from './flag-table.js'
+import { type ParseResult, parseSuccess } from './go-number.js'
+import { FLAG_NAMES, type FlagName, fileKeyOf, isFlagName, isQuorateTextFlag, flagDefinition } from './flag-table.js'
 import { sortedUnique } from './go-text.js'
-import { type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
+import { type ExitOutcome, type DeferredLogLine, exit, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { parseUrlList, urlTexts } from './urls.js'
-import { type Dialect, type YamlFile, parseYaml } from './yaml-document.js'
+import { type YamlDialect, type YamlFile, parseYaml } from './yaml-document.js'
 
 /** Order in which etcd parses the URLs, with the name that its errors use for each. */
 const URL_KEYS: readonly (readonly [FlagName, string])[] = [
@@ -26,9 +26,9 @@ const URL_KEYS: readonly (readonly [FlagName, string])[] = [
  */
 export const applyConfigFile = (
   bytes: Uint8Array,
-  dialect: Dialect,
+  dialect: YamlDialect,
   settings: Settings,
-  lines: DeferredLine[],
+  lines: DeferredLogLine[],
 ): string | ExitOutcome | undefined => {
   const reading = readingOf(bytes, dialect)
   if (!reading.ok) return reading.error
@@ -46,7 +46,7 @@ export const applyConfigFile = (
   const texts = new Map<FlagName, string>()
   for (const entry of entries) store(entry, settings, texts)
   // A key without a value often comes from an unset variable in a template. Mark it as set, so that it gets a warning.
-  for (const flag of FLAG_NAMES) if (isOwnText(flag) && hasNull(content, flag)) settings.markSet(flag)
+  for (const flag of FLAG_NAMES) if (isQuorateTextFlag(flag) && hasNull(content, flag)) settings.markSet(flag)
   const gates = texts.get('feature-gates')
   if (gates !== undefined && gates !== '') {
     const parsedGates = parseGates(gates)
@@ -72,13 +72,13 @@ export const applyConfigFile = (
 
 type Reading = YamlFile & ReturnType<typeof readDocument>
 
-function readingOf(bytes: Uint8Array, dialect: Dialect): Parsed<Reading> {
+function readingOf(bytes: Uint8Array, dialect: YamlDialect): ParseResult<Reading> {
   const file = parseYaml(bytes, dialect)
-  return file.ok ? parsed({ ...file.value, ...readDocument(file.value.content) }) : file
+  return file.ok ? parseSuccess({ ...file.value, ...readDocument(file.value.content) }) : file
 }
 
 /** Returns a warning for each key whose value etcd would parse differently from the dialect `released`. */
-function differenceLines(released: Reading, etcd: Parsed<Reading>): DeferredLine[] {
+function differenceLines(released: Reading, etcd: ParseResult<Reading>): DeferredLogLine[] {
   if (!etcd.ok) return []
   const valuesOf = ({ entries }: Reading) =>
     new Map(entries.map(({ target, value }) => [target, JSON.stringify(value)]))
@@ -107,7 +107,7 @@ const store = ({ target, value }: FileEntry, settings: Settings, texts: Map<Flag
     return
   }
   const flag = target
-  const row = rowOf(flag)
+  const row = flagDefinition(flag)
   if (typeof value === 'string') {
     switch (row.kind) {
       case 'urls':

@@ -1,6 +1,6 @@
 // Defaults that depend on other values: the cluster of one member, and the host to advertise.
 
-import { type DeferredLine, line } from './outcome.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { type ListenUrl, joinHostPort } from './urls.js'
 
@@ -16,7 +16,7 @@ const DEFAULT_CLIENT = 'http://localhost:2379'
  * address instead of `localhost`. The default of --initial-cluster gets the member's name. As in etcd, a flag that is
  * explicitly set to its default value is adjusted too.
  */
-export const fillDefaultCluster = (settings: Settings, host: DefaultHost, lines: DeferredLine[]): void => {
+export const fillDefaultCluster = (settings: Settings, host: DefaultHost, lines: DeferredLogLine[]): void => {
   let used = false
   const advertise = (
     listen: 'listen-peer-urls' | 'listen-client-urls',

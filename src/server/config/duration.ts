@@ -2,7 +2,7 @@
 // Beyond 2^53 ns (104 days) the value is rounded to the nearest double.
 
 import { quote } from './go-text.js'
-import { type Parsed, failed, parsed } from './go-number.js'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
 
 export const MILLISECOND_NS = 1e6
 export const SECOND_NS = 1e9
@@ -24,11 +24,11 @@ const UNITS: Readonly<Record<string, bigint>> = {
 }
 
 /** Parses a Go duration to nanoseconds. Errors have Go's text, such as `time: invalid duration "abc"`. */
-export const parseDuration = (text: string): Parsed<number> => {
-  const invalid = failed(`time: invalid duration ${quote(text)}`)
+export const parseDuration = (text: string): ParseResult<number> => {
+  const invalid = parseFailure(`time: invalid duration ${quote(text)}`)
   const negative = text.startsWith('-')
   let rest = negative || text.startsWith('+') ? text.slice(1) : text
-  if (rest === '0') return parsed(0)
+  if (rest === '0') return parseSuccess(0)
   if (rest === '') return invalid
   const limit = negative ? MAX_NS + 1n : MAX_NS
   let total = 0n
@@ -39,14 +39,14 @@ export const parseDuration = (text: string): Parsed<number> => {
     if (whole.replace(/^0+/, '').length > 19) return invalid
     rest = rest.slice(number?.[0].length ?? 0)
     const unit = /^[^.\d]*/.exec(rest)?.[0] ?? ''
-    if (unit === '') return failed(`time: missing unit in duration ${quote(text)}`)
+    if (unit === '') return parseFailure(`time: missing unit in duration ${quote(text)}`)
     rest = rest.slice(unit.length)
     const scale = Object.hasOwn(UNITS, unit) ? UNITS[unit] : undefined
-    if (scale === undefined) return failed(`time: unknown unit ${quote(unit)} in duration ${quote(text)}`)
+    if (scale === undefined) return parseFailure(`time: unknown unit ${quote(unit)} in duration ${quote(text)}`)
     total += BigInt(whole === '' ? '0' : whole) * scale + fractionOf(fraction, scale)
     if (total > limit) return invalid
   }
-  return parsed(Number(negative ? -total : total))
+  return parseSuccess(Number(negative ? -total : total))
 }
 
 const fractionOf = (digits: string, scale: bigint): bigint => {

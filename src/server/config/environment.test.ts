@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
-import { FLAG_NAMES, rowOf, variableOf } from './flag-table.js'
+import { FLAG_NAMES, flagDefinition, envVariableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
 
@@ -130,17 +130,17 @@ t.test('property: flag and variable accept the same values with the same result'
   ]
   let compared = 0
   for (const name of FLAG_NAMES) {
-    if (name === 'version' || name === 'config-file' || rowOf(name).kind === 'ignored') continue
+    if (name === 'version' || name === 'config-file' || flagDefinition(name).kind === 'ignored') continue
     // These are refused only on the command line (flags-removed.test.ts).
     if (isRemovedFlag(name)) continue
     for (let i = 0; i < 12; i++) {
       const value = texts[Math.floor(random() * texts.length)]!
       const byFlag = load({ argv: [`--${name}=${value}`] })
-      const byVariable = load({ env: { [variableOf(name)]: value } })
+      const byVariable = load({ env: { [envVariableOf(name)]: value } })
       const note = `--${name}=${value} (seed ${seed})`
       if (byFlag.kind === 'exit' && byFlag.code === 2 && byFlag.stderr.startsWith('invalid')) {
-        const prefix = `invalid value ${JSON.stringify(value)} for ${variableOf(name)}: `
-        const error = errorOf({ env: { [variableOf(name)]: value } })
+        const prefix = `invalid value ${JSON.stringify(value)} for ${envVariableOf(name)}: `
+        const error = errorOf({ env: { [envVariableOf(name)]: value } })
         t.ok(String(error).startsWith(prefix), note)
         t.ok(byFlag.stderr.includes(String(error).slice(prefix.length)), note)
       } else if (byFlag.kind === 'run' && byVariable.kind === 'run') {

@@ -1,17 +1,17 @@
 // Reads the ETCD_* variables, one for each flag. They are ignored if there is a configuration file.
 
-import { FLAG_NAMES, type FlagName, variableOf } from './flag-table.js'
+import { FLAG_NAMES, type FlagName, envVariableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { quote } from './go-text.js'
-import { type DeferredLine, line } from './outcome.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
 export interface EnvironmentResult {
-  readonly lines: readonly DeferredLine[]
+  readonly lines: readonly DeferredLogLine[]
   /** Error of the last invalid value in the order of the flag names, as etcd reports it. */
   readonly error: string | undefined
   /** Fatal log line if a variable and its flag were both given. The process must then exit. */
-  readonly conflict: DeferredLine | undefined
+  readonly conflict: DeferredLogLine | undefined
 }
 
 const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
@@ -23,8 +23,8 @@ const MAY_BE_SECRET = /pass|pasw|psw|pw|sig=|secret|token|jwt|key|cred|auth|user
 
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
 export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): EnvironmentResult => {
-  const lines: DeferredLine[] = []
-  const fromCommandLine = new Set(FLAG_NAMES.filter((name) => settings.isSet(name)).map(variableOf))
+  const lines: DeferredLogLine[] = []
+  const fromCommandLine = new Set(FLAG_NAMES.filter((name) => settings.isSet(name)).map(envVariableOf))
   const used = new Set<string>()
   let error: string | undefined
   const special = env['ETCD_VERSION']
@@ -32,7 +32,7 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
     lines.push(line('warn', 'cannot set special environment variable', { key: 'ETCD_VERSION', value: special }))
   }
   for (const name of NAMES_BY_TEXT) {
-    const variable = variableOf(name)
+    const variable = envVariableOf(name)
     const value = env[variable]
     if (fromCommandLine.has(variable) || value === undefined || value === '' || name === 'version') continue
     used.add(variable)
@@ -46,7 +46,7 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
     const fields = { 'variable-name': variable, 'variable-value': shown }
     lines.push(line('info', 'recognized and used environment variable', fields))
   }
-  let conflict: DeferredLine | undefined
+  let conflict: DeferredLogLine | undefined
   for (const [variable, value] of Object.entries(env)) {
     if (value === undefined || used.has(variable)) continue
     if (variable === 'ETCD_VERSION' && value !== '') continue

@@ -16,7 +16,7 @@ export function etcdDatabaseMs(settings: Settings): number | 'auto' | undefined 
 }
 
 /** Returns an error message if the flag is invalid, or conflicts with encryption at rest. */
-export function etcdDatabaseRule(settings: Settings): string | undefined {
+export function validateEtcdDatabaseFlag(settings: Settings): string | undefined {
   const ms = etcdDatabaseMs(settings)
   const given = `--quorate-etcd-database is ${quote(settings.get('quorate-etcd-database'))}`
   if (ms === undefined) return `${given}, but must be auto, 0s, or a duration of at least ${INTERVAL_MIN_MS}ms`

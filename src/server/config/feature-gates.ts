@@ -1,7 +1,7 @@
 // Feature gates of etcd 3.7: features with a stage, switched by --feature-gates.
 
-import { type Effect, WORKS, inert } from './flag-row.js'
-import { type Parsed, failed, parsed, parseBoolean } from './go-number.js'
+import { type FlagEffect, WORKS, noEffect } from './flag-row.js'
+import { type ParseResult, parseFailure, parseSuccess, parseBoolean } from './go-number.js'
 import { compareText, quote } from './go-text.js'
 
 type GateStage = 'ALPHA' | 'BETA'
@@ -9,7 +9,7 @@ type GateStage = 'ALPHA' | 'BETA'
 interface GateSpec {
   readonly initial: boolean
   readonly stage: GateStage
-  readonly effect: Effect
+  readonly effect: FlagEffect
 }
 
 const GATES = {
@@ -21,29 +21,29 @@ const GATES = {
   LeaseCheckpointPersist: {
     initial: false,
     stage: 'ALPHA',
-    effect: inert('checkpoints are always kept, as in every cluster from version 3.6 on'),
+    effect: noEffect('checkpoints are always kept, as in every cluster from version 3.6 on'),
   },
   SetMemberLocalAddr: { initial: false, stage: 'ALPHA', effect: WORKS },
   TxnModeWriteWithSharedBuffer: {
     initial: true,
     stage: 'BETA',
-    effect: inert('transactions never copy a read buffer'),
+    effect: noEffect('transactions never copy a read buffer'),
   },
   FastLeaseKeepAlive: {
     initial: true,
     stage: 'BETA',
-    effect: inert('leases are always renewed as if this gate were on'),
+    effect: noEffect('leases are always renewed as if this gate were on'),
   },
   PriorityRequest: {
     initial: false,
     stage: 'ALPHA',
-    effect: inert('requests are never queued behind less important ones'),
+    effect: noEffect('requests are never queued behind less important ones'),
   },
 } as const satisfies Readonly<Record<string, GateSpec>>
 
 export const GATE_SPECS: Readonly<Record<string, GateSpec>> = GATES
 
-export const gateEffect = (name: keyof typeof GATES): Effect => GATES[name].effect
+export const gateEffect = (name: keyof typeof GATES): FlagEffect => GATES[name].effect
 
 export type GateName = keyof typeof GATES
 
@@ -59,22 +59,24 @@ export interface FeatureGate {
 const isGate = (name: string): boolean => Object.hasOwn(GATES, name) || Object.hasOwn(STAGE_GATES, name)
 
 /** Parses `A=true,B=false`; later items override earlier ones. */
-export const parseGates = (text: string): Parsed<ReadonlyMap<string, boolean>> => {
+export const parseGates = (text: string): ParseResult<ReadonlyMap<string, boolean>> => {
   const settings = new Map<string, boolean>()
   for (const item of text.split(',')) {
     if (item === '') continue
     const cut = item.indexOf('=')
     const name = (cut < 0 ? item : item.slice(0, cut)).trim()
-    if (cut < 0) return failed(`missing bool value for ${name}`)
+    if (cut < 0) return parseFailure(`missing bool value for ${name}`)
     const word = item.slice(cut + 1).trim()
     const value = parseBoolean(word)
     if (value === undefined) {
-      return failed(`invalid value of ${name}=${word}, err: strconv.ParseBool: parsing ${quote(word)}: invalid syntax`)
+      return parseFailure(
+        `invalid value of ${name}=${word}, err: strconv.ParseBool: parsing ${quote(word)}: invalid syntax`,
+      )
     }
     settings.set(name, value)
   }
-  for (const name of settings.keys()) if (!isGate(name)) return failed(`unrecognized feature gate: ${name}`)
-  return parsed(settings)
+  for (const name of settings.keys()) if (!isGate(name)) return parseFailure(`unrecognized feature gate: ${name}`)
+  return parseSuccess(settings)
 }
 
 /** Final value of every gate: its own setting, else that of its stage, else the default. */

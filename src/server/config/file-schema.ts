@@ -4,7 +4,7 @@
 import { nearestName } from '../../base/index.js'
 import { parseDuration } from './duration.js'
 import type { FlagKind } from './flag-row.js'
-import { FLAG_NAMES, type FlagName, fileKeyOf, rowOf } from './flag-table.js'
+import { FLAG_NAMES, type FlagName, fileKeyOf, flagDefinition } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { INTEGER_RANGES } from './go-number.js'
 import { compareText } from './go-text.js'
@@ -75,7 +75,7 @@ const ANY = 'any'
 const goType = (flag: FlagName): string => {
   if (isRemovedFlag(flag)) return ANY
   if (LISTS.has(flag)) return '[]string'
-  const kind: FlagKind = rowOf(flag).kind
+  const kind: FlagKind = flagDefinition(flag).kind
   if (kind === 'bool' || kind === 'size' || kind in INTEGER_RANGES) return kind
   return kind === 'duration' ? 'time.Duration' : 'string'
 }
@@ -114,7 +114,7 @@ export interface UnknownKey {
 const COMPARED_MAX = 100
 
 /** The file key of each flag, for suggestions. Deprecated and removed flags are left out. */
-const PATHS = FLAG_NAMES.filter((flag) => rowOf(flag).successor === undefined && !isRemovedFlag(flag)).flatMap(
+const PATHS = FLAG_NAMES.filter((flag) => flagDefinition(flag).successor === undefined && !isRemovedFlag(flag)).flatMap(
   (flag) => {
     const path = fileKeyOf(flag)
     return path === undefined ? [] : [{ flag, path }]

@@ -1,6 +1,6 @@
 // Generates the section of docs/reference/flags.md about the flags.
 
-import type { Effect, FlagRow } from './flag-row.js'
+import type { FlagEffect, FlagRow } from './flag-row.js'
 import { GATE_SPECS } from './feature-gates.js'
 import { FLAG_GROUPS } from './flag-table.js'
 
@@ -42,7 +42,7 @@ function table(flags: readonly Flag[]): string {
 }
 
 /** Lists the settings that have no effect, with one item for each reason. */
-function inertByReason(settings: readonly (readonly [name: string, effect: Effect])[]): string {
+function inertByReason(settings: readonly (readonly [name: string, effect: FlagEffect])[]): string {
   const names = new Map<string, string[]>()
   for (const [name, effect] of settings) {
     if (effect.state === 'inert') names.set(effect.reason, [...(names.get(effect.reason) ?? []), name])

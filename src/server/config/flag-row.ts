@@ -3,14 +3,14 @@
 import type { ListenUrl } from './urls.js'
 
 /** Effect of a flag on the server. */
-export type Effect =
+export type FlagEffect =
   /** The flag works. `limit` describes any restriction for the documentation, and is usually empty. */
   | { readonly state: 'works'; readonly limit: string }
   /** Accepted and checked, but without effect; `reason` tells the operator why. */
   | { readonly state: 'inert'; readonly reason: string }
 
 /** Kinds of flags, with the type of the parsed value. */
-export interface KindValues {
+export interface FlagValueByKind {
   readonly bool: boolean
   readonly string: string
   /** A size in bytes, with an optional unit. It stays a text here, and is parsed during validation. */
@@ -39,7 +39,7 @@ export interface KindValues {
   /** Accepts any value or none, like a boolean, and has no effect. */
   readonly ignored: undefined
 }
-export type FlagKind = keyof KindValues
+export type FlagKind = keyof FlagValueByKind
 
 /** Replacement of a deprecated flag. */
 type Successor = { readonly flag: string } | { readonly gate: string }
@@ -48,7 +48,7 @@ export interface FlagRow<K extends FlagKind = FlagKind> {
   readonly kind: K
   /** Default value as it would be written on the command line, and as `-h` shows it; may be empty. */
   readonly initial: string
-  readonly effect: Effect
+  readonly effect: FlagEffect
   /** One sentence for `-h` and for the documentation. */
   readonly help: string
   /** Key in the configuration file, with dots if it is nested; undefined for the flag's name, null for no key. */
@@ -57,11 +57,11 @@ export interface FlagRow<K extends FlagKind = FlagKind> {
   readonly successor: Successor | undefined
 }
 
-export const WORKS: Effect = { state: 'works', limit: '' }
-export const limited = (limit: string): Effect => ({ state: 'works', limit })
-export const inert = (reason: string): Effect => ({ state: 'inert', reason })
+export const WORKS: FlagEffect = { state: 'works', limit: '' }
+export const worksWithLimit = (limit: string): FlagEffect => ({ state: 'works', limit })
+export const noEffect = (reason: string): FlagEffect => ({ state: 'inert', reason })
 
-export interface RowOptions {
+export interface FlagRowOptions {
   readonly fileKey?: string | null
   readonly choices?: readonly string[]
   readonly successor?: Successor
@@ -70,7 +70,7 @@ export interface RowOptions {
 export const row = <K extends FlagKind>(
   kind: K,
   initial: string,
-  effect: Effect,
+  effect: FlagEffect,
   help: string,
-  { fileKey, choices, successor }: RowOptions = {},
+  { fileKey, choices, successor }: FlagRowOptions = {},
 ): FlagRow<K> => ({ kind, initial, effect, help, fileKey, choices, successor })

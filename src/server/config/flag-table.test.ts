@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import t from 'tap'
 import { FLAGS_MARKER, flagDocs } from './flag-docs.js'
-import { FLAG_GROUPS, FLAG_NAMES, fileKeyOf, rowOf, variableOf } from './flag-table.js'
+import { FLAG_GROUPS, FLAG_NAMES, fileKeyOf, flagDefinition, envVariableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { Settings } from './settings.js'
 
@@ -56,9 +56,9 @@ t.test('rows are complete', async (t) => {
   const settings = new Settings()
   const keys = FLAG_NAMES.map(fileKeyOf).filter((key) => key !== undefined)
   t.equal(keys.length, new Set(keys).size, 'no two flags share a key of the file')
-  t.equal(variableOf('wal-dir'), 'ETCD_WAL_DIR')
+  t.equal(envVariableOf('wal-dir'), 'ETCD_WAL_DIR')
   for (const name of FLAG_NAMES) {
-    const { initial, kind, help, successor } = rowOf(name)
+    const { initial, kind, help, successor } = flagDefinition(name)
     t.match(help, /^[A-Z].*\.$/, name)
     if (kind !== 'ignored') t.not(settings.get(name), undefined, `the default of --${name} parses: ${initial}`)
     if (successor !== undefined && 'flag' in successor) {

@@ -1,6 +1,6 @@
 // Single table of all flags, from which parsing, environment, configuration file, help and documentation are derived.
 
-import type { KindValues, FlagRow } from './flag-row.js'
+import type { FlagValueByKind, FlagRow } from './flag-row.js'
 import { clusteringFlags } from './flags-clustering.js'
 import { deprecatedFlags } from './flags-deprecated.js'
 import { memberFlags } from './flags-member.js'
@@ -36,7 +36,7 @@ const table = {
 
 export type FlagName = keyof typeof table
 /** Type of the flag's parsed value. */
-export type FlagValue<N extends FlagName> = KindValues[(typeof table)[N]['kind']]
+export type FlagValue<N extends FlagName> = FlagValueByKind[(typeof table)[N]['kind']]
 /** All values by flag. Durations are in milliseconds here. */
 export type FlagValues = { readonly [N in FlagName]: FlagValue<N> }
 
@@ -69,16 +69,17 @@ export const FLAG_NAMES = Object.keys(table) as readonly FlagName[]
 
 export const isFlagName = (name: string): name is FlagName => Object.hasOwn(table, name)
 
-export const rowOf = (name: FlagName): FlagRow => table[name]
+export const flagDefinition = (name: FlagName): FlagRow => table[name]
 
 /** Returns the environment variable of a flag, such as `ETCD_DATA_DIR` for `data-dir`. */
-export const variableOf = (name: FlagName): string => `ETCD_${name.toUpperCase().replaceAll('-', '_')}`
+export const envVariableOf = (name: FlagName): string => `ETCD_${name.toUpperCase().replaceAll('-', '_')}`
 
 /** Key in the configuration file; undefined when the flag cannot be set there. */
 export const fileKeyOf = (name: FlagName): string | undefined => {
-  const { fileKey } = rowOf(name)
+  const { fileKey } = flagDefinition(name)
   return fileKey === null ? undefined : (fileKey ?? name)
 }
 
 /** Tells whether a flag is a `--quorate-*` flag whose default is empty. */
-export const isOwnText = (name: FlagName): boolean => name.startsWith('quorate-') && rowOf(name).initial === ''
+export const isQuorateTextFlag = (name: FlagName): boolean =>
+  name.startsWith('quorate-') && flagDefinition(name).initial === ''

@@ -1,6 +1,6 @@
 // Flags about the other members: bootstrap, discovery, compaction policy.
 
-import { WORKS, inert, row } from './flag-row.js'
+import { WORKS, noEffect, row } from './flag-row.js'
 
 const V2_STAGES = ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'] as const
 
@@ -80,9 +80,15 @@ export const clusteringFlags = {
   }),
   'discovery-srv': row('string', '', WORKS, 'DNS domain whose SRV records name the members.'),
   'discovery-srv-name': row('string', '', WORKS, 'Suffix of the SRV service name.'),
-  'discovery-fallback': row('choice', 'exit', inert('a failed discovery always exits'), 'Action if discovery fails.', {
-    choices: ['exit', 'proxy'],
-  }),
+  'discovery-fallback': row(
+    'choice',
+    'exit',
+    noEffect('a failed discovery always exits'),
+    'Action if discovery fails.',
+    {
+      choices: ['exit', 'proxy'],
+    },
+  ),
   'strict-reconfig-check': row('bool', 'true', WORKS, 'Refuse membership changes that would lose the quorum.'),
   'pre-vote': row(
     'bool',
@@ -100,7 +106,7 @@ export const clusteringFlags = {
   'v2-deprecation': row(
     'choices',
     'write-only',
-    inert('the default is enforced'),
+    noEffect('the default is enforced'),
     'Phase of the removal of the v2 store; any value means write-only.',
     {
       choices: V2_STAGES,

@@ -1,6 +1,6 @@
 // Flags of the member itself: storage, timing, listeners, limits.
 
-import { WORKS, inert, limited, row } from './flag-row.js'
+import { WORKS, noEffect, worksWithLimit, row } from './flag-row.js'
 
 const NO_BBOLT = 'the store is not a bbolt database'
 /**
@@ -71,7 +71,7 @@ export const memberFlags = {
   'backend-bbolt-freelist-type': row(
     'string',
     'map',
-    inert(NO_BBOLT),
+    noEffect(NO_BBOLT),
     'Kind of free list of the bbolt database (map or array).',
   ),
   'backend-batch-interval': row(
@@ -98,12 +98,18 @@ export const memberFlags = {
   'grpc-keepalive-min-time': row('duration', '5s', WORKS, 'Shortest allowed interval between two pings of a client.'),
   'grpc-keepalive-interval': row('duration', '2h', WORKS, 'Idle time after which the server pings a client.'),
   'grpc-keepalive-timeout': row('duration', '20s', WORKS, 'Timeout of a ping, after which the connection is closed.'),
-  'socket-reuse-port': row('bool', 'false', limited(REUSE_PORT_NEEDS), 'Set SO_REUSEPORT on listeners.', {
+  'socket-reuse-port': row('bool', 'false', worksWithLimit(REUSE_PORT_NEEDS), 'Set SO_REUSEPORT on listeners.', {
     fileKey: 'socket-options.reuse-port',
   }),
-  'socket-reuse-address': row('bool', 'false', inert('SO_REUSEADDR is always set'), 'Set SO_REUSEADDR on listeners.', {
-    fileKey: 'socket-options.reuse-address',
-  }),
+  'socket-reuse-address': row(
+    'bool',
+    'false',
+    noEffect('SO_REUSEADDR is always set'),
+    'Set SO_REUSEADDR on listeners.',
+    {
+      fileKey: 'socket-options.reuse-address',
+    },
+  ),
   'raft-read-timeout': row('duration', '5s', WORKS, 'Timeout of one read from a peer connection.', {
     fileKey: null,
   }),
@@ -113,13 +119,13 @@ export const memberFlags = {
   'memory-mlock': row(
     'bool',
     'false',
-    inert('Node.js cannot lock memory'),
+    noEffect('Node.js cannot lock memory'),
     'Keep the pages of the database in memory.',
   ),
   'bootstrap-defrag-threshold-megabytes': row(
     'uint',
     '0',
-    inert('the store needs no defragmentation'),
+    noEffect('the store needs no defragmentation'),
     'Defragment at start if at least this many megabytes would be freed; 0 disables it.',
   ),
 } as const

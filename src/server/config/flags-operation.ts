@@ -1,6 +1,6 @@
 // Flags for the operation of the server: metrics, logs, tracing and checks; also the unsafe and the ignored ones.
 
-import { WORKS, inert, limited, row } from './flag-row.js'
+import { WORKS, noEffect, worksWithLimit, row } from './flag-row.js'
 
 const DEFAULT_ROTATION = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
 
@@ -8,7 +8,7 @@ export const monitoringFlags = {
   'enable-pprof': row(
     'bool',
     'false',
-    limited('no effect on an embedded member'),
+    worksWithLimit('no effect on an embedded member'),
     'Serve CPU and heap profiles under /debug/pprof/.',
   ),
   metrics: row(
@@ -52,7 +52,7 @@ export const featureFlags = {
   'feature-gates': row(
     'gates',
     '',
-    limited('see [feature gates](#feature-gates)'),
+    worksWithLimit('see [feature gates](#feature-gates)'),
     'Features to enable or disable: Name=true,Name=false.',
   ),
   'corrupt-check-time': row(
@@ -119,7 +119,7 @@ export const commandFlags = {
 } as const
 
 const ignored = () =>
-  row('ignored', '', inert('ignored by etcd too'), 'Accepted for old scripts; does nothing.', { fileKey: null })
+  row('ignored', '', noEffect('ignored by etcd too'), 'Accepted for old scripts; does nothing.', { fileKey: null })
 
 export const ignoredFlags = {
   'cluster-active-size': ignored(),

@@ -3,11 +3,11 @@
 // is only logged as an error, because etcd 3.7 starts with it, and Kubespray sets ETCD_ENABLE_V2=true.
 // Differs: etcd 3.7 refuses the defaults on the command line too.
 
-import { type FlagKind, type FlagRow, inert, row } from './flag-row.js'
+import { type FlagKind, type FlagRow, noEffect, row } from './flag-row.js'
 
 /** Defines a removed flag. `why` appears in the error message for any value but the default. */
 const removed = <K extends FlagKind>(kind: K, initial: string, why: string): FlagRow<K> =>
-  row(kind, initial, inert(why), 'Only the default is supported.')
+  row(kind, initial, noEffect(why), 'Only the default is supported.')
 
 const NO_V2 = 'the v2 API was removed'
 const NO_PROXY = 'the v2 proxy was removed; use the command grpc-proxy or gateway'

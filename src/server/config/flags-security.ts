@@ -1,6 +1,6 @@
 // Flags about TLS, HTTP origins, users and tokens.
 
-import { WORKS, inert, limited, row } from './flag-row.js'
+import { WORKS, noEffect, worksWithLimit, row } from './flag-row.js'
 
 const client = (key: string) => ({ fileKey: `client-transport-security.${key}` })
 const peer = (key: string) => ({ fileKey: `peer-transport-security.${key}` })
@@ -11,21 +11,21 @@ export const securityFlags = {
   'client-cert-file': row(
     'string',
     '',
-    inert('the gateway runs inside the server and dials nothing'),
+    noEffect('the gateway runs inside the server and dials nothing'),
     "Certificate for dialling the member's own client port.",
     client('client-cert-file'),
   ),
   'client-key-file': row(
     'string',
     '',
-    inert('the gateway runs inside the server and dials nothing'),
+    noEffect('the gateway runs inside the server and dials nothing'),
     'Key of --client-cert-file.',
     client('client-key-file'),
   ),
   'client-cert-auth': row(
     'bool',
     'false',
-    limited('if authentication is on'),
+    worksWithLimit('if authentication is on'),
     'Require certificates from clients; the common name is the user.',
     client('client-cert-auth'),
   ),

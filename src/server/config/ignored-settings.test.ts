@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Given, load, mustExit, mustRun } from '#support/server/config.js'
-import { FLAG_NAMES, variableOf } from './flag-table.js'
+import { FLAG_NAMES, envVariableOf } from './flag-table.js'
 
 const warningsOf = (given: Given, subject: RegExp): string[] =>
   load(given).lines.flatMap(({ level, message }) => (level === 'warn' && subject.test(message) ? message : []))
@@ -19,8 +19,8 @@ t.test('names each quorate flag and variable that a configuration file makes voi
     'a refusal may be its consequence',
   )
   for (const name of FLAG_NAMES.filter((each) => each.startsWith('quorate-'))) {
-    const given = { file: `${name}: null`, env: { [variableOf(name)]: 'x' } }
-    t.same(warningsOf(given, /is ignored/), [ignored(variableOf(name), name)], `the file knows ${name}`)
+    const given = { file: `${name}: null`, env: { [envVariableOf(name)]: 'x' } }
+    t.same(warningsOf(given, /is ignored/), [ignored(envVariableOf(name), name)], `the file knows ${name}`)
   }
 })
 

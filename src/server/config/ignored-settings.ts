@@ -1,7 +1,7 @@
 // Warns of settings that are ignored, although the operator may rely on them to secure or preserve the data.
 
-import { FLAG_NAMES, fileKeyOf, variableOf } from './flag-table.js'
-import { type DeferredLine, line } from './outcome.js'
+import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
 /** Variables that only the start script of Bitnami's image reads. */
@@ -9,16 +9,19 @@ const BITNAMI_PASSWORDS = ['ETCD_ROOT_PASSWORD', 'ETCD_ROOT_PASSWORD_FILE']
 const BITNAMI_VARIABLES = [...BITNAMI_PASSWORDS, 'ALLOW_NONE_AUTHENTICATION']
 
 /** Returns a warning for each `--quorate-*` flag or variable that is ignored because there is a configuration file. */
-export const besideFileLines = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLine[] =>
+export const ignoredFlagWarnings = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLogLine[] =>
   FLAG_NAMES.filter((name) => name.startsWith('quorate-')).flatMap((name) => {
-    const given = [commandLine.isSet(name) ? `--${name}` : [], env[variableOf(name)] ? variableOf(name) : []].flat()
+    const given = [
+      commandLine.isSet(name) ? `--${name}` : [],
+      env[envVariableOf(name)] ? envVariableOf(name) : [],
+    ].flat()
     const remedy = `set the key ${fileKeyOf(name)} in that file`
     return given.map((setting) => line('warn', `${setting} is ignored because of the configuration file; ${remedy}`))
   })
 
 /** Returns warnings if the environment is meant for Bitnami's etcd image, and the equivalent flags are not set. */
-export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir: string): DeferredLine[] {
-  const lines: DeferredLine[] = []
+export function bitnamiWarnings(settings: Settings, env: NodeJS.ProcessEnv, dataDir: string): DeferredLogLine[] {
+  const lines: DeferredLogLine[] = []
   const password = BITNAMI_PASSWORDS.find((variable) => env[variable])
   if (password !== undefined && settings.get('quorate-root-password-file') === '') {
     const text = `${password} of Bitnami's image is ignored: authentication is off, unless it was enabled earlier`
@@ -35,7 +38,7 @@ export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir
 }
 
 /** Warns that `OTEL_*` variables, which etcd reads, are ignored. Omits their values, which may hold credentials. */
-export function openTelemetryLines(settings: Settings, env: NodeJS.ProcessEnv): DeferredLine[] {
+export function openTelemetryWarnings(settings: Settings, env: NodeJS.ProcessEnv): DeferredLogLine[] {
   const variables = Object.keys(env).filter((name) => name.startsWith('OTEL_') && (env[name] ?? '') !== '')
   if (variables.length === 0 || !settings.get('enable-distributed-tracing')) return []
   return [

@@ -1,9 +1,9 @@
-export { argumentsOf, optionName } from './option-types.js'
+export { optionsToArguments, optionName } from './option-types.js'
 export { humanBytes } from '../../base/index.js'
 export { parseDuration } from './duration.js'
 export { FLAG_GROUPS, isFlagName } from './flag-table.js'
 export { isGateOn } from './feature-gates.js'
-export { type Parsed, parseBoolean, parseInteger } from './go-number.js'
+export { type ParseResult, parseBoolean, parseInteger } from './go-number.js'
 export { quote } from './go-text.js'
 export { CIPHER_SUITES, HTTP2_SUITES } from './start-checks.js'
 
@@ -16,11 +16,11 @@ export {
   urlInequality,
 } from './new-cluster.js'
 export { MEMORY_BYTES_MIN, parseSize } from './memory-limit.js'
-export { type Dialect, parseYaml } from './yaml-document.js'
+export { type YamlDialect, parseYaml } from './yaml-document.js'
 export { BUILD_LINES, COMMAND_SUMMARIES, SERVER_VERSION, flagList } from './help.js'
 export { suggestionFor } from './suggestion.js'
 export { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
-export type { ConfigOutcome, ExitOutcome, DeferredLine, RunOutcome } from './outcome.js'
+export type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from './outcome.js'
 export type { LoggingConfig, ServerConfig, TlsFiles } from './server-config.js'
 export {
   type ListenUrl,

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
-import { FLAG_NAMES, fileKeyOf, variableOf } from './flag-table.js'
+import { FLAG_NAMES, fileKeyOf, envVariableOf } from './flag-table.js'
 import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 import type { ConfigOutcome } from './outcome.js'
 
@@ -130,7 +130,7 @@ t.test('command lines and environments', async (t) => {
       if (random() < 0.3) argv.push(pick(VALUES))
     }
     const env: Record<string, string> = {}
-    for (let n = Math.floor(random() * 4); n > 0; n--) env[variableOf(pick(FLAG_NAMES))] = pick(VALUES)
+    for (let n = Math.floor(random() * 4); n > 0; n--) env[envVariableOf(pick(FLAG_NAMES))] = pick(VALUES)
     const outcome = loadConfig(argv, env, () => Buffer.from(pick(VALUES)), UNKNOWN_PLATFORM)
     if (!check(outcome)) t.fail(`seed ${seed} run ${i}: ${JSON.stringify({ argv, env, outcome })}`)
     if (outcome.kind === 'run') runs++

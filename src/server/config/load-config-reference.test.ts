@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { readOperatorFileNow } from '../../files/index.js'
+import { readOperatorFileSync } from '../../files/index.js'
 import { FLAG_NAMES } from './flag-table.js'
 import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 
@@ -45,7 +45,7 @@ const runReference = (argv: readonly string[], env: Readonly<Record<string, stri
   })
 
 const runOurs = (argv: readonly string[], env: Readonly<Record<string, string>>): Ending => {
-  const outcome = loadConfig(argv, env, readOperatorFileNow, UNKNOWN_PLATFORM)
+  const outcome = loadConfig(argv, env, readOperatorFileSync, UNKNOWN_PLATFORM)
   if (outcome.kind === 'run') return { code: 0, text: '', lines: [] }
   const lines = [...outcome.earlyLines, ...outcome.lines]
     .filter(({ message }) => isTelling(message))

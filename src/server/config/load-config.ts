@@ -3,26 +3,26 @@
 
 import { errorText } from '../../base/index.js'
 import { parseAuthToken } from './auth-token.js'
-import { type ConfigParts, buildConfig, quotaLines } from './build-config.js'
+import { type ConfigParts, buildConfig, quotaLogLines } from './build-config.js'
 import { parseCommandLine } from './command-line.js'
 import { applyConfigFile } from './config-file.js'
 import { type DefaultHost, fillDefaultCluster } from './default-cluster.js'
 import { MILLISECOND_NS, SECOND_NS } from './duration.js'
 import { applyEnvironment } from './environment.js'
-import { applySuccessors, deprecationLines, removedFlagsProblem } from './successors.js'
-import { FLAG_NAMES, isOwnText } from './flag-table.js'
+import { applyDeprecatedFlags, deprecationLines, removedFlagsProblem } from './successors.js'
+import { FLAG_NAMES, isQuorateTextFlag } from './flag-table.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
-import { besideFileLines, bitnamiLines, openTelemetryLines } from './ignored-settings.js'
+import { ignoredFlagWarnings, bitnamiWarnings, openTelemetryWarnings } from './ignored-settings.js'
 import { loggingConfig } from './logging-config.js'
-import { type ConfigOutcome, type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
+import { type ConfigOutcome, type ExitOutcome, type DeferredLogLine, exit, line } from './outcome.js'
 import type { LoggingConfig } from './server-config.js'
 import { parseRetention } from './retention.js'
 import { Settings } from './settings.js'
-import { startProblem, unsupported } from './start-checks.js'
+import { startProblem, unsupportedFlagError } from './start-checks.js'
 import { UNSET_ADVERTISE, validate } from './validate.js'
 import { parseCluster } from './urls.js'
-import type { Dialect } from './yaml-document.js'
+import type { YamlDialect } from './yaml-document.js'
 
 /** Properties of the machine and the build on which the outcome depends. */
 export interface Platform extends RuntimeNames {
@@ -37,7 +37,7 @@ export const UNKNOWN_PLATFORM: Platform = {
   defaultHost: () => ({ error: 'could not find default route' }),
 }
 
-/** Reads a file of at most `bytesMax` synchronously, like `readOperatorFileNow` in src/files. */
+/** Reads a file of at most `bytesMax` synchronously, like `readOperatorFileSync` in src/files. */
 type ReadFile = (path: string, bytesMax: number) => Uint8Array
 
 /**
@@ -73,9 +73,9 @@ export const loadConfig = (
   } catch (error) {
     return loading.refuse(errorText(error))
   }
-  const outcomeIn = (dialect: Dialect): ConfigOutcome => {
+  const outcomeIn = (dialect: YamlDialect): ConfigOutcome => {
     // Start from new `Settings`: with a configuration file, the flags on the command line are ignored.
-    const fromFile = new Loading(argv, new Settings(), besideFileLines(settings, env))
+    const fromFile = new Loading(argv, new Settings(), ignoredFlagWarnings(settings, env))
     return fromFile.applyFile(path, bytes, dialect) ?? fromFile.finish(platform, env)
   }
   // Parse the file as releases up to 0.3.0 did, and as etcd does only if that fails. Otherwise an upgrade could change
@@ -89,10 +89,10 @@ class Loading {
   readonly #settings: Settings
   #logging: LoggingConfig | undefined
   readonly #argv: readonly string[]
-  readonly #early: DeferredLine[] = []
-  readonly #lines: DeferredLine[]
+  readonly #early: DeferredLogLine[] = []
+  readonly #lines: DeferredLogLine[]
 
-  constructor(argv: readonly string[], settings: Settings, lines: DeferredLine[] = []) {
+  constructor(argv: readonly string[], settings: Settings, lines: DeferredLogLine[] = []) {
     this.#lines = lines
     this.#argv = argv
     this.#settings = settings
@@ -111,7 +111,7 @@ class Loading {
     return this.#check(settings.get('discovery-srv-name') !== '', advertiseMissing, [])
   }
 
-  applyFile(path: string, bytes: Uint8Array, dialect: Dialect): ExitOutcome | undefined {
+  applyFile(path: string, bytes: Uint8Array, dialect: YamlDialect): ExitOutcome | undefined {
     const ended = applyConfigFile(bytes, dialect, this.#settings, this.#lines)
     if (typeof ended === 'object') return ended
     if (ended !== undefined) return this.refuse(ended)
@@ -128,7 +128,7 @@ class Loading {
     this.#logRunning()
     // An empty value, as from an unset shell variable, counts as an absent flag. Warn of it, because the member might
     // then restore more data than intended, or run without encryption or a password.
-    for (const flag of FLAG_NAMES.filter((name) => isOwnText(name) && settings.isSet(name))) {
+    for (const flag of FLAG_NAMES.filter((name) => isQuorateTextFlag(name) && settings.isSet(name))) {
       if (settings.get(flag) === '') lines.push(line('warn', `--${flag} is empty, as from an unset variable`))
     }
     fillDefaultCluster(settings, platform.defaultHost(), lines)
@@ -140,8 +140,8 @@ class Loading {
       )
     }
     const config = buildConfig({ settings, logging, ...start }, lines)
-    lines.push(...quotaLines(config.quotaConfiguredBytes), ...bitnamiLines(settings, env, config.dataDir))
-    lines.push(...openTelemetryLines(settings, env))
+    lines.push(...quotaLogLines(config.quotaConfiguredBytes), ...bitnamiWarnings(settings, env, config.dataDir))
+    lines.push(...openTelemetryWarnings(settings, env))
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }
 
@@ -161,12 +161,12 @@ class Loading {
    * Validates the settings. `hasSrvName` is true if a flag or variable sets `discovery-srv-name`, which also drops the
    * default of `--initial-cluster`. The lines in `loaded` are logged after the warnings of the validation.
    */
-  #check(hasSrvName: boolean, advertiseMissing: boolean, loaded: readonly DeferredLine[]): ExitOutcome | undefined {
+  #check(hasSrvName: boolean, advertiseMissing: boolean, loaded: readonly DeferredLogLine[]): ExitOutcome | undefined {
     const settings = this.#settings
     const discovers =
       hasSrvName || settings.get('discovery-srv') !== '' || settings.get('discovery-endpoints').length > 0
     if (discovers && !settings.isSet('initial-cluster')) settings.replace('initial-cluster', '')
-    const clash = applySuccessors(settings)
+    const clash = applyDeprecatedFlags(settings)
     if (clash !== undefined) return this.refuse(clash)
     const logging = loggingConfig(settings)
     if ('error' in logging) return this.refuse(logging.error)
@@ -188,9 +188,9 @@ class Loading {
   }
 
   /** Parses the flags that etcd parses only while it starts. Returns a fatal log line if one is invalid. */
-  #startValues(platform: Platform): Pick<ConfigParts, 'authToken' | 'cluster' | 'retention'> | DeferredLine {
+  #startValues(platform: Platform): Pick<ConfigParts, 'authToken' | 'cluster' | 'retention'> | DeferredLogLine {
     const settings = this.#settings
-    const failedStart = (error: string): DeferredLine => line('fatal', 'discovery failed', { error })
+    const failedStart = (error: string): DeferredLogLine => line('fatal', 'discovery failed', { error })
     const early = startProblem(settings)
     if (early !== undefined) return failedStart(early)
     const authToken = parseAuthToken(settings.get('auth-token'), this.#lines)
@@ -199,7 +199,7 @@ class Loading {
     if (!cluster.ok) return failedStart(`error setting up initial cluster: ${cluster.error}`)
     const retention = parseRetention(settings.get('auto-compaction-mode'), settings.get('auto-compaction-retention'))
     if (!retention.ok) return failedStart(retention.error)
-    const refused = unsupported(settings, platform.nodeVersion)
+    const refused = unsupportedFlagError(settings, platform.nodeVersion)
     if (refused !== undefined) return line('fatal', refused)
     return { authToken: authToken.value, cluster: cluster.value, retention: retention.value }
   }

@@ -2,7 +2,7 @@
 
 import { errorText } from '../../base/index.js'
 import { type ExitOutcome, exit } from './outcome.js'
-import { type Parsed, failed, parsed } from './go-number.js'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
 import { quote, quoteList } from './go-text.js'
 import type { LogRotation, LoggingConfig } from './server-config.js'
 import type { Settings } from './settings.js'
@@ -56,7 +56,7 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
   if (targets.includes('/dev/null')) return { level, format, outputs: [], rotation }
   const outputs = new Set<string>()
   for (const target of targets) {
-    const output = target === 'default' ? parsed('stderr') : pathOf(target)
+    const output = target === 'default' ? parseSuccess('stderr') : pathOf(target)
     if (!output.ok) return { error: `open sink ${quote(target)}: ${output.error}` }
     outputs.add(output.value)
   }
@@ -64,21 +64,23 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
 }
 
 /** Returns the path of a `file:` URL; other targets stay as they are. */
-const pathOf = (target: string): Parsed<string> => {
+const pathOf = (target: string): ParseResult<string> => {
   const url = /^file:(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/is.exec(target)
-  if (url === null) return parsed(target)
+  if (url === null) return parseSuccess(target)
   const [, host = '', path = '', query = '', fragment = ''] = url
-  const refuse = (what: string): Parsed<string> => failed(`${what} not allowed with file URLs: got ${target}`)
+  const refuse = (what: string): ParseResult<string> =>
+    parseFailure(`${what} not allowed with file URLs: got ${target}`)
   if (host.includes('@')) return refuse('user and password')
   if (fragment !== '') return refuse('fragments')
   if (query !== '') return refuse('query parameters')
   if (/:\d+$/.test(host)) return refuse('ports')
-  if (!/^(localhost)?:?$/.test(host)) return failed(`file URLs must leave host empty or use localhost: got ${target}`)
-  if (!path.startsWith('/')) return failed('open : no such file or directory')
+  if (!/^(localhost)?:?$/.test(host))
+    return parseFailure(`file URLs must leave host empty or use localhost: got ${target}`)
+  if (!path.startsWith('/')) return parseFailure('open : no such file or directory')
   try {
-    return parsed(decodeURIComponent(path))
+    return parseSuccess(decodeURIComponent(path))
   } catch {
-    return failed(`can't parse ${quote(target)} as a URL: invalid URL escape`)
+    return parseFailure(`can't parse ${quote(target)} as a URL: invalid URL escape`)
   }
 }
 
@@ -90,21 +92,21 @@ const ROTATION_FIELDS = {
   compress: 'bool',
 } as const
 
-const rotationConfig = (targets: readonly string[], text: string): Parsed<LogRotation> => {
+const rotationConfig = (targets: readonly string[], text: string): ParseResult<LogRotation> => {
   const files = targets.filter((target) => !['default', 'stderr', 'stdout'].includes(target))
   if (files.length > 1 || (targets.length === 1 && files.length === 0)) {
-    return failed('--log-outputs requires a single file path when --log-rotate-config-json is defined')
+    return parseFailure('--log-outputs requires a single file path when --log-rotate-config-json is defined')
   }
   return parseRotation(text)
 }
 
 /** Reads the JSON of `--log-rotation-config-json`. */
-export const parseRotation = (text: string): Parsed<LogRotation> => {
+export const parseRotation = (text: string): ParseResult<LogRotation> => {
   const json = parseJson(text)
-  if (!json.ok) return failed(`improperly formatted log rotation config: ${json.error}`)
+  if (!json.ok) return parseFailure(`improperly formatted log rotation config: ${json.error}`)
   const invalid = (kind: string, what: string) =>
-    failed(`invalid log rotation config: json: cannot unmarshal ${kind} into Go ${what}`)
-  if (json.value === null) return parsed(rotationOf({}))
+    parseFailure(`invalid log rotation config: json: cannot unmarshal ${kind} into Go ${what}`)
+  if (json.value === null) return parseSuccess(rotationOf({}))
   if (typeof json.value !== 'object' || Array.isArray(json.value)) {
     return invalid(kindOf(json.value), 'value of type embed.logRotationConfig')
   }
@@ -120,7 +122,7 @@ export const parseRotation = (text: string): Parsed<LogRotation> => {
       fields[name] = value
     } else return invalid(kindOf(value), bad)
   }
-  return parsed(rotationOf(fields))
+  return parseSuccess(rotationOf(fields))
 }
 
 const rotationOf = (fields: Partial<Record<keyof typeof ROTATION_FIELDS, number | boolean>>): LogRotation => ({
@@ -134,14 +136,14 @@ const rotationOf = (fields: Partial<Record<keyof typeof ROTATION_FIELDS, number 
 export const isRotationField = (name: string): name is keyof typeof ROTATION_FIELDS =>
   Object.hasOwn(ROTATION_FIELDS, name)
 
-const parseJson = (text: string): Parsed<unknown> => {
+const parseJson = (text: string): ParseResult<unknown> => {
   try {
-    return parsed(JSON.parse(text) as unknown)
+    return parseSuccess(JSON.parse(text) as unknown)
   } catch (error) {
     const message = errorText(error)
     // Use Go's message for truncated JSON. V8 may report it as a missing token at the end of the text.
     const isCutOff = /end of JSON input/.test(message) || Number(/at position (\d+)/.exec(message)?.[1]) >= text.length
-    return failed(isCutOff ? 'unexpected end of JSON input' : message)
+    return parseFailure(isCutOff ? 'unexpected end of JSON input' : message)
   }
 }
 

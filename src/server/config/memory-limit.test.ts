@@ -1,7 +1,7 @@
 import t from 'tap'
 import { containing } from '#support/match.js'
 import { parseSize } from './memory-limit.js'
-import { argumentsOf } from './option-types.js'
+import { optionsToArguments } from './option-types.js'
 import { errorOf, mustRun } from '#support/server/config.js'
 
 const MIB = 2 ** 20
@@ -19,7 +19,7 @@ void t.test('the limit comes from a flag, the environment, a file or an option',
     { env: { ETCD_QUORATE_MEMORY_LIMIT: '536870912' } },
     { file: 'quorate-memory-limit: 512Mi' },
     { file: 'quorate-memory-limit: 536870912' },
-    { argv: argumentsOf({ quorateMemoryLimit: 512 * MIB }) },
+    { argv: optionsToArguments({ quorateMemoryLimit: 512 * MIB }) },
   ])
     t.equal(mustRun(given).config.memoryLimitBytes, 512 * MIB, JSON.stringify(given))
   t.equal(mustRun({}).config.memoryLimitBytes, undefined)

@@ -18,7 +18,7 @@ export function parseSize(text: string): number | undefined {
 }
 
 /** Returns an error message if the flag is not a size, or is too small. */
-export function memoryRule(settings: Settings): string | undefined {
+export function validateMemoryLimit(settings: Settings): string | undefined {
   const text = settings.get('quorate-memory-limit')
   const bytes = text === '' ? 0 : parseSize(text)
   const given = `--quorate-memory-limit is ${quote(text)}`
@@ -27,6 +27,6 @@ export function memoryRule(settings: Settings): string | undefined {
   return `${given} (${bytes} bytes), but Node.js and the smallest buffers need ${MEMORY_BYTES_MIN / 2 ** 20}MiB`
 }
 
-/** Returns the limit, or undefined without one. `settings` must have passed `memoryRule`. */
+/** Returns the limit, or undefined without one. `settings` must have passed `validateMemoryLimit`. */
 export const memoryLimitBytes = (settings: Settings): number | undefined =>
   parseSize(settings.get('quorate-memory-limit')) || undefined

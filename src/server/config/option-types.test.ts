@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { throws } from '#support/match.js'
-import { argumentsOf, optionTypes } from './option-types.js'
+import { optionsToArguments, optionTypes } from './option-types.js'
 
 t.test('src/server/embed/flag-options.ts has an option for every flag', async (t) => {
   const path = join(import.meta.dirname, '../../../src/server/embed/flag-options.ts')
@@ -24,7 +24,7 @@ t.test('options become arguments', async (t) => {
     featureGates: { CompactHashCheck: true, LeaseCheckpoint: false },
     walDir: undefined,
   }
-  t.same(argumentsOf(options), [
+  t.same(optionsToArguments(options), [
     '--name=a b',
     '--listen-client-urls=http://127.0.0.1:1,http://127.0.0.1:2',
     '--quota-backend-bytes=1000000000',
@@ -35,14 +35,14 @@ t.test('options become arguments', async (t) => {
   ])
   throws(
     t,
-    () => argumentsOf({ lisenClientUrls: '' }),
+    () => optionsToArguments({ lisenClientUrls: '' }),
     new TypeError('there is no option lisenClientUrls; did you mean listenClientUrls?'),
   )
   throws(
     t,
-    () => argumentsOf({ loger: 1 }, ['logger']),
+    () => optionsToArguments({ loger: 1 }, ['logger']),
     new TypeError('there is no option loger; did you mean logger?'),
   )
-  throws(t, () => argumentsOf({ configFile: 'a' }), new TypeError('there is no option configFile'))
-  throws(t, () => argumentsOf({ name: null }), new TypeError('the option name cannot be null'))
+  throws(t, () => optionsToArguments({ configFile: 'a' }), new TypeError('there is no option configFile'))
+  throws(t, () => optionsToArguments({ name: null }), new TypeError('the option name cannot be null'))
 })

@@ -3,7 +3,7 @@
 
 import { unknownOption } from '../../base/index.js'
 import type { FlagRow } from './flag-row.js'
-import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
+import { FLAG_GROUPS, type FlagName, isFlagName, flagDefinition } from './flag-table.js'
 
 /** Flag groups that get no options: the embedding API replaces them, or they make sense only for a separate process. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Removed', 'Ignored'])
@@ -23,7 +23,7 @@ const OPTIONS: ReadonlyMap<string, FlagName> = new Map(
 /** Returns the source text of ../embed/flag-options.ts. */
 export const optionTypes = (): string => {
   const fields = [...OPTIONS].map(([name, flag]) => {
-    const row = rowOf(flag)
+    const row = flagDefinition(flag)
     const initial = row.initial === '' ? '' : ` Default: \`${row.initial}\`.`
     return `  /** ${row.help}${initial} */\n  readonly ${name}?: ${typeOf(row)} | undefined\n`
   })
@@ -64,12 +64,15 @@ const typeOf = ({ kind, choices }: FlagRow): string => {
  * Converts options to command-line arguments. `others` are the names of options that the caller handles itself.
  * @throws TypeError for unknown names and values of other types
  */
-export const argumentsOf = (options: Readonly<Record<string, unknown>>, others: readonly string[] = []): string[] =>
+export const optionsToArguments = (
+  options: Readonly<Record<string, unknown>>,
+  others: readonly string[] = [],
+): string[] =>
   Object.entries(options).flatMap(([name, value]) => {
     const flag = OPTIONS.get(name)
     if (flag === undefined) throw unknownOption(name, [...OPTIONS.keys(), ...others])
     if (value === undefined) return []
-    return [`--${flag}=${argumentValue(name, rowOf(flag), value)}`]
+    return [`--${flag}=${argumentValue(name, flagDefinition(flag), value)}`]
   })
 
 const argumentValue = (name: string, { kind }: FlagRow, value: unknown): string => {

@@ -4,7 +4,7 @@ import type { LogFields } from '../../env/index.js'
 import type { LoggingConfig, ServerConfig } from './server-config.js'
 
 /** Log line to write as soon as its logger exists. */
-export interface DeferredLine {
+export interface DeferredLogLine {
   readonly level: 'debug' | 'info' | 'warn' | 'error' | 'panic' | 'fatal'
   readonly message: string
   readonly fields: LogFields
@@ -15,26 +15,26 @@ export interface RunOutcome {
   readonly kind: 'run'
   readonly config: ServerConfig
   /** Lines for standard error in JSON, regardless of the log flags. */
-  readonly earlyLines: readonly DeferredLine[]
+  readonly earlyLines: readonly DeferredLogLine[]
   /** Lines for the configured logger, in order and before all others. */
-  readonly lines: readonly DeferredLine[]
+  readonly lines: readonly DeferredLogLine[]
 }
 
 /** Outcome that ends the process. The caller writes `earlyLines`, `lines`, `stderr` and `stdout`, in that order. */
 export interface ExitOutcome {
   readonly kind: 'exit'
   readonly code: number
-  readonly earlyLines: readonly DeferredLine[]
+  readonly earlyLines: readonly DeferredLogLine[]
   /** Logger for `lines`; undefined uses standard error in JSON. */
   readonly logging: LoggingConfig | undefined
-  readonly lines: readonly DeferredLine[]
+  readonly lines: readonly DeferredLogLine[]
   readonly stderr: string
   readonly stdout: string
 }
 
 export type ConfigOutcome = RunOutcome | ExitOutcome
 
-export const line = (level: DeferredLine['level'], message: string, fields: LogFields = {}): DeferredLine => ({
+export const line = (level: DeferredLogLine['level'], message: string, fields: LogFields = {}): DeferredLogLine => ({
   level,
   message,
   fields,

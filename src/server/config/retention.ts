@@ -1,5 +1,5 @@
 import { HOUR_NS, MILLISECOND_NS, parseDuration } from './duration.js'
-import { type Parsed, failed, parsed } from './go-number.js'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
 import type { CompactionPolicy } from './server-config.js'
 
 /** Parsed value of --auto-compaction-retention. */
@@ -14,8 +14,8 @@ export interface Retention {
  * duration, whose nanoseconds count as revisions in revision mode.
  * Differs: etcd accepts a negative period and then busy-loops; it is refused here.
  */
-export const parseRetention = (mode: string, text: string): Parsed<Retention> => {
-  const problem = (why: string) => failed(`error parsing CompactionRetention: ${why}`)
+export const parseRetention = (mode: string, text: string): ParseResult<Retention> => {
+  const problem = (why: string) => parseFailure(`error parsing CompactionRetention: ${why}`)
   let raw = 0
   // etcd reads numbers beyond an int64 as a duration, and then reports a missing unit.
   if (/^\+?\d+$/.test(text) && Number(text) < 2 ** 63) raw = Number(text) * (mode === 'periodic' ? HOUR_NS : 1)
@@ -25,8 +25,8 @@ export const parseRetention = (mode: string, text: string): Parsed<Retention> =>
     raw = duration.value
   }
   if (raw < 0) return problem(`negative duration "${text}"`)
-  if (raw === 0) return parsed({ policy: { mode: 'off' }, raw })
+  if (raw === 0) return parseSuccess({ policy: { mode: 'off' }, raw })
   const policy: CompactionPolicy =
     mode === 'periodic' ? { mode, periodMs: raw / MILLISECOND_NS } : { mode: 'revision', revisions: raw }
-  return parsed({ policy, raw })
+  return parseSuccess({ policy, raw })
 }

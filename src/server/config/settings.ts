@@ -3,8 +3,15 @@
 import { MILLISECOND_NS, parseDuration } from './duration.js'
 import { parseGates } from './feature-gates.js'
 import type { FlagKind, FlagRow } from './flag-row.js'
-import { FLAG_NAMES, type FlagName, type FlagValue, type FlagValues, rowOf } from './flag-table.js'
-import { type IntegerType, type Parsed, failed, parsed, parseBoolean, parseInteger } from './go-number.js'
+import { FLAG_NAMES, type FlagName, type FlagValue, type FlagValues, flagDefinition } from './flag-table.js'
+import {
+  type IntegerType,
+  type ParseResult,
+  parseFailure,
+  parseSuccess,
+  parseBoolean,
+  parseInteger,
+} from './go-number.js'
 import { quote, sortedUnique } from './go-text.js'
 import { parseUrlList, urlTexts } from './urls.js'
 
@@ -15,7 +22,7 @@ export class Settings {
   clientCommonNames: readonly string[] = []
 
   constructor() {
-    for (const name of FLAG_NAMES) this.#values.set(name, initialValue(rowOf(name)))
+    for (const name of FLAG_NAMES) this.#values.set(name, initialValue(flagDefinition(name)))
   }
 
   get<N extends FlagName>(name: N): FlagValue<N> {
@@ -24,7 +31,7 @@ export class Settings {
 
   values(): FlagValues {
     const valueOf = (name: FlagName): unknown =>
-      rowOf(name).kind === 'duration' ? Number(this.get(name)) / MILLISECOND_NS : this.get(name)
+      flagDefinition(name).kind === 'duration' ? Number(this.get(name)) / MILLISECOND_NS : this.get(name)
     return Object.fromEntries(FLAG_NAMES.map((name) => [name, valueOf(name)])) as FlagValues
   }
 
@@ -39,7 +46,7 @@ export class Settings {
   setText(name: FlagName, text: string): string | undefined {
     // Node.js turns invalid UTF-8 into U+FFFD. Refuse it, because a path would silently refer to another file.
     if (text.includes('\ufffd')) return 'not UTF-8'
-    const value = parseValue(rowOf(name), text, this.#values.get(name))
+    const value = parseValue(flagDefinition(name), text, this.#values.get(name))
     if (!value.ok) return value.error
     this.putChecked(name, value.value)
     return undefined
@@ -76,15 +83,15 @@ const initialValue = (row: FlagRow): unknown => {
 
 const emptyValue = (kind: FlagKind): unknown => (kind === 'urls' || kind === 'set' || kind === 'list' ? [] : undefined)
 
-const parseValue = (row: FlagRow, text: string, current: unknown): Parsed<unknown> => {
+const parseValue = (row: FlagRow, text: string, current: unknown): ParseResult<unknown> => {
   switch (row.kind) {
     case 'bool': {
       const value = parseBoolean(text)
-      return value === undefined ? failed('parse error') : parsed(value)
+      return value === undefined ? parseFailure('parse error') : parseSuccess(value)
     }
     case 'string':
     case 'size':
-      return parsed(text)
+      return parseSuccess(text)
     case 'int':
     case 'int64':
     case 'uint':
@@ -92,45 +99,45 @@ const parseValue = (row: FlagRow, text: string, current: unknown): Parsed<unknow
       return integer(text, row.kind)
     case 'uint32': {
       const value = parseInteger(text, 'uint32')
-      if (typeof value === 'number') return parsed(value)
+      if (typeof value === 'number') return parseSuccess(value)
       const why = value === 'range' ? 'value out of range' : 'invalid syntax'
-      return failed(`strconv.ParseUint: parsing ${quote(text)}: ${why}`)
+      return parseFailure(`strconv.ParseUint: parsing ${quote(text)}: ${why}`)
     }
     case 'duration': {
       const value = parseDuration(text)
-      return value.ok ? value : failed('parse error')
+      return value.ok ? value : parseFailure('parse error')
     }
     case 'urls':
       // An empty text keeps the current value and only marks the flag as set.
-      return text === '' ? parsed(current ?? []) : parseUrlList(text, true)
+      return text === '' ? parseSuccess(current ?? []) : parseUrlList(text, true)
     case 'origins': {
-      if (text === '*') return parsed(['*'])
+      if (text === '*') return parseSuccess(['*'])
       const urls = parseUrlList(text, true)
-      return urls.ok ? parsed(urlTexts(urls.value)) : urls
+      return urls.ok ? parseSuccess(urlTexts(urls.value)) : urls
     }
     case 'set':
       // An empty default (`current` is undefined) gives `[]`, but an explicitly empty flag gives `['']`.
-      return parsed(text === '' && current === undefined ? [] : sortedUnique(text.split(',')))
+      return parseSuccess(text === '' && current === undefined ? [] : sortedUnique(text.split(',')))
     case 'list':
-      return parsed(text === '' && current === undefined ? [] : text.split(','))
+      return parseSuccess(text === '' && current === undefined ? [] : text.split(','))
     case 'choice':
-      return row.choices?.includes(text) === true ? parsed(text) : failed('invalid value')
+      return row.choices?.includes(text) === true ? parseSuccess(text) : parseFailure('invalid value')
     case 'choices': {
       const bad = text.split(',').find((item) => row.choices?.includes(item) !== true)
-      return bad === undefined ? parsed(text) : failed(`invalid value ${quote(bad)}`)
+      return bad === undefined ? parseSuccess(text) : parseFailure(`invalid value ${quote(bad)}`)
     }
     case 'gates': {
       const gates = parseGates(text)
       if (!gates.ok) return gates
-      return parsed(new Map([...((current as ReadonlyMap<string, boolean> | undefined) ?? []), ...gates.value]))
+      return parseSuccess(new Map([...((current as ReadonlyMap<string, boolean> | undefined) ?? []), ...gates.value]))
     }
     case 'ignored':
-      return parsed(undefined)
+      return parseSuccess(undefined)
   }
 }
 
-const integer = (text: string, type: IntegerType): Parsed<number> => {
+const integer = (text: string, type: IntegerType): ParseResult<number> => {
   const value = parseInteger(text, type)
-  if (typeof value === 'number') return parsed(value)
-  return failed(value === 'range' ? 'value out of range' : 'parse error')
+  if (typeof value === 'number') return parseSuccess(value)
+  return parseFailure(value === 'range' ? 'value out of range' : 'parse error')
 }

@@ -96,7 +96,7 @@ const allowedNamesProblem = (settings: Settings): string | undefined => {
 }
 
 /** Returns the error if the runtime does not support a requested feature. */
-export const unsupported = (settings: Settings, nodeVersion: string): string | undefined =>
+export const unsupportedFlagError = (settings: Settings, nodeVersion: string): string | undefined =>
   settings.get('socket-reuse-port') && !hasReusePort(nodeVersion)
     ? `not supported: --socket-reuse-port ${REUSE_PORT_NEEDS}`
     : undefined

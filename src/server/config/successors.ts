@@ -2,17 +2,17 @@
 
 import { deprecationText } from './flags-deprecated.js'
 import { type RemovedFlag, isRemovedFlag } from './flags-removed.js'
-import { FLAG_NAMES, isFlagName, rowOf } from './flag-table.js'
+import { FLAG_NAMES, isFlagName, flagDefinition } from './flag-table.js'
 import { quote } from './go-text.js'
-import { type DeferredLine, line } from './outcome.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
 /** Copies each deprecated flag's value to the flag or gate that replaces it. Returns an error if both were given. */
-export const applySuccessors = (settings: Settings): string | undefined => {
+export const applyDeprecatedFlags = (settings: Settings): string | undefined => {
   const gates = settings.get('feature-gates')
   const merged = new Map(gates)
   for (const name of FLAG_NAMES) {
-    const { successor } = rowOf(name)
+    const { successor } = flagDefinition(name)
     if (successor === undefined || !settings.isSet(name)) continue
     const value = settings.get(name)
     if ('gate' in successor) {
@@ -45,7 +45,7 @@ export const removedFlagsProblem = (settings: Settings): string | undefined => {
 }
 
 const unsupportedValue = (settings: Settings, name: RemovedFlag): string | undefined => {
-  const { initial, effect } = rowOf(name)
+  const { initial, effect } = flagDefinition(name)
   const value = String(settings.get(name))
   if (value === initial || value === '' || effect.state !== 'inert') return undefined
   return `--${name} is ${quote(value)}, but only ${quote(initial)} is supported: ${effect.reason}`
@@ -60,10 +60,10 @@ const OTHER_WARNINGS = [
 ] as const
 
 /** One warning for each deprecated flag that was given. */
-export const deprecationLines = (settings: Settings): DeferredLine[] => {
+export const deprecationLines = (settings: Settings): DeferredLogLine[] => {
   const lines = OTHER_WARNINGS.filter(([name]) => settings.isSet(name)).map(([, text]) => line('warn', text))
   for (const name of FLAG_NAMES) {
-    const { successor } = rowOf(name)
+    const { successor } = flagDefinition(name)
     if (successor !== undefined && settings.isSet(name)) lines.push(line('warn', deprecationText(name, successor)))
     if (!isRemovedFlag(name) || !settings.isSet(name)) continue
     const error = unsupportedValue(settings, name)

@@ -1,6 +1,6 @@
 // etcd's rules for the URLs and lists of URLs in flags.
 
-import { type Parsed, failed, parseUrl, parsed, splitHostPort } from '../../base/index.js'
+import { type ParseResult, parseFailure, parseUrl, parseSuccess, splitHostPort } from '../../base/index.js'
 import { compareText } from './go-text.js'
 
 export { canonicalHost, isIp, joinHostPort, splitHostPort } from '../../base/index.js'
@@ -31,31 +31,31 @@ export const socketPath = (url: ListenUrl): string => url.host + url.path
 export const urlTexts = (urls: readonly ListenUrl[]): string[] => urls.map((url) => url.text)
 
 /** Parses one listen or advertise URL. Errors have etcd's text. */
-export const parseListenUrl = (input: string): Parsed<ListenUrl> => {
+export const parseListenUrl = (input: string): ParseResult<ListenUrl> => {
   const text = input.trim()
   const generic = parseUrl(text)
   if (!generic.ok) return generic
   const { scheme, host, path, rest } = generic.value
   const address = splitHostPort(host)
   if (scheme === 'http' || scheme === 'https') {
-    if (!address.ok) return failed(`URL address does not have the form "host:port": ${text}`)
-    if (path !== '') return failed(`URL must not contain a path: ${text}`)
+    if (!address.ok) return parseFailure(`URL address does not have the form "host:port": ${text}`)
+    if (path !== '') return parseFailure(`URL must not contain a path: ${text}`)
   } else if (scheme !== 'unix' && scheme !== 'unixs') {
-    return failed(`URL scheme must be http, https, unix, or unixs: ${text}`)
+    return parseFailure(`URL scheme must be http, https, unix, or unixs: ${text}`)
   }
   const { hostname, port } = address.ok ? address.value : { hostname: host, port: '' }
-  return parsed({ scheme, host, hostname, port, path, text: `${scheme}:${rest}` })
+  return parseSuccess({ scheme, host, hostname, port, path, text: `${scheme}:${rest}` })
 }
 
 /** Parses a comma-separated list and sorts it. `unique` drops repetitions (flags do, the config file does not). */
-export const parseUrlList = (text: string, unique: boolean): Parsed<readonly ListenUrl[]> => {
+export const parseUrlList = (text: string, unique: boolean): ParseResult<readonly ListenUrl[]> => {
   const urls: ListenUrl[] = []
   for (const item of text.split(',')) {
     const url = parseListenUrl(item)
     if (!url.ok) return url
     if (!unique || !urls.some(({ text }) => text === url.value.text)) urls.push(url.value)
   }
-  return parsed(urls.sort((a, b) => compareText(a.text, b.text)))
+  return parseSuccess(urls.sort((a, b) => compareText(a.text, b.text)))
 }
 
 /** Returns the sorted canonical texts of a member's peer URLs; undefined when one is malformed or there is none. */
@@ -70,7 +70,7 @@ export const parsePeerUrls = (texts: readonly string[]): readonly string[] | und
 }
 
 /** Parses `name=url,...` to each name's URLs, in order of appearance. A name may repeat; empty items are skipped. */
-export const parseCluster = (text: string): Parsed<ReadonlyMap<string, readonly ListenUrl[]>> => {
+export const parseCluster = (text: string): ParseResult<ReadonlyMap<string, readonly ListenUrl[]>> => {
   const members = new Map<string, ListenUrl[]>()
   for (const item of text.split(',')) {
     if (item === '') continue
@@ -83,5 +83,5 @@ export const parseCluster = (text: string): Parsed<ReadonlyMap<string, readonly 
     else known.push(url.value)
   }
   for (const urls of members.values()) urls.sort((a, b) => compareText(a.text, b.text))
-  return parsed(members)
+  return parseSuccess(members)
 }

@@ -2,12 +2,12 @@
 
 import { formatDuration, parsePointInTime } from '../../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
-import { auditRule } from './audit-config.js'
-import { etcdDatabaseRule } from './etcd-database.js'
+import { validateAuditFlags } from './audit-config.js'
+import { validateEtcdDatabaseFlag } from './etcd-database.js'
 import { resolveGates } from './feature-gates.js'
 import { quote } from './go-text.js'
-import { memoryRule } from './memory-limit.js'
-import { type DeferredLine, line } from './outcome.js'
+import { validateMemoryLimit } from './memory-limit.js'
+import { type DeferredLogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { type ListenUrl, isIp, isUnix, parseCluster, splitHostPort, urlTexts } from './urls.js'
 
@@ -24,7 +24,7 @@ const LAG_MIN_NS = 500 * 1_000_000
 const MILLION = 1_000_000
 
 /** Validates the settings. Returns the error of the first broken rule, and appends warnings to `lines`. */
-export const validate = (settings: Settings, advertiseMissing: boolean, lines: DeferredLine[]): string | undefined =>
+export const validate = (settings: Settings, advertiseMissing: boolean, lines: DeferredLogLine[]): string | undefined =>
   listenRules(settings, lines) ??
   advertiseRules(settings, advertiseMissing) ??
   bootstrapRules(settings) ??
@@ -34,13 +34,13 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: D
   absenceRule(settings) ??
   replicaRules(settings) ??
   tracingRule(settings) ??
-  auditRule(settings) ??
-  memoryRule(settings) ??
-  etcdDatabaseRule(settings) ??
+  validateAuditFlags(settings) ??
+  validateMemoryLimit(settings) ??
+  validateEtcdDatabaseFlag(settings) ??
   featureRules(settings, lines) ??
   tlsRules(settings)
 
-const listenRules = (settings: Settings, lines: DeferredLine[]): string | undefined => {
+const listenRules = (settings: Settings, lines: DeferredLogLine[]): string | undefined => {
   const before =
     bindProblem(settings.get('listen-peer-urls')) ??
     bindProblem(settings.get('listen-client-urls')) ??
@@ -209,7 +209,7 @@ const tracingRule = (settings: Settings): string | undefined => {
   return why === undefined ? undefined : `distributed tracing configurition is not valid: (${why})`
 }
 
-const featureRules = (settings: Settings, lines: DeferredLine[]): string | undefined => {
+const featureRules = (settings: Settings, lines: DeferredLogLine[]): string | undefined => {
   const enabled = new Map(resolveGates(settings.get('feature-gates')).map((gate) => [gate.name, gate.enabled]))
   const [checkpoint, persist] = [enabled.get('LeaseCheckpoint'), enabled.get('LeaseCheckpointPersist')]
   if (checkpoint === true && persist !== true) {

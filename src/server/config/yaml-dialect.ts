@@ -32,13 +32,17 @@ export function lenientLexer(): Lexer {
 }
 
 /** Tells whether etcd reads a file despite this error. */
-export const isTolerated = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated')
+export const isToleratedByEtcd = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated')
 
 /**
  * Tells whether a syntax error lies after the end of the top-level map, where etcd stops reading. That map ends at its
  * closing brace, or at a line that is indented less than its first key.
  */
-export function isAfterEnd({ contents }: Document.Parsed, { code, pos: [at] }: YAMLError, text: string): boolean {
+export function isAfterDocumentEnd(
+  { contents }: Document.Parsed,
+  { code, pos: [at] }: YAMLError,
+  text: string,
+): boolean {
   if (code !== 'UNEXPECTED_TOKEN' || !isMap(contents) || at < contents.range[1]) return false
   if (contents.flow === true) return text[contents.range[1] - 1] === '}'
   const columnOf = (offset: number): number => offset - text.lastIndexOf('\n', offset - 1) - 1

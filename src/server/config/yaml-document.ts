@@ -13,15 +13,15 @@ import {
   isScalar,
 } from 'yaml'
 import { errorText } from '../../base/index.js'
-import { type Parsed, failed, parsed } from './go-number.js'
-import { GO_NUMBER, adaptValues, isAfterEnd, isTolerated, lenientLexer } from './yaml-dialect.js'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
+import { GO_NUMBER, adaptValues, isAfterDocumentEnd, isToleratedByEtcd, lenientLexer } from './yaml-dialect.js'
 import { decodeYaml } from './yaml-text.js'
 
 /**
  * Rules for parsing YAML. `etcd` imitates etcd's parser. `released` follows the specification, as releases up to 0.3.0
  * did, so that the files that they accepted keep their meaning.
  */
-export type Dialect = 'etcd' | 'released'
+export type YamlDialect = 'etcd' | 'released'
 
 export interface YamlFile {
   /** Maps as `Map`, integers as bigint; null for an empty file. */
@@ -63,19 +63,20 @@ const OCTAL: ScalarTag = {
 /**
  * Parses a YAML file. `isStrict` refuses what etcd silently drops: duplicate keys, further documents, trailing text.
  */
-export function parseYaml(bytes: Uint8Array, dialect: Dialect, { isStrict = false } = {}): Parsed<YamlFile> {
-  const failure = (why: string) => failed(`error converting YAML to JSON: ${why}`)
+export function parseYaml(bytes: Uint8Array, dialect: YamlDialect, { isStrict = false } = {}): ParseResult<YamlFile> {
+  const failure = (why: string) => parseFailure(`error converting YAML to JSON: ${why}`)
   const text = decodeYaml(bytes)
   if (!text.ok) return failure(`yaml: ${text.error}`)
   try {
     const lines = new LineCounter()
     const documents = documentsOf(text.value, dialect, isStrict, lines)
     const { value: document } = documents.next()
-    if (document === undefined) return parsed({ content: null, placeOf: () => ({ line: 1, isMerge: false }) })
+    if (document === undefined) return parseSuccess({ content: null, placeOf: () => ({ line: 1, isMerge: false }) })
     const hasMore = isStrict && [...documents].some((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
-    const first = document.errors.find((error) => dialect === 'released' || !isTolerated(error))
+    const first = document.errors.find((error) => dialect === 'released' || !isToleratedByEtcd(error))
     const line = first && lines.linePos(first.pos[0]).line
-    const isIgnored = dialect === 'etcd' && !isStrict && first !== undefined && isAfterEnd(document, first, text.value)
+    const isIgnored =
+      dialect === 'etcd' && !isStrict && first !== undefined && isAfterDocumentEnd(document, first, text.value)
     const problem =
       first && !isIgnored ? `line ${line}: ${WORDS[first.code] ?? first.message.split('\n')[0]}` : undefined
     const why = directiveProblem(document) ?? problem ?? (hasMore ? 'more than one document' : undefined)
@@ -84,13 +85,13 @@ export function parseYaml(bytes: Uint8Array, dialect: Dialect, { isStrict = fals
     const content: unknown = document.toJS({ mapAsMap: true, maxAliasCount: ALIASES_MAX })
     const unfit = jsonProblem(content)
     if (unfit !== undefined) return failure(unfit)
-    return parsed({ content, ignoredLine: line, placeOf: (path) => placeIn(document, path, lines) })
+    return parseSuccess({ content, ignoredLine: line, placeOf: (path) => placeIn(document, path, lines) })
   } catch (error) {
     return failure(`yaml: ${errorText(error)}`)
   }
 }
 
-function documentsOf(text: string, dialect: Dialect, isStrict: boolean, lines: LineCounter) {
+function documentsOf(text: string, dialect: YamlDialect, isStrict: boolean, lines: LineCounter) {
   function* tokens() {
     const parser = new Parser(lines.addNewLine)
     lines.addNewLine(0)

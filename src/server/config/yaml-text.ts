@@ -1,7 +1,7 @@
 // Decodes a YAML file to text as etcd's reader does: UTF-8, or UTF-16 after a byte-order mark.
 
 import { utf16Order } from '../../base/index.js'
-import { type Parsed, failed, parsed } from './go-number.js'
+import { type ParseResult, parseFailure, parseSuccess } from './go-number.js'
 
 /** A character, or the reason why it is invalid. `size` is in bytes. */
 type Unit = { readonly code: number; readonly size: number } | { readonly why: string }
@@ -13,16 +13,16 @@ type ReadUnit = (bytes: Uint8Array, at: number) => Unit
  * message.
  * Differs: the message also has the position.
  */
-export const decodeYaml = (bytes: Uint8Array): Parsed<string> => {
+export const decodeYaml = (bytes: Uint8Array): ParseResult<string> => {
   const { readUnit, start } = encodingOf(bytes)
   if (start === 0 && utf16Order(bytes) !== undefined)
-    return failed('control characters are not allowed (UTF-16 without a byte order mark; save the file as UTF-8)')
+    return parseFailure('control characters are not allowed (UTF-16 without a byte order mark; save the file as UTF-8)')
   let text = ''
   let line = 1
   for (let at = start; at < bytes.length;) {
     const unit = readUnit(bytes, at)
     const why = 'why' in unit ? unit.why : isAllowed(unit.code) ? undefined : 'control characters are not allowed'
-    if ('why' in unit || why !== undefined) return failed(`${why} (line ${line}, byte ${at + 1} of the file)`)
+    if ('why' in unit || why !== undefined) return parseFailure(`${why} (line ${line}, byte ${at + 1} of the file)`)
     at += unit.size
     if (!isBreak(unit.code)) {
       text += String.fromCodePoint(unit.code)
@@ -35,7 +35,7 @@ export const decodeYaml = (bytes: Uint8Array): Parsed<string> => {
     text += '\n'
     line++
   }
-  return parsed(text)
+  return parseSuccess(text)
 }
 
 const LF = 0x0a

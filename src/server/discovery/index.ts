@@ -1,2 +1,7 @@
-export { type DiscoveryAccess, type DiscoveryView, joinThroughService, viewService } from './join-through-service.js'
+export {
+  type DiscoveryAccess,
+  type DiscoveryView,
+  joinThroughService,
+  openDiscoveryView,
+} from './join-through-service.js'
 export { clusterFromSrv } from './srv-cluster.js'

@@ -25,7 +25,7 @@ export interface DiscoveryParts {
 }
 
 /** The current contents of a discovery service for one cluster. The list may still be incomplete. */
-export interface Registered {
+export interface DiscoveryListing {
   /** Number of members that bootstrap the cluster. They are the first ones of the list. */
   readonly size: number
   /** `name=url,name=url` of each member, in the order of registration. */
@@ -37,7 +37,7 @@ export interface Registered {
  * later members can find the cluster through its entry.
  * @throws Error if the discovery service does not respond or has no valid size
  */
-export async function registerAndList(request: Registration, service: DiscoveryService): Promise<Registered> {
+export async function registerAndList(request: Registration, service: DiscoveryService): Promise<DiscoveryListing> {
   const size = sizeIn(await service.read(sizeKey(request.token)))
   const [prefix, ownKey] = [membersPrefix(request.token), memberKey(request.token, request.memberId)]
   let { entries } = await service.list(prefix)

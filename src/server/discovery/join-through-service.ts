@@ -8,7 +8,7 @@ import type { Clock, LogFields, Logger } from '../../env/index.js'
 import {
   type DiscoveryParts,
   type Registration,
-  type Registered,
+  type DiscoveryListing,
   joinCluster,
   registerAndList,
 } from './join-cluster.js'
@@ -83,12 +83,12 @@ export interface DiscoveryView {
    * Registers this member unless it already is, and returns all registered members.
    * @throws Error if the discovery service does not respond or has no valid size
    */
-  read(): Promise<Registered>
+  read(): Promise<DiscoveryListing>
   close(): void
 }
 
 /** @throws Error when the TLS files cannot be used */
-export function viewService(request: Registration, access: DiscoveryAccess, clock: Clock): DiscoveryView {
+export function openDiscoveryView(request: Registration, access: DiscoveryAccess, clock: Clock): DiscoveryView {
   const service = openService(access, clock)
   return { read: () => registerAndList(request, service), close: () => service.close() }
 }

@@ -1,7 +1,7 @@
 // Metrics of the disk space that a member's files use, by kind, and of the free space. A timer gathers them in the
 // background, so a scrape of /metrics never waits for the disk.
 
-import { FILE_USES, type FileUse, factsOfPath } from '../../storage/index.js'
+import { FILE_USES, type FileUse, classifyMemberPath } from '../../storage/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { DiskSpace } from './disk-space.js'
@@ -19,7 +19,7 @@ export async function diskUse(
   const add = async (directory: string, prefix: string, skipped?: string): Promise<void> => {
     for await (const { path, bytes } of directories.files(directory)) {
       if (skipped !== undefined && `${directory}/${path}`.startsWith(`${skipped}/`)) continue
-      const kind = factsOfPath('member', prefix + path).use
+      const kind = classifyMemberPath('member', prefix + path).use
       use.set(kind, use.get(kind)! + bytes)
     }
   }

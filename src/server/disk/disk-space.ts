@@ -19,13 +19,13 @@ import {
   isDiskFull,
   isOverQuota,
   neededFilesOf,
-  roomFor,
+  diskBytesAvailableFor,
 } from '../../env/index.js'
 import type { Directories } from '../../host/index.js'
-import type { DiskRoom, DiskShortage } from '../../member/index.js'
+import type { MeasuredDiskSpace, DiskShortage } from '../../member/index.js'
 import { Disk, type DiskSpaceParts } from './disk.js'
-import { HeldDirectories } from './held-directories.js'
-import { WriteSlots } from './write-slots.js'
+import { DirectorySwapGuard } from './held-directories.js'
+import { FileWriteLimiter } from './write-slots.js'
 
 /** Disk space to allow for one new directory entry. */
 const NAME_BYTES = 16 * 1024
@@ -41,7 +41,7 @@ const REMEDY =
 
 type DiskConfig = Pick<ServerConfig, 'memberDir' | 'walDir' | 'encryptionKeys'>
 
-export class DiskSpace implements DiskRoom {
+export class DiskSpace implements MeasuredDiskSpace {
   /** File system that retries a write to a full disk, after freeing space from the reserve file. */
   readonly fs: FileSystem
   /** Disk of the store, and of the log unless that has its own. */
@@ -49,13 +49,13 @@ export class DiskSpace implements DiskRoom {
   storeWrittenBytes = 0
   readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
-  readonly #slots = new WriteSlots()
+  readonly #slots = new FileWriteLimiter()
   /**
    * Makes changes of LevelDB wait for each other before they take a write slot. One that meets a full disk needs a
    * second slot to shrink the reserve, and would never get it from a change that waits behind it.
    */
   readonly #catalogueQueue = new SerialQueue()
-  readonly #held: HeldDirectories
+  readonly #held: DirectorySwapGuard
   #log: Disk
   #isOpen = false
 
@@ -64,7 +64,7 @@ export class DiskSpace implements DiskRoom {
     { fs, directories, logger }: DiskSpaceParts & { readonly directories: Pick<Directories, 'hold'> },
   ) {
     this.#config = config
-    this.#held = new HeldDirectories(directories, logger)
+    this.#held = new DirectorySwapGuard(directories, logger)
     const limited = this.#slots.limit(this.#held.guard(fs), (path) => (this.#isOfLog(path) ? 'log' : 'other'))
     this.#parts = { directories, logger, fs: limited }
     this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, this.#parts)
@@ -134,7 +134,7 @@ export class DiskSpace implements DiskRoom {
   }
 
   roomBytes(unflushedBytes: number, use: DiskUse = 'data'): number {
-    return Math.min(roomFor(use, this.data) - unflushedBytes, roomFor(use, this.#log))
+    return Math.min(diskBytesAvailableFor(use, this.data) - unflushedBytes, diskBytesAvailableFor(use, this.#log))
   }
 
   shortage(): DiskShortage {

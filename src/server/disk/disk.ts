@@ -19,11 +19,11 @@ import {
   type Logger,
   diskUnitBytes,
   isOverQuota,
-  marginBytesOf,
-  restBytesOf,
-  roomFor,
+  inFlightMarginBytes,
+  lastResortReserveBytes,
+  diskBytesAvailableFor,
   sleep,
-  workBytesFor,
+  maintenanceReserveBytes,
 } from '../../env/index.js'
 import type { Directories } from '../../host/index.js'
 
@@ -57,7 +57,7 @@ export class Disk implements DiskSizes {
   unflushedBytes = 0
   /** `unitBytes` and `workBytes` depend on the sizes of the disk and the data. Cached, since every write reads them. */
   unitBytes = diskUnitBytes(Infinity)
-  workBytes = workBytesFor(0, this.unitBytes)
+  workBytes = maintenanceReserveBytes(0, this.unitBytes)
   /** Directory of the member on this disk. */
   readonly path: string
   readonly #reservePath: string
@@ -107,7 +107,7 @@ export class Disk implements DiskSizes {
 
   /** Space that is left for new data; negative if the disk is already too full. */
   get headroomBytes(): number {
-    return roomFor('data', this)
+    return diskBytesAvailableFor('data', this)
   }
 
   /** Whether space is getting short, so that the member should keep as little WAL as possible. */
@@ -145,8 +145,8 @@ export class Disk implements DiskSizes {
    * `enoughBytes`.
    */
   async spareBytes(use: DiskUse, enoughBytes = Infinity): Promise<number> {
-    if (roomFor(use, this) <= enoughBytes) await this.measure()
-    return Math.max(0, roomFor(use, this))
+    if (diskBytesAvailableFor(use, this) <= enoughBytes) await this.measure()
+    return Math.max(0, diskBytesAvailableFor(use, this))
   }
 
   /** Counts a write. Measures the disk again once a quarter of the space for new data may have been used. */
@@ -179,7 +179,7 @@ export class Disk implements DiskSizes {
     await this.#outwaitFilling(clock)
     const writtenBytes = this.#writtenBytes
     await this.ensureFree(bytes)
-    if (this.#isAtQuota || this.#freeBytes >= marginBytesOf(this) / 2) return false
+    if (this.#isAtQuota || this.#freeBytes >= inFlightMarginBytes(this) / 2) return false
     await sleep(clock, CONTEST_MS)
     await this.measure()
     return this.#freeBytes + this.#writtenBytes - writtenBytes < bytes / 2
@@ -203,13 +203,13 @@ export class Disk implements DiskSizes {
 
   /**
    * Frees `bytes` of the reserve for a failed write, and returns false if nothing could be freed. The reserve's last
-   * `restBytesOf` bytes go only to writes that fit into them.
+   * `lastResortReserveBytes` bytes go only to writes that fit into them.
    */
   release(bytes: number, isForQuota = false): Promise<boolean> {
     return this.#queue.run(async () => {
       if (isForQuota) await this.#noteQuota()
       await this.#measure()
-      const restBytes = restBytesOf(this)
+      const restBytes = lastResortReserveBytes(this)
       return this.#release(bytes, bytes > restBytes ? restBytes : 0)
     })
   }
@@ -260,14 +260,14 @@ export class Disk implements DiskSizes {
   async #noteQuota(): Promise<void> {
     await this.#measure()
     // A directory quota, unlike a user's, shows in the free space. So if little is free, treat it as a full disk.
-    if (this.#isAtQuota || this.#freeBytes < marginBytesOf(this)) return
+    if (this.#isAtQuota || this.#freeBytes < inFlightMarginBytes(this)) return
     this.#isAtQuota = true
     this.#parts.logger.warn('the disk quota is exceeded; the disk counts as full', { path: this.path })
   }
 
   #resize(): void {
     this.unitBytes = diskUnitBytes(this.#totalBytes)
-    this.workBytes = workBytesFor(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
+    this.workBytes = maintenanceReserveBytes(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
   }
 
   /**
@@ -304,7 +304,9 @@ export class Disk implements DiskSizes {
   async #grow(pieceBytes: number): Promise<boolean> {
     const offset = this.#reserveBytes
     const length = Math.min(pieceBytes, (this.#isAtQuota ? this.#proofBytes() : this.#fullReserveBytes()) - offset)
-    const isNeeded = this.#isAtQuota ? this.#hasReleased : this.availableBytes - offset - length < marginBytesOf(this)
+    const isNeeded = this.#isAtQuota
+      ? this.#hasReleased
+      : this.availableBytes - offset - length < inFlightMarginBytes(this)
     if (length <= 0 || isNeeded) return false
     try {
       const piece = (this.#piece ??= new ArrayBuffer(PIECE_BYTES))

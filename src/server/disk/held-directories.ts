@@ -6,12 +6,12 @@
 // because a supervisor would restart it on a directory that is half restored.
 
 import type { FileSystem, Logger } from '../../env/index.js'
-import type { Directories, HeldDirectory } from '../../host/index.js'
+import type { Directories, TrackedDirectory } from '../../host/index.js'
 
-export class HeldDirectories {
+export class DirectorySwapGuard {
   readonly #directories: Pick<Directories, 'hold'>
   readonly #logger: Logger
-  readonly #held = new Map<string, HeldDirectory>()
+  readonly #held = new Map<string, TrackedDirectory>()
   /** Directory that the last check has found replaced. */
   #replaced: string | undefined
 

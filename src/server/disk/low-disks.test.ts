@@ -4,7 +4,7 @@ import { matches } from '#support/match.js'
 import { silentLogger } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { DiskSpace } from './disk-space.js'
-import { lowDisks } from './low-disks.js'
+import { lowDiskProblems } from './low-disks.js'
 
 t.test('names a disk that fills while it still takes data, until it has space again', async (t) => {
   const memberDir = temporaryDirectory(t)
@@ -20,7 +20,7 @@ t.test('names a disk that fills while it still takes data, until it has space ag
   const problemsAt = async (...mib: number[]) => {
     freeMib = mib
     await space.measure()
-    return lowDisks(space)
+    return lowDiskProblems(space)
   }
   matches(t, await problemsAt(200, 1000), [{ name: 'disk-low', text: /--data-dir has 167 MiB left/ }])
   matches(t, await problemsAt(1000, 10), [{ name: 'disk-low', text: /--wal-dir has 0 bytes left/ }])

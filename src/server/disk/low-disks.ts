@@ -3,7 +3,7 @@
 import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
 import type { DiskSpace } from './disk-space.js'
 
-export const lowDisks = (space: DiskSpace | undefined): MemberProblem[] =>
+export const lowDiskProblems = (space: DiskSpace | undefined): MemberProblem[] =>
   (space?.disks ?? [])
     .filter(({ isTight }) => isTight)
     .map((disk) => {

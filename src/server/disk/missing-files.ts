@@ -15,7 +15,7 @@ import {
   type Timer,
   neededFilesOf,
 } from '../../env/index.js'
-import type { HeldDirectory } from '../../host/index.js'
+import type { TrackedDirectory } from '../../host/index.js'
 import { KEYRING_FILES, databaseIn, hasWal, snapDirIn } from '../../storage/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { ServerEnvironment } from '../environment.js'
@@ -64,7 +64,7 @@ export class MissingFiles {
   readonly #owners: Owners
   readonly #seen = new Map<string, Seen>()
   /** Open handles of the files that the member appends to, to detect their replacement. A replaced file stays here. */
-  readonly #held = new Map<string, HeldDirectory>()
+  readonly #held = new Map<string, TrackedDirectory>()
   /** The store at the last check. A new store reuses the file names, so the state of the old files must be dropped. */
   #store: FileOwner | undefined
   #found: readonly Finding[] = []

@@ -12,7 +12,7 @@ const SLOTS = 3
 /** Limit for files other than the WAL. It leaves one slot to the WAL, which may be on another, healthy disk. */
 const OTHER_SLOTS = SLOTS - 1
 
-export class WriteSlots {
+export class FileWriteLimiter {
   readonly #running = { log: 0, other: 0 }
   /** Calls that wait for a slot. The queues stay short, because each task awaits one call before it makes the next. */
   readonly #waiting: Record<Kind, (() => void)[]> = { log: [], other: [] }

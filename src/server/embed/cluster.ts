@@ -6,9 +6,9 @@ import { MemoryLogs, MemoryStores } from '../../storage/index.js'
 import type { ClusterMember, ClusterOptions, EtcdCluster } from './api.js'
 import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
-import { Hub } from './hub.js'
-import { MovedClock } from './moved-clock.js'
-import { MEMORY, embeddedConfig } from './options.js'
+import { InProcessNetwork } from './hub.js'
+import { AdvanceableClock } from './moved-clock.js'
+import { IN_MEMORY_DATA_DIR, embeddedConfig } from './options.js'
 import { createControls } from './controls.js'
 import { SlowDisk } from './slow-disk.js'
 
@@ -20,9 +20,9 @@ const LEADER_POLL_MS = 5
  */
 export async function startCluster(size: number, options: ClusterOptions = {}): Promise<EtcdCluster> {
   if (!Number.isInteger(size) || size < 1 || size > 9) throw new RangeError('a cluster has 1 to 9 members')
-  const clock = new MovedClock(systemClock)
+  const clock = new AdvanceableClock(systemClock)
   let electing: Promise<void> | undefined
-  const hub = new Hub(clock, (openMembers) => {
+  const hub = new InProcessNetwork(clock, (openMembers) => {
     // Advance the clock instead of waiting for the first election.
     if (openMembers === size) electing ??= clock.advance(embedded[0]!.electionMs)
   })
@@ -30,11 +30,15 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   // Nothing listens at these URLs. They only identify the members, as etcd requires.
   const peerUrl = (name: string): string => `http://127.0.0.1:${names.indexOf(name) + 1}`
   const initialCluster = names.map((name) => `${name}=${peerUrl(name)}`).join(',')
-  const dataDir = options.dataDir ?? MEMORY
-  const disk = dataDir === MEMORY ? new SlowDisk(clock) : undefined
+  const dataDir = options.dataDir ?? IN_MEMORY_DATA_DIR
+  const disk = dataDir === IN_MEMORY_DATA_DIR ? new SlowDisk(clock) : undefined
   const embedded = names.map((name) => {
     const own = { name, initialCluster, initialAdvertisePeerUrls: peerUrl(name) }
-    const config = embeddedConfig({ ...options, ...own, dataDir: dataDir === MEMORY ? MEMORY : `${dataDir}/${name}` })
+    const config = embeddedConfig({
+      ...options,
+      ...own,
+      dataDir: dataDir === IN_MEMORY_DATA_DIR ? IN_MEMORY_DATA_DIR : `${dataDir}/${name}`,
+    })
     const storage = disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) }
     return new EmbeddedMember(config, { clock, logger: options.logger, storage, peers: hub, members: size })
   })
@@ -76,7 +80,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   }
 }
 
-const clusterMember = (member: EmbeddedMember, hub: Hub): ClusterMember => ({
+const clusterMember = (member: EmbeddedMember, hub: InProcessNetwork): ClusterMember => ({
   name: member.name,
   get endpoint() {
     return member.clientUrls[0]!

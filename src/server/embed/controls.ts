@@ -7,7 +7,7 @@ import type { Embedded } from './api.js'
 import type { EmbeddedMember } from './embedded-member.js'
 import { dump, load } from './fixtures.js'
 import { LocalLink } from './local-link.js'
-import type { MovedClock } from './moved-clock.js'
+import type { AdvanceableClock } from './moved-clock.js'
 import { reset, setNoSpace } from './reset.js'
 import type { SlowDisk } from './slow-disk.js'
 
@@ -24,7 +24,7 @@ const DISK_LATENCY_MS_MAX = 500
 
 export interface ControlParts {
   readonly members: readonly EmbeddedMember[]
-  readonly clock: MovedClock
+  readonly clock: AdvanceableClock
   /** In-memory disk; undefined with a data directory. */
   readonly disk: SlowDisk | undefined
   readonly stop: () => Promise<void>

@@ -1,14 +1,14 @@
 // `startEtcd`: a complete etcd server in this process.
 
 import type { TestHooks } from '../../client/api.js'
-import { EtcdError, shared, tieTo, untilFirstOf } from '../../client/index.js'
+import { EtcdError, withoutListenerLimit, testHookRegistrar, withCombinedSignal } from '../../client/index.js'
 import { systemClock } from '../../host/index.js'
 import { MemoryLogs, MemoryStores } from '../../storage/index.js'
 import type { EtcdOptions, StartedEtcd } from './api.js'
 import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
-import { MovedClock } from './moved-clock.js'
-import { MEMORY, embeddedConfig } from './options.js'
+import { AdvanceableClock } from './moved-clock.js'
+import { IN_MEMORY_DATA_DIR, embeddedConfig } from './options.js'
 import { createControls } from './controls.js'
 import { SlowDisk } from './slow-disk.js'
 
@@ -18,8 +18,8 @@ import { SlowDisk } from './slow-disk.js'
  * @throws OptionRefused with etcd's message, TypeError for unknown options
  */
 export async function startEtcd(options: EtcdOptions = {}): Promise<StartedEtcd> {
-  const clock = new MovedClock(systemClock)
-  const disk = (options.dataDir ?? MEMORY) === MEMORY ? new SlowDisk(clock) : undefined
+  const clock = new AdvanceableClock(systemClock)
+  const disk = (options.dataDir ?? IN_MEMORY_DATA_DIR) === IN_MEMORY_DATA_DIR ? new SlowDisk(clock) : undefined
   const ended = new AbortController()
   const member = new EmbeddedMember(embeddedConfig(options), {
     clock,
@@ -42,7 +42,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<StartedEtcd>
   const start = async (): Promise<void> => {
     try {
       await member.start(options.signal)
-      await untilFirstOf([options.signal, ended.signal], (signal) => member.untilReady(signal))
+      await withCombinedSignal([options.signal, ended.signal], (signal) => member.untilReady(signal))
     } catch (error) {
       await closeAtOnce()
       throw error
@@ -51,7 +51,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<StartedEtcd>
   const close = await startUnlessAborted(options.signal, start, controls.close, closeAtOnce)
   return {
     ...controls,
-    signal: shared(ended.signal),
+    signal: withoutListenerLimit(ended.signal),
     close,
     [Symbol.asyncDispose]: close,
     get endpoint() {
@@ -65,7 +65,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<StartedEtcd>
 
 /** Starts a server for the tests of one file. It is reset before each test, and closed after the last one. */
 export async function testEtcd(hooks: TestHooks, options?: EtcdOptions): Promise<StartedEtcd> {
-  const tie = tieTo(hooks)
+  const tie = testHookRegistrar(hooks)
   const etcd = await startEtcd(options)
   tie(etcd.reset, etcd.close)
   return etcd

@@ -5,13 +5,13 @@ import { memberId } from '../../base/index.js'
 import type { PeerReceiver } from '../../env/index.js'
 import { quickClock } from '#support/env.js'
 import { messageOf, raftpb } from '../../proto/index.js'
-import { Hub } from './hub.js'
+import { InProcessNetwork } from './hub.js'
 
 const [FROM, TO] = [memberId(1n), memberId(2n)]
 
 /** Sends three chunks. `steps` lists what the receiver has seen, and the end of the source. */
-function transfer(onChunk: (hub: Hub, stop: AbortController) => void = () => undefined) {
-  const hub = new Hub(quickClock(), () => undefined)
+function transfer(onChunk: (hub: InProcessNetwork, stop: AbortController) => void = () => undefined) {
+  const hub = new InProcessNetwork(quickClock(), () => undefined)
   const stop = new AbortController()
   const steps: string[] = []
   const beginSnapshot: PeerReceiver<raftpb.Message>['beginSnapshot'] = async () => ({

@@ -17,7 +17,7 @@ import type { PeerNetworkOptions, RaftNetwork } from '../../net/index.js'
 
 type OnTraced = PeerNetworkOptions['onTraced']
 
-export class Hub implements ProcessPeers {
+export class InProcessNetwork implements ProcessPeers {
   readonly #clock: Clock
   /** Endpoints of the running members. */
   readonly #endpoints = new Map<MemberId, HubEndpoint>()
@@ -85,7 +85,7 @@ export class Hub implements ProcessPeers {
 class HubEndpoint implements RaftNetwork {
   readonly services: readonly Service[] = []
   readonly onTraced: OnTraced
-  readonly #hub: Hub
+  readonly #hub: InProcessNetwork
   readonly #clock: Clock
   readonly #id: MemberId
   readonly #activeSinceMs = new Map<MemberId, number>()
@@ -94,7 +94,7 @@ class HubEndpoint implements RaftNetwork {
   /** Messages received in this turn. */
   #inbox: raftpb.Message[] = []
 
-  constructor(hub: Hub, clock: Clock, id: MemberId, onTraced: OnTraced) {
+  constructor(hub: InProcessNetwork, clock: Clock, id: MemberId, onTraced: OnTraced) {
     this.#hub = hub
     this.#clock = clock
     this.#id = id

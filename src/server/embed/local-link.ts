@@ -4,7 +4,14 @@
 
 import type { LocalChannel, LocalCallOptions } from '../../api/invoker/index.js'
 import { CallFailed } from '../../api/invoker/index.js'
-import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../../client/index.js'
+import {
+  type Link,
+  type LinkOptions,
+  type TypedMethod,
+  NotSent,
+  type ServiceName,
+  etcdErrorFromCode,
+} from '../../client/index.js'
 import { MEMBER } from '../../env/index.js'
 
 export class LocalLink implements Link {
@@ -19,7 +26,7 @@ export class LocalLink implements Link {
   /** Ignores `timeoutMs`, since the server limits the time of each request itself. */
   async unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
@@ -32,7 +39,7 @@ export class LocalLink implements Link {
 
   async *stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
@@ -60,4 +67,4 @@ const callOptions = ({ headers, signal }: LinkOptions): LocalCallOptions => ({
 })
 
 const toClientError = (error: unknown): unknown =>
-  error instanceof CallFailed ? errorOf(error.status.code, error.status.message) : error
+  error instanceof CallFailed ? etcdErrorFromCode(error.status.code, error.status.message) : error

@@ -1,10 +1,10 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { systemClock } from '../../host/index.js'
-import { MovedClock } from './moved-clock.js'
+import { AdvanceableClock } from './moved-clock.js'
 
 t.test('timers that become due fire in order and once, and the others move closer', async (t) => {
-  const clock = new MovedClock(new HandClock({ turns: 'process' }))
+  const clock = new AdvanceableClock(new HandClock({ turns: 'process' }))
   const fired: string[] = []
   const beforeMs = clock.monotonicMs()
   clock.after(3_600_000, () => fired.push('hour'))
@@ -23,7 +23,7 @@ t.test('timers that become due fire in order and once, and the others move close
 })
 
 t.test('time also passes on its own', async (t) => {
-  const clock = new MovedClock(systemClock)
+  const clock = new AdvanceableClock(systemClock)
   await clock.advance(100_000)
   const wallMs = clock.wallMs()
   const keepsAlive = setInterval(() => undefined, 1000)

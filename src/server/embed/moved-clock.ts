@@ -15,7 +15,7 @@ interface MovedTimer {
   real: Timer
 }
 
-export class MovedClock implements Clock {
+export class AdvanceableClock implements Clock {
   readonly #clock: Clock
   readonly #timers = new Set<MovedTimer>()
   #aheadMs = 0

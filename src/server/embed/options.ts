@@ -5,7 +5,7 @@ import {
   type RunOutcome,
   type ServerConfig,
   UNKNOWN_PLATFORM,
-  argumentsOf,
+  optionsToArguments,
   loadConfig,
   optionName,
 } from '../config/index.js'
@@ -15,7 +15,7 @@ import { type EtcdOptions, OptionRefused } from './api.js'
 import type { FlagOptions } from './flag-options.js'
 import { isLogged } from './log.js'
 
-export const MEMORY = ':memory:'
+export const IN_MEMORY_DATA_DIR = ':memory:'
 const PORT_MAX = 65_535
 const DIRECTORY_FIELDS: ReadonlySet<string> = new Set(['data-dir', 'wal-dir', 'wal-dir-dedicated', 'member-dir'])
 
@@ -28,7 +28,7 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
   const advertiseClientUrls = flags.advertiseClientUrls ?? listenClientUrls
   const given = { ...flags, advertiseClientUrls, listenClientUrls }
   const outcome = checkedConfig(given, flags, ['logger', 'signal', 'port'])
-  const isInMemory = (flags.dataDir ?? MEMORY) === MEMORY
+  const isInMemory = (flags.dataDir ?? IN_MEMORY_DATA_DIR) === IN_MEMORY_DATA_DIR
   for (const { level, message, fields } of outcome.lines) {
     // Skip lines that name a data directory. A user who forgot `dataDir` would conclude that the data is on disk.
     if (isInMemory && 'data-dir' in fields) continue
@@ -45,7 +45,7 @@ export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOption
  */
 export function checkedConfig(flags: FlagOptions, written: FlagOptions, others: readonly string[]): RunOutcome {
   const platform = { ...UNKNOWN_PLATFORM, nodeVersion: process.version, os: goOs(), arch: goArch() }
-  const outcome = loadConfig(argumentsOf({ ...flags }, others), {}, noFile, platform)
+  const outcome = loadConfig(optionsToArguments({ ...flags }, others), {}, noFile, platform)
   if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), { ...written }))
   return outcome
 }

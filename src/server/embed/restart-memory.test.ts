@@ -3,13 +3,13 @@ import type { RecoveredLog } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
 import { MemoryLogs, MemoryStores } from '../../storage/index.js'
 import { EmbeddedMember } from './embedded-member.js'
-import { MovedClock } from './moved-clock.js'
+import { AdvanceableClock } from './moved-clock.js'
 import { embeddedConfig } from './options.js'
 import { createControls } from './controls.js'
 import { SlowDisk } from './slow-disk.js'
 
 void t.test('the log that a start replays stays short over restarts, and is released', async (t) => {
-  const clock = new MovedClock(systemClock)
+  const clock = new AdvanceableClock(systemClock)
   const disk = new SlowDisk(clock)
   const logs = new MemoryLogs(disk)
   const starts: { readonly bytes: number; readonly recovered: RecoveredLog }[] = []

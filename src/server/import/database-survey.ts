@@ -9,14 +9,14 @@ import {
   BboltCorrupt,
   BboltReader,
   EtcdDatabase,
-  type StoreVolume,
+  type StoreRowTotals,
   databaseIn,
   listSnapFiles,
   receivedDatabaseIn,
   withSource,
 } from '../../storage/index.js'
 import type { EtcdDirectory } from './original.js'
-import { type DatabasePoint, hasEntry, stateOfLog } from './two-states.js'
+import { type DatabasePoint, hasEntry, chooseStoreOrDatabase } from './two-states.js'
 
 export type DatabaseSurvey =
   | { readonly kind: 'missing' }
@@ -43,13 +43,13 @@ const HINT_ENTRY_BYTES = 12
 const CHUNK_BYTES = 16 * 1024
 
 /** The last applied entry of a database, or the reason why it has none. */
-type FoundDatabase = Awaited<ReturnType<typeof readPoint>> | BboltCorrupt
+type FoundDatabase = Awaited<ReturnType<typeof readDatabasePoint>> | BboltCorrupt
 
 /** Reads the last applied entry of etcd's database. Returns undefined if there is no such file. */
 export async function findDatabase(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<FoundDatabase | undefined> {
   const path = databaseIn(snapDir)
   if (!(await fs.exists(path))) return undefined
-  return readPoint(fs, path).catch((error: unknown) => {
+  return readDatabasePoint(fs, path).catch((error: unknown) => {
     if (error instanceof BboltCorrupt) return error
     throw error
   })
@@ -80,7 +80,11 @@ export async function surveyDatabase(
   }
   // A database with empty buckets still counts: etcd leaves one if it stops right after it has begun its log.
   const alone = found !== 'blank' || hasReceived ? 'database' : undefined
-  const state = isReceived ? 'store' : applied === undefined ? alone : stateOfLog(log, applied, there, hasReceived)
+  const state = isReceived
+    ? 'store'
+    : applied === undefined
+      ? alone
+      : chooseStoreOrDatabase(log, applied, there, hasReceived)
   if (state === 'database') return { kind: 'newer', index, isInLog: there !== undefined && hasEntry(log, there) }
   if (there === undefined) return { kind: 'unused' }
   if (state === undefined) return { kind: 'unrelated', index }
@@ -90,7 +94,7 @@ export async function surveyDatabase(
 }
 
 /** Returns the last applied entry of a database. `blank`: the file has no buckets; `empty`: they hold no entry. */
-export function readPoint(fs: FileSystem, path: string): Promise<DatabasePoint | 'blank' | 'empty'> {
+export function readDatabasePoint(fs: FileSystem, path: string): Promise<DatabasePoint | 'blank' | 'empty'> {
   return withSource(fs, path, async (source) => {
     if (source.sizeBytes === 0 || (await BboltReader.open(source)).bucket('key') === undefined) return 'blank'
     const database = await EtcdDatabase.open(source)
@@ -104,7 +108,7 @@ export function readPoint(fs: FileSystem, path: string): Promise<DatabasePoint |
  * little: it may consist mostly of free pages.
  * @throws BboltCorrupt
  */
-export function measureDatabase(fs: FileSystem, path: string, onProgress: () => void): Promise<StoreVolume> {
+export function measureDatabase(fs: FileSystem, path: string, onProgress: () => void): Promise<StoreRowTotals> {
   return withSource(fs, path, async (source) => {
     const view = new KeyValueView()
     let [valueBytes, hintBytes] = [0, 0]

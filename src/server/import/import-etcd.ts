@@ -40,9 +40,9 @@ import {
   receivedDatabaseIn,
   withSource,
 } from '../../storage/index.js'
-import { readPoint } from './database-survey.js'
+import { readDatabasePoint } from './database-survey.js'
 import { membershipAt } from './etcd-membership.js'
-import { type EtcdDirectory, Original } from './original.js'
+import { type EtcdDirectory, OriginalEtcdFiles } from './original.js'
 import { ImportRefused } from './refused.js'
 import { storeRows } from './store-rows.js'
 import { saveVersionMark, versionToHold } from './version-mark.js'
@@ -80,7 +80,7 @@ export async function importEtcd(
   parts: ImportParts,
 ): Promise<void> {
   const { fs, directories, logger } = parts
-  const original = new Original(fs, directory)
+  const original = new OriginalEtcdFiles(fs, directory)
   const path = original.database
   const segments = (await fs.list(directory.walDir)).filter(isSegment)
   const locks: FileLock[] = []
@@ -108,7 +108,7 @@ export async function importEtcd(
 }
 
 /** Returns the path of the file that an import reads: the database, or a newer one that etcd has received. */
-export async function sourceOf(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<string> {
+export async function importSourcePath(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<string> {
   const path = databaseIn(snapDir)
   const received = (await fs.list(snapDir)).findLast(isReceivedDatabase)
   const isNewer = received !== undefined && Number.parseInt(received, 16) > (await appliedIn(fs, path))
@@ -116,7 +116,7 @@ export async function sourceOf(fs: FileSystem, { snapDir }: EtcdDirectory): Prom
 }
 
 async function appliedIn(fs: FileSystem, path: string): Promise<Index> {
-  const point = await readPoint(fs, path)
+  const point = await readDatabasePoint(fs, path)
   return typeof point === 'string' ? NO_INDEX : point.index
 }
 
@@ -213,7 +213,7 @@ export async function finishImport(
       await store.backend.close()
     }
   }
-  const path = await new Original(fs, directory).keep(keepsDatabase)
+  const path = await new OriginalEtcdFiles(fs, directory).keep(keepsDatabase)
   logger.info('kept the files of etcd as they were', { path })
   // An etcd started on these files would rejoin under the same id, without its later votes and acknowledged entries.
   logger.warn('do not start etcd on the kept files while other members of the cluster go on', { path })

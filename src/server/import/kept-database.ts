@@ -24,7 +24,13 @@ import {
   sleep,
   schedulerOf,
 } from '../../env/index.js'
-import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
+import {
+  type Member,
+  type OpenedMemberLog,
+  appliedIndexOf,
+  asCompletedStore,
+  writeDatabaseForEtcd,
+} from '../../member/index.js'
 import {
   BboltCorrupt,
   EtcdDatabase,
@@ -128,7 +134,10 @@ export class KeptDatabase {
   }
 
   /** Takes over an open log before anything is written to it, and removes a file that is unwanted or too old for it. */
-  static async open(parts: KeptDatabaseParts, started: Pick<Started, 'log' | 'recovered'>): Promise<KeptDatabase> {
+  static async open(
+    parts: KeptDatabaseParts,
+    started: Pick<OpenedMemberLog, 'log' | 'recovered'>,
+  ): Promise<KeptDatabase> {
     const database = new KeptDatabase(parts, started.log, started.recovered)
     try {
       await database.#open(started.recovered)
@@ -198,7 +207,7 @@ export class KeptDatabase {
         try {
           const version = await versionOfRows(received)
           const existed = await fs.exists(receivedDatabaseIn(snapDir, index))
-          await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
+          await this.#write(asCompletedStore(received), receivedDatabaseName(index), pause)
           this.#received = { index, currentMs, logBytes: this.log.appendedBytes, version, existed }
         } catch (error) {
           if (!this.#stopping.signal.aborted) await this.#giveUp(error)
@@ -474,7 +483,7 @@ export class KeptDatabase {
       prepare,
       reserveBytes: pause ? keptFreeBytes(snapDir) : 0,
     }
-    this.#schedule.sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
+    this.#schedule.sizeBytes = (await writeDatabaseForEtcd(write, snapDir, rows, name)).sizeBytes
   }
 
   /**

@@ -11,13 +11,13 @@
 
 import { type FileSystem, moveFile } from '../../env/index.js'
 import {
-  UNFINISHED_ORIGINAL,
+  ETCD_ORIGINALS_TMP_DIR,
   databaseIn,
   isReceivedDatabase,
   isSegment,
   isSnapFile,
   memberDirIn,
-  originalName,
+  etcdOriginalsDirName,
   snapDirIn,
   walDirIn,
 } from '../../storage/index.js'
@@ -29,7 +29,7 @@ export interface EtcdDirectory {
   readonly walDir: string
 }
 
-export class Original {
+export class OriginalEtcdFiles {
   readonly #fs: FileSystem
   readonly #from: EtcdDirectory
   readonly #temporary: string
@@ -37,7 +37,7 @@ export class Original {
   constructor(fs: FileSystem, from: EtcdDirectory) {
     this.#fs = fs
     this.#from = from
-    this.#temporary = `${from.memberDir}/${UNFINISHED_ORIGINAL}`
+    this.#temporary = `${from.memberDir}/${ETCD_ORIGINALS_TMP_DIR}`
   }
 
   /** Path of etcd's database. */
@@ -90,8 +90,8 @@ export class Original {
       if (isReceivedDatabase(name)) await this.#take(name, keepsDatabase)
     }
     await fs.syncDirectory(snapDirIn(memberDirIn(this.#temporary)))
-    let kept = `${memberDir}/${originalName(1)}`
-    for (let number = 2; await fs.exists(kept); number++) kept = `${memberDir}/${originalName(number)}`
+    let kept = `${memberDir}/${etcdOriginalsDirName(1)}`
+    for (let number = 2; await fs.exists(kept); number++) kept = `${memberDir}/${etcdOriginalsDirName(number)}`
     await fs.rename(this.#temporary, kept)
     await fs.syncDirectory(memberDir)
     return kept

@@ -4,13 +4,13 @@
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import { BatchedWriter, type MemberId } from '../../base/index.js'
 import type { BackendView, FileHandle, FileSystem, LogConfState } from '../../env/index.js'
-import { type DatabaseReceipt, SnapshotUnusable } from '../../member/index.js'
+import { type IncomingDatabaseFile, SnapshotUnusable } from '../../member/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { ARRIVING_DATABASE, EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
 import { membershipAt } from './etcd-membership.js'
 import { storeRows } from './store-rows.js'
 
-export class ReceivedDatabase implements DatabaseReceipt {
+export class ReceivedDatabase implements IncomingDatabaseFile {
   readonly #fs: FileSystem
   readonly #path: string
   readonly #file: FileHandle

@@ -6,7 +6,7 @@ const TICK_MS = 1000
 /** The default interval writes 1 MiB a second on average, within these bounds. */
 const INTERVAL_MS = { perMib: 1000, min: 30_000, max: 3_600_000 }
 /** Growth of the log that starts a refresh early. Half of the file's size applies instead if that is more. */
-export const LOG_BYTES = 128 * MIB
+export const REFRESH_LOG_BYTES = 128 * MIB
 /** Multiple of that growth at which refreshes cannot keep up. The file is then removed, so that the log can shrink. */
 const LOG_LIMIT_FACTOR = 4
 /** Failed refreshes in a row, one a tick, after which the file is removed. */
@@ -87,6 +87,6 @@ export class RefreshSchedule {
   }
 
   #dueBytes(): number {
-    return Math.max(LOG_BYTES, this.sizeBytes / 2)
+    return Math.max(REFRESH_LOG_BYTES, this.sizeBytes / 2)
   }
 }

@@ -9,7 +9,13 @@
 
 import { Membership, RowBuffer } from '../../core/apply/index.js'
 import type { Clock, LogProvider } from '../../env/index.js'
-import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointAfter } from '../../member/index.js'
+import {
+  type FirstStart,
+  buildStore,
+  createRestoredLog,
+  initialMembers,
+  positionAfterBootstrap,
+} from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
 import {
   BboltCorrupt,
@@ -19,7 +25,7 @@ import {
   isSegment,
   isSnapFile,
   openSnapshot,
-  originOf,
+  computeDatabaseOrigin,
   withSource,
 } from '../../storage/index.js'
 import { type ImportParts, logProgress } from './import-etcd.js'
@@ -47,7 +53,7 @@ export async function restoreMember(
 ): Promise<void> {
   const { fs, learnersMax } = parts
   const members = initialMembers(start.initial, start.token)
-  const point = pointAfter(members)
+  const point = positionAfterBootstrap(members)
   const membership = new Membership(new RowBuffer(), learnersMax)
   for (const member of members) membership.add(member)
   await makeEmpty(directory, parts)
@@ -56,7 +62,7 @@ export async function restoreMember(
     if (snapshot.checksum !== 'good')
       throw new BboltCorrupt(path, 'the end', 'the SHA-256 there is not that of the file')
     const database = await EtcdDatabase.open(snapshot.database)
-    const restored = await originOf(database, parts.onProgress)
+    const restored = await computeDatabaseOrigin(database, parts.onProgress)
     const revision = (await database.lastRevision())?.main ?? 1
     const rows = storeRows(database, membership, point, logProgress(revision, parts))
     const clusterId = computeClusterId(members.map(({ id }) => id))

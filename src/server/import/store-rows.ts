@@ -3,7 +3,7 @@
 
 import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
 import type { BackendSlice, BackendView, Bucket } from '../../env/index.js'
-import { RevisionRows } from '../../core/mvcc/index.js'
+import { RevisionRowPacker } from '../../core/mvcc/index.js'
 import { encodeDowngradeJson } from '../../proto/index.js'
 import {
   type EtcdDatabase,
@@ -59,7 +59,7 @@ async function* revisionRows(
   database: EtcdDatabase,
   onRevision?: (main: number) => void,
 ): AsyncGenerator<BackendSlice> {
-  const packed = new RevisionRows()
+  const packed = new RevisionRowPacker()
   let rows: BackendSlice[number][] = []
   const sink = {
     put: (_: Bucket, key: Uint8Array, value: Uint8Array): void => void rows.push({ key, value }),

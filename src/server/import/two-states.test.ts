@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Index, type Term, index, term } from '../../base/index.js'
-import { type LogPart, stateOfLog } from './two-states.js'
+import { type LogPart, chooseStoreOrDatabase } from './two-states.js'
 
 const point = (at: number, itsTerm: number): { index: Index; term: Term } => ({ index: index(at), term: term(itsTerm) })
 
@@ -27,15 +27,15 @@ t.test('the state with more entries of the log wins', async (t) => {
       ['the same beside a store that the log has left behind', point(5, 1), point(13, 2), false, undefined],
     ]
   for (const [name, own, there, hasReceived, expected] of cases) {
-    t.equal(stateOfLog(LOG, own, there, hasReceived), expected, name)
+    t.equal(chooseStoreOrDatabase(LOG, own, there, hasReceived), expected, name)
   }
   const from34 = { index: index(13), term: undefined }
-  t.equal(stateOfLog(LOG, point(12, 2), from34, false), 'database', 'etcd 3.4 writes no term')
+  t.equal(chooseStoreOrDatabase(LOG, point(12, 2), from34, false), 'database', 'etcd 3.4 writes no term')
 })
 
 t.test('a log without a snapshot begins with entry 1', async (t) => {
   const log: LogPart = { snapshot: undefined, entries: [point(1, 1), point(2, 1), point(3, 2)] }
-  t.equal(stateOfLog(log, point(1, 1), point(3, 2), false), 'database')
-  t.equal(stateOfLog(log, point(3, 2), point(1, 1), false), 'store')
-  t.equal(stateOfLog(log, point(4, 2), point(3, 2), false), undefined)
+  t.equal(chooseStoreOrDatabase(log, point(1, 1), point(3, 2), false), 'database')
+  t.equal(chooseStoreOrDatabase(log, point(3, 2), point(1, 1), false), 'store')
+  t.equal(chooseStoreOrDatabase(log, point(4, 2), point(3, 2), false), undefined)
 })

@@ -26,7 +26,7 @@ export interface DatabasePoint {
  * `there` the database's, if etcd has used it. `hasReceived`: etcd has received the snapshot with which the log begins,
  * but has not installed it yet.
  */
-export function stateOfLog(
+export function chooseStoreOrDatabase(
   log: LogPart,
   own: AppliedPoint,
   there: DatabasePoint | undefined,

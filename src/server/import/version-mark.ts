@@ -4,9 +4,9 @@
 import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
 import type { Index } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
-import { type VersionMark, isLowerVersion } from '../../member/index.js'
+import { type HeldVersionStorage, isLowerVersion } from '../../member/index.js'
 import { raftpb } from '../../proto/index.js'
-import { HELD_VERSION_FILE, writeWhole } from '../../storage/index.js'
+import { HELD_VERSION_FILE, writeTextAtomically } from '../../storage/index.js'
 
 /**
  * Oldest supported etcd. A lower cluster version only means that not all members of a new cluster have reported yet.
@@ -15,7 +15,7 @@ export const OLDEST_ETCD = '3.4.0'
 /** Term of all entries that `snapshot restore` writes. The first elected leader has a higher one. */
 const RESTORED_TERM = 1
 
-export async function openVersionMark(fs: FileSystem, memberDir: string): Promise<VersionMark> {
+export async function openVersionMark(fs: FileSystem, memberDir: string): Promise<HeldVersionStorage> {
   const path = `${memberDir}/${HELD_VERSION_FILE}`
   const text = (await fs.exists(path)) ? new TextDecoder().decode(await fs.readFile(path)).trim() : ''
   return {
@@ -27,7 +27,7 @@ export async function openVersionMark(fs: FileSystem, memberDir: string): Promis
 
 /** Saves the version at which the cluster is held. It is durable when the promise resolves. */
 export const saveVersionMark = (fs: FileSystem, memberDir: string, version: string): Promise<void> =>
-  writeWhole(fs, memberDir, HELD_VERSION_FILE, `${version}\n`)
+  writeTextAtomically(fs, memberDir, HELD_VERSION_FILE, `${version}\n`)
 
 /**
  * Returns the cluster version at the end of etcd's log; undefined if etcd has never run on it, or has decided none.

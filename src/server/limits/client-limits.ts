@@ -3,11 +3,11 @@
 
 import { TokenBucket, TextMap } from '../../base/index.js'
 import type { CallLimiter, Clock } from '../../env/index.js'
-import { etcdserverpb, methodKindOf, operationsOf } from '../../proto/index.js'
+import { etcdserverpb, methodKindOf, allTxnOperations } from '../../proto/index.js'
 import { type ClientName, clientNameOf } from '../../telemetry/activity/index.js'
 import { Limit } from './limit.js'
-import { type Network, contains } from './network.js'
-import { type ClientRule, RATE } from './rules.js'
+import { type IpNetwork, networkContains } from './network.js'
+import { type ClientRule, REQUEST_RATE } from './rules.js'
 
 /** Maximum of token buckets for one rule. Further clients share one bucket until those of idle clients are dropped. */
 export const CLIENTS_MAX = 4096
@@ -23,7 +23,7 @@ class RuleBuckets {
 
   constructor(rule: ClientRule) {
     this.#rule = rule
-    this.limit = new Limit(rule.name, RATE, rule.rate, () => this.busiest.rate)
+    this.limit = new Limit(rule.name, REQUEST_RATE, rule.rate, () => this.busiest.rate)
   }
 
   /**
@@ -99,13 +99,13 @@ export class ClientLimits {
   }
 }
 
-function matches(pattern: string | Network, text: string): boolean {
-  if (typeof pattern !== 'string') return contains(pattern, text)
+function matches(pattern: string | IpNetwork, text: string): boolean {
+  if (typeof pattern !== 'string') return networkContains(pattern, text)
   return pattern.endsWith('*') ? text !== '' && text.startsWith(pattern.slice(0, -1)) : text === pattern
 }
 
 function onlyDeletes(request: unknown): boolean {
   if (!(request instanceof etcdserverpb.TxnRequest)) return false
-  const operations = operationsOf(request)
+  const operations = allTxnOperations(request)
   return operations.some((op) => op.requestDeleteRange) && !operations.some((op) => op.requestPut)
 }

@@ -6,20 +6,20 @@
 // Job whose pod ends. Where a value cannot be read, as when it is encrypted, only the key tells what a write is for.
 
 import { type Key, TokenBucket } from '../../base/index.js'
-import { frameOf, hasKubernetesMark, readMetadata } from '../../kubernetes/index.js'
+import { parseCompressionFrame, hasKubernetesMagic, readMetadata } from '../../kubernetes/index.js'
 
-export interface Purpose {
+export interface KubernetesWritePurpose {
   /** Number of thirds of the allowance beyond the hard limit (reserve.ts) that the write may use. */
   readonly shares: 1 | 2 | 3
   /** Whether the write is part of deleting an object, or renews a Lease. */
   readonly isVital: 'yes' | 'maybe' | 'no'
 }
 
-const RENEWAL: Purpose = { shares: 3, isVital: 'yes' }
-const DELETION: Purpose = { shares: 2, isVital: 'yes' }
-const LIKELY: Purpose = { shares: 2, isVital: 'maybe' }
-const UNREADABLE: Purpose = { shares: 1, isVital: 'maybe' }
-const UPDATE: Purpose = { shares: 1, isVital: 'no' }
+const RENEWAL: KubernetesWritePurpose = { shares: 3, isVital: 'yes' }
+const DELETION: KubernetesWritePurpose = { shares: 2, isVital: 'yes' }
+const LIKELY: KubernetesWritePurpose = { shares: 2, isVital: 'maybe' }
+const UNREADABLE: KubernetesWritePurpose = { shares: 1, isVital: 'maybe' }
+const UPDATE: KubernetesWritePurpose = { shares: 1, isVital: 'no' }
 
 const KEY_BYTES_MAX = 1024
 const COMPACTION_KEY = 'compact_rev_key'
@@ -47,13 +47,13 @@ export class KubernetesWrites {
    * Classifies a put. Returns undefined if it gets no allowance: it is not from Kubernetes, or creates an object other
    * than a system Lease. Does not retain `value`.
    */
-  purposeOf(key: Key, value: Uint8Array, isNew: boolean, nowMs: number): Purpose | undefined {
+  purposeOf(key: Key, value: Uint8Array, isNew: boolean, nowMs: number): KubernetesWritePurpose | undefined {
     if (key === COMPACTION_KEY) return RENEWAL
     if (key.length > KEY_BYTES_MAX) return undefined
     const isServerLease = SERVER_LEASE.test(key)
     if (isNew && !isServerLease && !SYSTEM_LEASE.test(key)) return undefined
     const metadata = this.#mayRead(value, nowMs) ? readMetadata(value) : undefined
-    if (metadata === undefined && !hasKubernetesMark(value)) return undefined
+    if (metadata === undefined && !hasKubernetesMagic(value)) return undefined
     if (isServerLease) return RENEWAL
     if (LEASE.test(key)) return isNew ? LIKELY : RENEWAL
     if (metadata !== undefined) return metadata.isDeleting ? DELETION : UPDATE
@@ -61,7 +61,7 @@ export class KubernetesWrites {
   }
 
   #mayRead(value: Uint8Array, nowMs: number): boolean {
-    const frame = frameOf(value)
+    const frame = parseCompressionFrame(value)
     // Charge at least the compressed size: a long input can take time although it expands to little.
     const cost = frame === undefined ? 0 : Math.max(frame.objectBytes, value.length)
     if (cost > this.#decompression.fill(nowMs).tokens) return false

@@ -1,5 +1,5 @@
 import { Code, type Status } from '../../env/index.js'
-import type { Levels } from './rules.js'
+import type { LimitLevels } from './rules.js'
 
 /** A limit counts as reached for this long after a refusal, since a client may back off. */
 export const REACHED_MS = 60_000
@@ -8,7 +8,7 @@ export const REACHED_MS = 60_000
 export class Limit {
   readonly rule: string
   readonly resource: string
-  readonly levels: Levels
+  readonly levels: LimitLevels
   /** Returns the amount in use now. */
   readonly used: () => number
   /** Number of refused requests. */
@@ -23,7 +23,7 @@ export class Limit {
    */
   readonly #refusal: Status
 
-  constructor(rule: string, resource: string, levels: Levels, used: () => number) {
+  constructor(rule: string, resource: string, levels: LimitLevels, used: () => number) {
     this.rule = rule
     this.resource = resource
     this.levels = levels

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type Key, type LeaseId, NO_LEASE } from '../../base/index.js'
 import { op, request, txnRequest } from '#support/core/apply.js'
-import { finish } from '../../core/mvcc/index.js'
+import { runStepsToEnd } from '../../core/mvcc/index.js'
 import { MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { type Caller, type LogFields, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
@@ -13,7 +13,7 @@ import { CLIENTS_MAX } from './client-limits.js'
 import { DECOMPRESSED_BYTES_MAX } from './kubernetes-writes.js'
 import { REACHED_MS } from './limit.js'
 import { CHECK_EVERY_MS, Limits } from './limits.js'
-import { GRANTS_PER_SHARE, KEY_SHARE, SETTLE_MS, SHARE_MIN } from './reserve.js'
+import { GRANTS_PER_SHARE, ALLOWANCE_SHARE_PER_KEY, SETTLE_MS, ALLOWANCE_SHARE_MIN } from './reserve.js'
 import { KEY_WRITES_MAX } from './write-rate.js'
 
 async function open(text: string) {
@@ -45,7 +45,7 @@ async function open(text: string) {
       yield
       return caller.isPermitted ? undefined : errors.permissionDenied
     })
-    return check && finish(check)?.message
+    return check && runStepsToEnd(check)?.message
   }
   /** Writes the key unless it is refused. */
   const put = (key: string, value = '', lease = NO_LEASE): string | undefined => {
@@ -314,7 +314,10 @@ for (const [form, value] of Object.entries(FORMS)) {
         await seconds(SETTLE_MS / 1000 + 1)
       }
       const grown = used() - before
-      t.ok(rounds < 500 && grown <= Math.min(count * KEY_SHARE, SHARE_MIN.bytes + 8 * count), `${grown} bytes`)
+      t.ok(
+        rounds < 500 && grown <= Math.min(count * ALLOWANCE_SHARE_PER_KEY, ALLOWANCE_SHARE_MIN.bytes + 8 * count),
+        `${grown} bytes`,
+      )
       t.equal(put(flooded[0]!, value(sizes[0]!, true)), undefined, 'a flooded object can be deleted')
       t.same(refusedOfKubernetes(), [])
     }

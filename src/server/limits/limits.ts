@@ -2,7 +2,7 @@
 // history. The reports name the rule instead of its prefix, because they must not reveal keys.
 
 import { type MemberProblem, bytesText, memberProblem } from '../../api/status/index.js'
-import { type Parsed, equalBytes, errorText, failed, parsed } from '../../base/index.js'
+import { type ParseResult, equalBytes, errorText, parseFailure, parseSuccess } from '../../base/index.js'
 import type { Steps } from '../../core/mvcc/index.js'
 import type { CallLimiter, Clock, EventHistory, FileSystem, Logger, Status, Timer } from '../../env/index.js'
 import { type etcdserverpb, messageOf, quoratepb } from '../../proto/index.js'
@@ -37,8 +37,8 @@ export class Limits {
   readonly #env: LimitsEnvironment
   #rules: Rules
   /** Result of the last read of the file. `#handled` is the last result that was applied, or reported as an error. */
-  #seen: Parsed<Uint8Array>
-  #handled: Parsed<Uint8Array>
+  #seen: ParseResult<Uint8Array>
+  #handled: ParseResult<Uint8Array>
   #isValid = true
   #isReading = false
   #store: MeteredStore | undefined
@@ -51,7 +51,7 @@ export class Limits {
   /** Time at which the rules that match nothing are reported. */
   #unmatchedMs = Infinity
 
-  private constructor(path: string, env: LimitsEnvironment, content: Parsed<Uint8Array>, rules: Rules) {
+  private constructor(path: string, env: LimitsEnvironment, content: ParseResult<Uint8Array>, rules: Rules) {
     this.#path = path
     this.#env = env
     this.#seen = this.#handled = content
@@ -60,10 +60,10 @@ export class Limits {
   }
 
   /** Reads the file for the first time. Its rules take effect with `open`. */
-  static async read(path: string, env: LimitsEnvironment): Promise<Parsed<Limits>> {
+  static async read(path: string, env: LimitsEnvironment): Promise<ParseResult<Limits>> {
     const content = await readLimitsFile(env.fs, path)
     const rules = content.ok ? parseRules(content.value) : content
-    return rules.ok ? parsed(new Limits(path, env, content, rules.value)) : rules
+    return rules.ok ? parseSuccess(new Limits(path, env, content, rules.value)) : rules
   }
 
   open(store: MeteredStore, eventHistory: Pick<EventHistory, 'waits'>): void {
@@ -259,8 +259,8 @@ function problemOf({ rule, resource, levels, used, isReached }: Limit): MemberPr
   return { ...problem, title: `The limit "${rule}" on ${resource} is reached` }
 }
 
-const readLimitsFile = (fs: LimitsEnvironment['fs'], path: string): Promise<Parsed<Uint8Array>> =>
-  fs.readOperatorFile(path, FILE_BYTES_MAX).then(parsed, (error: unknown) => failed(errorText(error)))
+const readLimitsFile = (fs: LimitsEnvironment['fs'], path: string): Promise<ParseResult<Uint8Array>> =>
+  fs.readOperatorFile(path, FILE_BYTES_MAX).then(parseSuccess, (error: unknown) => parseFailure(errorText(error)))
 
-const isSame = (a: Parsed<Uint8Array>, b: Parsed<Uint8Array>): boolean =>
+const isSame = (a: ParseResult<Uint8Array>, b: ParseResult<Uint8Array>): boolean =>
   a.ok && b.ok ? equalBytes(a.value, b.value) : !a.ok && !b.ok && a.error === b.error

@@ -1,10 +1,10 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { contains, parseNetwork } from './network.js'
+import { networkContains, parseNetwork } from './network.js'
 
 const has = (text: string, address: string): boolean | string => {
   const network = parseNetwork(text)
-  return network.ok ? contains(network.value, address) : network.error
+  return network.ok ? networkContains(network.value, address) : network.error
 }
 
 t.test('every spelling of an address or network matches', async (t) => {

@@ -4,10 +4,10 @@
 import { type Key, TextMap, keyOf } from '../../base/index.js'
 import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.js'
 import type { Clock, Status } from '../../env/index.js'
-import { type etcdserverpb, keyValueBytes, leaseBytesOf, operationsOf } from '../../proto/index.js'
+import { type etcdserverpb, keyValueBytes, leaseBytesOf, allTxnOperations } from '../../proto/index.js'
 import { KubernetesWrites } from './kubernetes-writes.js'
 import { Limit } from './limit.js'
-import { Reserve } from './reserve.js'
+import { PrefixAllowance } from './reserve.js'
 import { type PrefixRule, WRITE_RATE } from './rules.js'
 import { WriteRate } from './write-rate.js'
 
@@ -19,7 +19,7 @@ const STEP = 128
 interface SizeLimit {
   readonly resource: 'bytes' | 'keys'
   readonly limit: Limit
-  readonly reserve: Reserve
+  readonly reserve: PrefixAllowance
 }
 
 interface RateLimit {
@@ -71,7 +71,7 @@ export class PrefixLimits {
         } else {
           limit = new Limit(name, resource, levels, () => meter[resource])
           if (levels.hard < Infinity)
-            check({ resource, limit, reserve: new Reserve(resource, levels.hard, amounts[resource]) })
+            check({ resource, limit, reserve: new PrefixAllowance(resource, levels.hard, amounts[resource]) })
         }
         this.limits.push(limit)
       }
@@ -93,7 +93,7 @@ export class PrefixLimits {
   admit({ put, txn }: etcdserverpb.InternalRaftRequest, authorize: Authorize): Steps<Status | undefined> | undefined {
     if (this.#checked.size === 0) return undefined
     if (put !== undefined) return this.#store.meterOf(keyOf(put.key)) && this.#checkSteps([put], authorize)
-    const puts = operationsOf(txn).flatMap((op) => op.requestPut ?? [])
+    const puts = allTxnOperations(txn).flatMap((op) => op.requestPut ?? [])
     return puts.length === 0 ? undefined : this.#checkSteps(puts, authorize)
   }
 

@@ -13,10 +13,10 @@
 
 import { type Key, TextMap } from '../../base/index.js'
 
-/** Size of each third of the allowance, as a fraction of the hard limit. `SHARE_MIN` is its minimum. */
+/** Size of each third of the allowance, as a fraction of the hard limit. `ALLOWANCE_SHARE_MIN` is its minimum. */
 const SHARE_OF_LIMIT = 0.02
-export const SHARE_MIN = { bytes: 256 * 1024, keys: 64 }
-export const KEY_SHARE = 16 * 1024
+export const ALLOWANCE_SHARE_MIN = { bytes: 256 * 1024, keys: 64 }
+export const ALLOWANCE_SHARE_PER_KEY = 16 * 1024
 /** Maximum number of keys that may use each third of the allowance. */
 export const GRANTS_PER_SHARE = 4096
 const STEPS_LEFT_MIN = 4
@@ -32,7 +32,7 @@ interface Grant {
   atMs: number
 }
 
-export class Reserve {
+export class PrefixAllowance {
   readonly #share: number
   readonly #amountOf: (key: Key) => number
   /** Allowance in use, by key. The key that `settle` has checked longest ago comes first. */
@@ -40,8 +40,8 @@ export class Reserve {
   #granted = 0
 
   /** `amountOf` returns what a key counts towards the limit now. */
-  constructor(resource: keyof typeof SHARE_MIN, hard: number, amountOf: (key: Key) => number) {
-    this.#share = Math.max(SHARE_MIN[resource], hard * SHARE_OF_LIMIT)
+  constructor(resource: keyof typeof ALLOWANCE_SHARE_MIN, hard: number, amountOf: (key: Key) => number) {
+    this.#share = Math.max(ALLOWANCE_SHARE_MIN[resource], hard * SHARE_OF_LIMIT)
     this.#amountOf = amountOf
   }
 
@@ -50,7 +50,7 @@ export class Reserve {
     const grant = this.#grants.get(key)
     if (grant === undefined && this.#grants.size >= shares * GRANTS_PER_SHARE) return false
     const needed = this.#neededBy(key, growth)
-    const left = Math.min(shares * this.#share - this.#granted, shares * KEY_SHARE - (grant?.amount ?? 0))
+    const left = Math.min(shares * this.#share - this.#granted, shares * ALLOWANCE_SHARE_PER_KEY - (grant?.amount ?? 0))
     return needed === 0 || needed * STEPS_LEFT_MIN <= left
   }
 

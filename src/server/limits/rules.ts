@@ -4,18 +4,27 @@
 //     prefix: /registry/events/                    user: operator
 //     bytes: { soft: 400MiB, hard: 500MiB }        requests-per-second: { hard: 200 }
 
-import { type Key, type Parsed, failed, fileText, keyOf, nearestName, parsed, quote } from '../../base/index.js'
+import {
+  type Key,
+  type ParseResult,
+  parseFailure,
+  decodeTextFile,
+  keyOf,
+  nearestName,
+  parseSuccess,
+  quote,
+} from '../../base/index.js'
 import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.js'
-import { type Dialect, parseSize, parseYaml } from '../config/index.js'
-import { type Network, parseNetwork } from './network.js'
+import { type YamlDialect, parseSize, parseYaml } from '../config/index.js'
+import { type IpNetwork, parseNetwork } from './network.js'
 
 /** Maximum number of rules for clients, because every call is compared with each of them. */
 export const CLIENT_RULES_MAX = 64
-export const RATE = 'requests-per-second'
+export const REQUEST_RATE = 'requests-per-second'
 export const WRITE_RATE = 'writes-per-second'
 
 /** The two levels of a limit; Infinity for one that is not set. */
-export interface Levels {
+export interface LimitLevels {
   readonly soft: number
   readonly hard: number
 }
@@ -23,14 +32,14 @@ export interface Levels {
 export interface PrefixRule {
   readonly name: string
   readonly prefix: Key
-  readonly limits: readonly (readonly [resource: (typeof PREFIX_LIMITS)[number], levels: Levels])[]
+  readonly limits: readonly (readonly [resource: (typeof PREFIX_LIMITS)[number], levels: LimitLevels])[]
 }
 
 export interface ClientRule {
   readonly name: string
   /** The rule applies to clients that match all patterns. `app*` matches by prefix, and `*` any non-empty value. */
-  readonly patterns: readonly (readonly [field: keyof ClientName, pattern: string | Network])[]
-  readonly rate: Levels
+  readonly patterns: readonly (readonly [field: keyof ClientName, pattern: string | IpNetwork])[]
+  readonly rate: LimitLevels
 }
 
 export interface Rules {
@@ -55,23 +64,23 @@ class WrongRule extends Error {}
 
 type Fields = ReadonlyMap<unknown, unknown>
 
-export function parseRules(bytes: Uint8Array): Parsed<Rules> {
+export function parseRules(bytes: Uint8Array): ParseResult<Rules> {
   const released = rulesIn(bytes, 'released')
   const rules = released.ok ? released : rulesIn(bytes, 'etcd')
   if (rules.ok) return rules
   // Give a better error for a number such as `100,000`. Within { }, YAML splits it at the comma, and the error would be
   // about an unknown field "0".
-  const lines = fileText(bytes).split('\n')
+  const lines = decodeTextFile(bytes).split('\n')
   const i = lines.findIndex((line) => /^[^#]*\b(?:soft|hard)["']?: *\d+,\d/.test(line))
-  return i < 0 ? rules : failed(`line ${i + 1}: a number has a comma; write it as in 100000 or 1536MiB`)
+  return i < 0 ? rules : parseFailure(`line ${i + 1}: a number has a comma; write it as in 100000 or 1536MiB`)
 }
 
-function rulesIn(bytes: Uint8Array, dialect: Dialect): Parsed<Rules> {
+function rulesIn(bytes: Uint8Array, dialect: YamlDialect): ParseResult<Rules> {
   const document = parseYaml(bytes, dialect, { isStrict: true })
-  if (!document.ok) return failed(document.error.replace(/^error converting YAML to JSON: /, ''))
+  if (!document.ok) return parseFailure(document.error.replace(/^error converting YAML to JSON: /, ''))
   const { content } = document.value
   if (content !== null && !(content instanceof Map))
-    return failed('the file must map the name of each rule to its fields')
+    return parseFailure('the file must map the name of each rule to its fields')
   const prefixes: PrefixRule[] = []
   const clients: ClientRule[] = []
   const doubts: Rules['doubts'][number][] = []
@@ -79,7 +88,7 @@ function rulesIn(bytes: Uint8Array, dialect: Dialect): Parsed<Rules> {
     try {
       if (typeof name !== 'string' || !NAME.test(name))
         throw new WrongRule('a name must be a text of 1 to 63 letters, digits, "_", "." and "-"')
-      const known = fieldsOf(fields, ['prefix', ...PREFIX_LIMITS, ...CLIENT_FIELDS, RATE])
+      const known = fieldsOf(fields, ['prefix', ...PREFIX_LIMITS, ...CLIENT_FIELDS, REQUEST_RATE])
       if (known.has('prefix')) prefixes.push(prefixRule(name, known))
       else clients.push(clientRule(name, known))
       for (const field of ['prefix', ...CLIENT_FIELDS] as const) {
@@ -87,17 +96,19 @@ function rulesIn(bytes: Uint8Array, dialect: Dialect): Parsed<Rules> {
         if (doubt !== undefined) doubts.push({ rule: name, cause: `${field} ${doubt}` })
       }
     } catch (error) {
-      if (error instanceof WrongRule) return failed(`rule ${quote(String(name))}: ${error.message}`)
+      if (error instanceof WrongRule) return parseFailure(`rule ${quote(String(name))}: ${error.message}`)
       throw error
     }
   }
-  if (clients.length > CLIENT_RULES_MAX) return failed(`the file has more than ${CLIENT_RULES_MAX} rules for clients`)
-  return parsed({ prefixes, clients, doubts })
+  if (clients.length > CLIENT_RULES_MAX)
+    return parseFailure(`the file has more than ${CLIENT_RULES_MAX} rules for clients`)
+  return parseSuccess({ prefixes, clients, doubts })
 }
 
 function prefixRule(name: string, fields: Fields): PrefixRule {
-  const foreign = [...CLIENT_FIELDS, RATE].find((field) => fields.has(field))
-  if (foreign === RATE) throw new WrongRule(`${RATE} belongs into a rule without prefix; a prefix has ${WRITE_RATE}`)
+  const foreign = [...CLIENT_FIELDS, REQUEST_RATE].find((field) => fields.has(field))
+  if (foreign === REQUEST_RATE)
+    throw new WrongRule(`${REQUEST_RATE} belongs into a rule without prefix; a prefix has ${WRITE_RATE}`)
   if (foreign !== undefined) throw new WrongRule(`${foreign} belongs into a rule without prefix`)
   const limits = PREFIX_LIMITS.filter((one) => fields.has(one)).map((one) => [one, levelsOf(fields, one)] as const)
   if (limits.length === 0) throw new WrongRule(`a rule with prefix needs bytes, keys or ${WRITE_RATE}`)
@@ -111,12 +122,12 @@ function clientRule(name: string, fields: Fields): ClientRule {
   if (patterns.length === 0) throw new WrongRule(`it needs prefix, or one of ${CLIENT_FIELDS.join(', ')}`)
   const misplaced = patterns.find(([, pattern]) => pattern.slice(0, -1).includes('*'))
   if (misplaced !== undefined) throw new WrongRule(`${misplaced[0]} may have a * only at its end`)
-  if (!fields.has(RATE)) throw new WrongRule(`a rule for clients needs ${RATE}`)
+  if (!fields.has(REQUEST_RATE)) throw new WrongRule(`a rule for clients needs ${REQUEST_RATE}`)
   const withNetworks = patterns.map(([field, text]) => {
     const network = field === 'address' ? parseNetwork(text) : undefined
     return [field, network?.ok === true ? network.value : text] as const
   })
-  return { name, patterns: withNetworks, rate: levelsOf(fields, RATE) }
+  return { name, patterns: withNetworks, rate: levelsOf(fields, REQUEST_RATE) }
 }
 
 /** Removes any trailing `*`, which is redundant at the end of a prefix. */
@@ -161,7 +172,7 @@ function textOf(fields: Fields, field: string): string {
   return value
 }
 
-function levelsOf(fields: Fields, resource: string): Levels {
+function levelsOf(fields: Fields, resource: string): LimitLevels {
   const levels = fieldsOf(fields.get(resource), ['soft', 'hard'], resource)
   const [soft, hard] = ['soft', 'hard'].map((level) => {
     if (!levels.has(level)) return Infinity

@@ -7,18 +7,18 @@
 import { TokenBucket, TextMap } from '../../base/index.js'
 
 import type { Key } from '../../base/index.js'
-import type { Purpose } from './kubernetes-writes.js'
+import type { KubernetesWritePurpose } from './kubernetes-writes.js'
 
 /** Writes per key and second that may exceed the rate limit. It is also the minimum rate of the extra token buckets. */
 export const KEY_WRITES_MAX = 10
-/** Number of different keys that may exceed the rate limit in a second, to be multiplied by `Purpose.shares`. */
+/** Number of different keys that may exceed the rate limit in a second, to be multiplied by `KubernetesWritePurpose.shares`. */
 const KEYS_PER_SHARE = 4096
 
 export class WriteRate {
   /** Writes per second at the last `measure`, refused ones included. */
   measured = 0
   readonly #bucket: TokenBucket
-  /** Extra token buckets for writes beyond the limit whose purpose is uncertain, by `Purpose.shares`. */
+  /** Extra token buckets for writes beyond the limit whose purpose is uncertain, by `KubernetesWritePurpose.shares`. */
   readonly #spares: Readonly<Record<number, TokenBucket>>
   readonly #writesBeyond = new TextMap<Key, number>()
 
@@ -42,14 +42,14 @@ export class WriteRate {
     this.#bucket.tokens -= writes
   }
 
-  admitsBeyond(key: Key, { shares, isVital }: Purpose, nowMs: number): boolean {
+  admitsBeyond(key: Key, { shares, isVital }: KubernetesWritePurpose, nowMs: number): boolean {
     const writes = this.#writesBeyond.get(key)
     if (writes === undefined ? this.#writesBeyond.size >= shares * KEYS_PER_SHARE : writes >= KEY_WRITES_MAX)
       return false
     return isVital === 'maybe' ? this.#spares[shares]!.fill(nowMs).tokens >= 1 : isVital === 'yes'
   }
 
-  takeBeyond(key: Key, { shares, isVital }: Purpose): void {
+  takeBeyond(key: Key, { shares, isVital }: KubernetesWritePurpose): void {
     this.#writesBeyond.set(key, (this.#writesBeyond.get(key) ?? 0) + 1)
     if (isVital === 'maybe') this.#spares[shares]!.tokens--
   }

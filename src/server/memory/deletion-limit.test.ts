@@ -1,5 +1,5 @@
 import t from 'tap'
-import { finish } from '../../core/mvcc/index.js'
+import { runStepsToEnd } from '../../core/mvcc/index.js'
 import { Code, MEMBER } from '../../env/index.js'
 import { errors, etcdserverpb as pb } from '../../proto/index.js'
 import { DeletionLimit } from './deletion-limit.js'
@@ -36,25 +36,33 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
   t.equal(check({ deleteRange: upTo(2000) }), undefined, 'nothing is counted while all keys fit')
 
   memory.freeBytes = 0
-  t.equal(finish(check({ deleteRange: upTo(2000) })!), undefined, 'memory that others have borrowed refuses nothing')
+  t.equal(
+    runStepsToEnd(check({ deleteRange: upTo(2000) })!),
+    undefined,
+    'memory that others have borrowed refuses nothing',
+  )
   t.same(claims, [2000 * 45])
   isDenied = true
-  finish(check({ deleteRange: upTo(2000) })!)
+  runStepsToEnd(check({ deleteRange: upTo(2000) })!)
   t.equal(claims.length, 1, 'a caller without the permission claims nothing')
   isDenied = false
 
   memory.deletionBytesMax = 1000 * 45
-  t.equal(finish(check({ deleteRange: upTo(1000) })!), undefined)
-  t.same(finish(check({ deleteRange: upTo(1001) })!), {
+  t.equal(runStepsToEnd(check({ deleteRange: upTo(1000) })!), undefined)
+  t.same(runStepsToEnd(check({ deleteRange: upTo(1001) })!), {
     code: Code.resourceExhausted,
     message:
       'etcdserver: no memory to delete 1001 keys at once: the key index is nearly full; delete at most 500 keys, and repeat',
   })
   const half = make(pb.RequestOp, { requestDeleteRange: upTo(600) })
-  matches(t, finish(check({ txn: make(pb.TxnRequest, { success: [half, half] }) })!), { code: Code.resourceExhausted })
+  matches(t, runStepsToEnd(check({ txn: make(pb.TxnRequest, { success: [half, half] }) })!), {
+    code: Code.resourceExhausted,
+  })
   const nested = make(pb.RequestOp, { requestTxn: make(pb.TxnRequest, { failure: [half, half] }) })
-  matches(t, finish(check({ txn: make(pb.TxnRequest, { success: [nested] }) })!), { code: Code.resourceExhausted })
+  matches(t, runStepsToEnd(check({ txn: make(pb.TxnRequest, { success: [nested] }) })!), {
+    code: Code.resourceExhausted,
+  })
   t.equal(check({ deleteRange: make(pb.DeleteRangeRequest, { key: bytes(nameOf(1)) }) }), undefined)
   memory.deletionBytesMax = 0
-  t.equal(finish(check({ deleteRange: upTo(100) })!), undefined, 'some keys may always go')
+  t.equal(runStepsToEnd(check({ deleteRange: upTo(100) })!), undefined, 'some keys may always go')
 })

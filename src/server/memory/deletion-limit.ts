@@ -10,8 +10,8 @@
 
 import { keyOf } from '../../base/index.js'
 import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.js'
-import { type Caller, Code, type DiskSizes, type Status, roomFor } from '../../env/index.js'
-import { type etcdserverpb, operationsOf } from '../../proto/index.js'
+import { type Caller, Code, type DiskSizes, type Status, diskBytesAvailableFor } from '../../env/index.js'
+import { type etcdserverpb, allTxnOperations } from '../../proto/index.js'
 import type { MemoryBudget } from './memory-budget.js'
 
 /** Keys that one request may always delete, so that an operator can make room. */
@@ -45,7 +45,7 @@ export class DeletionLimit {
     const { store, memory } = this.#options
     const freeRowBytes = memory.freeBytes / MEMORY_GROWTH
     if (store.tombstoneBytes <= Math.min(freeRowBytes, this.#memoryRowBytes(), this.#diskRowBytes())) return undefined
-    const ranges = [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]
+    const ranges = [deleteRange, ...allTxnOperations(txn).map((op) => op.requestDeleteRange)]
       .filter((range) => range !== undefined)
       .filter((range) => range.rangeEnd.length > 0)
     return this.#checkSteps(ranges, this.#options.denialSteps(request, caller))
@@ -59,7 +59,7 @@ export class DeletionLimit {
   /** Returns the total size of the tombstone rows that fit on the disk. */
   #diskRowBytes(): number {
     const { disk } = this.#options
-    return disk === undefined ? Infinity : roomFor('deletion', disk.data) / disk.tombstoneGrowth
+    return disk === undefined ? Infinity : diskBytesAvailableFor('deletion', disk.data) / disk.tombstoneGrowth
   }
 
   *#checkSteps(

@@ -2,7 +2,7 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import { Code, type Status } from '../../env/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { finish } from '../../core/mvcc/index.js'
+import { runStepsToEnd } from '../../core/mvcc/index.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { IndexLimit } from './index-limit.js'
 import { bytes, make, recordingLogger } from '#support/server.js'
@@ -24,7 +24,7 @@ const REQUESTS: Record<string, Partial<pb.InternalRaftRequest>> = {
 
 const decide = (limit: IndexLimit, request: pb.InternalRaftRequest): Status | undefined => {
   const steps = limit.admit(request)
-  return steps && finish(steps)
+  return steps && runStepsToEnd(steps)
 }
 
 const open = () => {

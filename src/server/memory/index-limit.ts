@@ -8,7 +8,7 @@ import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import { type Key, keyOf } from '../../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../../env/index.js'
 import type { IndexSize, Steps } from '../../core/mvcc/index.js'
-import { type etcdserverpb, operationsOf } from '../../proto/index.js'
+import { type etcdserverpb, allTxnOperations } from '../../proto/index.js'
 import { type MemoryBudget, mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
@@ -129,7 +129,7 @@ export class IndexLimit {
 
   *#checkSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
     if (leaseGrant !== undefined && this.#stage === NO_PUTS) return this.#refuse()
-    for (const each of [put, ...operationsOf(txn).map((op) => op.requestPut)]) {
+    for (const each of [put, ...allTxnOperations(txn).map((op) => op.requestPut)]) {
       if (each === undefined || (isCompactorPut(each) && ++this.#compactorPuts <= COMPACTOR_PUTS_MAX)) continue
       if (this.#stage === NO_PUTS || !this.#options.isLive(keyOf(each.key))) return this.#refuse()
       yield

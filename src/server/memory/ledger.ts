@@ -12,10 +12,10 @@
 //
 // Rejected: fixed shares that add up to the limit. Most are idle at any time, and the key index would lose over half.
 
-import type { Allowance } from '../../env/index.js'
+import type { MemoryAllowance } from '../../env/index.js'
 
 /** Priority of an account. The more harm a lack of memory does, the higher the rank. */
-export const Rank = {
+export const AccountRank = {
   /** Without memory, the work just waits. */
   waits: 0,
   /** Without memory, a request is refused, which the client may retry. */
@@ -23,10 +23,10 @@ export const Rank = {
   /** Without memory, new keys or clients are refused. That is the capacity on which an operator relies. */
   stays: 2,
 } as const
-export type Rank = (typeof Rank)[keyof typeof Rank]
+export type AccountRank = (typeof AccountRank)[keyof typeof AccountRank]
 
-export interface AccountTerms {
-  readonly rank: Rank
+export interface MemoryAccountOptions {
+  readonly rank: AccountRank
   /** Memory that is guaranteed to the account. It is updated when the memory limit changes. */
   floorBytes: number
   readonly ceilingBytes: () => number
@@ -41,11 +41,11 @@ export interface Caches {
   readonly resize: (sizeBytes: number) => void
 }
 
-export class Ledger {
+export class MemoryLedger {
   readonly #limitBytes: () => number
   readonly #caches: Caches
   readonly #onAsked: () => void
-  readonly #accounts: Account[] = []
+  readonly #accounts: MemoryAccount[] = []
   /** Current size limit of the caches. The ledger assumes that they use all of it. */
   #cacheBytes: number
 
@@ -68,29 +68,29 @@ export class Ledger {
    * exceeded the limit.
    */
   get freeBytes(): number {
-    return this.#leftBytes(Rank.stays) - this.#cacheBytes
+    return this.#leftBytes(AccountRank.stays) - this.#cacheBytes
   }
 
   /**
    * Like `freeBytes`, but also subtracts the reservations of `claim`, and assumes caches of full size. Can be negative.
    */
   get unclaimedBytes(): number {
-    return this.#leftBytes(Rank.waits) - this.#caches.ceilingBytes()
+    return this.#leftBytes(AccountRank.waits) - this.#caches.ceilingBytes()
   }
 
-  open(terms: AccountTerms): Account {
-    const account = new Account(this, terms)
+  open(terms: MemoryAccountOptions): MemoryAccount {
+    const account = new MemoryAccount(this, terms)
     this.#accounts.push(account)
     return account
   }
 
   /** Resizes the caches to the memory that is neither in use nor reserved. */
   balance(): void {
-    this.#resizeCaches(this.#leftBytes(Rank.waits))
+    this.#resizeCaches(this.#leftBytes(AccountRank.waits))
   }
 
   /** Returns the most memory that `account` could use now. Shrinks the caches as needed for it to use `wantedBytes`. */
-  roomFor(account: Account, wantedBytes: number): number {
+  roomFor(account: MemoryAccount, wantedBytes: number): number {
     const leftBytes = this.#leftBytes(account.terms.rank, account)
     const roomBytes = leftBytes - this.#caches.floorBytes()
     const forCaches = leftBytes - Math.max(wantedBytes, account.terms.floorBytes)
@@ -103,7 +103,7 @@ export class Ledger {
    * Returns the memory that all accounts but `except` leave to an account of `rank`. Each counts with its use or its
    * floor, whichever is more. Accounts of a higher rank count at least with their reservation.
    */
-  #leftBytes(rank: Rank, except?: Account): number {
+  #leftBytes(rank: AccountRank, except?: MemoryAccount): number {
     let leftBytes = this.#limitBytes()
     for (const account of this.#accounts) {
       if (account === except) continue
@@ -122,12 +122,12 @@ export class Ledger {
   }
 }
 
-export class Account implements Allowance {
-  readonly terms: AccountTerms
-  readonly #ledger: Ledger
+export class MemoryAccount implements MemoryAllowance {
+  readonly terms: MemoryAccountOptions
+  readonly #ledger: MemoryLedger
   #claimedBytes = 0
 
-  constructor(ledger: Ledger, terms: AccountTerms) {
+  constructor(ledger: MemoryLedger, terms: MemoryAccountOptions) {
     this.#ledger = ledger
     this.terms = terms
   }

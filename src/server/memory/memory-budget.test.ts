@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
 import t from 'tap'
-import { finish } from '../../core/mvcc/index.js'
+import { runStepsToEnd } from '../../core/mvcc/index.js'
 import type { ProcessMemory } from '../../env/index.js'
 import { IdleConnections } from '../../net/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
@@ -59,7 +59,7 @@ void t.test('idle connections give way to a deletion, in steps and as far as it 
   const bytesMax = budget.deletionBytesMax
   while (idle.closableBytes < 20 * MIB) idle.add(new Socket())
   t.equal(budget.deletionBytesMax, bytesMax)
-  finish(budget.deletionClaimSteps(bytesMax - 20 * MIB))
+  runStepsToEnd(budget.deletionClaimSteps(bytesMax - 20 * MIB))
   t.equal(idle.closableBytes, 20 * MIB)
   const pauses = [...budget.deletionClaimSteps(bytesMax - 10 * MIB)].length
   t.same([idle.closableBytes, pauses], [10 * MIB, 2])
@@ -193,7 +193,7 @@ void t.test('what all holders have at once never exceeds the limit', async (t) =
       const name = random.pick(HOLDERS)
       if (random.chance(20)) holders.used[name] = Math.floor(holders.used[name] * random.fraction())
       if (random.chance(30)) holders.budget.balance()
-      if (random.chance(5)) finish(holders.budget.deletionClaimSteps(random.below(Math.floor(limitBytes / 4))))
+      if (random.chance(5)) runStepsToEnd(holders.budget.deletionClaimSteps(random.below(Math.floor(limitBytes / 4))))
       const isClient = name === 'watchers' || name === 'connections'
       for (let steps = random.below(isClient ? 8000 : 400); steps > 0; steps--) {
         if (!holders.take(name, isClient ? STEP_BYTES : 1 + random.below(Math.floor(limitBytes / 256)))) break
@@ -318,7 +318,7 @@ void t.test('neither the index nor a deletion gets what clients have borrowed', 
 void t.test('a deletion takes the memory of caches and queues, and all is released in the end', async (t) => {
   const { budget, used } = new Holders(256 * MIB)
   Object.assign(used, { key_index: 100 * MIB, raft_log: MIB, proposals: 5 })
-  finish(budget.deletionClaimSteps(budget.deletionBytesMax))
+  runStepsToEnd(budget.deletionClaimSteps(budget.deletionBytesMax))
   t.ok(budget.cachePart <= 1 / 16)
   t.notOk(budget.accounts.large_reads.fits(2 * MIB))
   t.same(Object.fromEntries(budget.unreleased()), { proposals: 5, deletions: 44 * MIB })

@@ -11,7 +11,7 @@ import type { IndexSize, Steps } from '../../core/mvcc/index.js'
 import type { ProcessMemory } from '../../env/index.js'
 import type { IdleConnections } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type Account, Ledger, Rank } from './ledger.js'
+import { type MemoryAccount, MemoryLedger, AccountRank } from './ledger.js'
 
 const MIB = 1024 * 1024
 /** Bytes that etcd adds to max-request-bytes, for the gRPC receive limit and for splitting watch responses. */
@@ -88,7 +88,7 @@ const BUFFERS = {
 } as const
 
 /** Buffers that must have room for two requests of --max-request-bytes, however small the memory limit is. */
-const OF_REQUESTS: readonly Holder[] = ['unflushed', 'proposals', 'partial_requests']
+const OF_REQUESTS: readonly MemoryHolderName[] = ['unflushed', 'proposals', 'partial_requests']
 
 /** Consumers of memory that are empty when no client is connected and every write is in the store. */
 const TRANSIENT = [
@@ -103,12 +103,12 @@ const TRANSIENT = [
 ] as const
 
 export type ClientKind = keyof typeof CLIENT_KINDS
-export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
-export type Shares = Readonly<Record<Holder, number>>
+export type MemoryHolderName = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
+export type MemoryShares = Readonly<Record<MemoryHolderName, number>>
 /** Consumers without a fixed part of the limit. Their account, `clients`, uses the memory that the key index leaves. */
-export type Borrower = 'watchers' | 'connections'
+export type ClientMemoryHolder = 'watchers' | 'connections'
 type Cache = 'row_cache' | 'row_slots' | 'page_lists'
-type AccountName = Exclude<Holder, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions'
+type AccountName = Exclude<MemoryHolderName, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions'
 
 interface Meter {
   readonly usedBytes: () => number
@@ -121,11 +121,11 @@ export type BudgetConfig = Pick<ServerConfig, 'memoryLimitBytes' | 'maxRequestBy
 
 export class MemoryBudget {
   readonly process: ProcessMemory
-  readonly accounts: Readonly<Record<AccountName, Account>>
+  readonly accounts: Readonly<Record<AccountName, MemoryAccount>>
   readonly #config: BudgetConfig
   #plan: ReturnType<typeof planOf>
-  readonly #ledger: Ledger
-  readonly #meters = new Map<Holder | Borrower, Meter[]>()
+  readonly #ledger: MemoryLedger
+  readonly #meters = new Map<MemoryHolderName | ClientMemoryHolder, Meter[]>()
   #resizeCaches: (() => void) | undefined
   #idle: IdleConnections | undefined
   #deletionBalances = 0
@@ -143,7 +143,7 @@ export class MemoryBudget {
     this.#config = config
     this.process = process
     this.#plan = planOf(config, process)
-    this.#ledger = new Ledger(
+    this.#ledger = new MemoryLedger(
       () => this.#plan.ledgerBytes,
       {
         floorBytes: () => this.#plan.floors.caches,
@@ -164,7 +164,7 @@ export class MemoryBudget {
   }
 
   /** Each consumer's part of the limit, in bytes. The object is updated in place when the limit changes. */
-  get shares(): Shares {
+  get shares(): MemoryShares {
     return this.#plan.shares
   }
 
@@ -197,9 +197,14 @@ export class MemoryBudget {
     return true
   }
 
-  #openAccounts(floors: Floors): Record<AccountName, Account> {
+  #openAccounts(floors: Floors): Record<AccountName, MemoryAccount> {
     const { shares } = this
-    const open = (rank: Rank, floorBytes: number, ceilingBytes: () => number, ...holders: (Holder | Borrower)[]) => {
+    const open = (
+      rank: AccountRank,
+      floorBytes: number,
+      ceilingBytes: () => number,
+      ...holders: (MemoryHolderName | ClientMemoryHolder)[]
+    ) => {
       const meters = holders.map((holder) => this.#metersOf(holder))
       const heldBytes = (): number => {
         let sizeBytes = 0
@@ -208,23 +213,25 @@ export class MemoryBudget {
       }
       return this.#ledger.open({ rank, floorBytes, ceilingBytes, heldBytes })
     }
-    const queue = (holder: Holder & keyof Floors, ceilingBytes = (): number => shares[holder]): Account =>
-      open(Rank.waits, floors[holder], ceilingBytes, holder)
+    const queue = (
+      holder: MemoryHolderName & keyof Floors,
+      ceilingBytes = (): number => shares[holder],
+    ): MemoryAccount => open(AccountRank.waits, floors[holder], ceilingBytes, holder)
     const output = (): number => shares.send_queues + shares.watch_backlogs + this.#clientBytes() * OUTPUT_PART
     // Incomplete requests cannot wait, and are refused at their maximum. Set that above their share, so that a burst
     // fits.
     const partial = (): number => shares.partial_requests + Math.floor(shares.snapshots / 2)
     const index = (): number => this.indexMax.bytes - this.#borrowedBytes()
     return {
-      key_index: open(Rank.stays, 0, index, 'key_index'),
-      clients: open(Rank.stays, MIB, () => this.#clientBytes() * (1 - OUTPUT_PART), 'watchers', 'connections'),
-      deletions: open(Rank.refuses, 0, () => this.deletionBytesMax),
-      snapshots: open(Rank.refuses, 0, () => this.twoIndexesMax.bytes, 'snapshots'),
-      partial_requests: open(Rank.refuses, floors.partial_requests, partial, 'partial_requests'),
+      key_index: open(AccountRank.stays, 0, index, 'key_index'),
+      clients: open(AccountRank.stays, MIB, () => this.#clientBytes() * (1 - OUTPUT_PART), 'watchers', 'connections'),
+      deletions: open(AccountRank.refuses, 0, () => this.deletionBytesMax),
+      snapshots: open(AccountRank.refuses, 0, () => this.twoIndexesMax.bytes, 'snapshots'),
+      partial_requests: open(AccountRank.refuses, floors.partial_requests, partial, 'partial_requests'),
       proposals: queue('proposals'),
       unflushed: queue('unflushed'),
       raft_log: queue('raft_log', () => shares.raft_log + this.unlentSnapshotBytes),
-      peer_queues: open(Rank.waits, 0, () => shares.peer_queues, 'peer_queues'),
+      peer_queues: open(AccountRank.waits, 0, () => shares.peer_queues, 'peer_queues'),
       large_reads: queue('large_reads'),
       watch_backlogs: queue('watch_backlogs', output),
       send_queues: queue('send_queues', output),
@@ -326,7 +333,7 @@ export class MemoryBudget {
    * reported as `connections`, but does not count towards the clients' maximum, so that it displaces no client.
    */
   meterSpare(heldBytes: () => number): void {
-    this.#ledger.open({ rank: Rank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
+    this.#ledger.open({ rank: AccountRank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
     this.meter('connections', heldBytes, () => 0)
   }
 
@@ -366,19 +373,23 @@ export class MemoryBudget {
    * Registers a source of memory use for `holder`, which may have several. `usedBytes` is the amount that is reported.
    * `chargedBytes` is the amount that counts against the limit; it is called often.
    */
-  meter(holder: Exclude<Holder, 'runtime'> | Borrower, usedBytes: () => number, chargedBytes = usedBytes): void {
+  meter(
+    holder: Exclude<MemoryHolderName, 'runtime'> | ClientMemoryHolder,
+    usedBytes: () => number,
+    chargedBytes = usedBytes,
+  ): void {
     this.#metersOf(holder).push({ usedBytes, chargedBytes })
   }
 
-  heldBy(holder: Holder | Borrower): number {
+  heldBy(holder: MemoryHolderName | ClientMemoryHolder): number {
     let sizeBytes = 0
     for (const { usedBytes } of this.#metersOf(holder)) sizeBytes += usedBytes()
     return sizeBytes
   }
 
   /** Returns the memory that each consumer uses now. `runtime` is the rest of the resident memory. */
-  held(): ReadonlyMap<Holder | Borrower, number> {
-    const held = new Map<Holder | Borrower, number>()
+  held(): ReadonlyMap<MemoryHolderName | ClientMemoryHolder, number> {
+    const held = new Map<MemoryHolderName | ClientMemoryHolder, number>()
     for (const [holder, meters] of this.#meters) if (meters.length > 0) held.set(holder, this.heldBy(holder))
     return held.set('runtime', Math.max(0, this.process.residentBytes() - sum(held.values())))
   }
@@ -387,7 +398,7 @@ export class MemoryBudget {
    * Returns the bytes that requests and clients have not released, by holder. It is empty a second after the last
    * client has left and the store was committed.
    */
-  unreleased(): ReadonlyMap<Holder | Borrower | 'deletions', number> {
+  unreleased(): ReadonlyMap<MemoryHolderName | ClientMemoryHolder | 'deletions', number> {
     const charges = TRANSIENT.map((holder) => [holder, chargeOf(this.#metersOf(holder))] as const)
     const all = [...charges, ['deletions', this.accounts.deletions.claimedBytes] as const]
     return new Map(all.filter(([, bytes]) => bytes !== 0))
@@ -415,7 +426,7 @@ export class MemoryBudget {
     return Math.max(0, this.accounts.clients.terms.heldBytes() - leastBytes)
   }
 
-  #metersOf(holder: Holder | Borrower): Meter[] {
+  #metersOf(holder: MemoryHolderName | ClientMemoryHolder): Meter[] {
     let meters = this.#meters.get(holder)
     if (meters === undefined) this.#meters.set(holder, (meters = []))
     return meters
@@ -435,7 +446,7 @@ function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) 
   // whole heap, and several divide it. The rest of the heap, for garbage, is common to all.
   const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
   const twoIndexesMax = { bytes: shares.key_index + shares.snapshots, heapBytes }
-  const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => shares[holder as Holder]))
+  const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => shares[holder as MemoryHolderName]))
   const idleBytes = Math.min(bufferBytes, limitBytes - shares.runtime - twoIndexesMax.bytes)
   const indexMax = { bytes: twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
   const { runtime, leveldb, audit } = shares
@@ -454,7 +465,7 @@ type Floors = ReturnType<typeof floorsOf>
  * Returns the guaranteed minimum of each buffer, which lets one request of the maximum size pass. They are scaled down
  * if their sum exceeds `roomBytes`.
  */
-function floorsOf(shares: Shares, requestBytes: number, roomBytes: number) {
+function floorsOf(shares: MemoryShares, requestBytes: number, roomBytes: number) {
   const wanted = {
     caches: cacheBytesOf(shares) / 16,
     partial_requests: Math.min(requestBytes + GRPC_OVERHEAD_BYTES, shares.partial_requests),
@@ -470,7 +481,7 @@ function floorsOf(shares: Shares, requestBytes: number, roomBytes: number) {
   return Object.fromEntries(floors) as Readonly<typeof wanted>
 }
 
-const cacheBytesOf = (shares: Shares): number => shares.row_cache + shares.row_slots + shares.page_lists
+const cacheBytesOf = (shares: MemoryShares): number => shares.row_cache + shares.row_slots + shares.page_lists
 
 function chargeOf(meters: readonly Meter[]): number {
   let sizeBytes = 0
@@ -478,12 +489,12 @@ function chargeOf(meters: readonly Meter[]): number {
   return sizeBytes
 }
 
-function divide(limitBytes: number, runtime: number, { maxRequestBytes, audit }: BudgetConfig): Shares {
+function divide(limitBytes: number, runtime: number, { maxRequestBytes, audit }: BudgetConfig): MemoryShares {
   const auditBytes = audit?.bufferBytes ?? 0
   // Buffer sizes that follow from flags are honoured, even if the shares then add up to more than a small limit.
   const usable = Math.max(limitBytes - runtime - auditBytes, (limitBytes - runtime) / 2)
   const buffers = Object.entries(BUFFERS).map(([holder, [percent, mibMax]]) => {
-    const least = OF_REQUESTS.includes(holder as Holder) ? 2 * maxRequestBytes : 0
+    const least = OF_REQUESTS.includes(holder as MemoryHolderName) ? 2 * maxRequestBytes : 0
     return [holder, Math.floor(Math.min(Math.max((usable * percent) / 100, least), mibMax * MIB))] as const
   })
   const half = Math.floor(Math.max(usable - sum(buffers.map(([, bytes]) => bytes)), usable / 2) / 2)

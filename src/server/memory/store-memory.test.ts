@@ -3,7 +3,7 @@ import { NO_LEASE } from '../../base/index.js'
 import { type ProcessMemory, silentLogger } from '../../env/index.js'
 import { MemoryBackend, commit, key, openStore } from '#support/core/mvcc.js'
 import { MemoryBudget } from './memory-budget.js'
-import { StoreMemory } from './store-memory.js'
+import { BudgetedIndexBuilder } from './store-memory.js'
 
 const MIB = 2 ** 20
 const KEYS = 400
@@ -19,10 +19,10 @@ for (let i = 0; i < KEYS; i++) {
 await commit(store, backend)
 await store.close()
 
-const within = (process: Partial<ProcessMemory>): StoreMemory => {
+const within = (process: Partial<ProcessMemory>): BudgetedIndexBuilder => {
   const config = { memoryLimitBytes: 192 * MIB, maxRequestBytes: MIB, audit: undefined }
   const roomy = { availableBytes: 2 ** 32, heapLimitBytes: 2 ** 32, share: 1, residentBytes: () => 0 }
-  return new StoreMemory(new MemoryBudget(config, { ...roomy, source: 'cgroup', ...process }), silentLogger)
+  return new BudgetedIndexBuilder(new MemoryBudget(config, { ...roomy, source: 'cgroup', ...process }), silentLogger)
 }
 
 void t.test('a store that cannot fit names the memory for all of its keys', async (t) => {
@@ -46,7 +46,7 @@ void t.test('the row cache evicts when another holder needs its memory, and grow
   const config = { memoryLimitBytes: 256 * MIB, maxRequestBytes: MIB, audit: undefined }
   const process = { availableBytes: 2 ** 32, heapLimitBytes: 2 ** 32, share: 1, residentBytes: () => 0 }
   const budget = new MemoryBudget(config, { ...process, source: 'cgroup' })
-  const memory = new StoreMemory(budget, silentLogger)
+  const memory = new BudgetedIndexBuilder(budget, silentLogger)
   const restored = await memory.load(backend)
   memory.use(restored)
   const readAll = (): void => {

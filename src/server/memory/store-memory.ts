@@ -4,7 +4,14 @@
 import type { Key } from '../../base/index.js'
 import type { Backend, Logger } from '../../env/index.js'
 import type { IndexBuilder } from '../../member/index.js'
-import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, hintsOf } from '../../core/mvcc/index.js'
+import {
+  type IndexSize,
+  type LeaseCounts,
+  IndexRebuilder,
+  RowMemory,
+  indexSize,
+  hintsOf,
+} from '../../core/mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from '../start-failed.js'
 
@@ -21,12 +28,12 @@ const OWN_PART_MIN = 1 / 16
 /** Temporary heap per key when an index is built the fast way: by collecting all keys, and then sorting them. */
 const SORTING_BYTES = 100
 
-export class StoreMemory implements IndexBuilder {
+export class BudgetedIndexBuilder implements IndexBuilder {
   readonly #budget: MemoryBudget
   readonly #logger: Logger
-  #current: Restore | undefined
+  #current: IndexRebuilder | undefined
   /** Index of an arriving snapshot. Weak, so that an aborted transfer holds its memory only until it is collected. */
-  #arriving: WeakRef<Restore> | undefined
+  #arriving: WeakRef<IndexRebuilder> | undefined
   #leases: LeaseCounts = { size: 0, attachedKeys: 0 }
 
   constructor(budget: MemoryBudget, logger: Logger) {
@@ -53,7 +60,7 @@ export class StoreMemory implements IndexBuilder {
   }
 
   /** Makes `restored` the index in use. */
-  use(restored: Restore, leases = this.#leases): void {
+  use(restored: IndexRebuilder, leases = this.#leases): void {
     this.#current = restored
     this.#leases = leases
     this.#arriving = undefined
@@ -65,7 +72,7 @@ export class StoreMemory implements IndexBuilder {
    * the member still starts and an operator can delete keys.
    * @throws StartFailed, CorruptStore
    */
-  async load(backend: Backend): Promise<Restore> {
+  async load(backend: Backend): Promise<IndexRebuilder> {
     try {
       return await this.#scan(backend, false)
     } catch (error) {
@@ -84,13 +91,13 @@ export class StoreMemory implements IndexBuilder {
     }
   }
 
-  begin(backend: Backend): Restore {
+  begin(backend: Backend): IndexRebuilder {
     const restore = this.#restore(backend, true)
     this.#arriving = new WeakRef(restore)
     return restore
   }
 
-  check(arriving: Restore): boolean {
+  check(arriving: IndexRebuilder): boolean {
     const own = this.size()
     const both = add(own, sizeOf(arriving))
     const { bytes, heapBytes } = this.#budget.twoIndexesMax
@@ -105,7 +112,7 @@ export class StoreMemory implements IndexBuilder {
     throw new Error(`not enough memory for the key index of the new store: so far ${shortage}`)
   }
 
-  async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {
+  async #scan(backend: Backend, indexesAtOnce: boolean): Promise<IndexRebuilder> {
     const restore = this.#restore(backend, indexesAtOnce)
     let hintBytes = 0
     await restore.scan((hints) => {
@@ -124,10 +131,10 @@ export class StoreMemory implements IndexBuilder {
     this.#current?.log.resizeCaches(shares.row_cache * part, shares.row_slots * part, shares.page_lists * part)
   }
 
-  #restore(backend: Backend, indexesAtOnce: boolean): Restore {
+  #restore(backend: Backend, indexesAtOnce: boolean): IndexRebuilder {
     const { shares } = this.#budget
     const rowMemory = new RowMemory(shares.row_slots)
-    return new Restore(backend, {
+    return new IndexRebuilder(backend, {
       logger: this.#logger,
       cacheBytes: shares.row_cache,
       aheadBytes: shares.page_lists,
@@ -170,7 +177,7 @@ class DoesNotFit extends Error {
   }
 }
 
-const sizeOf = (restore: Restore | undefined, leases?: LeaseCounts): IndexSize =>
+const sizeOf = (restore: IndexRebuilder | undefined, leases?: LeaseCounts): IndexSize =>
   restore === undefined
     ? NO_INDEX
     : indexSize(restore.index, restore.log, leases ?? { size: 0, attachedKeys: restore.leasedKeys })

@@ -5,9 +5,9 @@ import type { X509Certificate } from 'node:crypto'
 import type { Logger } from '../../env/index.js'
 import type { RevocationFile } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { certificatesIn, invalidityOf } from '../../trust/index.js'
+import { certificatesIn, certificateValidityProblem } from '../../trust/index.js'
 
-export interface CertificateEnd {
+export interface CertificateExpiryInfo {
   readonly file: string
   readonly subject: string
   /** Serial number in hex. */
@@ -18,7 +18,7 @@ export interface CertificateEnd {
 
 /** The member's certificates, as a part of /quorate/journal. */
 export interface CertificatesBody {
-  readonly certificates?: readonly CertificateEnd[]
+  readonly certificates?: readonly CertificateExpiryInfo[]
   /** Revocation lists that cannot be read, so that their port refuses every new connection. */
   readonly unreadableCrls?: readonly { readonly file: string; readonly error: string }[]
 }
@@ -33,9 +33,9 @@ const certificatesOf = (pem: ReturnType<Content>): X509Certificate[] =>
  * Warns of certificates that have expired or are not valid yet. The member still starts, as etcd does, since it picks
  * up a replaced file without a restart.
  */
-export function warnOfInvalid(logger: Logger, file: string, pem: ReturnType<Content>, nowMs: number): void {
+export function warnOfInvalidCertificates(logger: Logger, file: string, pem: ReturnType<Content>, nowMs: number): void {
   for (const certificate of certificatesOf(pem)) {
-    const cause = invalidityOf(certificate, nowMs)
+    const cause = certificateValidityProblem(certificate, nowMs)
     if (cause === undefined) continue
     const { subject = '' } = certificate
     logger.warn('certificate has expired or is not yet valid; connections that need it fail until it is replaced', {
@@ -47,7 +47,7 @@ export function warnOfInvalid(logger: Logger, file: string, pem: ReturnType<Cont
 }
 
 export class CertificateExpiry {
-  readonly #files = new Map<string, { readonly content: Content; seen?: unknown; ends: CertificateEnd[] }>()
+  readonly #files = new Map<string, { readonly content: Content; seen?: unknown; ends: CertificateExpiryInfo[] }>()
   readonly #lists = new Map<string, RevocationFile>()
 
   watch(file: string, content: Content): void {
@@ -59,7 +59,7 @@ export class CertificateExpiry {
   }
 
   /** Returns the expiry of each certificate that new connections would use. Parses a file only if it has changed. */
-  ends(): CertificateEnd[] {
+  ends(): CertificateExpiryInfo[] {
     return [...this.#files].flatMap(([file, state]) => {
       const now = state.content()
       if (now === state.seen) return state.ends

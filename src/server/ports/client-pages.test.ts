@@ -4,11 +4,11 @@ import { type AddressInfo, type Socket, connect } from 'node:net'
 import t, { type Test } from 'tap'
 import { until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
-import { ClientPages, HELD_MAX, UNSEEN_MS_MAX } from './client-pages.js'
+import { ClientHttpDispatcher, HELD_MAX, PAUSED_REQUEST_MS_MAX } from './client-pages.js'
 
 async function open(t: Test) {
   const clock = new HandClock()
-  const pages = new ClientPages(clock)
+  const pages = new ClientHttpDispatcher(clock)
   const arrived: Socket[] = []
   const server = createServer(pages.respond).on('request', ({ socket }) => arrived.push(socket))
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -54,7 +54,7 @@ t.test('refuses a large request after a long wait, since its client may have lef
   const paused = (): number => arrived.filter((socket) => socket.isPaused()).length
   const calls = [post(300_000), post(100)]
   await until(() => arrived.length === 2 && paused() === 1)
-  clock.skip(UNSEEN_MS_MAX + 1)
+  clock.skip(PAUSED_REQUEST_MS_MAX + 1)
   calls.push(post(300_000))
   await until(() => paused() === 2)
   pages.use((_, response) => response.end('{}'))

@@ -3,7 +3,7 @@
 // after a timeout, but not after an error.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Respond, send, failRequest } from '../../api/http/index.js'
+import { type HttpHandler, send, failRequest } from '../../api/http/index.js'
 import { type Clock, Code, type Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 
@@ -12,7 +12,7 @@ export const HELD_MAX = 1024
 /**
  * Longest wait for a request whose unread body has paused its connection, so that a disconnect would not be noticed.
  */
-export const UNSEEN_MS_MAX = 30_000
+export const PAUSED_REQUEST_MS_MAX = 30_000
 const STARTING: Status = { code: Code.unavailable, message: 'the member is starting' }
 
 interface Held {
@@ -20,20 +20,20 @@ interface Held {
   readonly sinceMs: number
 }
 
-export class ClientPages {
+export class ClientHttpDispatcher {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #held = new Map<ServerResponse, Held>()
-  #handler: Respond | undefined
+  #handler: HttpHandler | undefined
   #isClosed = false
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
   }
 
-  readonly respond: Respond = (request, response) => (this.#handler ?? this.hold)(request, response)
+  readonly respond: HttpHandler = (request, response) => (this.#handler ?? this.hold)(request, response)
 
   /** Makes a request wait, unread, until the next call of `use`. It is dropped if its client disconnects. */
-  readonly hold: Respond = (request, response) => {
+  readonly hold: HttpHandler = (request, response) => {
     if (this.#isClosed) return void refuse(request, response, errors.stopped)
     this.#held.set(response, { request, sinceMs: this.#clock.monotonicMs() })
     response.once('close', () => this.#held.delete(response))
@@ -45,13 +45,14 @@ export class ClientPages {
   }
 
   /** Passes the waiting requests to `handler` in their order, and from then on all new ones. */
-  use(handler: Respond): void {
+  use(handler: HttpHandler): void {
     this.#handler = handler
     for (const [response, { request, sinceMs }] of this.#take()) {
       // On a paused connection, a disconnect goes unnoticed. The client may have given up long ago and written a newer
       // value since, which this old request must not overwrite.
       const isPaused = !request.complete && request.readableLength >= request.readableHighWaterMark
-      if (isPaused && this.#clock.monotonicMs() - sinceMs > UNSEEN_MS_MAX) void refuse(request, response, STARTING)
+      if (isPaused && this.#clock.monotonicMs() - sinceMs > PAUSED_REQUEST_MS_MAX)
+        void refuse(request, response, STARTING)
       else {
         try {
           handler(request, response)

@@ -10,10 +10,10 @@ import {
   type HealthSource,
   type MonitoringDeps,
   type PeerHttpDeps,
-  type RespondAt,
+  type HttpPathHandler,
   type VersionSource,
 } from '../../api/http/index.js'
-import { type RecentFigures } from '../../telemetry/metrics/index.js'
+import { type ChartHistory } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { closeResponse, errors, etcdserverpb } from '../../proto/index.js'
 import { alarmName } from './gauges.js'
@@ -91,13 +91,13 @@ export function clientEndpoints(
   member: Member,
   monitoring: MonitoringDeps,
   logger: Logger,
-  gateway: RespondAt | undefined,
-  recentFigures: RecentFigures,
+  gateway: HttpPathHandler | undefined,
+  recentFigures: ChartHistory,
 ): ClientHttpDeps {
   return {
     ...monitoring,
     versions: versionsOf(member, () => SERVER_VERSION),
-    access: accessTo(config, logger),
+    access: httpAccessOptions(config, logger),
     debugVars: () => ({
       commandLine: process.argv,
       fileDescriptorLimit: openFileLimit() ?? 0,
@@ -117,7 +117,7 @@ export function clientEndpoints(
   }
 }
 
-export const accessTo = ({ flags }: ServerConfig, logger: Logger): AccessOptions => ({
+export const httpAccessOptions = ({ flags }: ServerConfig, logger: Logger): AccessOptions => ({
   corsOrigins: flags.cors,
   hostWhitelist: flags['host-whitelist'],
   logger,

@@ -2,7 +2,7 @@
 
 import { hexId } from '../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
-import { addServerFacts, type MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { addServerInfoMetrics, type MetricsRegistry } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 
@@ -57,7 +57,7 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
 }
 
 function addFacts(metrics: MetricsRegistry, config: ServerConfig, member: Member): void {
-  const { setClusterVersion } = addServerFacts(metrics, {
+  const { setClusterVersion } = addServerInfoMetrics(metrics, {
     version: SERVER_VERSION,
     serverId: member.id,
     runtimeVersion: `node ${process.version}`,

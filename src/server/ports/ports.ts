@@ -17,7 +17,7 @@ import {
 } from '../../net/index.js'
 import type { CertificateExpiry } from './certificate-expiry.js'
 import { refusalCounter } from '../client-room.js'
-import { ClientPages } from './client-pages.js'
+import { ClientHttpDispatcher } from './client-pages.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from '../environment.js'
 import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
@@ -34,7 +34,7 @@ export interface Ports {
   /** Listeners of `--listen-client-http-urls`. Without any, HTTP shares `client` with gRPC. */
   readonly http: ServicePort
   /** Handler of clients' HTTP requests, on the port `http` or `client`. */
-  readonly pages: ClientPages
+  readonly pages: ClientHttpDispatcher
   readonly metrics: ServicePort
   /** TLS for connections to other members. */
   readonly dial: PeerDialTls
@@ -96,7 +96,7 @@ export async function openPorts(
     metrics: await bind('metrics', config.flags['listen-metrics-urls'], clientTls.metrics),
     // Registered last, so that it closes first. Otherwise the closing ports would wait for the requests that it has
     // queued.
-    pages: resources.use(new ClientPages(env.clock)),
+    pages: resources.use(new ClientHttpDispatcher(env.clock)),
     dial: peerTls.dial,
   }
 }

@@ -11,11 +11,11 @@ import {
   RevocationFile,
   warnOfWeakKeys,
   selfSignedPair,
-  suitesFit,
-  systemNames,
+  cipherSuitesMatchKey,
+  systemNameLookup,
   tlsFiles,
 } from '../../net/index.js'
-import { type CertificateExpiry, warnOfInvalid } from './certificate-expiry.js'
+import { type CertificateExpiry, warnOfInvalidCertificates } from './certificate-expiry.js'
 import type { ServerEnvironment } from '../environment.js'
 import { StartFailed } from '../start-failed.js'
 
@@ -56,7 +56,7 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
   try {
     const used = openFiles(files, parts)
     const listen = isConfigured(files) ? listenSettings(files, used, config, parts) : undefined
-    const names = files.skipSanVerification ? undefined : systemNames
+    const names = files.skipSanVerification ? undefined : systemNameLookup
     return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
   } catch (error) {
     if (config.listenPeerUrls.some(isTls)) logger.error('creating peer listener failed', { error })
@@ -89,7 +89,7 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
   try {
     if (clientUrls.some(isTls)) checkHttp2Suites(config)
     const listen = listenSettings(files, openFiles(files, parts), config, parts)
-    return { listen, metrics: { ...listen, clientNames: systemNames } }
+    return { listen, metrics: { ...listen, clientNames: systemNameLookup } }
   } catch (error) {
     throw new StartFailed('listener failed', { error })
   }
@@ -171,7 +171,7 @@ function openFiles(files: TlsFiles, { clock, logger, expiry }: TlsParts): FilesI
   const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile } = files
   const watch = (file: string, content: () => Uint8Array | readonly string[]): void => {
     warnOfWeakKeys(logger, file, content())
-    warnOfInvalid(logger, file, content(), clock.wallMs())
+    warnOfInvalidCertificates(logger, file, content(), clock.wallMs())
     expiry?.watch(file, content)
   }
   const cas = (): FilesInUse['cas'] => {
@@ -205,7 +205,7 @@ function listenSettings(
 ): TlsSettings {
   const { pair, cas } = used
   if (pair === undefined) throw new Error('KeyFile and CertFile must both be present[key: , cert: ]')
-  if (tls.maxVersion === 'TLSv1.2' && !suitesFit(tls.cipherSuites, pair().cert)) {
+  if (tls.maxVersion === 'TLSv1.2' && !cipherSuitesMatchKey(tls.cipherSuites, pair().cert)) {
     throw new Error('tls: certificate cannot be used with the selected cipher suites')
   }
   const revoked = files.crlFile === '' || !files.clientCertRequired ? undefined : new RevocationFile(files.crlFile)

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import t from 'tap'
-import { type Certificates, certificatesOf } from './certificates.js'
+import { type Certificates, deriveCertificates } from './certificates.js'
 
 const [OLD, NEW] = ['o'.repeat(32), 'n'.repeat(32)]
 const casOf = ({ ca }: Certificates) =>
@@ -12,8 +12,8 @@ const trusts = (verifier: Certificates, { client, server }: Certificates): boole
     .every((leaf) => casOf(verifier).some((ca) => leaf.checkIssued(ca) && leaf.verify(ca.publicKey)))
 
 t.test('instances trust each other at each step of a change of the secret, and only then', async (t) => {
-  const steps = await Promise.all([[OLD], [OLD, NEW], [NEW, OLD], [NEW]].map((list) => certificatesOf(list, ['a'])))
-  t.ok(trusts(await certificatesOf([OLD], []), steps[0]!))
+  const steps = await Promise.all([[OLD], [OLD, NEW], [NEW, OLD], [NEW]].map((list) => deriveCertificates(list, ['a'])))
+  t.ok(trusts(await deriveCertificates([OLD], []), steps[0]!))
   t.same(
     steps.map((a) => steps.map((b) => Number(trusts(a, b) && trusts(b, a))).join('')),
     ['1100', '1110', '0111', '0011'],
@@ -21,11 +21,11 @@ t.test('instances trust each other at each step of a change of the secret, and o
 })
 
 t.test('the CA of a secret never changes, so that releases can form one cluster', async (t) => {
-  t.equal(casOf(await certificatesOf([OLD], []))[0]!.subject, 'CN=quorate CA 2deaa0be33043666')
+  t.equal(casOf(await deriveCertificates([OLD], []))[0]!.subject, 'CN=quorate CA 2deaa0be33043666')
 })
 
 t.test('only the server has names, and neither certificate can issue others', async (t) => {
-  const { client, server } = await certificatesOf([OLD], ['web-0.web', '127.0.0.1'])
+  const { client, server } = await deriveCertificates([OLD], ['web-0.web', '127.0.0.1'])
   const both = [client, server].map(({ cert }) => new X509Certificate(cert))
   t.same(
     both.map(({ subjectAltName, ca }) => [subjectAltName, ca]),

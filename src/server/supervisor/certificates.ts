@@ -5,7 +5,7 @@
 
 import { type KeyObject, createECDH, createHash, createPrivateKey, createPublicKey } from 'node:crypto'
 import { generateKeyPairSync, hkdfSync } from 'node:crypto'
-import { type Profile, issueCertificate } from '../../net/index.js'
+import { type CertificateProfile, issueCertificate } from '../../net/index.js'
 
 /** Instances of different releases must derive the same CA, so these never change. */
 const DERIVATION = { hash: 'sha256', salt: 'quorate', info: 'startMember CA key, P-256' }
@@ -33,11 +33,11 @@ export interface Certificates {
 }
 
 /** Issues the certificates with the CA of the first secret. `hosts` are the member's names and IP addresses. */
-export async function certificatesOf(secrets: readonly string[], hosts: readonly string[]): Promise<Certificates> {
+export async function deriveCertificates(secrets: readonly string[], hosts: readonly string[]): Promise<Certificates> {
   const cas = await Promise.all(secrets.map(caOf))
-  const issue = async (holder: Pick<Profile, 'subject' | 'hosts' | 'sides'>): Promise<Pair> => {
+  const issue = async (holder: Pick<CertificateProfile, 'subject' | 'hosts' | 'sides'>): Promise<Pair> => {
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-    const profile: Profile = { ...holder, keyUsages: ['digitalSignature'], isCa: false }
+    const profile: CertificateProfile = { ...holder, keyUsages: ['digitalSignature'], isCa: false }
     const certificate = await issueCertificate({ holder: profile, publicKey, ...VALIDITY }, cas[0]!)
     return { cert: certificate.toString(), key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() }
   }
@@ -56,7 +56,7 @@ async function caOf(secret: string) {
   // Give each secret's CA a different name, because some verifiers try only the first CA with a matching name.
   const id = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }))
   const subject = { commonName: `quorate CA ${id.digest('hex').slice(0, 16)}` }
-  const holder: Profile = { subject, hosts: [], keyUsages: ['keyCertSign'], sides: [], isCa: true }
+  const holder: CertificateProfile = { subject, hosts: [], keyUsages: ['keyCertSign'], sides: [], isCa: true }
   return { key, certificate: await issueCertificate({ holder, publicKey, ...VALIDITY }, { key }) }
 }
 

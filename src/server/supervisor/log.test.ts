@@ -3,7 +3,7 @@ import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import t from 'tap'
 import { matches, throws } from '#support/match.js'
-import { logTo, reasonIn, serverLine } from './log.js'
+import { logTo, summarizeLogLine, parseServerLogLine } from './log.js'
 
 const LINE = { level: 'warn', message: '100%s full', fields: { error: 'no\nspace' } } as const
 
@@ -29,14 +29,19 @@ t.test('by default each warning goes to standard error once, as one line', async
 })
 
 t.test('reads records of the server, and takes any other text for an error', async (t) => {
-  const line = serverLine('{"level":"fatal","ts":"t","msg":"discovery failed","error":"in use","remedy":"stop it"}')
-  t.equal(reasonIn(line), 'in use; stop it')
-  t.equal(serverLine('{"level":"warn","msg":"waiting"}').level, 'info')
+  const line = parseServerLogLine(
+    '{"level":"fatal","ts":"t","msg":"discovery failed","error":"in use","remedy":"stop it"}',
+  )
+  t.equal(summarizeLogLine(line), 'in use; stop it')
+  t.equal(parseServerLogLine('{"level":"warn","msg":"waiting"}').level, 'info')
   t.equal(
-    serverLine('{"level":"warn","msg":"peer became inactive","error":"the member closes the link"}').level,
+    parseServerLogLine('{"level":"warn","msg":"peer became inactive","error":"the member closes the link"}').level,
     'info',
   )
-  t.equal(serverLine('{"level":"warn","msg":"peer became inactive","error":"Connection dropped"}').level, 'warn')
+  t.equal(
+    parseServerLogLine('{"level":"warn","msg":"peer became inactive","error":"Connection dropped"}').level,
+    'warn',
+  )
   for (const text of ['FATAL ERROR: out of memory', 'null', '5', '{"level":"x","msg":"m"}', '{"level":"warn"}'])
-    t.same(serverLine(text), { level: 'error', message: text, fields: {} })
+    t.same(parseServerLogLine(text), { level: 'error', message: text, fields: {} })
 })

@@ -69,7 +69,7 @@ function toStandardError(): Log {
   const shownMs = new Map<string, number>()
   return (line) => {
     if (line.level === 'debug' || line.level === 'info') return
-    const [text, nowMs] = [reasonIn(line), systemClock.monotonicMs()]
+    const [text, nowMs] = [summarizeLogLine(line), systemClock.monotonicMs()]
     // Ignore digits when looking for repetitions, because each connection has a different port number.
     const kind = text.replace(/\d+/g, '')
     if (nowMs - (shownMs.get(kind) ?? -Infinity) < REPEAT_MS) return
@@ -81,7 +81,7 @@ function toStandardError(): Log {
 }
 
 /** Parses a line of the server's standard error. A line that is not JSON comes from Node.js, and counts as an error. */
-export function serverLine(text: string): LogLine {
+export function parseServerLogLine(text: string): LogLine {
   try {
     const { level, msg, ts: _ts, caller: _caller, stacktrace: _stack, ...fields } = JSON.parse(text) as Fields
     if (typeof msg === 'string' && LEVELS.includes(level)) {
@@ -97,7 +97,7 @@ export function serverLine(text: string): LogLine {
 type Fields = Readonly<Record<string, unknown>>
 
 /** Returns a line as one sentence: its message, its cause and its remedy. */
-export function reasonIn({ message, fields: { error, reason, remedy } }: LogLine): string {
+export function summarizeLogLine({ message, fields: { error, reason, remedy } }: LogLine): string {
   const cause = [error, reason].filter((text) => typeof text === 'string')
   // Omit `discovery failed`. etcd uses it for most failed starts, and it would mislead the reader.
   const subject = message === 'discovery failed' ? [] : [message]

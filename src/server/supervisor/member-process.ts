@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
-import { type Log, WAITING, reasonIn, serverLine } from './log.js'
+import { type Log, WAITING, summarizeLogLine, parseServerLogLine } from './log.js'
 import { type MemberSetup, REMOVED_CODE, SERVING, STOP_MS } from './messages.js'
 
 /** Pauses before the restarts of a member that keeps failing. After the last one it is given up. */
@@ -141,11 +141,11 @@ export class MemberProcess {
     const fatal: string[] = []
     let lastError: string | undefined
     for await (const text of stderr ? createInterface({ input: stderr }) : []) {
-      const line = serverLine(text)
+      const line = parseServerLogLine(text)
       const { why } = line.fields
       if (line.message === WAITING && typeof why === 'string') this.#waitsFor = why
-      if (line.level === 'error') lastError = reasonIn(line)
-      if (line.level === 'fatal' || line.level === 'panic') fatal.push(reasonIn(line))
+      if (line.level === 'error') lastError = summarizeLogLine(line)
+      if (line.level === 'fatal' || line.level === 'panic') fatal.push(summarizeLogLine(line))
       else this.#log(line)
     }
     return fatal.join('; ') || lastError

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { processMemory } from '../../host/index.js'
-import { MEMORY_BYTES_MIN, argumentsOf } from '../config/index.js'
+import { MEMORY_BYTES_MIN, optionsToArguments } from '../config/index.js'
 import { OptionRefused } from '../embed/api.js'
 import type { FlagOptions } from '../embed/flag-options.js'
 import { checkedConfig } from '../embed/options.js'
@@ -18,7 +18,7 @@ import type { MemberSetup } from './messages.js'
 import { type Address, type Topology, clientUrlOf, isLoopback, localHostOf, peerUrlOf } from './topology.js'
 
 /** Options that are not flags. */
-export const OWN_OPTIONS = ['address', 'peers', 'secret', 'logger', 'signal']
+export const NON_FLAG_OPTIONS = ['address', 'peers', 'secret', 'logger', 'signal']
 /** Default memory limit of the member, as a fraction of the machine's or container's. The program needs the rest. */
 const MEMORY_SHARE = 1 / 4
 /**
@@ -29,7 +29,7 @@ const RETENTION = '1h'
 export type PassedFlags = Omit<MemberOptions, 'address' | 'peers' | 'secret' | 'logger' | 'signal'>
 
 /** @throws OptionRefused for a value that the server would refuse, TypeError for an unknown or derived option */
-export function setupOf(
+export function buildMemberSetup(
   topology: Topology,
   own: Address,
   given: PassedFlags,
@@ -62,7 +62,7 @@ export function setupOf(
     ...derived,
     dataDir: topology.isSingle ? single : cluster,
   }
-  checkedConfig(flags, passed, OWN_OPTIONS)
+  checkedConfig(flags, passed, NON_FLAG_OPTIONS)
   if (!topology.isSingle && !wasInCluster && existsSync(single))
     warn(`the cluster does not get the keys that were written without peers; they stay in ${single}`)
   const variables = {
@@ -73,7 +73,7 @@ export function setupOf(
   }
   const exports = Object.entries(variables).map(([name, text]) => `export ${name}='${text.replaceAll("'", `'\\''`)}'\n`)
   return {
-    flags: argumentsOf({ ...flags }),
+    flags: optionsToArguments({ ...flags }),
     lockPath: join(directory, 'lock'),
     files: {
       [pem('ca')]: tls.ca,

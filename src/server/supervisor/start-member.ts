@@ -6,18 +6,24 @@
 //
 // Leases are renewed by the client, in the program's own thread: a program that hangs must lose its locks.
 
-import { EtcdError, type LinkedClient, checkedClose, connectWith, untilFirstOf } from '../../client/index.js'
+import {
+  EtcdError,
+  type LinkedClient,
+  checkedCloseOptions,
+  connectWith,
+  withCombinedSignal,
+} from '../../client/index.js'
 import { sleep } from '../../env/index.js'
 import { readOperatorFile } from '../../files/index.js'
 import { lookupWithLibc, stayAwake, systemClock, systemRandom } from '../../host/index.js'
-import { argumentsOf } from '../config/index.js'
+import { optionsToArguments } from '../config/index.js'
 import type { Member, MemberOptions } from './api.js'
-import { type Certificates, certificatesOf } from './certificates.js'
+import { type Certificates, deriveCertificates } from './certificates.js'
 import { type Log, logTo } from './log.js'
 import { MemberProcess } from './member-process.js'
-import { OWN_OPTIONS, setupOf } from './member-setup.js'
+import { NON_FLAG_OPTIONS, buildMemberSetup } from './member-setup.js'
 import { type Topology, clientUrlOf, localHostOf, topologyOf } from './topology.js'
-import { OTHER_SECRET, type Problem, WaitReport, problemAt } from './waiting.js'
+import { OTHER_SECRET, type ReadinessProblem, WaitReport, probeReadiness } from './waiting.js'
 
 /** Intervals of polling for readiness: of the local member, and of the other members if this instance runs none. */
 const POLL_MS = { own: 50, others: 500 }
@@ -38,15 +44,18 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   const topology = topologyOf({ address, peers, secret })
   const { own, secrets } = topology
   // Reject unknown options even without a member. Otherwise a misspelled `address` would silently run no member.
-  argumentsOf(flags, OWN_OPTIONS)
-  const tls = await certificatesOf(secrets, own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [])
-  const child = own && new MemberProcess(setupOf(topology, own, flags, tls, warn), secrets, log)
+  optionsToArguments(flags, NON_FLAG_OPTIONS)
+  const tls = await deriveCertificates(
+    secrets,
+    own ? [...new Set([own.host.replace(/\.$/, ''), localHostOf(own)])] : [],
+  )
+  const child = own && new MemberProcess(buildMemberSetup(topology, own, flags, tls, warn), secrets, log)
   signal?.throwIfAborted()
   warnOfTopology(topology, { address, secret }, warn)
   const release = stayAwake()
   child?.open()
   try {
-    const client = await untilFirstOf([signal, child?.signal], async (over) => {
+    const client = await withCombinedSignal([signal, child?.signal], async (over) => {
       await untilServed(topology, tls, child, log, over)
       return connectTo(topology, tls, over)
     })
@@ -85,15 +94,15 @@ async function untilServed(
 ): Promise<void> {
   const others = peers.filter(({ name }) => name !== own?.name)
   const report = new WaitReport(log, systemClock.monotonicMs())
-  const problemsOfOthers = () => Promise.all(others.map((peer) => problemAt(peer, tls)))
-  for (let problems: Problem[] | undefined; ; problems = undefined) {
+  const problemsOfOthers = () => Promise.all(others.map((peer) => probeReadiness(peer, tls)))
+  for (let problems: ReadinessProblem[] | undefined; ; problems = undefined) {
     if (own === undefined) {
       problems = await problemsOfOthers()
       if (problems.includes(undefined)) return
       // Only an instance without a member gives up here. A member keeps waiting, since the others may have the wrong
       // secret.
       if (problems.every((problem) => problem === OTHER_SECRET)) throw new Error('secret: all members have another one')
-    } else if (child?.hasServed && (await problemAt({ ...own, host: localHostOf(own) }, tls)) === undefined) return
+    } else if (child?.hasServed && (await probeReadiness({ ...own, host: localHostOf(own) }, tls)) === undefined) return
     if (report.isDue(systemClock.monotonicMs())) {
       problems ??= await problemsOfOthers()
       report.tell(others, problems, child?.waitsFor, systemClock.monotonicMs())
@@ -141,7 +150,7 @@ function memberOf(client: LinkedClient, child: MemberProcess | undefined, { peer
   const close = async (options?: { readonly graceMs?: number | undefined }): Promise<void> => {
     // Validate before `stop`, which runs only once. If it threw, the client would stay open and keep the program
     // running.
-    const { graceMs } = checkedClose({ graceMs: options?.graceMs })
+    const { graceMs } = checkedCloseOptions({ graceMs: options?.graceMs })
     await (closing ??= stop(graceMs))
   }
   return { client, signal: over.signal, close, [Symbol.asyncDispose]: () => close() }

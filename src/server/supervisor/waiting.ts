@@ -18,10 +18,13 @@ const NOT_READY = 'is not ready'
 export const OTHER_SECRET = 'has another secret'
 
 /** Reason why a member cannot serve this instance, such as "is not ready"; undefined if it can. */
-export type Problem = string | undefined
+export type ReadinessProblem = string | undefined
 
 /** Requests `/readyz` of a member, and returns why it cannot serve this instance, if so. Never rejects. */
-export async function problemAt(address: Omit<Address, 'name'>, { ca, client }: Certificates): Promise<Problem> {
+export async function probeReadiness(
+  address: Omit<Address, 'name'>,
+  { ca, client }: Certificates,
+): Promise<ReadinessProblem> {
   try {
     const { status } = await getFromMember(clientUrlOf(address), '/readyz', PROBE_MS, { ca, ...client })
     return status === 200 ? undefined : NOT_READY
@@ -54,7 +57,12 @@ export class WaitReport {
    * Logs why the start is waiting: when the reason changes, and every `REPEAT_MS`. `problems` has one entry for each of
    * `peers`. If they all respond, the reason is `waitsFor`, which the local member has reported.
    */
-  tell(peers: readonly Address[], problems: readonly Problem[], waitsFor: string | undefined, nowMs: number): void {
+  tell(
+    peers: readonly Address[],
+    problems: readonly ReadinessProblem[],
+    waitsFor: string | undefined,
+    nowMs: number,
+  ): void {
     this.#dueMs = nowMs + PATIENCE_MS
     const missing = peers.flatMap(({ name }, i) =>
       (problems[i] ?? NOT_READY) === NOT_READY ? [] : `${name} ${problems[i]}`,

@@ -3,37 +3,37 @@
 import { type Origin, untilAborted } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused } from '../../env/index.js'
-import { type Respond, createWaitingHandler, notFound, route } from '../../api/http/index.js'
+import { type HttpHandler, createWaitingHandler, notFound, route } from '../../api/http/index.js'
 import { queryPeer } from '../../net/index.js'
 import type { ServerEnvironment } from '../environment.js'
-import { accessTo } from '../ports/endpoints.js'
-import { createWaitingServers, networkOptions, pageFetcher } from './peers.js'
+import { httpAccessOptions } from '../ports/endpoints.js'
+import { createWaitingServers, networkOptions, peerHttpGetter } from './peers.js'
 import { serveHttp, withBoundPorts } from '../ports/ports.js'
 import type { StartContext } from '../start-context.js'
 import { type DataDir, memoryDataDir } from '../bootstrap/data-dir.js'
 import { identifyDataDir } from '../bootstrap/directory-checks.js'
 import { DiskDataDir, type DiskOptions } from '../bootstrap/disk-data-dir.js'
 import { PROBE_PATH } from '../bootstrap/formation/probe.js'
-import { FirstState } from '../bootstrap/formation/first-state.js'
+import { InitialRestore } from '../bootstrap/formation/first-state.js'
 import { KnownCluster } from '../bootstrap/formation/known-cluster.js'
-import { Formation, awaitSrvRecords } from '../bootstrap/formation/formation.js'
+import { ClusterFormation, awaitSrvRecords } from '../bootstrap/formation/formation.js'
 import { membersFromDns } from '../bootstrap/found-members.js'
 import type { OpenData } from '../bootstrap/open-data.js'
-import { findsCluster } from '../bootstrap/plan.js'
+import { findsClusterAutomatically } from '../bootstrap/plan.js'
 import { SelfReplacement } from '../bootstrap/replace/self-replacement.js'
 import { bootstrap } from '../bootstrap/run.js'
-import { withinOrigin } from '../bootstrap/existing-cluster.js'
+import { rejectOtherOrigins } from '../bootstrap/existing-cluster.js'
 
-export interface Bootstrapped extends OpenData {
+export interface BootstrapResult extends OpenData {
   /** Drives self-healing. Undefined for a member in memory or without a peer port, and with --force-new-cluster. */
   readonly rebuild: SelfReplacement | undefined
   /** Bootstraps or finds the cluster. Set only with --initial-cluster-state=auto or join. */
-  readonly formation: Formation | undefined
+  readonly formation: ClusterFormation | undefined
   /** Restores a new cluster from a backup. Undefined without --quorate-restore-from. */
-  readonly firstState: FirstState | undefined
+  readonly firstState: InitialRestore | undefined
   readonly known: KnownCluster
   /** Endpoints of the peer port by which other members find the cluster. */
-  readonly pages: ReadonlyMap<string, Respond>
+  readonly pages: ReadonlyMap<string, HttpHandler>
 }
 
 /**
@@ -46,7 +46,7 @@ export async function openDataDir(
   options: DiskOptions,
 ): Promise<DataDir> {
   const { archives, fs, peers, storage } = env
-  if (findsCluster(config) && (storage ?? peers) !== undefined) {
+  if (findsClusterAutomatically(config) && (storage ?? peers) !== undefined) {
     const needs = peers === undefined ? 'a data directory: set the option dataDir' : 'a data directory and peer ports'
     throw new Error(`--initial-cluster-state=${config.initialClusterState} needs ${needs}`)
   }
@@ -70,14 +70,14 @@ export async function findMembers(
   const { env, dataDir, ports, report, eventHistory } = context
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)
-  if (findsCluster(given)) {
+  if (findsClusterAutomatically(given)) {
     // The member may wait for its peers without limit, so answer health checks on the client port too. gRPC calls stay
     // unanswered, so that clients wait or use other endpoints. `Unavailable` would fail their writes, which they do not
     // retry.
     report.waiting()
     serveWhileWaiting(given, context)
   }
-  const finding = findsCluster(given)
+  const finding = findsClusterAutomatically(given)
     ? awaitSrvRecords(bound, hasLog, env, eventHistory)
     : membersFromDns(bound, hasLog, env)
   const { config, peerNames } = await untilAborted(env.signal, finding)
@@ -91,25 +91,25 @@ export function serveWhileWaiting(
   { env, ports, monitoring }: Pick<StartContext, 'env' | 'ports' | 'monitoring'>,
 ): void {
   const { hold, respond: http } = ports.pages
-  const held = findsCluster(config) ? 'calls' : 'all'
-  ports.pages.use(createWaitingHandler(monitoring, accessTo(config, env.logger), hold, held))
+  const held = findsClusterAutomatically(config) ? 'calls' : 'all'
+  ports.pages.use(createWaitingHandler(monitoring, httpAccessOptions(config, env.logger), hold, held))
   ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
   serveHttp(ports.http, http, config, env)
 }
 
 /** Prepares the member's data and opens it. `onRows` is called when there are changes to write to the store. */
-export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<Bootstrapped> {
+export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<BootstrapResult> {
   const { config, env, dataDir, ports, dial, report, eventHistory, indexes, resources } = context
-  const fetch = pageFetcher(config, env, dial)
+  const fetch = peerHttpGetter(config, env, dial)
   const onProgress = (): void => report.progress()
   const firstState =
     config.restoreFrom === ''
       ? undefined
-      : new FirstState(config, env, { eventHistory, stores: dataDir.stores, onProgress })
+      : new InitialRestore(config, env, { eventHistory, stores: dataDir.stores, onProgress })
   const onWaiting = (): void => report.waiting()
   const known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk))
   const formationParts = { fetch, eventHistory, known, firstState, onWaiting }
-  const formation = findsCluster(config) ? new Formation(config, env, formationParts) : undefined
+  const formation = findsClusterAutomatically(config) ? new ClusterFormation(config, env, formationParts) : undefined
   const pages = new Map([known.page])
   if (formation !== undefined) {
     // The other members probe this one while it looks for its cluster.
@@ -120,7 +120,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   // empty member has nothing to lose, so it accepts any origin.
   const origin = (): Origin => (dataDir.wasBlank ? 'unknown' : dataDir.origin)
   const rebuild = new SelfReplacement(config, env, {
-    fetch: withinOrigin(fetch, origin),
+    fetch: rejectOtherOrigins(fetch, origin),
     eventHistory,
     ask: (as, to, method, request, timeoutMs) =>
       queryPeer({ ...networkOptions(config, env, as, dial), origin: origin() }, to, method, request, timeoutMs),

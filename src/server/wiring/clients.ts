@@ -2,14 +2,14 @@
 
 import { untilAborted } from '../../base/index.js'
 import { type Invoker, LocalChannel } from '../../api/invoker/index.js'
-import { PROFILES_PATH, Profiles, createClientHandler } from '../../api/http/index.js'
-import { FIGURES_EVERY_MS, RecentFigures } from '../../telemetry/metrics/index.js'
+import { PROFILES_PATH, PprofHandler, createClientHandler } from '../../api/http/index.js'
+import { CHART_SAMPLE_INTERVAL_MS, ChartHistory } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { createGrpcServer } from '../../net/index.js'
 import { openInitialAuth } from '../auth/initial-auth.js'
 import { type PasswordFile, readRootPassword } from '../auth/password-file.js'
 import { refusalCounter } from '../client-room.js'
-import { LateGateway } from './gateway.js'
+import { LazyGateway } from './gateway.js'
 import { addServerGauges } from '../ports/gauges.js'
 import { createInvoker } from './invoker.js'
 import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
@@ -71,10 +71,10 @@ export async function serveClients(
   return channel
 }
 
-function createGateway({ config, env }: StartContext, invoker: Invoker, member: Member): LateGateway | undefined {
+function createGateway({ config, env }: StartContext, invoker: Invoker, member: Member): LazyGateway | undefined {
   const { clock, logger, memory } = env
   if (!config.flags['enable-grpc-gateway']) return undefined
-  return new LateGateway({
+  return new LazyGateway({
     invoker,
     clock,
     logger,
@@ -86,20 +86,26 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
   })
 }
 
-function createProfiles({ config, env: { clock, logger, loadProfiler } }: StartContext): Profiles | undefined {
+function createProfiles({ config, env: { clock, logger, loadProfiler } }: StartContext): PprofHandler | undefined {
   if (!config.flags['enable-pprof'] || loadProfiler === undefined) return undefined
   logger.warn('pprof is enabled', {
     path: PROFILES_PATH,
     risk: 'a profile needs no login, and pauses the member briefly',
   })
-  return new Profiles({ loadProfiler, clock, logger, heartbeatMs: config.heartbeatMs, electionMs: config.electionMs })
+  return new PprofHandler({
+    loadProfiler,
+    clock,
+    logger,
+    heartbeatMs: config.heartbeatMs,
+    electionMs: config.electionMs,
+  })
 }
 
 /** Samples the metrics periodically from the start on, for the charts of the status page. */
-function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): RecentFigures {
-  const figures = new RecentFigures(metrics)
+function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): ChartHistory {
+  const figures = new ChartHistory(metrics)
   if (config.flags['enable-ui']) {
-    const timer = clock.every(FIGURES_EVERY_MS, () => figures.take(clock.wallMs()))
+    const timer = clock.every(CHART_SAMPLE_INTERVAL_MS, () => figures.take(clock.wallMs()))
     resources.defer(() => timer.cancel())
   }
   return figures

@@ -2,9 +2,9 @@
 
 import type { Logger } from '../../env/index.js'
 import type { Gateway, GatewayOptions } from '../../api/json/index.js'
-import { type RespondAt, sendError, failRequest } from '../../api/http/index.js'
+import { type HttpPathHandler, sendError, failRequest } from '../../api/http/index.js'
 import { errors } from '../../proto/index.js'
-import { addressOf, commonNameOf } from '../../net/index.js'
+import { remoteAddressText, commonNameOf } from '../../net/index.js'
 
 export interface GatewayWiring extends Pick<
   GatewayOptions,
@@ -17,7 +17,7 @@ export interface GatewayWiring extends Pick<
 
 const NAME_IGNORED = 'CommonName of client sending a request against gateway will be ignored and not used as expected'
 
-export class LateGateway {
+export class LazyGateway {
   readonly #wiring: GatewayWiring
   #loading: Promise<Gateway> | undefined
   #gateway: Gateway | undefined
@@ -36,7 +36,7 @@ export class LateGateway {
     return this.#gateway?.gatheredBytes ?? 0
   }
 
-  readonly respond: RespondAt = (request, response, path) => {
+  readonly respond: HttpPathHandler = (request, response, path) => {
     const { usesCommonNames } = this.#wiring
     if (usesCommonNames() && (commonNameOf(request.socket) ?? '') !== '') sendError(response, 400, NAME_IGNORED)
     else if (this.#gateway !== undefined) this.#gateway.respond(request, response, path)
@@ -49,7 +49,7 @@ export class LateGateway {
     this.#gateway?.close()
   }
 
-  async #respondLater(...[request, response, path]: Parameters<RespondAt>): Promise<void> {
+  async #respondLater(...[request, response, path]: Parameters<HttpPathHandler>): Promise<void> {
     this.#loading ??= this.#load()
     const gateway = await this.#loading.catch((error: unknown) => {
       this.#wiring.logger.error('the JSON gateway cannot be loaded', { error })
@@ -73,7 +73,7 @@ export class LateGateway {
       gatheredBytes,
       memory,
       stoppedStatus: errors.stopped,
-      peerOf: addressOf,
+      peerOf: remoteAddressText,
       commonNameOf,
     })
     if (this.#isClosed) this.#gateway.close()

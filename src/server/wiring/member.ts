@@ -19,45 +19,45 @@ import {
   Member,
   type MemberParts,
   SnapshotSpace,
-  type VersionMark,
+  type HeldVersionStorage,
   countConnectedSince,
-  votersToPromote,
+  votersNeededForPromotion,
 } from '../../member/index.js'
 import type { KeptDatabase } from '../import/index.js'
 import { EntriesLost } from '../../core/raft/index.js'
 import { HealthState, peerQueryService } from '../../api/grpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
 import type { RaftNetwork } from '../../net/index.js'
-import { ApplyWatch } from '../../telemetry/request-log/index.js'
+import { ApplyTimer } from '../../telemetry/request-log/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { BackupReports } from '../backup-reports.js'
-import { clusterWithId } from '../bootstrap/existing-cluster.js'
+import { fetchClusterWithId } from '../bootstrap/existing-cluster.js'
 import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
-import { MEMBERS_LIMIT_MS, urlsBeside } from '../bootstrap/replace/replace.js'
+import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/replace.js'
 import { snapshotLoader } from '../bootstrap/open-data.js'
 import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/other-origin.js'
-import { REPLACE_BY_HAND, findsCluster } from '../bootstrap/plan.js'
-import type { Bootstrapped } from './bootstrap.js'
+import { REPLACE_BY_HAND, findsClusterAutomatically } from '../bootstrap/plan.js'
+import type { BootstrapResult } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
-import { lowDisks } from '../disk/low-disks.js'
+import { lowDiskProblems } from '../disk/low-disks.js'
 import { MissingFiles } from '../disk/missing-files.js'
 import { memberOptions } from '../member-options.js'
 import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.js'
-import { keepOwnAddress } from '../bootstrap/own-address.js'
+import { startPeerUrlUpdater } from '../bootstrap/own-address.js'
 import { peerEndpoints } from '../ports/endpoints.js'
 import {
   type LinksBody,
   createNetwork,
   createPeerServers,
   linksPage,
-  pageFetcher,
+  peerHttpGetter,
   peerListener,
-  queriesOf,
-  receiverOf,
+  guardedPeerQueries,
+  peerReceiverFor,
 } from './peers.js'
 import type { StartContext } from '../start-context.js'
-import { TraceLines } from '../../telemetry/request-log/index.js'
+import { SlowTraceLogger } from '../../telemetry/request-log/index.js'
 import { DeletionLimit } from '../memory/deletion-limit.js'
 import { openEtcdDatabase } from '../rollback.js'
 
@@ -78,7 +78,7 @@ export interface MemberOwner {
 interface Opened {
   readonly login: LoginParts
   readonly network: RaftNetwork
-  readonly versionMark: VersionMark | undefined
+  readonly versionMark: HeldVersionStorage | undefined
   /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
   readonly database: KeptDatabase | undefined
 }
@@ -87,10 +87,10 @@ export class MemberWiring {
   readonly member: Member
   /** Status that the gRPC health service reports. */
   readonly grpcHealth = new HealthState()
-  readonly traces: TraceLines
+  readonly traces: SlowTraceLogger
   readonly backups: BackupReports
   readonly #context: StartContext
-  readonly #data: Bootstrapped
+  readonly #data: BootstrapResult
   readonly #owner: MemberOwner
   readonly #opened: Opened
   readonly #indexGuard: IndexGuard
@@ -102,7 +102,7 @@ export class MemberWiring {
   /** True while `SelfReplacement.finish` runs, which gets a newly joined learner promoted. */
   #isJoining = false
 
-  private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
+  private constructor(context: StartContext, data: BootstrapResult, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
     const { clock, random, logger, metrics } = env
     this.#context = context
@@ -110,14 +110,14 @@ export class MemberWiring {
     this.#owner = owner
     this.#opened = opened
     const onSlow = (): void => this.countSlowApply()
-    const applies = new ApplyWatch({
+    const applies = new ApplyTimer({
       clock,
       logger,
       metrics,
       warningMs: config.flags['warning-apply-duration'],
       onSlow,
     })
-    this.traces = new TraceLines({
+    this.traces = new SlowTraceLogger({
       clock,
       random,
       logger,
@@ -137,7 +137,7 @@ export class MemberWiring {
 
   static async create(
     context: StartContext,
-    data: Bootstrapped,
+    data: BootstrapResult,
     login: LoginParts,
     owner: MemberOwner,
   ): Promise<MemberWiring> {
@@ -169,7 +169,7 @@ export class MemberWiring {
     const { dataDir, limits } = this.#context
     return [
       ...(this.#missingFiles?.problems ?? []),
-      ...lowDisks(dataDir.space),
+      ...lowDiskProblems(dataDir.space),
       ...this.#indexGuard.problems(),
       ...(limits?.problems ?? []),
       ...this.backups.problems,
@@ -212,7 +212,11 @@ export class MemberWiring {
     )
     const queries = peerQueryService(member, resources.use(this.backups))
     env.peers?.answer(member.id, queries)
-    const servers = createPeerServers(env, [...network.services, queriesOf(member, queries, dataDir.origin)], http)
+    const servers = createPeerServers(
+      env,
+      [...network.services, guardedPeerQueries(member, queries, dataDir.origin)],
+      http,
+    )
     ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
@@ -223,7 +227,7 @@ export class MemberWiring {
     resources.use(member)
     resources.defer(() => database?.stop())
     network.open(receiver, servers.grpc)
-    resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
+    resources.use(startPeerUrlUpdater(config, { clock: env.clock, eventHistory, member, network }))
     void formation?.monitor(member, env.onFatal)
     if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))
     try {
@@ -250,27 +254,27 @@ export class MemberWiring {
     if (!this.#isJoining || !member.isLearner || member.isReadReplica) return undefined
     const voters = member.state.membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
     const connected = countConnectedSince(this.#opened.network, Infinity, member.id, voters)
-    return connected < votersToPromote(voters.length) ? 'lacks voters' : 'pending'
+    return connected < votersNeededForPromotion(voters.length) ? 'lacks voters' : 'pending'
   }
 
   #receiver(): PeerReceiver<raftpb.Message> {
     const { config, env, dial, resources } = this.#context
     const { member } = this
-    const receiver = receiverOf(member)
+    const receiver = peerReceiverFor(member)
     // Skip the check for a lost disk in an in-process cluster, which has neither handshakes nor peer ports.
     if (env.peers !== undefined) return receiver
-    const fetch = pageFetcher(config, env, dial)
+    const fetch = peerHttpGetter(config, env, dial)
     const urlsOf = (id: MemberId): readonly string[] =>
       member.state.membership.get(id)?.peerUrls ??
       this.#data.started.remotes.find((remote) => remote.id === id)?.urls ??
-      urlsBeside([], config)
+      otherPeerUrls([], config)
     const check = (this.#lostDisk = new LostDiskCheck({
       self: member.id,
       log: member.cluster.firstContact,
       receiver,
       logger: env.logger,
       membersAt: async (id) =>
-        (await clusterWithId(hexId(member.clusterId), urlsOf(id), MEMBERS_LIMIT_MS, fetch))?.members,
+        (await fetchClusterWithId(hexId(member.clusterId), urlsOf(id), MEMBER_LIST_TIMEOUT_MS, fetch))?.members,
       onLost: (error) => this.#end(error),
     }))
     resources.defer(() => check.close())
@@ -305,7 +309,7 @@ export class MemberWiring {
       .finally(() => env.onFatal(otherOriginRefusal(config.memberDir)))
   }
 
-  #createMember(applyWatch: ApplyWatch): Member {
+  #createMember(applyWatch: ApplyTimer): Member {
     const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
     const { store: opened, backend, state, started, known } = this.#data
     const { applied, rows, store, lessor, alarms, membership, authStore } = state
@@ -409,7 +413,7 @@ export class MemberWiring {
   async #endAsRemoved(): Promise<void> {
     const { config, env } = this.#context
     const hasServed = this.#owner.isServing
-    if (!findsCluster(config)) return env.onRemoved()
+    if (!findsClusterAutomatically(config)) return env.onRemoved()
     if (hasServed && (await this.#data.known.isRemovedByOperator(this.member))) return env.onRemoved()
     // A signal may have begun a normal shutdown while the peers were asked.
     if (this.#owner.isClosing) return

@@ -2,16 +2,16 @@
 
 import type { MemberProblem } from '../../api/status/index.js'
 import { MEMORY_BYTES_MIN } from '../config/index.js'
-import { UNUSED_MS } from '../../env/index.js'
-import type { Guard, Member } from '../../member/index.js'
+import { IDLE_MEMORY_PERIOD_MS } from '../../env/index.js'
+import type { AdmissionGuard, Member } from '../../member/index.js'
 import type { GrpcServer, GrpcServerOptions, RaftNetwork } from '../../net/index.js'
-import { roomCheck } from '../client-room.js'
+import { clientMemoryCheck } from '../client-room.js'
 import type { ServerEnvironment } from '../environment.js'
-import type { GatewayWiring, LateGateway } from './gateway.js'
+import type { GatewayWiring, LazyGateway } from './gateway.js'
 import { INDEX_CHECK_MS, IndexLimit } from '../memory/index-limit.js'
 import { type MemoryBudget, mib } from '../memory/memory-budget.js'
 import type { Resources } from '../resources.js'
-import type { StoreMemory } from '../memory/store-memory.js'
+import type { BudgetedIndexBuilder } from '../memory/store-memory.js'
 
 /** Interval at which the limit of the cgroup is read. */
 const FOLLOW_MS = 2000
@@ -28,12 +28,12 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   }
 }
 
-export interface IndexGuard extends Guard {
+export interface IndexGuard extends AdmissionGuard {
   problems(): MemberProblem[]
 }
 
 /** Returns the check that refuses writes when the key index is full. Its timer also rebalances the memory budget. */
-export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resources: Resources): IndexGuard {
+export function limitIndex(env: ServerEnvironment, indexes: BudgetedIndexBuilder, resources: Resources): IndexGuard {
   const { memory, clock, logger, metrics } = env
   const limit = new IndexLimit({
     source: () => memory.source,
@@ -63,8 +63,12 @@ export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resourc
 }
 
 /** Periodically evicts unused cache entries and returns free memory to the system, so that an idle member shrinks. */
-export function releaseUnused({ memory, clock }: ServerEnvironment, indexes: StoreMemory, resources: Resources): void {
-  const timer = clock.every(UNUSED_MS, () => {
+export function releaseUnused(
+  { memory, clock }: ServerEnvironment,
+  indexes: BudgetedIndexBuilder,
+  resources: Resources,
+): void {
+  const timer = clock.every(IDLE_MEMORY_PERIOD_MS, () => {
     indexes.ageCaches()
     memory.giveBack()
   })
@@ -96,7 +100,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('peer_queues', queuedBytes, () => Math.min(queuedBytes(), budget.shares.peer_queues))
 }
 
-export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
+export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LazyGateway | undefined): void {
   budget.meter('connections', () => grpc.connectionBytes)
   budget.meterSpare(() => grpc.raisedBytes)
   budget.meter(
@@ -117,8 +121,8 @@ export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: La
 
 export function clientMemory(env: ServerEnvironment): GrpcServerOptions['memory'] {
   const { send_queues: output, proposals, partial_requests: partial } = env.memory.accounts
-  const stream = roomCheck(env, 'streams')
-  const checks = { request: stream, stream, connection: roomCheck(env, 'connections') }
+  const stream = clientMemoryCheck(env, 'streams')
+  const checks = { request: stream, stream, connection: clientMemoryCheck(env, 'connections') }
   return {
     outputFloorBytes: output.terms.floorBytes,
     outputBytesMax: () => output.bytesMax,

@@ -1,7 +1,7 @@
 // Sets up the peer port, which serves the links between members, their queries, and plain HTTP endpoints.
 
 import type { ServerEnvironment } from '../environment.js'
-import { FIRST_REVISION } from '../../core/auth/index.js'
+import { FIRST_AUTH_REVISION } from '../../core/auth/index.js'
 import { type MemberId, NO_MEMBER, type Origin, hexId, originText } from '../../base/index.js'
 import { Invoker } from '../../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
@@ -14,12 +14,12 @@ import {
   streamMethod,
   createEdge,
 } from '../../env/index.js'
-import type { LoadedState, Member, Started } from '../../member/index.js'
+import type { LoadedState, Member, OpenedMemberLog } from '../../member/index.js'
 import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
 import {
   AcceptedTunnels,
   type GrpcServer,
-  type KnownEntries,
+  type SupportedEntryKinds,
   type LinkReport,
   type PeerDialTls,
   type PeerNetworkOptions,
@@ -34,9 +34,9 @@ import {
   plainAgent,
 } from '../../net/index.js'
 import type { Tracing } from '../../telemetry/tracing/index.js'
-import type { FetchPage } from '../bootstrap/existing-cluster.js'
+import type { PeerHttpGet } from '../bootstrap/existing-cluster.js'
 import { MIN_CLUSTER_VERSION } from '../bootstrap/new-member.js'
-import { findsCluster } from '../bootstrap/plan.js'
+import { findsClusterAutomatically } from '../bootstrap/plan.js'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024
@@ -50,7 +50,10 @@ const PEER_PING_MIN_MS = 100
 export function createNetwork(
   config: ServerConfig,
   env: ServerEnvironment,
-  { started, state }: { readonly started: Started; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
+  {
+    started,
+    state,
+  }: { readonly started: OpenedMemberLog; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
   handshake: Pick<PeerNetworkOptions, 'hasServed' | 'origin' | 'onOtherOrigin'>,
@@ -58,12 +61,12 @@ export function createNetwork(
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(started.memberId, onTraced)
   const { authStore, membership } = state
-  const isEnough = ({ hasAccounts, hasDowngrades }: KnownEntries): boolean =>
-    (hasAccounts || authStore.revision === FIRST_REVISION) &&
+  const isEnough = ({ hasAccounts, hasDowngrades }: SupportedEntryKinds): boolean =>
+    (hasAccounts || authStore.revision === FIRST_AUTH_REVISION) &&
     (hasDowngrades || membership.downgradeTarget === undefined)
   // Also dial a peer at its URLs in --initial-cluster. If all members have moved at once, the member list is outdated.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
-    findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
+    findsClusterAutomatically(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
   return createPeerNetwork({
     ...networkOptions(config, env, started, tls),
     onTraced,
@@ -76,7 +79,7 @@ export function createNetwork(
 export function networkOptions(
   config: ServerConfig,
   env: ServerEnvironment,
-  { memberId, clusterId }: Pick<Started, 'memberId' | 'clusterId'>,
+  { memberId, clusterId }: Pick<OpenedMemberLog, 'memberId' | 'clusterId'>,
   tls: PeerDialTls,
 ): PeerNetworkOptions {
   return {
@@ -104,8 +107,8 @@ export function networkOptions(
 }
 
 /** Fetches HTTP endpoints on the peer ports of other members. */
-export const pageFetcher =
-  ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
+export const peerHttpGetter =
+  ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): PeerHttpGet =>
   async (url, page, limitMs) => {
     if (peers?.fetchPage !== undefined) return peers.fetchPage(url, page, limitMs)
     if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
@@ -183,7 +186,7 @@ export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriorit
 }
 
 /** Passes received messages to the member. */
-export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
+export const peerReceiverFor = (member: Member): PeerReceiver<raftpb.Message> => ({
   onMessages: (messages) => member.receive(messages),
   onUnreachable: (id) => member.onUnreachable(id),
   onGone: (id) => member.onGone(id),
@@ -193,7 +196,7 @@ export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
 })
 
 /** Wraps the peer query service, so that it refuses removed members, and those of another cluster or origin. */
-export const queriesOf = (member: Member, queries: Service, origin: Origin): Service =>
+export const guardedPeerQueries = (member: Member, queries: Service, origin: Origin): Service =>
   guardedQueries(queries, {
     memberId: member.id,
     clusterId: member.clusterId,

@@ -8,14 +8,14 @@
 import { compareBytes, copyBytes } from '../../base/index.js'
 import type { ByteReadAhead } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
-import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, viewOf } from './format.js'
+import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, toDataView } from './format.js'
 import type { BranchPage, LeafPage, LeafRow } from './page.js'
-import type { Bounds, PageReader } from './page-reader.js'
+import type { PageKeyBounds, PageReader } from './page-reader.js'
 import { BitSet } from './bit-set.js'
 
 /** Maximum depth of a tree: with two children per branch, a real tree of this depth would have 2^64 leaves. */
 const DEPTH_MAX = 64
-const NO_BOUNDS: Bounds = { lower: undefined, upper: undefined }
+const NO_BOUNDS: PageKeyBounds = { lower: undefined, upper: undefined }
 
 interface Level {
   readonly branch: BranchPage
@@ -60,7 +60,7 @@ export class BboltBucket {
       throw new BboltCorrupt(pages.path, location, what)
     }
     if (header.length < BUCKET_HEADER_BYTES) refuse(`header of ${header.length} bytes`)
-    const root = Number(viewOf(header).getBigUint64(0, true))
+    const root = Number(toDataView(header).getBigUint64(0, true))
     if (root !== 0) {
       if (header.length > BUCKET_HEADER_BYTES) refuse('a page in the header and a root page as well')
       return new BboltBucket(name, pages, root, undefined, 0)
@@ -142,7 +142,7 @@ export class BboltBucket {
 
   async #lastBelow(
     id: number,
-    bounds: Bounds,
+    bounds: PageKeyBounds,
     depth: number,
     ahead: ByteReadAhead,
     reached: BitSet,
@@ -151,7 +151,7 @@ export class BboltBucket {
     if (page.flags === PageFlag.LEAF) return page.rows.at(-1)
     const { keys, ids } = page
     for (let i = ids.length - 1; i >= 0; i--) {
-      const child: Bounds = { lower: keys[i], upper: keys[i + 1] ?? bounds.upper }
+      const child: PageKeyBounds = { lower: keys[i], upper: keys[i + 1] ?? bounds.upper }
       const row = await this.#lastBelow(ids[i]!, child, depth + 1, ahead, reached)
       if (row !== undefined) return row
     }
@@ -160,7 +160,7 @@ export class BboltBucket {
 
   #read(
     id: number,
-    bounds: Bounds,
+    bounds: PageKeyBounds,
     depth: number,
     ahead: ByteReadAhead,
     reached: BitSet,

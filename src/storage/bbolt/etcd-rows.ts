@@ -31,7 +31,7 @@ import {
   memberKeyBytes,
   type MemberRecord,
 } from '../../proto/index.js'
-import { viewOf } from './format.js'
+import { toDataView } from './format.js'
 import type { LeafRow } from './page.js'
 
 /** Thrown for a row that no etcd writes; the reader of the bucket adds file, bucket and key. */
@@ -101,7 +101,7 @@ export const encodeRevisionKey = (main: number, sub: number, tombstone: boolean)
 export const decodeRevisionRow = ({ key, value }: LeafRow): EtcdRevisionRow => {
   const tombstone = key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE
   if ((key.length !== REVISION_BYTES && !tombstone) || key[8] !== SEPARATOR) throw new MalformedRow('no revision key')
-  const view = viewOf(key)
+  const view = toDataView(key)
   const main = counterAt(view, 0)
   const sub = counterAt(view, 9)
   if (value.length > 0) {
@@ -117,7 +117,8 @@ export const decodeRevisionRow = ({ key, value }: LeafRow): EtcdRevisionRow => {
 /** @throws MalformedRow MalformedMessage */
 export const decodeLeaseRow = ({ key, value }: LeafRow): leasepb.Lease => {
   const lease = leasepb.LeaseCodec.decode(value)
-  if (key.length !== 8 || viewOf(key).getBigInt64(0) !== lease.id) throw new MalformedRow(`lease ${hexId(lease.id)}`)
+  if (key.length !== 8 || toDataView(key).getBigInt64(0) !== lease.id)
+    throw new MalformedRow(`lease ${hexId(lease.id)}`)
   return lease
 }
 
@@ -170,7 +171,7 @@ export const decodeAuthEnabled = (value: Uint8Array): boolean => {
 /** @throws MalformedRow */
 export const decodeCounter = (value: Uint8Array): number => {
   if (value.length !== 8) throw new MalformedRow(`integer of ${value.length} bytes`)
-  return counterAt(viewOf(value), 0)
+  return counterAt(toDataView(value), 0)
 }
 
 /** Encodes a big-endian u64 into a new buffer. */
@@ -186,7 +187,7 @@ export const encodeCounter = (value: number): Uint8Array => {
  */
 export const decodeCompactRevision = (value: Uint8Array): number => {
   if (value.length !== REVISION_BYTES || value[8] !== SEPARATOR) throw new MalformedRow('no revision')
-  return counterAt(viewOf(value), 0)
+  return counterAt(toDataView(value), 0)
 }
 
 /** @throws MalformedRow */

@@ -62,7 +62,7 @@ export interface Meta {
   readonly txid: bigint
 }
 
-export const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+export const toDataView = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 
 /** Number of pages for `sizeBytes`. */
 export const pagesFor = (sizeBytes: number, pageBytes: number): number => Math.ceil(sizeBytes / pageBytes)
@@ -70,7 +70,7 @@ export const pagesFor = (sizeBytes: number, pageBytes: number): number => Math.c
 /** Decodes the meta in `page`, or returns the reason why it is invalid. */
 export const decodeMeta = (page: Uint8Array): Meta | string => {
   if (page.length < META_END) return 'the file ends inside the meta'
-  const view = viewOf(page)
+  const view = toDataView(page)
   if (view.getUint32(16, true) !== MAGIC) return 'no bbolt meta'
   if (view.getUint32(20, true) !== VERSION) return `version ${view.getUint32(20, true)} of the format is unknown`
   if (view.getBigUint64(72, true) !== checksum(page)) return 'checksum of the meta does not match'
@@ -87,7 +87,7 @@ export const decodeMeta = (page: Uint8Array): Meta | string => {
 /** Encodes a meta into a zeroed page. */
 export const encodeMeta = (page: Uint8Array, id: number, meta: Meta): void => {
   encodePageHeader(page, id, PageFlag.META, 0, 0)
-  const view = viewOf(page)
+  const view = toDataView(page)
   view.setUint32(16, MAGIC, true)
   view.setUint32(20, VERSION, true)
   view.setUint32(24, meta.pageBytes, true)
@@ -105,7 +105,7 @@ export const encodePageHeader = (
   count: number,
   overflow: number,
 ): DataView => {
-  const view = viewOf(page)
+  const view = toDataView(page)
   view.setBigUint64(0, BigInt(id), true)
   view.setUint16(8, flags, true)
   view.setUint16(10, count, true)

@@ -2,7 +2,7 @@ export { type ByteSource, fileSource, memorySource, withSource } from './byte-so
 export { BitSet } from './bit-set.js'
 export { BboltCorrupt } from './errors.js'
 export { KeyTable } from './key-table.js'
-export { originOf } from './origin.js'
+export { computeDatabaseOrigin } from './origin.js'
 export { type LeafRow } from './page.js'
 export { BboltReader } from './reader.js'
 export { snapshotProblem } from './snapshot-problem.js'

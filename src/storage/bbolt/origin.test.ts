@@ -5,7 +5,7 @@ import { authpb, messageOf, mvccpb } from '../../proto/index.js'
 import { memorySource } from './byte-source.js'
 import { EtcdDatabase } from './etcd-database.js'
 import { encodeRevisionKey } from './etcd-rows.js'
-import { originOf } from './origin.js'
+import { computeDatabaseOrigin } from './origin.js'
 import type { LeafRow } from './page.js'
 
 /** A put, or without a value a delete. */
@@ -20,7 +20,7 @@ const user = (password: string): LeafRow =>
 
 async function originWith(buckets: Record<string, LeafRow[]>): Promise<string> {
   const content = Object.entries({ key: [], meta: [], ...buckets }).sort(([a], [b]) => (a < b ? -1 : 1))
-  return originOf(await EtcdDatabase.open(memorySource('db', await writeContent(content))))
+  return computeDatabaseOrigin(await EtcdDatabase.open(memorySource('db', await writeContent(content))))
 }
 
 const STATE = {

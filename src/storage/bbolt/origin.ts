@@ -16,7 +16,7 @@ import { KeyTable } from './key-table.js'
  * Computes the origin by reading the whole database. Needs about 40 bytes of memory for each key.
  * @throws BboltCorrupt
  */
-export async function originOf(database: EtcdDatabase, onProgress?: () => void): Promise<Origin> {
+export async function computeDatabaseOrigin(database: EtcdDatabase, onProgress?: () => void): Promise<Origin> {
   const revision = await database.currentRevision()
   const auth = await database.auth()
   const hash = createHash('sha256').update(`${await sumOfLiveKeys(database, onProgress)} ${auth.enabled}`)

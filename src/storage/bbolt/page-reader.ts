@@ -4,12 +4,12 @@
 import { compareBytes } from '../../base/index.js'
 import { type ByteSource, ByteReadAhead } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
-import { type BUCKET_FLAG, type Meta, PAGE_HEADER_BYTES, PageFlag, viewOf } from './format.js'
+import { type BUCKET_FLAG, type Meta, PAGE_HEADER_BYTES, PageFlag, toDataView } from './format.js'
 import { type BranchPage, contentEnd, decodeTreePage, type LeafPage, MalformedPage } from './page.js'
 import type { BitSet } from './bit-set.js'
 
 /** Key range of a page according to the branch above: `[lower, upper)`. */
-export interface Bounds {
+export interface PageKeyBounds {
   readonly lower: Uint8Array | undefined
   readonly upper: Uint8Array | undefined
 }
@@ -45,7 +45,7 @@ export class PageReader {
     const position = id * pageBytes
     const first = ahead.known(position, pageBytes) ?? (await ahead.read(position, pageBytes))
     if (first.length < PAGE_HEADER_BYTES) this.refuse(id, 'the file ends before the page')
-    const header = viewOf(first)
+    const header = toDataView(first)
     if (header.getBigUint64(0, true) !== BigInt(id))
       this.refuse(id, `page calls itself ${header.getBigUint64(0, true)}`)
     const overflow = header.getUint32(12, true)
@@ -75,7 +75,7 @@ export class PageReader {
   async readTreePage(
     id: number,
     holds: 0 | typeof BUCKET_FLAG,
-    bounds: Bounds,
+    bounds: PageKeyBounds,
     ahead: ByteReadAhead,
     reached: BitSet,
   ): Promise<LeafPage | BranchPage> {

@@ -9,7 +9,7 @@ import {
   PAGE_HEADER_BYTES,
   PageFlag,
   VALUE_BYTES_MAX,
-  viewOf,
+  toDataView,
 } from './format.js'
 
 export interface LeafRow {
@@ -46,7 +46,7 @@ export class MalformedPage extends Error {
  */
 export const decodeTreePage = (page: Uint8Array, holds: 0 | typeof BUCKET_FLAG): LeafPage | BranchPage => {
   if (page.length < PAGE_HEADER_BYTES) throw new MalformedPage(`${page.length} bytes are no page`)
-  const view = viewOf(page)
+  const view = toDataView(page)
   const flags = view.getUint16(8, true)
   const count = view.getUint16(10, true)
   if (PAGE_HEADER_BYTES + count * ELEMENT_BYTES > page.length) throw new MalformedPage(`no room for ${count} elements`)
@@ -65,7 +65,7 @@ export const decodeTreePage = (page: Uint8Array, holds: 0 | typeof BUCKET_FLAG):
  * when that element is in the overflow, or when the page belongs to no bucket.
  */
 export const contentEnd = (page: Uint8Array): number | undefined => {
-  const view = viewOf(page)
+  const view = toDataView(page)
   const flags = view.getUint16(8, true)
   const last = PAGE_HEADER_BYTES + (view.getUint16(10, true) - 1) * ELEMENT_BYTES
   if (last < PAGE_HEADER_BYTES) return PAGE_HEADER_BYTES

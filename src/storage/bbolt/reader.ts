@@ -13,7 +13,7 @@ import {
   PAGE_BYTES_MIN,
   PAGE_HEADER_BYTES,
   PageFlag,
-  viewOf,
+  toDataView,
 } from './format.js'
 import { PageReader } from './page-reader.js'
 import { BitSet } from './bit-set.js'
@@ -85,7 +85,7 @@ export class BboltReader {
 
   /** Adds the free pages to `used`. */
   #checkFreelist(id: number, page: Uint8Array, used: BitSet): void {
-    const view = viewOf(page)
+    const view = toDataView(page)
     if (view.getUint16(8, true) !== PageFlag.FREELIST) this.#pages.refuse(id, 'page is no free list')
     const short = view.getUint16(10, true)
     const long = short === FREELIST_COUNT_MAX
@@ -108,7 +108,7 @@ const findMeta = async (source: ByteSource): Promise<Meta> => {
 }
 
 /** Returns the size that the database states, whatever the size of the file; undefined if it is not a database. */
-export const statedBytes = async (source: ByteSource): Promise<number | undefined> => {
+export const declaredDatabaseBytes = async (source: ByteSource): Promise<number | undefined> => {
   const found = await newestMeta(source)
   return typeof found === 'string' ? undefined : found.meta.highWater * found.meta.pageBytes
 }

@@ -3,7 +3,7 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { memorySource } from './byte-source.js'
 import { BboltReader } from './reader.js'
-import { SNAPSHOT_BLOB_BYTES, inBlobs, planSnapshotFile } from './snapshot-file.js'
+import { SNAPSHOT_BLOB_BYTES, splitIntoBlobs, planSnapshotFile } from './snapshot-file.js'
 import { bucketsOf, type Content, readContent, rowLines } from '#support/storage/bbolt.js'
 import { openSnapshot } from './trailer.js'
 
@@ -21,7 +21,7 @@ t.test('blobs have equal sizes, independent of the chunks', async (t) => {
     async function* source(): AsyncGenerator<Uint8Array> {
       yield* chunks
     }
-    const blobs = await collect(inBlobs(source(), size))
+    const blobs = await collect(splitIntoBlobs(source(), size))
     const whole = Buffer.concat(chunks)
     t.same(Buffer.concat(blobs), whole)
     const lengths = Array.from({ length: Math.ceil(whole.length / size) }, (_, i) =>

@@ -14,7 +14,7 @@ export const planSnapshotFile: PlanDatabaseFile = async (buckets) => {
   const plan = await planDatabase(buckets)
   return {
     sizeBytes: plan.sizeBytes,
-    chunks: () => withSha256(inBlobs(writeDatabase(plan, buckets, CHUNK_BYTES), SNAPSHOT_BLOB_BYTES)),
+    chunks: () => withSha256(splitIntoBlobs(writeDatabase(plan, buckets, CHUNK_BYTES), SNAPSHOT_BLOB_BYTES)),
   }
 }
 
@@ -25,7 +25,7 @@ export const planPlainFile: PlanDatabaseFile = async (buckets) => {
 }
 
 /** Re-cuts the same bytes into blobs of `blobBytes`, of which only the last may be shorter. */
-export async function* inBlobs(
+export async function* splitIntoBlobs(
   chunks: AsyncIterable<Uint8Array>,
   blobBytes: number,
 ): AsyncGenerator<Uint8Array, void, undefined> {

@@ -2,7 +2,7 @@
 // states.
 
 import type { ByteSource } from './byte-source.js'
-import { statedBytes } from './reader.js'
+import { declaredDatabaseBytes } from './reader.js'
 import { SECTOR_BYTES, TRAILER_BYTES } from './trailer.js'
 
 /** First bytes of compressed files and archives. */
@@ -29,7 +29,7 @@ const SHOWN_CHARACTERS = 40
 export const snapshotProblem = async (source: ByteSource): Promise<string | undefined> => {
   const { sizeBytes } = source
   if (sizeBytes === 0) return 'the file is empty'
-  const stated = await statedBytes(source)
+  const stated = await declaredDatabaseBytes(source)
   if (stated === undefined) return problemOfHead(Buffer.from(await source.read(0, HEAD_BYTES)))
   const behindSectors = sizeBytes % SECTOR_BYTES
   // A snapshot ends with a hash, and a plain database does not. Both may have unused space after the last page.

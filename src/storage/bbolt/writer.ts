@@ -4,7 +4,7 @@
 //                                                         tree of buckets
 
 import { compareBytes, copyBytes, EMPTY_BYTES } from '../../base/index.js'
-import { BUCKET_FLAG, BUCKET_HEADER_BYTES, encodeMeta, encodePageHeader, PageFlag, viewOf } from './format.js'
+import { BUCKET_FLAG, BUCKET_HEADER_BYTES, encodeMeta, encodePageHeader, PageFlag, toDataView } from './format.js'
 import type { LeafRow } from './page.js'
 import { type ChildPage, encodeBranch, encodeLeaf, PageOutput } from './page-writer.js'
 import { type BucketPlan, type BucketRows, type DatabasePlan, FREELIST_PAGE, inlineBytes } from './plan.js'
@@ -106,7 +106,7 @@ class TreeWriter implements PageSink {
   end(inlineMax: number): Uint8Array {
     const inline = this.#shape.end(inlineMax)
     const header = new Uint8Array(BUCKET_HEADER_BYTES + (inline ?? 0))
-    if (inline === undefined) viewOf(header).setBigUint64(0, BigInt(this.#root), true)
+    if (inline === undefined) toDataView(header).setBigUint64(0, BigInt(this.#root), true)
     else encodeLeaf(header.subarray(BUCKET_HEADER_BYTES), 0, 0, this.#open, this.#holds)
     return header
   }

@@ -17,8 +17,8 @@
 
 import { type KeyObject, createCipheriv, createDecipheriv, createSecretKey, hkdfSync, randomBytes } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, equalBytes, keyOfRange, quote } from '../../base/index.js'
-import { KeyRefused, SEAL_MARK, type Sealer } from '../../env/index.js'
+import { EMPTY_BYTES, equalBytes, keyFromByteRange, quote } from '../../base/index.js'
+import { KeyRefused, SEALED_MAGIC, type Sealer } from '../../env/index.js'
 
 export const KEY_BYTES = 32
 
@@ -29,7 +29,7 @@ export interface SecretKey {
 }
 
 const ALGORITHM = 'aes-256-gcm'
-const ID_AT = SEAL_MARK.length + 1
+const ID_AT = SEALED_MAGIC.length + 1
 const FINGERPRINT_BYTES = 8
 const SALT_BYTES = 16
 const CRC_BYTES = 4
@@ -77,9 +77,10 @@ export class Cipher implements Sealer {
   }
 
   open(sealed: Uint8Array, context: Uint8Array, path: string): Uint8Array | undefined {
-    if (sealed.length < overheadOf(sealed)) return undefined
+    if (sealed.length < sealOverheadBytes(sealed)) return undefined
     const headBytes = headBytesOf(sealed)
-    const key = this.#known.get(keyOfRange(sealed, 0, headBytes)) ?? this.#learn(sealed.subarray(0, headBytes), path)
+    const key =
+      this.#known.get(keyFromByteRange(sealed, 0, headBytes)) ?? this.#learn(sealed.subarray(0, headBytes), path)
     if (key === undefined) return undefined
     this.#nonce.set(sealed.subarray(headBytes, headBytes + NUMBER_BYTES))
     const decipher = createDecipheriv(ALGORITHM, key, this.#nonce).setAAD(context)
@@ -97,17 +98,18 @@ export class Cipher implements Sealer {
   #learn(head: Uint8Array, path: string): KeyObject | undefined {
     if (!equalBytes(head, withCrc(head.subarray(0, -CRC_BYTES)))) return undefined
     const key = this.#keys.find((key) => isSealedBy(head, key))
-    if (key === undefined) throw new KeyRefused(`${path} is encrypted with ${whyUnknown(keyIdOf(head), this.#keys)}`)
+    if (key === undefined)
+      throw new KeyRefused(`${path} is encrypted with ${describeMissingKey(keyIdOf(head), this.#keys)}`)
     if (this.#known.size >= KNOWN_SUBKEYS_MAX) this.#known.clear()
     const subkey = subkeyOf(key, head)
-    this.#known.set(keyOfRange(head, 0, head.length), subkey)
+    this.#known.set(keyFromByteRange(head, 0, head.length), subkey)
     return subkey
   }
 }
 
 /** Id that the key of a message had when it was sealed. */
 export const keyIdOf = (sealed: Uint8Array): string =>
-  keyOfRange(sealed, Math.min(ID_AT, sealed.length), Math.min(idEndOf(sealed), sealed.length))
+  keyFromByteRange(sealed, Math.min(ID_AT, sealed.length), Math.min(idEndOf(sealed), sealed.length))
 
 /** Fingerprint of the key that sealed a message. */
 export const fingerprintIn = (sealed: Uint8Array): Uint8Array =>
@@ -117,10 +119,10 @@ export const isSealedBy = (sealed: Uint8Array, key: SecretKey): boolean =>
   equalBytes(fingerprintIn(sealed), fingerprintOf(key))
 
 /** Bytes by which a message is longer than its plain text; needs only the first bytes of the message. */
-export const overheadOf = (sealed: Uint8Array): number => headBytesOf(sealed) + NUMBER_BYTES + TAG_BYTES
+export const sealOverheadBytes = (sealed: Uint8Array): number => headBytesOf(sealed) + NUMBER_BYTES + TAG_BYTES
 
 /** Describes, for an error message, the needed key `id` and why `keys` do not contain it. */
-export function whyUnknown(id: string, keys: readonly SecretKey[]): string {
+export function describeMissingKey(id: string, keys: readonly SecretKey[]): string {
   if (id === '') return "a data key that this member's keyring does not hold"
   if (keys.length === 0) return `the key ${quote(id)}, and no key file was given`
   const isNamed = keys.some((key) => key.id === id)
@@ -143,7 +145,7 @@ const subkeyOf = (key: SecretKey, head: Uint8Array): KeyObject =>
 function newSubkey(key: SecretKey): Subkey {
   const id = Buffer.from(key.id, 'latin1')
   const head = withCrc(
-    Buffer.concat([SEAL_MARK, Buffer.of(id.length), id, fingerprintOf(key), randomBytes(SALT_BYTES)]),
+    Buffer.concat([SEALED_MAGIC, Buffer.of(id.length), id, fingerprintOf(key), randomBytes(SALT_BYTES)]),
   )
   return { head, key: subkeyOf(key, head), messages: 0, sealedBytes: 0 }
 }

@@ -5,7 +5,7 @@ import { type FileSystem, type LogFields, silentLogger } from '../../env/index.j
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { Cipher } from './cipher.js'
-import { checkFiles, sealKeptFiles } from './kept-files.js'
+import { sealOrReportPlainFiles, sealKeptFiles } from './kept-files.js'
 import { testKey } from '#support/storage/encryption.js'
 import { slashed } from '#support/host/platform.js'
 import { matches } from '#support/match.js'
@@ -32,7 +32,7 @@ async function check(t: Test, names: readonly string[], wal = 'data/member/wal',
     snapDir: `${root}/data/member/snap`,
     walDir: `${root}/${wal}`,
   }
-  await checkFiles(fs, directories, new Cipher([testKey('a')]), { logger, onProgress: () => undefined })
+  await sealOrReportPlainFiles(fs, directories, new Cipher([testKey('a')]), { logger, onProgress: () => undefined })
   const files = (readdirSync(root, { recursive: true }) as string[])
     .map(slashed)
     .filter((name) => statSync(join(root, name)).isFile())
@@ -90,7 +90,7 @@ for (const wal of ['data/member/wal', 'log', 'log/', 'data']) {
     let count: unknown
     const logger = { ...silentLogger, warn: (_: string, fields?: LogFields) => void (count = fields?.['count']) }
     await sealKeptFiles(fs, directories, sealer, () => undefined)
-    await checkFiles(fs, directories, sealer, { logger, onProgress: () => undefined })
+    await sealOrReportPlainFiles(fs, directories, sealer, { logger, onProgress: () => undefined })
     t.same([await changedOf(fs, [...kept, ...foreign]), count], [kept, foreign.length])
   })
 }

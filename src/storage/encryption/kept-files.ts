@@ -9,16 +9,16 @@ import {
   type FileHandle,
   type FileSystem,
   type Logger,
-  SEAL_MARK,
+  SEALED_MAGIC,
   type Sealer,
   isSealed,
   replaceFile,
 } from '../../env/index.js'
 import {
   type ByteSource,
-  damagedPlaces,
-  factsOfPath,
-  hasUsualLog,
+  damagedDataDirs,
+  classifyMemberPath,
+  usesDefaultWalDir,
   isAbandonedDatabase,
   isOwnPath,
   replaceOutput,
@@ -51,7 +51,7 @@ export async function sealKeptFiles(
 ): Promise<void> {
   for (const directory of [directories.memberDir, directories.snapDir]) {
     for (const name of await fs.list(directory)) {
-      if (factsOfPath('member', ownPathOf(directories, `${directory}/${name}`)).isDisposable)
+      if (classifyMemberPath('member', ownPathOf(directories, `${directory}/${name}`)).isDisposable)
         await fs.remove(`${directory}/${name}`)
     }
     await fs.syncDirectory(directory)
@@ -63,7 +63,7 @@ export async function sealKeptFiles(
  * Seals plain kept files that have appeared since the conversion, and logs whether any file may hold plain data. Call
  * it with the plain file system at each start, when store and log are open and encrypted.
  */
-export async function checkFiles(
+export async function sealOrReportPlainFiles(
   fs: FileSystem,
   directories: MemberDirectories,
   sealer: Sealer,
@@ -107,14 +107,17 @@ function ownPathOf(directories: MemberDirectories, path: string, isDirectory = f
     return `${place === 0 ? 'wal' : 'wal.damaged'}/${basename(path)}`
   const ownPath = relative(directories.memberDir, path).replaceAll(sep, '/')
   // If --wal-dir points elsewhere, `member/wal` is a leftover and does not count as the member's.
-  const isLeftover = /^wal(?:\/|$)/.test(ownPath) && !hasUsualLog(directories)
+  const isLeftover = /^wal(?:\/|$)/.test(ownPath) && !usesDefaultWalDir(directories)
   return !isLeftover && isOwnPath('member', ownPath, isDirectory) ? ownPath : ''
 }
 
 /** Returns the directory of the log, and then those for a log that was set aside. */
-const logPlaces = ({ walDir }: MemberDirectories): string[] => [walDir, ...Object.values(damagedPlaces(walDir, 'wal'))]
+const logPlaces = ({ walDir }: MemberDirectories): string[] => [
+  walDir,
+  ...Object.values(damagedDataDirs(walDir, 'wal')),
+]
 
-const isKeptFile = (ownPath: string): boolean => factsOfPath('member', ownPath).isKept
+const isKeptFile = (ownPath: string): boolean => classifyMemberPath('member', ownPath).isKept
 
 /** Yields the files that may hold unencrypted data. A directory that is not the member's is yielded as a whole. */
 async function* unencrypted(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<Unencrypted> {
@@ -128,7 +131,7 @@ async function* unencrypted(fs: FileSystem, directories: MemberDirectories): Asy
       const path = resolve(directory, name)
       const names = await namesIn(fs, path)
       const ownPath = ownPathOf(directories, path, names !== undefined)
-      const { plain, isKept } = factsOfPath('member', ownPath, names !== undefined)
+      const { plain, isKept } = classifyMemberPath('member', ownPath, names !== undefined)
       if (names !== undefined) {
         const holdsRoot = roots.some((root) => (root + sep).startsWith(path + sep))
         if (holdsRoot || isKept || plain !== 'maybe') yield* visit(path)
@@ -153,7 +156,7 @@ const isEncryptedFile = (fs: FileSystem, path: string): Promise<boolean> =>
     fs,
     path,
     async (source) =>
-      source.sizeBytes === 0 || isSealed(await source.read(0, SEAL_MARK.length)) || isSealedFile(source),
+      source.sizeBytes === 0 || isSealed(await source.read(0, SEALED_MAGIC.length)) || isSealedFile(source),
   ).catch(() => false)
 
 async function sealFile(fs: FileSystem, path: string, sealer: Sealer, onProgress: () => void): Promise<void> {

@@ -1,7 +1,7 @@
 // The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it
 // may hold a key.
 
-import { equalBytes, errorText, fileText } from '../../base/index.js'
+import { equalBytes, errorText, decodeTextFile } from '../../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
 import type { SecretKey } from './cipher.js'
 
@@ -34,7 +34,7 @@ export async function readKeyFile(fs: FileSystem, path: string): Promise<readonl
 
 /** @throws KeyRefused */
 export function parseKeyFile(bytes: Uint8Array): readonly SecretKey[] {
-  const content = fileText(bytes)
+  const content = decodeTextFile(bytes)
   if (content.includes('\0')) throw new KeyRefused('binary; it must be text with lines "ID: KEY"')
   const keys: SecretKey[] = []
   for (const [i, text] of content.split('\n').entries()) {

@@ -12,7 +12,7 @@
 import { randomBytes } from 'node:crypto'
 import { SerialQueue, copyBytes, equalBytes, invariant } from '../../base/index.js'
 import { type FileSystem, KeyRefused, type Sealer } from '../../env/index.js'
-import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeWhole } from '../index.js'
+import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeTextAtomically } from '../index.js'
 import {
   Cipher,
   KEY_BYTES,
@@ -21,7 +21,7 @@ import {
   fingerprintOf,
   isSealedBy,
   keyIdOf,
-  whyUnknown,
+  describeMissingKey,
 } from './cipher.js'
 
 const CONTEXT = Buffer.from('keyring')
@@ -135,7 +135,7 @@ export class Keyring implements Sealer {
     const names = await fs.list(path).catch(() => fs.remove(path))
     if (!names?.includes('README')) {
       await fs.makeDirectory(path)
-      await writeWhole(fs, path, 'README', GUARD_TEXT)
+      await writeTextAtomically(fs, path, 'README', GUARD_TEXT)
     }
     await fs.syncDirectory(this.#directory)
   }
@@ -202,7 +202,7 @@ async function save(fs: FileSystem, directory: string, keys: readonly SecretKey[
   const plain = Buffer.concat([Buffer.of(content.isConverted ? 1 : 0), content.dataKeys])
   const slots = keys.map((key) => new Cipher([key]).seal(plain, CONTEXT))
   const text = slots.map((slot) => `${Buffer.from(slot).toString('base64')}\n`).join('')
-  for (const name of KEYRING_FILES) await writeWhole(fs, directory, name, text)
+  for (const name of KEYRING_FILES) await writeTextAtomically(fs, directory, name, text)
   return { ...content, slots }
 }
 
@@ -219,7 +219,7 @@ async function load(fs: FileSystem, directory: string, keys: readonly SecretKey[
         if (plain !== undefined) return { isConverted: plain[0] === 1, dataKeys: plain.subarray(1), slots }
       } catch (error) {
         if (!(error instanceof KeyRefused)) throw error
-        unknown.add(whyUnknown(keyIdOf(slot), keys))
+        unknown.add(describeMissingKey(keyIdOf(slot), keys))
       }
     }
   }

@@ -11,7 +11,7 @@
 import type { Index } from '../../base/index.js'
 import type { LabelledMetrics } from '../../env/index.js'
 import { sealLog, withSource } from '../index.js'
-import { type MemberDirectories, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
+import { type MemberDirectories, sealOrReportPlainFiles, keptFiles, sealKeptFiles } from './kept-files.js'
 import { type KeyWatchParts, watchKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
 import { OldDataKeys } from './old-data-keys.js'
@@ -109,7 +109,7 @@ export class MemberEncryption {
       await sealKeptFiles(fs, this.#directories, keyring, onProgress)
       await keyring.markConverted()
     }
-    await checkFiles(fs, this.#directories, keyring, this.#parts)
+    await sealOrReportPlainFiles(fs, this.#directories, keyring, this.#parts)
     const opens = metrics.gauges('quorate_encryption_key', 'Whether this key opens the data of the member.', ['id'])
     for (const id of keyring.keyIds) opens(id).set(1)
     const help = 'Data keys in the keyring; more than 1 while files need an older one.'

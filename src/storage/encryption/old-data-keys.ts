@@ -10,7 +10,7 @@
 import { basename } from 'node:path'
 import { equalBytes } from '../../base/index.js'
 import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../env/index.js'
-import { damagedPlaces, withSource } from '../index.js'
+import { damagedDataDirs, withSource } from '../index.js'
 import type { MemberDirectories } from './kept-files.js'
 import type { Keyring } from './keyring.js'
 import { isSealedFile } from './sealed-file.js'
@@ -99,7 +99,7 @@ export class OldDataKeys {
     }
     const roots = walDir.startsWith(`${memberDir}/`)
       ? [memberDir]
-      : [memberDir, walDir, damagedPlaces(walDir, 'wal').beside]
+      : [memberDir, walDir, damagedDataDirs(walDir, 'wal').beside]
     for (const root of roots) if (await fs.exists(root)) await this.#searchUnder(search, root, stores)
     return search
   }

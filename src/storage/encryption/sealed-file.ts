@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { EMPTY_BYTES, concatBytes, copyBytes, equalBytes } from '../../base/index.js'
 import type { Sealer } from '../../env/index.js'
 import { BboltCorrupt, type ByteSource } from '../index.js'
-import { keyIdOf, overheadOf } from './cipher.js'
+import { keyIdOf, sealOverheadBytes } from './cipher.js'
 
 const MARK = Buffer.from('quorate sealed 1')
 const HEAD_BYTES = 32
@@ -71,7 +71,7 @@ export async function openSealedFile(
   const { path } = source
   const first = await source.read(0, BLOCK_BYTES)
   const head = first.subarray(0, HEAD_BYTES)
-  const storedBytes = BLOCK_BYTES + overheadOf(first.subarray(HEAD_BYTES))
+  const storedBytes = BLOCK_BYTES + sealOverheadBytes(first.subarray(HEAD_BYTES))
   const readBlocks = async (from: number, count: number): Promise<Uint8Array> => {
     const stored = await source.read(HEAD_BYTES + from * storedBytes, count * storedBytes)
     const blocks = Array.from({ length: count }, (_, i) => {

@@ -51,7 +51,7 @@ const ENTRY_TYPE_MAX = 2
  * Runs `decode`, which uses the codecs of proto/, and converts their error for malformed bytes.
  * @throws MalformedRecord
  */
-export const lenient = <T>(decode: () => T): T => {
+export const rethrowAsMalformedRecord = <T>(decode: () => T): T => {
   try {
     return decode()
   } catch (error) {

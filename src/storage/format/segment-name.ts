@@ -48,7 +48,7 @@ export const segmentsOf = (names: readonly string[]): SegmentName[] =>
  * Returns the newest run of consecutive sequence numbers. Segments before a gap are left over from a purge that a crash
  * interrupted; if they were needed after all, recovery reports missing entries.
  */
-export const newestRun = (segments: readonly SegmentName[]): SegmentName[] => {
+export const newestConsecutiveSegments = (segments: readonly SegmentName[]): SegmentName[] => {
   let first = segments.length - 1
   while (first > 0 && segments[first - 1]!.sequence === segments[first]!.sequence - 1) first--
   return segments.slice(Math.max(first, 0))

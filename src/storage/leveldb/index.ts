@@ -2,6 +2,6 @@ export { BackendLocked, BackendNotOpened, LevelBackend, type LevelBackendOptions
 export { levelDirectories } from './level-directories.js'
 export { openLevelCopy } from './level-copy.js'
 export { COPY_DIRECTORY, NoRoomForCopy } from './split-rows.js'
-export { JournalMissing } from './store-check.js'
+export { LevelLogMissing } from './store-check.js'
 export { isLevelFile } from './private-files.js'
 export { ReopeningBackend, type ReopeningOptions } from './reopening-backend.js'

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Backend } from '../../env/index.js'
 import { LevelBackend } from './level-backend.js'
-import { copyWhole, lendTable } from './level-files.js'
+import { copyWhole, linkOrCopyTable } from './level-files.js'
 
 const TABLE = /^\d+\.(?:ldb|sst)$/
 const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
@@ -29,7 +29,7 @@ export async function openLevelCopy(path: string, { at, mayLoseJournal = true }:
     if (at !== undefined) await remove().then(() => mkdir(at, 0o700))
     for (const name of await readdir(path)) {
       const [from, to] = [resolve(path, name), join(copy, name)]
-      if (TABLE.test(name)) await lendTable(from, to)
+      if (TABLE.test(name)) await linkOrCopyTable(from, to)
       else if (REWRITTEN.test(name)) await copyWhole(from, to)
     }
     const level = await LevelBackend.open(copy, { syncWrites: false, mayLoseJournal })

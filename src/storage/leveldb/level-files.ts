@@ -37,4 +37,5 @@ export const syncDirectory = async (directory: string): Promise<void> => {
 export const copyWhole = async (from: string, to: string): Promise<void> => writeFile(to, await readFile(from))
 
 /** Links a table into another LevelDB's directory. Copies it if that fails, as for unprivileged users on Windows. */
-export const lendTable = (from: string, to: string): Promise<void> => symlink(from, to).catch(() => copyWhole(from, to))
+export const linkOrCopyTable = (from: string, to: string): Promise<void> =>
+  symlink(from, to).catch(() => copyWhole(from, to))

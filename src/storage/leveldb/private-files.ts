@@ -5,7 +5,7 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { chmod, lstat, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { closedMode } from '../../env/index.js'
+import { modeWithoutOthers } from '../../env/index.js'
 
 /** Recognises LevelDB's files, and those that a repair adds (store-check.ts). */
 export const isLevelFile = (name: string): boolean =>
@@ -54,7 +54,7 @@ export class PrivateFiles {
     const path = join(this.#directory, name)
     const found = await lstat(path).catch(ignore)
     // Skip symbolic links: they lead to the tables of a store that must not be changed (level-copy.ts).
-    const mode = found?.isFile() === true ? closedMode(found.mode) : undefined
+    const mode = found?.isFile() === true ? modeWithoutOthers(found.mode) : undefined
     if (mode !== undefined) await chmod(path, mode).catch(ignore)
   }
 }

@@ -56,7 +56,7 @@ export const visitRecords = (file: Uint8Array, visit: (record: LogRecord) => voi
     const next = at + HEAD_BYTES + length
     if (next > blockEnd) return blockEnd === file.length ? 'torn' : 'corrupt'
     if (type === FragmentType.none && length === 0) return isZero(file, at) ? 'torn' : 'corrupt'
-    if (unmasked(view.getUint32(at, true)) !== crc32c(file.subarray(at + 6, next))) return 'corrupt'
+    if (unmaskCrc(view.getUint32(at, true)) !== crc32c(file.subarray(at + 6, next))) return 'corrupt'
 
     const isStart = type === FragmentType.whole || type === FragmentType.first
     if (type > FragmentType.last || isStart !== (open === undefined)) return 'corrupt'
@@ -91,7 +91,7 @@ export const fileOfRecord = (record: Uint8Array): Uint8Array => {
 const MASK_DELTA = 0xa282ead8
 
 /** Recovers a CRC from its stored form. LevelDB masks CRCs, because it also checksums data that contains CRCs. */
-export const unmasked = (masked: number): number => {
+export const unmaskCrc = (masked: number): number => {
   const turned = (masked - MASK_DELTA) >>> 0
   return ((turned >>> 17) | (turned << 15)) >>> 0
 }

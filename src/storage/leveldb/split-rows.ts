@@ -17,7 +17,7 @@ import { join, resolve } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { errorText, keyOf } from '../../base/index.js'
 import { isDiskFull } from '../../env/index.js'
-import { copyWhole, fileStem, lendTable, manifestIn, syncDirectory } from './level-files.js'
+import { copyWhole, fileStem, linkOrCopyTable, manifestIn, syncDirectory } from './level-files.js'
 import { manifestWithOneLevel, readManifest, type StoreFiles, type Table } from './manifest.js'
 
 /** Work directory of the repair. Opening a store deletes it, so it has a name that no operator would choose. */
@@ -65,7 +65,7 @@ export const removeCopy = (directory: string): Promise<void> =>
  * Replaces the tables and logs of a closed store, whose MANIFEST lists `files`.
  * @throws NoRoomForCopy
  */
-export async function rejoinRows(directory: string, files: StoreFiles): Promise<void> {
+export async function repairSplitRows(directory: string, files: StoreFiles): Promise<void> {
   const copy = join(directory, COPY_DIRECTORY)
   const current = await manifestIn(directory)
   const neededBytes = await bytesForCopy(directory, files)
@@ -75,7 +75,7 @@ export async function rejoinRows(directory: string, files: StoreFiles): Promise<
       const [from, to] = [resolve(directory, name), join(copy, name)]
       // Link only the tables in the MANIFEST. Others are left from a crash: LevelDB may reuse their numbers, and would
       // then write through the link.
-      if (files.tables.some(({ number }) => isTable(name, number))) await lendTable(from, to)
+      if (files.tables.some(({ number }) => isTable(name, number))) await linkOrCopyTable(from, to)
       else if (LOG.test(name)) await copyWhole(from, to)
     }
     await writeFile(join(copy, current), manifestWithOneLevel(files))

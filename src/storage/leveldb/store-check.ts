@@ -15,7 +15,7 @@ import { MalformedFile } from './byte-reader.js'
 import { fileStem, syncDirectory, writeDurably } from './level-files.js'
 import { readManifest, type StoreFiles } from './manifest.js'
 import { type LogRecord, readRecordLog } from './record-log.js'
-import { hasSplitRow, rejoinRows } from './split-rows.js'
+import { hasSplitRow, repairSplitRows } from './split-rows.js'
 import { checkTable } from './table-file.js'
 
 /** A repair of a store's files. Repairing LevelDB's log drops batches, and so returns the store to an earlier state. */
@@ -28,7 +28,7 @@ export interface StoreRepair {
 }
 
 /** Thrown when the LevelDB log that the MANIFEST names is missing. The tables are sound, but hold an earlier state. */
-export class JournalMissing extends StoreFileCorrupt {}
+export class LevelLogMissing extends StoreFileCorrupt {}
 
 const BROKEN = '.broken'
 const CURRENT = 'CURRENT'
@@ -50,7 +50,7 @@ export const checkStore = async (directory: string, mayLoseJournal = false): Pro
   repairs.push(...(await checkLogs(directory, names, files, mayLoseJournal)))
   if (hasSplitRow(files.tables)) {
     const reason = 'two tables share a key, so a deleted row could return; copying the tables'
-    repairs.push({ path: join(directory, manifest), reason, apply: () => rejoinRows(directory, files) })
+    repairs.push({ path: join(directory, manifest), reason, apply: () => repairSplitRows(directory, files) })
   }
   return repairs
 }
@@ -158,7 +158,7 @@ const checkLogs = async (
     .map(({ name }) => join(directory, name))
   const first = join(directory, `${fileStem(logNumber)}.log`)
   if (logNumber > 0 && !logs.includes(first)) {
-    if (!mayLoseJournal) throw new JournalMissing(first, 'missing')
+    if (!mayLoseJournal) throw new LevelLogMissing(first, 'missing')
     return [{ path: first, reason: 'missing', apply: () => cutLogs(directory, first, undefined, logs) }]
   }
   let sequence: number | undefined

@@ -11,7 +11,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { ByteReader, MalformedFile } from './byte-reader.js'
-import { unmasked } from './record-log.js'
+import { unmaskCrc } from './record-log.js'
 import { uncompress } from './snappy.js'
 
 const FOOTER_BYTES = 48
@@ -36,7 +36,7 @@ export const checkTable = (file: Uint8Array): void => {
   const block = ({ offset, size }: BlockHandle): Uint8Array => {
     const end = offset + size
     if (end + TRAILER_BYTES > footerStart) throw new MalformedFile(`corrupt handle of a block: ${offset}`)
-    if (unmasked(view.getUint32(end + 1, true)) !== crc32c(file.subarray(offset, end + 1)))
+    if (unmaskCrc(view.getUint32(end + 1, true)) !== crc32c(file.subarray(offset, end + 1)))
       throw new MalformedFile(`corrupt block at offset ${offset}`)
     return file.subarray(offset, end + 1)
   }

@@ -5,7 +5,7 @@ import { crc32c } from '@node-rs/crc32'
 import type { LogSnapshot } from '../../env/index.js'
 import { raftpb, snappb } from '../../proto/index.js'
 import { MalformedRecord } from '../format/errors.js'
-import { confStateMessage, lenient } from '../format/messages.js'
+import { confStateMessage, rethrowAsMalformedRecord } from '../format/messages.js'
 
 /** Encodes the content of a `.snap` file into a new buffer. */
 export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): Uint8Array => {
@@ -26,7 +26,7 @@ export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): U
  * @throws MalformedRecord for a file that is empty, cut, or fails its checksum (a checksum of zero counts as none).
  */
 export const decodeSnapFile = (bytes: Uint8Array): LogSnapshot =>
-  lenient(() => {
+  rethrowAsMalformedRecord(() => {
     const { crc, data: body } = snappb.SnapshotCodec.decode(bytes, 0, bytes.length)
     if (body.length === 0 || crc === 0) throw new MalformedRecord('empty snapshot')
     if (crc32c(body) !== crc) throw new MalformedRecord('snapshot CRC mismatch')

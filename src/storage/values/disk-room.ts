@@ -12,7 +12,7 @@ export class NoRoom extends Error {
   }
 }
 
-export interface Room {
+export interface UpkeepSpace {
   readonly freeBytes: number
   /** Bytes of rows that the next step may write. */
   readonly stepBytes: number
@@ -20,7 +20,7 @@ export interface Room {
   readonly isTight: boolean
 }
 
-export class UpkeepRoom {
+export class UpkeepSpaceMeter {
   readonly #directory: string
   readonly #fileBytes: number
   readonly #freeBytes: () => Promise<number>
@@ -31,24 +31,24 @@ export class UpkeepRoom {
     this.#freeBytes = freeBytes
   }
 
-  async measure(): Promise<Room> {
+  async measure(): Promise<UpkeepSpace> {
     const freeBytes = Math.max(0, await this.#freeBytes())
     const stepBytes = Math.floor(freeBytes / growth)
     return { freeBytes, stepBytes, isTight: stepBytes < this.#fileBytes }
   }
 
   /** @throws NoRoom unless a step may write `bytes` of rows */
-  mustFitStep(room: Room, bytes: number): void {
+  mustFitStep(room: UpkeepSpace, bytes: number): void {
     this.mustFit(room, bytes * growth)
   }
 
   /** @throws NoRoom unless `bytes` of files fit */
-  mustFit(room: Room, bytes: number): void {
+  mustFit(room: UpkeepSpace, bytes: number): void {
     if (this.fits(room, bytes)) return
     throw this.refusal(`the next step needs ${Math.ceil(bytes)} bytes, and ${room.freeBytes} are free`)
   }
 
-  fits({ freeBytes }: Room, bytes: number): boolean {
+  fits({ freeBytes }: UpkeepSpace, bytes: number): boolean {
     return freeBytes >= bytes
   }
 

@@ -14,19 +14,19 @@ import {
   type Logger,
   type NeededFile,
   type StoreFileCorrupt,
-  type TakeBytes,
+  type BufferAllocator,
   neededFilesOf,
 } from '../../env/index.js'
 import type { ReopeningOptions } from '../leveldb/index.js'
-import { UpkeepRoom } from './disk-room.js'
+import { UpkeepSpaceMeter } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
-import { HEAD_BYTES, type HintOf } from './file-format.js'
-import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
+import { HEAD_BYTES, type HintExtractor } from './file-format.js'
+import { detectStoreFormat, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { withFullSync } from './full-sync.js'
 import { ValueView } from './locators.js'
 import type { KeyRenewal } from './renewal.js'
-import { SyncPace } from './sync-pace.js'
-import { Upkeep } from './upkeep.js'
+import { IncrementalSyncer } from './sync-pace.js'
+import { ValueFileUpkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog } from './value-log.js'
 
@@ -47,7 +47,7 @@ export interface DiskStoreOptions extends ReopeningOptions {
   readonly fs: FileSystem
   readonly clock: Clock
   readonly logger: Logger
-  readonly hintOf: HintOf
+  readonly hintOf: HintExtractor
   /**
    * Called when a value of the open store is found corrupt; the next attempt to open it then throws `StoreFileCorrupt`.
    * Setting this option also enables the background check of all values.
@@ -75,9 +75,9 @@ export class DiskStore implements Backend {
   readonly #catalogue: Backend
   readonly #options: DiskStoreOptions
   readonly #directory: string
-  readonly #room: UpkeepRoom
+  readonly #room: UpkeepSpaceMeter
   readonly #log: ValueLog
-  readonly #upkeep: Upkeep
+  readonly #upkeep: ValueFileUpkeep
   readonly #fetches: FetchQueue
   readonly #views = new Set<ValueView>()
   #stage: 'opening' | 'open' | 'corrupt' | 'closed' = 'opening'
@@ -89,11 +89,17 @@ export class DiskStore implements Backend {
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
-    this.#room = new UpkeepRoom(directory, fileBytes, freeBytes)
+    this.#room = new UpkeepSpaceMeter(directory, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(clock, () => this.#upkeep.noteReleased())
-    const pace = new SyncPace(clock)
+    const pace = new IncrementalSyncer(clock)
     this.#log = new ValueLog(catalogue, { fs, pace, logger, hintOf, directory, onCorruption }, fileBytes)
-    this.#upkeep = new Upkeep(this.#log, { clock, logger, renewal, room: this.#room, deadBytesMin: fileBytes / 16 })
+    this.#upkeep = new ValueFileUpkeep(this.#log, {
+      clock,
+      logger,
+      renewal,
+      room: this.#room,
+      deadBytesMin: fileBytes / 16,
+    })
   }
 
   /**
@@ -108,7 +114,7 @@ export class DiskStore implements Backend {
     try {
       // The last batch of a killed process may still be in the drive's cache.
       if (needsFullSync && !keepsFormat) await fs.syncDirectory(directory)
-      const { version, hasOldRows } = await formatOf(catalogue, directory)
+      const { version, hasOldRows } = await detectStoreFormat(catalogue, directory)
       if (version === 1 && keepsFormat) return await readFormat1(catalogue)
       await store.#log.open(onProgress)
       if (hasOldRows && !keepsFormat) {
@@ -167,7 +173,7 @@ export class DiskStore implements Backend {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes = SLICE_BYTES,
-    take?: TakeBytes,
+    take?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice> {
     if (bucket !== 'key') return this.#catalogue.scan(bucket, lo, hi, sliceBytes)

@@ -2,7 +2,7 @@
 //
 //   NNNNNNNN.val   records without gaps
 //     size  content
-//     4     CRC-32C of the rest of the record, continued from `seedOf` the record's position
+//     4     CRC-32C of the rest of the record, continued from `checksumSeedAt` the record's position
 //     2     bytes of the key
 //     4     bytes of the value
 //           key, value
@@ -36,7 +36,7 @@ export interface Row {
 }
 
 /** Returns a row's hint: the part that a start needs to rebuild the key index. The result is owned. */
-export type HintOf = (row: Row) => Uint8Array
+export type HintExtractor = (row: Row) => Uint8Array
 
 /** The committed extent of a value file and its index. */
 export interface FileExtent {
@@ -53,7 +53,8 @@ export const bufferOf = (bytes: Uint8Array): Buffer =>
 /**
  * Returns the checksum seed for a position, so that a record that the disk wrote to the wrong place fails its check.
  */
-export const seedOf = (fileNumber: number, offset: number): number => (Math.imul(fileNumber, 0x9e3779b1) ^ offset) >>> 0
+export const checksumSeedAt = (fileNumber: number, offset: number): number =>
+  (Math.imul(fileNumber, 0x9e3779b1) ^ offset) >>> 0
 
 export const recordBytesOf = ({ key, value }: Row): number => HEAD_BYTES + key.length + value.length
 
@@ -61,7 +62,8 @@ export const recordBytesOf = ({ key, value }: Row): number => HEAD_BYTES + key.l
 export const keyEnd = (bytes: Buffer, at: number): number => at + HEAD_BYTES + bytes.readUInt16BE(at + KEY_SIZE_AT)
 
 /** Returns the end of the record or entry at `at`, whose head must be in `bytes`. */
-export const endOf = (bytes: Buffer, at: number): number => keyEnd(bytes, at) + bytes.readUInt32BE(at + BODY_SIZE_AT)
+export const recordOrEntryEnd = (bytes: Buffer, at: number): number =>
+  keyEnd(bytes, at) + bytes.readUInt32BE(at + BODY_SIZE_AT)
 
 const putKeyAndBody = (target: Buffer, at: number, key: Uint8Array, body: Uint8Array): number => {
   target.writeUInt16BE(key.length, at + KEY_SIZE_AT)
@@ -94,7 +96,7 @@ export const putRecordHead = (target: Buffer, row: Row, seed: number): number =>
 
 /** Returns views into the record `bytes[at, end)`; undefined when it is corrupt or cut short. */
 export const readRecord = (bytes: Buffer, at: number, end: number, seed: number): Row | undefined => {
-  if (end > bytes.length || end - at < HEAD_BYTES || endOf(bytes, at) !== end) return undefined
+  if (end > bytes.length || end - at < HEAD_BYTES || recordOrEntryEnd(bytes, at) !== end) return undefined
   if (bytes.readUInt32BE(at) !== crc32c(bytes.subarray(at + KEY_SIZE_AT, end), seed)) return undefined
   const valueStart = keyEnd(bytes, at)
   return { key: bytes.subarray(at + HEAD_BYTES, valueStart), value: bytes.subarray(valueStart, end) }

@@ -8,22 +8,22 @@
 import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.js'
 import { ByteReader } from '../leveldb/byte-reader.js'
-import { bufferOf, type HintOf, type Row } from './file-format.js'
-import { FILE_ROWS, FORMAT_VERSION, type ValueLog, VERSION_KEY } from './value-log.js'
+import { bufferOf, type HintExtractor, type Row } from './file-format.js'
+import { FILE_ROW_PREFIX, FORMAT_VERSION, type ValueLog, VERSION_KEY } from './value-log.js'
 
 const SLICE_BYTES = 8 * 1024 * 1024
 
 const isMetaRow = ({ key }: Row): boolean => key.length === 26 && key[17] === 0xff
 
 const oldRows = (catalogue: Backend, sliceBytes = SLICE_BYTES): AsyncIterable<BackendSlice> =>
-  catalogue.scan('key', EMPTY_BYTES, FILE_ROWS, sliceBytes)
+  catalogue.scan('key', EMPTY_BYTES, FILE_ROW_PREFIX, sliceBytes)
 
 /**
  * Returns the format of a store, and whether LevelDB holds rows of format 1: the store's, or those that an interrupted
  * upgrade has left.
  * @throws Error for the format of a later release
  */
-export async function formatOf(
+export async function detectStoreFormat(
   catalogue: Backend,
   directory: string,
 ): Promise<{ version: number; hasOldRows: boolean }> {
@@ -41,7 +41,7 @@ async function hasAny(slices: AsyncIterable<BackendSlice>): Promise<boolean> {
 /** Reads all rows, and returns the bucket `meta` and the amount of revisions. */
 export async function surveyFormat1(
   catalogue: Backend,
-  hintOf: HintOf,
+  hintOf: HintExtractor,
   onProgress: () => void,
 ): Promise<{ meta: Row[]; volume: { rows: number; valueBytes: number; hintBytes: number } }> {
   const volume = { rows: 0, valueBytes: 0, hintBytes: 0 }

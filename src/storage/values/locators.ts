@@ -2,9 +2,9 @@
 
 import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
-import type { BackendSlice, TakeBytes } from '../../env/index.js'
+import type { BackendSlice, BufferAllocator } from '../../env/index.js'
 import type { Row } from './file-format.js'
-import { PIECE_BYTES, type ValueFile } from './value-file.js'
+import { BYTES_PER_IO_CALL, type ValueFile } from './value-file.js'
 
 const BTree = sortedBtree.default
 type Tree = InstanceType<typeof BTree<Key, number>>
@@ -18,7 +18,7 @@ const END = '\u0100' as Key
 const STEP_ROWS = 1024
 const HINT_SLICE_BYTES = 128 * 1024
 /**
- * Groups of rows, of about `PIECE_BYTES`, that a scan reads concurrently. Few, as the WAL needs the same four threads.
+ * Groups of rows, of about `BYTES_PER_IO_CALL`, that a scan reads concurrently. Few, as the WAL needs the same four threads.
  */
 const PIECES_MAX = 2
 /** Most read calls for one group of rows (see `#pieces`). */
@@ -104,7 +104,7 @@ export class ValueView {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes: number,
-    take?: TakeBytes,
+    take?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncGenerator<BackendSlice> {
     const pieces = this.#pieces(
@@ -169,7 +169,7 @@ export class ValueView {
   }
 
   /**
-   * Yields the runs that hold the next rows, about `PIECE_BYTES` at a time. After a compaction, neighbouring rows
+   * Yields the runs that hold the next rows, about `BYTES_PER_IO_CALL` at a time. After a compaction, neighbouring rows
    * alternate between an old file and a new one, and each of the two still needs only one read.
    */
   *#pieces(steps: Iterable<readonly Locator[]>): Generator<Run[], void> {
@@ -180,7 +180,7 @@ export class ValueView {
         let run = runs.findLast((each) => each.file === file)
         if (run !== undefined && !file.continues(run.records, record)) run = undefined
         bytes += file.offsetOf(record + 1) - file.offsetOf(run === undefined ? record : run.records.at(-1)! + 1)
-        if (rows > 0 && (bytes > PIECE_BYTES || (run === undefined && runs.length === RUNS_MAX))) {
+        if (rows > 0 && (bytes > BYTES_PER_IO_CALL || (run === undefined && runs.length === RUNS_MAX))) {
           yield runs
           ;[runs, run, rows, bytes] = [[], undefined, 0, file.bytesOf(record)]
         }
@@ -203,7 +203,7 @@ export class ValueView {
 }
 
 /** Reads one run after the other, and returns their rows in key order. */
-async function readPiece(runs: readonly Run[], take?: TakeBytes): Promise<Row[]> {
+async function readPiece(runs: readonly Run[], take?: BufferAllocator): Promise<Row[]> {
   const rows = new Array<Row>(runs.reduce((sum, { records }) => sum + records.length, 0))
   for (const { file, records, places } of runs)
     for (const [i, row] of (await file.read(records, take)).entries()) rows[places[i]!] = row

@@ -1,6 +1,6 @@
 // Opens a store on disk, plain or encrypted.
 
-import { type Backend, withoutKeyring } from '../../env/index.js'
+import { type Backend, missingKeyringError } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { ReopeningBackend } from '../leveldb/index.js'
 import { DiskStore, type DiskStoreOptions } from './disk-store.js'
@@ -19,5 +19,5 @@ export async function openDiskStore(directory: string, options: DiskStoreOptions
   const catalogue = await open(directory)
   if (catalogue.get('meta', SEALED_STORE_KEY) === undefined) return DiskStore.open(catalogue, directory, options)
   await catalogue.close()
-  throw withoutKeyring(directory)
+  throw missingKeyringError(directory)
 }

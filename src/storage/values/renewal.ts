@@ -4,7 +4,15 @@ import { equalBytes } from '../../base/index.js'
 import { type Bucket, StoreFileCorrupt, schedulerOf } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import type { Row } from './file-format.js'
-import { HINT, ROW_BYTES, type SealedRowsParts, STEP_BYTES, contextOf, join, split } from './sealed-rows.js'
+import {
+  HINT_SEAL_CONTEXT,
+  SEAL_ROW_COST_BYTES,
+  type SealedRowsParts,
+  STEP_BYTES,
+  rowSealContext,
+  joinLengthPrefixed,
+  splitLengthPrefixed,
+} from './sealed-rows.js'
 
 type KeyRenewalParts = Pick<SealedRowsParts, 'clock' | 'directory' | 'sealer'>
 
@@ -33,7 +41,7 @@ export class KeyRenewal {
     for (const row of rows) {
       const renewed = this.#renewRow(bucket, row)
       result.push(renewed)
-      if (renewed === row || (stepBytes += 2 * (ROW_BYTES + row.value.length)) < STEP_BYTES) continue
+      if (renewed === row || (stepBytes += 2 * (SEAL_ROW_COST_BYTES + row.value.length)) < STEP_BYTES) continue
       stepBytes = 0
       await schedulerOf(this.#parts.clock).pause('background')
     }
@@ -42,10 +50,13 @@ export class KeyRenewal {
 
   #renewRow(bucket: Bucket, row: Row): Row {
     const { key } = row
-    const [hint, value] = bucket === 'key' ? split(row.value) : [undefined, row.value]
+    const [hint, value] = bucket === 'key' ? splitLengthPrefixed(row.value) : [undefined, row.value]
     if (!this.isStale(value) || (bucket === 'meta' && equalBytes(key, SEALED_STORE_KEY))) return row
-    const sealed = this.#sealAgain(value, contextOf(bucket, key))
-    return { key, value: hint === undefined ? sealed : join(this.#sealAgain(hint, HINT), sealed) }
+    const sealed = this.#sealAgain(value, rowSealContext(bucket, key))
+    return {
+      key,
+      value: hint === undefined ? sealed : joinLengthPrefixed(this.#sealAgain(hint, HINT_SEAL_CONTEXT), sealed),
+    }
   }
 
   #sealAgain(sealed: Uint8Array, context: Uint8Array): Uint8Array {

@@ -8,13 +8,13 @@ import { crc32c } from '@node-rs/crc32'
 import {
   type FileExtent,
   HEAD_BYTES,
-  type HintOf,
+  type HintExtractor,
   type Row,
   encodeEntry,
-  endOf,
+  recordOrEntryEnd,
   keyEnd,
   readRecord,
-  seedOf,
+  checksumSeedAt,
 } from './file-format.js'
 
 /** Keys of records are revisions: 8 bytes, `_`, 8 bytes, and one more for a list of dead revisions. */
@@ -32,7 +32,7 @@ export interface FileBytes {
 }
 
 /** One record, or a gap of unknown records. */
-export interface SalvagedPiece {
+export interface SalvagedRecordOrGap {
   readonly start: number
   readonly end: number
   /** Range [first, end) of its record numbers. Undefined from the first gap on whose records cannot be counted. */
@@ -50,7 +50,7 @@ interface Part {
   readonly fromValues: Buffer | undefined
 }
 
-export function piecesOf(file: FileBytes, hintOf: HintOf): SalvagedPiece[] {
+export function salvageRecords(file: FileBytes, hintOf: HintExtractor): SalvagedRecordOrGap[] {
   const { extent, index } = file
   const isRight = (bytes: Buffer): boolean => bytes.length === extent?.indexBytes && crc32c(bytes) === extent.indexCrc
   const stored = index.subarray(0, extent?.indexBytes)
@@ -64,7 +64,7 @@ export function piecesOf(file: FileBytes, hintOf: HintOf): SalvagedPiece[] {
     if (isRight(guess)) return piecesOfIndex(guess)
   }
   let record: number | undefined = 0
-  return parts.map(({ start, end, isGap, fromIndex, fromValues }): SalvagedPiece => {
+  return parts.map(({ start, end, isGap, fromIndex, fromValues }): SalvagedRecordOrGap => {
     const entries = fromValues ?? fromIndex
     const first = record
     record = first === undefined || entries === undefined ? undefined : first + piecesOfIndex(entries).length
@@ -75,12 +75,12 @@ export function piecesOf(file: FileBytes, hintOf: HintOf): SalvagedPiece[] {
 
 const rowAt = (bytes: Buffer, at: number): Row => ({
   key: bytes.subarray(at + HEAD_BYTES, keyEnd(bytes, at)),
-  value: bytes.subarray(keyEnd(bytes, at), endOf(bytes, at)),
+  value: bytes.subarray(keyEnd(bytes, at), recordOrEntryEnd(bytes, at)),
 })
 
-function piecesOfIndex(index: Buffer): SalvagedPiece[] {
-  const pieces: SalvagedPiece[] = []
-  for (let at = 0, start = 0; at < index.length; at = endOf(index, at)) {
+function piecesOfIndex(index: Buffer): SalvagedRecordOrGap[] {
+  const pieces: SalvagedRecordOrGap[] = []
+  for (let at = 0, start = 0; at < index.length; at = recordOrEntryEnd(index, at)) {
     const end = start + index.readUInt32BE(at)
     pieces.push({ start, end, records: [pieces.length, pieces.length + 1], entry: rowAt(index, at) })
     start = end
@@ -88,15 +88,15 @@ function piecesOfIndex(index: Buffer): SalvagedPiece[] {
   return pieces
 }
 
-function partsOf({ number, values, index }: FileBytes, hintOf: HintOf): Part[] {
+function partsOf({ number, values, index }: FileBytes, hintOf: HintExtractor): Part[] {
   const recordAt = (at: number): Row | undefined =>
     values[at + SEPARATOR_AT] === SEPARATOR && KEY_BYTES.includes(keyEnd(values, at) - at - HEAD_BYTES)
-      ? readRecord(values, at, endOf(values, at), seedOf(number, at))
+      ? readRecord(values, at, recordOrEntryEnd(values, at), checksumSeedAt(number, at))
       : undefined
   const parts: Part[] = []
   for (let start = 0, indexAt = 0; start < values.length; start = parts.at(-1)!.end) {
     const row = recordAt(start)
-    let end = row === undefined ? start + 1 : endOf(values, start)
+    let end = row === undefined ? start + 1 : recordOrEntryEnd(values, start)
     if (row === undefined) while (end < values.length && recordAt(end) === undefined) end++
     const fromValues =
       row === undefined ? entriesOfCorrupt(values.subarray(start, end), hintOf) : encodeEntry(row, hintOf(row))
@@ -110,7 +110,7 @@ function partsOf({ number, values, index }: FileBytes, hintOf: HintOf): Part[] {
 /** Returns the leading entries of `index` whose records add up to exactly `recordBytes`; undefined if none do. */
 function entriesFor(index: Buffer, recordBytes: number): Buffer | undefined {
   let [at, left] = [0, recordBytes]
-  for (; left > 0 && at + HEAD_BYTES <= index.length; at = endOf(index, at)) {
+  for (; left > 0 && at + HEAD_BYTES <= index.length; at = recordOrEntryEnd(index, at)) {
     if (!KEY_BYTES.includes(keyEnd(index, at) - at - HEAD_BYTES)) return undefined
     left -= index.readUInt32BE(at)
   }
@@ -118,12 +118,12 @@ function entriesFor(index: Buffer, recordBytes: number): Buffer | undefined {
 }
 
 /** Builds index entries from corrupt records, ignoring their checksums. Undefined if they cannot be parsed. */
-function entriesOfCorrupt(records: Buffer, hintOf: HintOf): Buffer | undefined {
+function entriesOfCorrupt(records: Buffer, hintOf: HintExtractor): Buffer | undefined {
   const entries: Buffer[] = []
   try {
-    for (let at = 0; at < records.length; at = endOf(records, at)) {
+    for (let at = 0; at < records.length; at = recordOrEntryEnd(records, at)) {
       const row = rowAt(records, at)
-      if (endOf(records, at) > records.length || !KEY_BYTES.includes(row.key.length)) return undefined
+      if (recordOrEntryEnd(records, at) > records.length || !KEY_BYTES.includes(row.key.length)) return undefined
       entries.push(encodeEntry(row, hintOf(row)))
     }
   } catch {

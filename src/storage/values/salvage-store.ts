@@ -14,13 +14,13 @@ import {
   putRecord,
   readRecord,
   recordBytesOf,
-  seedOf,
+  checksumSeedAt,
 } from './file-format.js'
-import { formatOf, readFormat1 } from './format-1.js'
-import { type SalvagedPiece, piecesOf } from './salvage-file.js'
+import { detectStoreFormat, readFormat1 } from './format-1.js'
+import { type SalvagedRecordOrGap, salvageRecords } from './salvage-file.js'
 import { SealedRows, sealedHintOf } from './sealed-rows.js'
-import { PIECE_BYTES, fileNumberOf } from './value-file.js'
-import { FILE_ROWS, VERSION_KEY } from './value-log.js'
+import { BYTES_PER_IO_CALL, fileNumberOf } from './value-file.js'
+import { FILE_ROW_PREFIX, VERSION_KEY } from './value-log.js'
 
 /** Size of a disk block. A read that fails is retried block by block, to save the readable ones. */
 const BLOCK_BYTES = 4096
@@ -101,7 +101,7 @@ export class SalvagedStore {
       return new SalvagedStore(directory, options, error as Error)
     }
     try {
-      const { version } = await formatOf(catalogue, directory)
+      const { version } = await detectStoreFormat(catalogue, directory)
       if (version === 1) return new SalvagedStore(directory, options, await readFormat1(catalogue), true)
       const hasValues = (await options.fs.list(directory)).some((name) => name.endsWith('.val'))
       if (!hasValues || catalogue.get('key', VERSION_KEY) !== undefined)
@@ -137,7 +137,7 @@ export class SalvagedStore {
       }
       return files
     }
-    for await (const slice of this.#catalogue.scan('key', FILE_ROWS, VERSION_KEY)) {
+    for await (const slice of this.#catalogue.scan('key', FILE_ROW_PREFIX, VERSION_KEY)) {
       for (const { key, value } of slice)
         files.push({ number: bufferOf(key).readUIntBE(1, 6), ...decodeFileRow(value) })
     }
@@ -154,11 +154,11 @@ export class SalvagedStore {
     const areDead = ([lo, hi]: readonly [number, number]): boolean =>
       Array.from({ length: hi - lo }, (_, i) => lo + i).every(isDead)
     const hintOf = this.#isSealed ? sealedHintOf : this.#options.hintOf
-    for (const piece of piecesOf({ number, values, index, extent }, hintOf)) {
+    for (const piece of salvageRecords({ number, values, index, extent }, hintOf)) {
       const { start, end, records } = piece
       if (records !== undefined && areDead(records)) continue
       const where = file === undefined ? `${stem}.val: missing` : `${stem}.val: ${end - start} bytes at offset ${start}`
-      const seed = seedOf(number, start)
+      const seed = checksumSeedAt(number, start)
       const isDoubtful = records === undefined || extent === undefined
       const row = readRecord(values, start, end, seed)
       const value = row && this.#valueOf(row, isDoubtful)
@@ -175,7 +175,12 @@ export class SalvagedStore {
   #reader(file: FileHandle, stem: string, number: number, start: number, end: number): () => Uint8Array {
     return () => {
       const bytes = Buffer.allocUnsafe(end - start)
-      const row = readRecord(bytes.subarray(0, file.readNow(bytes, start)), 0, bytes.length, seedOf(number, start))
+      const row = readRecord(
+        bytes.subarray(0, file.readNow(bytes, start)),
+        0,
+        bytes.length,
+        checksumSeedAt(number, start),
+      )
       const value = row && this.#valueOf(row, false)
       if (value === undefined)
         throw new StoreFileCorrupt(`${stem}.val`, `the record at offset ${start} has just changed`)
@@ -183,7 +188,12 @@ export class SalvagedStore {
     }
   }
 
-  async #corrupt({ entry }: SalvagedPiece, where: string, record: Buffer | undefined, seed: number): Promise<FoundRow> {
+  async #corrupt(
+    { entry }: SalvagedRecordOrGap,
+    where: string,
+    record: Buffer | undefined,
+    seed: number,
+  ): Promise<FoundRow> {
     const hint = entry && (await this.#hintOf(entry))
     if (entry === undefined || hint === undefined) return { kind: 'unknown', where }
     const key = copyBytes(entry.key)
@@ -248,7 +258,7 @@ const testOf =
 
 async function* rowsOfFormat1(store: Backend): AsyncGenerator<FoundRow> {
   const reader = (key: Uint8Array) => (): Uint8Array => store.get('key', key)!
-  for await (const slice of store.scan('key', EMPTY_BYTES, FILE_ROWS)) {
+  for await (const slice of store.scan('key', EMPTY_BYTES, FILE_ROW_PREFIX)) {
     for (const { key: borrowed, value } of slice) {
       const key = copyBytes(borrowed)
       yield { kind: 'intact', key, value, read: reader(key), isDoubtful: false }
@@ -270,6 +280,6 @@ async function readAll(file: FileHandle | undefined, sizeBytes: number | undefin
       }
     }
   }
-  if (file !== undefined) await fill(0, bytes.length, PIECE_BYTES)
+  if (file !== undefined) await fill(0, bytes.length, BYTES_PER_IO_CALL)
   return bytes
 }

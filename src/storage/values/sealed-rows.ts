@@ -24,19 +24,19 @@ import {
   type RowSource,
   type Sealer,
   StoreFileCorrupt,
-  type TakeBytes,
+  type BufferAllocator,
   fetchRow,
   schedulerOf,
 } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { type HintOf, type Row, bufferOf } from './file-format.js'
+import { type HintExtractor, type Row, bufferOf } from './file-format.js'
 
 const SIZE_BYTES = 4
 /** Authenticated context of a sealed hint. Part of the disk format. */
-export const HINT = Buffer.from('outline')
-/** Bytes that are sealed without a pause: about a millisecond. A row costs as much as `ROW_BYTES` on top of its size. */
+export const HINT_SEAL_CONTEXT = Buffer.from('outline')
+/** Bytes that are sealed without a pause: about a millisecond. A row costs as much as `SEAL_ROW_COST_BYTES` on top of its size. */
 export const STEP_BYTES = 1024 * 1024
-export const ROW_BYTES = 16 * 1024
+export const SEAL_ROW_COST_BYTES = 16 * 1024
 
 export interface SealedRowsParts {
   readonly directory: string
@@ -44,12 +44,12 @@ export interface SealedRowsParts {
   /** Key of the HMAC that hides the names of users and roles. */
   readonly namesKey: Uint8Array
   readonly clock: Clock
-  readonly hintOf: HintOf
+  readonly hintOf: HintExtractor
   readonly onCorruption?: ((error: StoreFileCorrupt) => void) | undefined
 }
 
 /** Extracts the encrypted hint from a stored row. The underlying `DiskStore` puts it into its index. */
-export const sealedHintOf: HintOf = ({ value }) => Buffer.from(split(value)[0])
+export const sealedHintOf: HintExtractor = ({ value }) => Buffer.from(splitLengthPrefixed(value)[0])
 
 export class SealedRows implements Backend {
   readonly #store: Backend
@@ -82,7 +82,7 @@ export class SealedRows implements Backend {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes?: number,
-    _take?: TakeBytes,
+    _take?: BufferAllocator,
     wanted?: readonly Uint8Array[],
   ): AsyncIterable<BackendSlice> {
     if (hasNames(bucket)) return this.#scan(this.#store, bucket, lo, hi, sliceBytes)
@@ -150,7 +150,7 @@ export class SealedRows implements Backend {
     let stepBytes = 0
     for (const row of rows) {
       sealed.push(this.#sealRow(row))
-      if (row.value === undefined || (stepBytes += ROW_BYTES + row.value.length) < STEP_BYTES) continue
+      if (row.value === undefined || (stepBytes += SEAL_ROW_COST_BYTES + row.value.length) < STEP_BYTES) continue
       stepBytes = 0
       await schedulerOf(this.#parts.clock).pause('request')
     }
@@ -179,26 +179,28 @@ export class SealedRows implements Backend {
   }
 
   async *#openHints(slices: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<readonly Uint8Array[]> {
-    for await (const slice of slices) yield slice.map((hint) => this.#open(hint, HINT))
+    for await (const slice of slices) yield slice.map((hint) => this.#open(hint, HINT_SEAL_CONTEXT))
   }
 
   #storedKey(bucket: Bucket, key: Uint8Array): Uint8Array {
-    return hasNames(bucket) ? createHmac('sha256', this.#parts.namesKey).update(contextOf(bucket, key)).digest() : key
+    return hasNames(bucket)
+      ? createHmac('sha256', this.#parts.namesKey).update(rowSealContext(bucket, key)).digest()
+      : key
   }
 
   #sealRow({ bucket, key: name, value }: BackendRow): BackendRow {
     const { sealer, hintOf } = this.#parts
     const key = this.#storedKey(bucket, name)
     if (value === undefined) return { bucket, key, value }
-    const sealed = sealer.seal(hasNames(bucket) ? join(name, value) : value, contextOf(bucket, key))
+    const sealed = sealer.seal(hasNames(bucket) ? joinLengthPrefixed(name, value) : value, rowSealContext(bucket, key))
     if (bucket !== 'key') return { bucket, key, value: sealed }
-    return { bucket, key, value: join(sealer.seal(hintOf({ key, value }), HINT), sealed) }
+    return { bucket, key, value: joinLengthPrefixed(sealer.seal(hintOf({ key, value }), HINT_SEAL_CONTEXT), sealed) }
   }
 
   #openRow(bucket: Bucket, { key, value }: Row): Row {
-    const plain = this.#open(bucket === 'key' ? split(value)[1] : value, contextOf(bucket, key))
+    const plain = this.#open(bucket === 'key' ? splitLengthPrefixed(value)[1] : value, rowSealContext(bucket, key))
     if (!hasNames(bucket)) return { key, value: plain }
-    const [name, rest] = split(plain)
+    const [name, rest] = splitLengthPrefixed(plain)
     return { key: name, value: rest }
   }
 
@@ -214,16 +216,16 @@ export class SealedRows implements Backend {
 
 const hasNames = (bucket: Bucket): boolean => bucket === 'authUsers' || bucket === 'authRoles'
 
-export const contextOf = (bucket: Bucket, key: Uint8Array): Uint8Array =>
+export const rowSealContext = (bucket: Bucket, key: Uint8Array): Uint8Array =>
   concatBytes([Buffer.from(`row ${bucket} `), key])
 
-export function join(first: Uint8Array, second: Uint8Array): Uint8Array {
+export function joinLengthPrefixed(first: Uint8Array, second: Uint8Array): Uint8Array {
   const size = Buffer.allocUnsafe(SIZE_BYTES)
   size.writeUInt32BE(first.length)
   return concatBytes([size, first, second])
 }
 
-export function split(bytes: Uint8Array): [Uint8Array, Uint8Array] {
+export function splitLengthPrefixed(bytes: Uint8Array): [Uint8Array, Uint8Array] {
   const end = SIZE_BYTES + (bytes.length < SIZE_BYTES ? 0 : bufferOf(bytes).readUInt32BE())
   return [bytes.subarray(SIZE_BYTES, end), bytes.subarray(end)]
 }

@@ -4,13 +4,13 @@ import { EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type { Backend, FileSystem } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import type { DiskStoreOptions } from './disk-store.js'
-import { HEAD_BYTES, type Row, bufferOf, endOf } from './file-format.js'
-import { formatOf, surveyFormat1 } from './format-1.js'
+import { HEAD_BYTES, type Row, bufferOf, recordOrEntryEnd } from './file-format.js'
+import { detectStoreFormat, surveyFormat1 } from './format-1.js'
 import { openCatalogue } from './open-store.js'
 import { SealedRows } from './sealed-rows.js'
 
 /** Number and size of the rows of revisions in a store or an etcd database, for estimating a new store's size. */
-export interface StoreVolume {
+export interface StoreRowTotals {
   readonly rows: number
   readonly valueBytes: number
   readonly hintBytes: number
@@ -23,10 +23,10 @@ export interface StoreSurvey {
   /** Reads a row of the bucket `meta`. An encrypted store shows none without its keys. */
   readonly meta: (key: Uint8Array) => Uint8Array | undefined
   /** Revisions that an upgrade or the encryption has to copy; none if neither is due. */
-  readonly volume: StoreVolume
+  readonly volume: StoreRowTotals
 }
 
-export const NO_VOLUME: StoreVolume = { rows: 0, valueBytes: 0, hintBytes: 0 }
+export const NO_ROW_TOTALS: StoreRowTotals = { rows: 0, valueBytes: 0, hintBytes: 0 }
 
 /** Bytes beside a row's value and hint: the heads and keys of its record and its index entry. */
 const ROW_BYTES = 2 * (HEAD_BYTES + 17)
@@ -34,7 +34,7 @@ const ROW_BYTES = 2 * (HEAD_BYTES + 17)
 const SEALING_BYTES = 170
 
 /** Returns the size of the value files and indexes for a volume. */
-export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreVolume, isSealed: boolean): number =>
+export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreRowTotals, isSealed: boolean): number =>
   rows * ROW_BYTES + valueBytes + hintBytes + (isSealed ? rows * SEALING_BYTES + hintBytes : 0)
 
 /**
@@ -46,8 +46,8 @@ export async function surveyStore(directory: string, options: DiskStoreOptions):
   const catalogue = await openCatalogue(directory, options)
   try {
     const isSealed = catalogue.get('meta', SEALED_STORE_KEY) !== undefined
-    const { version, hasOldRows } = await formatOf(catalogue, directory)
-    const found = (rows: readonly Row[], volume: StoreVolume): StoreSurvey => ({
+    const { version, hasOldRows } = await detectStoreFormat(catalogue, directory)
+    const found = (rows: readonly Row[], volume: StoreRowTotals): StoreSurvey => ({
       needsUpgrade: hasOldRows,
       isSealed,
       meta: (key) => rows.find((row) => equalBytes(row.key, key))?.value,
@@ -59,11 +59,11 @@ export async function surveyStore(directory: string, options: DiskStoreOptions):
     }
     const { sealer } = fs
     if (!isSealed)
-      return found(await metaOf(catalogue), sealer === undefined ? NO_VOLUME : await volumeOf(fs, directory))
-    if (sealer === undefined) return found([], NO_VOLUME)
+      return found(await metaOf(catalogue), sealer === undefined ? NO_ROW_TOTALS : await volumeOf(fs, directory))
+    if (sealer === undefined) return found([], NO_ROW_TOTALS)
     // `namesKey` is needed only for users and roles, not for the bucket `meta`.
     const parts = { directory, sealer, namesKey: EMPTY_BYTES, clock: options.clock, hintOf }
-    return found(await metaOf(new SealedRows(catalogue, parts)), NO_VOLUME)
+    return found(await metaOf(new SealedRows(catalogue, parts)), NO_ROW_TOTALS)
   } finally {
     await catalogue.close()
   }
@@ -76,7 +76,7 @@ async function metaOf(backend: Backend): Promise<Row[]> {
 }
 
 /** Estimates a store's volume from the sizes and indexes of its value files. Includes dead records. */
-async function volumeOf(fs: FileSystem, directory: string): Promise<StoreVolume> {
+async function volumeOf(fs: FileSystem, directory: string): Promise<StoreRowTotals> {
   let [rows, valueBytes, hintBytes] = [0, 0, 0]
   for (const name of await fs.list(directory)) {
     if (!name.endsWith('.val')) continue
@@ -85,7 +85,7 @@ async function volumeOf(fs: FileSystem, directory: string): Promise<StoreVolume>
     const path = `${directory}/${name.replace(/val$/, 'idx')}`
     const index = bufferOf((await fs.exists(path)) ? await fs.readFile(path) : EMPTY_BYTES)
     hintBytes += index.length
-    for (let at = 0; at + HEAD_BYTES <= index.length; at = endOf(index, at)) rows++
+    for (let at = 0; at + HEAD_BYTES <= index.length; at = recordOrEntryEnd(index, at)) rows++
   }
   return { rows, valueBytes, hintBytes }
 }

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { SyncPace } from './sync-pace.js'
+import { IncrementalSyncer } from './sync-pace.js'
 
 const MB = 1e6
 const BATCH_BYTES = 24 * MB
@@ -18,7 +18,7 @@ const DISKS = {
 /** Syncs a small batch, and returns a function that writes large ones for 10 s. */
 async function startedOn(disk: Disk) {
   let [nowMs, unsynced, partBytesMax] = [0, 1, 0]
-  const pace = new SyncPace({ monotonicMs: () => nowMs })
+  const pace = new IncrementalSyncer({ monotonicMs: () => nowMs })
   const file = {
     write: async ({ length }: Uint8Array) => (unsynced += length),
     syncData: async () => {

@@ -30,7 +30,7 @@ const FLUSH_SHARE_MIN = 3 / 4
 /** A slow probe is repeated, because it may only have waited for a WAL write. */
 const PROBES_MAX = 2
 
-export class SyncPace {
+export class IncrementalSyncer {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #partBytes = 0
   #shortestMs = Infinity

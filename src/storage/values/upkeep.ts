@@ -11,14 +11,14 @@
 
 import { EMPTY_BYTES, SerialQueue, poison } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
-import type { UpkeepRoom, Room } from './disk-room.js'
+import type { UpkeepSpaceMeter, UpkeepSpace } from './disk-room.js'
 import type { KeyRenewal } from './renewal.js'
-import { PIECE_BYTES, type ValueFile } from './value-file.js'
-import type { Moved, ValueLog } from './value-log.js'
+import { BYTES_PER_IO_CALL, type ValueFile } from './value-file.js'
+import type { MovedRow, ValueLog } from './value-log.js'
 
 /** Bounds of the bytes that one batch moves. Within them, it moves twice what writers added since the last move. */
-const MOVE_BYTES_MIN = 2 * PIECE_BYTES
-const MOVE_BYTES_MAX = 32 * PIECE_BYTES
+const MOVE_BYTES_MIN = 2 * BYTES_PER_IO_CALL
+const MOVE_BYTES_MAX = 32 * BYTES_PER_IO_CALL
 /** Number of concurrent reads of a move, and of concurrent removals of files. */
 const PARALLEL = 2
 /**
@@ -49,11 +49,11 @@ export interface UpkeepParts {
   readonly logger: Logger
   /** Dead bytes below which a file with live records is left alone, except by a defragmentation. */
   readonly deadBytesMin: number
-  readonly room: UpkeepRoom
+  readonly room: UpkeepSpaceMeter
   readonly renewal?: KeyRenewal | undefined
 }
 
-export class Upkeep {
+export class ValueFileUpkeep {
   readonly #log: ValueLog
   readonly #parts: UpkeepParts
   /** Files that have left the store, and wait for their last reader. */
@@ -273,7 +273,7 @@ export class Upkeep {
     if (this.#moveMemory.length < bytes) this.#moveMemory = Buffer.allocUnsafeSlow(Math.ceil(1.5 * bytes))
     let end = 0
     const take = (sizeBytes: number): Uint8Array => this.#moveMemory.subarray(end, (end += sizeBytes))
-    const moved: Moved[] = []
+    const moved: MovedRow[] = []
     for (const group of groups) {
       if (this.#isClosed) throw new Error('the store is closed')
       const read = async (records: number[]): Promise<void> => {
@@ -314,7 +314,7 @@ export class Upkeep {
    * Returns the space that upkeep may use. On a tight disk it first removes all dead files.
    * @throws NoRoom if readers keep a dead file open for too long
    */
-  async #measure(): Promise<Room> {
+  async #measure(): Promise<UpkeepSpace> {
     const { room } = this.#parts
     const now = await room.measure()
     if (!now.isTight) return now

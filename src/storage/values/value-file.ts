@@ -4,41 +4,47 @@
 // Invariant: no byte that a hard-linked copy of the store needs is cut off (disk-store.test.ts).
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type Key, errorCode, keyOf, keyOfRange } from '../../base/index.js'
-import { type FileHandle, type FileSystem, type Logger, StoreFileCorrupt, type TakeBytes } from '../../env/index.js'
+import { EMPTY_BYTES, type Key, errorCode, keyOf, keyFromByteRange } from '../../base/index.js'
+import {
+  type FileHandle,
+  type FileSystem,
+  type Logger,
+  StoreFileCorrupt,
+  type BufferAllocator,
+} from '../../env/index.js'
 import {
   bufferOf,
   decodeFileRow,
   encodeEntry,
   encodeFileRow,
-  endOf,
+  recordOrEntryEnd,
   entryBytesOf,
   type FileExtent,
   HEAD_BYTES,
   keyEnd,
   NO_EXTENT,
-  type HintOf,
+  type HintExtractor,
   putEntry,
   putRecord,
   putRecordHead,
   readRecord,
   recordBytesOf,
   type Row,
-  seedOf,
+  checksumSeedAt,
 } from './file-format.js'
-import type { SyncPace } from './sync-pace.js'
+import type { IncrementalSyncer } from './sync-pace.js'
 
 /** Bytes that are read, written or freed in one call: less than a millisecond of work. */
-export const PIECE_BYTES = 1024 * 1024
+export const BYTES_PER_IO_CALL = 1024 * 1024
 /** Dead bytes between two records up to which one read covers both. */
 const GAP_BYTES_MAX = 128 * 1024
 
 export interface ValueFileParts {
   readonly fs: FileSystem
-  readonly pace: SyncPace
+  readonly pace: IncrementalSyncer
   readonly logger: Logger
   readonly directory: string
-  readonly hintOf: HintOf
+  readonly hintOf: HintExtractor
   /** Called before a read throws `error`. */
   readonly onCorruption: (file: ValueFile, error: StoreFileCorrupt) => void
 }
@@ -216,7 +222,7 @@ export class ValueFile {
   continues(records: readonly number[], next: number): boolean {
     const offsets = this.#offsets
     const gapBytes = offsets[next]! - offsets[records.at(-1)! + 1]!
-    return gapBytes >= 0 && gapBytes <= GAP_BYTES_MAX && offsets[next + 1]! - offsets[records[0]!]! <= PIECE_BYTES
+    return gapBytes >= 0 && gapBytes <= GAP_BYTES_MAX && offsets[next + 1]! - offsets[records[0]!]! <= BYTES_PER_IO_CALL
   }
 
   /** Returns the bytes from the first of ascending records to the end of the last. */
@@ -228,7 +234,7 @@ export class ValueFile {
    * Reads ascending records, and all bytes between them, in one call: into memory from `take`, or new memory.
    * @throws StoreFileCorrupt
    */
-  async read(records: readonly number[], take?: TakeBytes): Promise<Row[]> {
+  async read(records: readonly number[], take?: BufferAllocator): Promise<Row[]> {
     const offsets = this.#offsets
     const start = offsets[records[0]!]!
     const bytes = await this.#readBytes(start, this.spanBytes(records), take)
@@ -265,8 +271,8 @@ export class ValueFile {
   async hints(): Promise<(record: number) => Uint8Array> {
     const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
     const starts: number[] = []
-    for (let at = 0; at < index.length; at = endOf(index, at)) starts.push(at)
-    return (record) => index.subarray(keyEnd(index, starts[record]!), endOf(index, starts[record]!))
+    for (let at = 0; at < index.length; at = recordOrEntryEnd(index, at)) starts.push(at)
+    return (record) => index.subarray(keyEnd(index, starts[record]!), recordOrEntryEnd(index, starts[record]!))
   }
 
   /**
@@ -306,7 +312,7 @@ export class ValueFile {
       let end = 0
       do {
         const row = rows[i++]!
-        const seed = seedOf(this.number, offset + end)
+        const seed = checksumSeedAt(this.number, offset + end)
         end = large === undefined ? putRecord(piece, end, row, seed) : putRecordHead(piece, row, seed)
         const hint = this.#parts.hintOf(row)
         const neededBytes = entryBytes + entryBytesOf(row, hint)
@@ -316,7 +322,7 @@ export class ValueFile {
       await values.write(piece.subarray(0, end), offset)
       if (large !== undefined) await values.write(large, offset + end)
       offset += end + (large?.length ?? 0)
-      if (entryBytes < PIECE_BYTES && i < rows.length) continue
+      if (entryBytes < BYTES_PER_IO_CALL && i < rows.length) continue
       const joined = entries.subarray(0, entryBytes)
       await index.write(joined, indexBytes)
       indexBytes += entryBytes
@@ -348,7 +354,7 @@ export class ValueFile {
   /** Closes and deletes the file, which no stored row may describe any more. Can be repeated. */
   async remove(): Promise<void> {
     await this.close()
-    for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, PIECE_BYTES, 0)
+    for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, BYTES_PER_IO_CALL, 0)
     // Sync, because the file system reuses the freed blocks only once the removal is durable.
     await this.#parts.fs.syncDirectory(this.#parts.directory)
   }
@@ -370,7 +376,7 @@ export class ValueFile {
   async dropTail(count: number): Promise<void> {
     const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
     let indexBytes = 0
-    for (let record = 0; record < count; record++) indexBytes = endOf(index, indexBytes)
+    for (let record = 0; record < count; record++) indexBytes = recordOrEntryEnd(index, indexBytes)
     const valueBytes = this.#offsets[count]!
     this.#deadBytes -= this.sizeBytes - valueBytes
     this.#extent = { valueBytes, indexBytes, indexCrc: crc32c(index.subarray(0, indexBytes)) }
@@ -407,7 +413,7 @@ export class ValueFile {
       if (links === 0) await fs.remove(path)
       if ((await file.linkCount()) > links) return false
       for (let left = await file.sizeBytes(); left > sizeBytes;) {
-        await file.truncate((left = Math.max(sizeBytes, left - PIECE_BYTES)))
+        await file.truncate((left = Math.max(sizeBytes, left - BYTES_PER_IO_CALL)))
       }
       if (links > 0) await file.syncData()
       return true
@@ -430,7 +436,7 @@ export class ValueFile {
       await values.truncate(this.#extent.valueBytes)
       await index.truncate(this.#extent.indexBytes)
       this.hasRemains = false
-      return { values, index, piece: Buffer.allocUnsafeSlow(PIECE_BYTES) }
+      return { values, index, piece: Buffer.allocUnsafeSlow(BYTES_PER_IO_CALL) }
     } catch (error) {
       await Promise.all([values.close(), index?.close()])
       throw error
@@ -440,9 +446,9 @@ export class ValueFile {
   /** Adds the records of index entries, and returns their keys. */
   #enter(entries: Buffer): Key[] {
     const keys: Key[] = []
-    for (let at = 0; at < entries.length; at = endOf(entries, at)) {
+    for (let at = 0; at < entries.length; at = recordOrEntryEnd(entries, at)) {
       this.#addRecord(entries.readUInt32BE(at))
-      keys.push(keyOfRange(entries, at + HEAD_BYTES, keyEnd(entries, at)))
+      keys.push(keyFromByteRange(entries, at + HEAD_BYTES, keyEnd(entries, at)))
     }
     return keys
   }
@@ -483,12 +489,13 @@ export class ValueFile {
     let blockStart = 0
     const hold = async (start: number, end: number): Promise<void> => {
       if (end <= blockStart + block.length) return
-      if (end <= sizeBytes) block = await this.#readBytes((blockStart = start), Math.max(end - start, PIECE_BYTES))
+      if (end <= sizeBytes)
+        block = await this.#readBytes((blockStart = start), Math.max(end - start, BYTES_PER_IO_CALL))
       if (end > blockStart + block.length) throw this.#corruption(`corrupt record at offset ${start}`)
     }
     for (let start = 0; start < sizeBytes;) {
       await hold(start, start + HEAD_BYTES)
-      const end = blockStart + endOf(block, start - blockStart)
+      const end = blockStart + recordOrEntryEnd(block, start - blockStart)
       await hold(start, end)
       const row = this.#recordIn(block, blockStart, start, end)
       entries.push(encodeEntry(row, this.#parts.hintOf(row)))
@@ -497,7 +504,7 @@ export class ValueFile {
     return Buffer.concat(entries)
   }
 
-  async #readBytes(start: number, length: number, take?: TakeBytes): Promise<Buffer> {
+  async #readBytes(start: number, length: number, take?: BufferAllocator): Promise<Buffer> {
     try {
       return bufferOf(await this.#handle.read(start, length, take?.(length)))
     } catch (error) {
@@ -507,7 +514,7 @@ export class ValueFile {
 
   /** Returns the record at the file offsets `[start, end)`; `block` begins at `blockStart`. */
   #recordIn(block: Buffer, blockStart: number, start: number, end: number): Row {
-    const row = readRecord(block, start - blockStart, end - blockStart, seedOf(this.number, start))
+    const row = readRecord(block, start - blockStart, end - blockStart, checksumSeedAt(this.number, start))
     if (row === undefined) throw this.#corruption(`corrupt record at offset ${start}`)
     return row
   }

@@ -21,7 +21,7 @@ import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
 
 export const FORMAT_VERSION = 2
 export const VERSION_KEY = new Uint8Array(26).fill(0xff)
-export const FILE_ROWS = Uint8Array.of(0xfe)
+export const FILE_ROW_PREFIX = Uint8Array.of(0xfe)
 
 /**
  * A file is full at this many records. Its catalogue row has a bit per record and is written often, so must stay small.
@@ -35,7 +35,7 @@ const INDEX_BYTES = 4 * 1024 * 1024
 const RENEW_SLICE_BYTES = 16 * 1024
 
 /** A live row that moves out of its file. */
-export interface Moved {
+export interface MovedRow {
   readonly row: Row
   readonly record: number
 }
@@ -81,7 +81,7 @@ export class ValueLog {
    */
   async open(onProgress: () => void): Promise<void> {
     const { locators } = this
-    for await (const slice of this.#catalogue.scan('key', FILE_ROWS, VERSION_KEY)) {
+    for await (const slice of this.#catalogue.scan('key', FILE_ROW_PREFIX, VERSION_KEY)) {
       for (const { key, value } of slice) {
         this.#lastNumber = bufferOf(key).readUIntBE(1, 6)
         this.#newest = await ValueFile.open(this.#parts, this.#lastNumber, value)
@@ -121,7 +121,7 @@ export class ValueLog {
   }
 
   /** Moves rows of a retired file to the newest one, unless they died meanwhile. A full disk fails only this call. */
-  move(from: ValueFile, moved: readonly Moved[]): Promise<void> {
+  move(from: ValueFile, moved: readonly MovedRow[]): Promise<void> {
     return this.#inOrder(async () => {
       const staged = await this.#append(moved.filter(({ record }) => !from.isDead(record)).map(({ row }) => row))
       await this.#orFail(this.#commit(staged, [], []))
@@ -306,7 +306,7 @@ export class ValueLog {
 }
 
 const fileRow = ({ number }: ValueFile, value: Uint8Array | undefined): BackendRow => {
-  const key = Buffer.alloc(7, FILE_ROWS)
+  const key = Buffer.alloc(7, FILE_ROW_PREFIX)
   key.writeUIntBE(number, 1, 6)
   return { bucket: 'key', key, value }
 }

@@ -16,7 +16,7 @@ import {
   brokenSegmentName,
   isLogTemporary,
   isSegment,
-  newestRun,
+  newestConsecutiveSegments,
   preparedSegmentName,
   segmentName,
   segmentsOf,
@@ -110,7 +110,7 @@ export const openWal = async (
   startMax?: Index,
 ): Promise<OpenedWal> => {
   const names = await fs.list(directory)
-  const segments = newestRun(segmentsOf(names))
+  const segments = newestConsecutiveSegments(segmentsOf(names))
   if (segments.length === 0) throw new WalCorrupt(directory, 'no log segments')
   const locked = await lockAll(fs, directory, segments)
   let file: FileHandle | undefined
@@ -163,7 +163,7 @@ export const inspectWal = async (
   options: Pick<WalOptions, 'logger'>,
   startMax?: Index,
 ): Promise<Pick<Recovery, 'log' | 'tail'>> => {
-  const segments = newestRun(segmentsOf(await fs.list(directory)))
+  const segments = newestConsecutiveSegments(segmentsOf(await fs.list(directory)))
   if (segments.length === 0) throw new WalCorrupt(directory, 'no log segments')
   const read = startMax === undefined ? recover : recoverFromSnapshot
   return read(fs, directory, segments, snapDirectory, options.logger, startMax)

@@ -30,7 +30,7 @@ import {
   decodeHardState,
   decodeMetadata,
   EMPTY_HARD_STATE,
-  lenient,
+  rethrowAsMalformedRecord,
   type Metadata,
   type SnapshotRecord,
 } from '../format/messages.js'
@@ -217,7 +217,7 @@ class Scan implements RecordVisitor {
         this.#prune()
         break
       case RecordType.snapshot:
-        this.#addSnapshot(lenient(() => walpb.SnapshotCodec.decode(bytes, start, end)))
+        this.#addSnapshot(rethrowAsMalformedRecord(() => walpb.SnapshotCodec.decode(bytes, start, end)))
         break
       case RecordType.metadata:
         this.#addMetadata(copyBytes(bytes.subarray(start, end)))
@@ -350,6 +350,6 @@ class Scan implements RecordVisitor {
       throw new MalformedRecord('conflicting metadata')
     this.sawMetadata = true
     this.metadata = raw
-    this.#identity ??= lenient(() => decodeMetadata(raw))
+    this.#identity ??= rethrowAsMalformedRecord(() => decodeMetadata(raw))
   }
 }

@@ -13,7 +13,13 @@ import { decodeEntry } from '../format/messages.js'
 import { RecordBuffer } from './record-buffer.js'
 import { recover } from './recover.js'
 import { SealedEntries } from './sealed-entries.js'
-import { SEALED_SEGMENT, type SegmentName, newestRun, segmentName, segmentsOf } from '../format/segment-name.js'
+import {
+  SEALED_SEGMENT,
+  type SegmentName,
+  newestConsecutiveSegments,
+  segmentName,
+  segmentsOf,
+} from '../format/segment-name.js'
 import { readSegment } from './segment-reader.js'
 import type { WalOptions } from './wal.js'
 
@@ -30,7 +36,7 @@ export async function sealLog(
   applied: Index,
 ): Promise<void> {
   const all = segmentsOf(await fs.list(directory))
-  const run = newestRun(all)
+  const run = newestConsecutiveSegments(all)
   if (run.length === 0) return
   const pathOf = ({ name }: SegmentName): string => `${directory}/${name}`
   const copy = async (segments: readonly SegmentName[]): Promise<void> => {

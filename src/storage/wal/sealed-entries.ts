@@ -48,7 +48,7 @@ export class SealedEntries {
  * Wraps `visitor` so that it sees each entry of an encrypted record as an ordinary entry record.
  * @throws KeyRefused while visiting
  */
-export const unsealing = (visitor: RecordVisitor, sealer: Sealer | undefined, path: string): RecordVisitor => ({
+export const decryptingVisitor = (visitor: RecordVisitor, sealer: Sealer | undefined, path: string): RecordVisitor => ({
   locate: (offset, crc) => visitor.locate?.(offset, crc),
   visit: (type, bytes, start, end) => {
     if (type !== RecordType.sealedEntries) return visitor.visit(type, bytes, start, end)

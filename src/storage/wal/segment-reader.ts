@@ -27,8 +27,8 @@ import {
   type RecordVisitor,
   SECTOR_SIZE,
 } from './frame.js'
-import { unsealing } from './sealed-entries.js'
-import { hasLaterWrite, readRemains } from './tail.js'
+import { decryptingVisitor } from './sealed-entries.js'
+import { hasLaterWrite, readTailBytes } from './tail.js'
 
 /** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
 const BLOCK_SIZE = 1024 * 1024
@@ -57,7 +57,7 @@ export const readSegment = async (
 ): Promise<SegmentEnd> => {
   const file = await fs.open(path, 'read')
   try {
-    const unseal = (inner: RecordVisitor): RecordVisitor => unsealing(inner, fs.sealer, path)
+    const unseal = (inner: RecordVisitor): RecordVisitor => decryptingVisitor(inner, fs.sealer, path)
     const reader = new SegmentReader(path, file, await file.sizeBytes(), isLast, crc)
     const end = await reader.read(unseal(visitor))
     // Only the last segment's tail needs a check. If an earlier one lost records, the next one's first CRC will not
@@ -83,7 +83,7 @@ export async function readRecords(
   const file = await fs.open(path, 'read')
   try {
     const reader = new SegmentReader(path, file, await file.sizeBytes(), false, crc)
-    const { offset } = await reader.read(unsealing(visitor, fs.sealer, path), start, end)
+    const { offset } = await reader.read(decryptingVisitor(visitor, fs.sealer, path), start, end)
     if (offset < end) throw new WalCorrupt(path, 'records are missing', offset)
   } finally {
     await file.close()
@@ -137,7 +137,7 @@ export class SegmentReader {
    * if it includes records of a later write.
    */
   async checkRest(end: SegmentEnd, unseal: (visitor: RecordVisitor) => RecordVisitor): Promise<SegmentEnd> {
-    const remains = await readRemains(this.#file, end.offset, this.#fileSize)
+    const remains = await readTailBytes(this.#file, end.offset, this.#fileSize)
     if (remains.length === 0) return end
     const torn = end.torn ?? 'zeros'
     if (!hasLaterWrite(remains, this.#isMarked, unseal)) return { ...end, torn }

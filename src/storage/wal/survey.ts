@@ -16,10 +16,10 @@ import { decodeV2Store } from '../snap/v2-store.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
 import { type Metadata, decodeEntry, decodeMetadata } from '../format/messages.js'
-import { type SegmentName, newestRun, segmentsFrom, segmentsOf } from '../format/segment-name.js'
+import { type SegmentName, newestConsecutiveSegments, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { readRecords, readSegment } from './segment-reader.js'
 
-export interface LogSurvey {
+export interface SalvagedLogIdentity {
   /** Ids of member and cluster; undefined when no segment has an intact head. */
   readonly identity: Metadata | undefined
   /** Peer URLs of past and present members, this one included; newest first. */
@@ -28,7 +28,11 @@ export interface LogSurvey {
 }
 
 /** Reads the snapshot files, and the segments from the newest good snapshot on, each up to its first corruption. */
-export async function surveyLog(fs: FileSystem, directory: string, snapDirectory: string): Promise<LogSurvey> {
+export async function salvageLogIdentity(
+  fs: FileSystem,
+  directory: string,
+  snapDirectory: string,
+): Promise<SalvagedLogIdentity> {
   let identity: Metadata | undefined
   const members: Pick<MemberRecord, 'id' | 'peerUrls'>[] = []
   const visitor = {
@@ -65,8 +69,8 @@ const BEGINNING_BYTES = 64 * 1024
  * proof is a leader's entry after those, and no snapshot record of a restore. Otherwise returns 0, also if the log's
  * beginning was purged.
  */
-export async function emptyBeginningOf(fs: FileSystem, directory: string): Promise<Index> {
-  const [first] = newestRun(segmentsOf(await fs.list(directory)))
+export async function emptyBootstrapEndIndex(fs: FileSystem, directory: string): Promise<Index> {
+  const [first] = newestConsecutiveSegments(segmentsOf(await fs.list(directory)))
   if (first?.index !== 0) return NO_INDEX
   let [last, isRestored, hasLeader] = [NO_INDEX, false, false]
   const visit = (type: number, bytes: Uint8Array, start: number, end: number): void => {

@@ -25,7 +25,7 @@ import {
 const BLOCK_BYTES = 1024 * 1024
 
 /** Returns the bytes from `offset` to the end of the last block that is not all zeros. */
-export async function readRemains(file: FileHandle, offset: number, fileSize: number): Promise<Uint8Array> {
+export async function readTailBytes(file: FileHandle, offset: number, fileSize: number): Promise<Uint8Array> {
   const blockBytes = Math.min(BLOCK_BYTES, fileSize - offset)
   const [scratch, zeros] = [new Uint8Array(blockBytes), Buffer.alloc(blockBytes)]
   let end = offset

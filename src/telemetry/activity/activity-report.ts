@@ -1,11 +1,11 @@
 // Builds the response of Inspect.Activity from the sample of calls, the watchers, the memory and the limits.
 
-import { type Key, TopList, bytesOfKey, levelsOf } from '../../base/index.js'
+import { type Key, TopList, bytesOfKey, prefixAtDepth } from '../../base/index.js'
 import type { Steps, StreamLag } from '../../core/mvcc/index.js'
 import type { Clock } from '../../env/index.js'
 import { messageOf, quoratepb } from '../../proto/index.js'
 import { type ClientName, KEY_BYTES_MAX, clientNameOf } from './call-facts.js'
-import type { CallSamples, Sample } from './call-samples.js'
+import type { CallSamples, CallSample } from './call-samples.js'
 
 const { ActivityOrder } = quoratepb
 /** An estimate from fewer samples is hidden, since a key sampled once is rarely hot. Exact counts are always shown. */
@@ -55,7 +55,7 @@ class Sum {
     this.client = client
   }
 
-  add({ calls, bytes, tookMs, failed }: Sample, weight: number): void {
+  add({ calls, bytes, tookMs, failed }: CallSample, weight: number): void {
     this.calls += weight * calls
     this.bytes += weight * bytes
     this.tookMs += weight * tookMs
@@ -110,7 +110,7 @@ function* addLoads(
       total.add(sample, weight)
       client.add(sample, weight)
       if (key === '') continue
-      const prefix = levelsOf(key, depth)
+      const prefix = prefixAtDepth(key, depth)
       prefixes.of(prefix, prefix).add(sample, weight)
       if (isSingle) keys.of(key, key).add(sample, weight)
       if (!prefixesOfClients.has(client)) prefixesOfClients.set(client, new Sums())

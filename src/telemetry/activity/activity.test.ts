@@ -1,7 +1,7 @@
 import t from 'tap'
 import { keyOf } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
-import { finish } from '../../core/mvcc/index.js'
+import { runStepsToEnd } from '../../core/mvcc/index.js'
 import type { MeasuredCall } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
@@ -29,7 +29,7 @@ function recorder() {
     samples.record(PUT, measured, 1, bytes, tookMs, failed)
   }
   const report = (order = 0) =>
-    finish(reporter(Object.assign(new quoratepb.ActivityRequest(), { depth: 2, limit: 10, order })))
+    runStepsToEnd(reporter(Object.assign(new quoratepb.ActivityRequest(), { depth: 2, limit: 10, order })))
   return { clock, samples, counts, call, report }
 }
 

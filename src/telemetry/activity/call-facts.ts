@@ -1,6 +1,6 @@
 // Extracts the client's identity and the key from a call, cut to a bounded length.
 
-import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
+import { EMPTY_BYTES, type Key, keyFromByteRange } from '../../base/index.js'
 import type { Caller, ServerCall } from '../../env/index.js'
 import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
 
@@ -55,6 +55,6 @@ export function callKeyOf(request: unknown): CallKey {
 }
 
 const callKey = (key: Uint8Array, rangeEnd: Uint8Array = EMPTY_BYTES): CallKey => ({
-  key: keyOfRange(key, 0, Math.min(key.length, KEY_BYTES_MAX)),
+  key: keyFromByteRange(key, 0, Math.min(key.length, KEY_BYTES_MAX)),
   isSingle: key.length > 0 && rangeEnd.length === 0,
 })

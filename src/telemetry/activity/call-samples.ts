@@ -24,7 +24,7 @@ const SLOWEST_MAX = 20
 /** Periods after which a new list of the slowest calls starts. The previous list is reported for as long again. */
 const SLOWEST_PERIODS = 60
 
-export interface Sample {
+export interface CallSample {
   readonly client: ClientName
   readonly subject: CallKey
   readonly method: string
@@ -36,17 +36,17 @@ export interface Sample {
   readonly priority: number
 }
 
-export interface SlowSample extends Sample {
+export interface SlowSample extends CallSample {
   /** Monotonic time of the call's end. */
   readonly endedMs: number
 }
 
-export type WeightedSample = readonly [sample: Sample, weight: number]
+export type WeightedSample = readonly [sample: CallSample, weight: number]
 
 /** The calls of one second. */
 class Period {
   readonly startedMs: number
-  readonly kept = new TopList<Sample>(SAMPLES_MAX + 1, (a, b) => b.priority - a.priority)
+  readonly kept = new TopList<CallSample>(SAMPLES_MAX + 1, (a, b) => b.priority - a.priority)
   /** Highest priority that did not make it into the sample. `kept` has one extra item just to determine it. */
   threshold = 0
 
@@ -55,7 +55,7 @@ class Period {
   }
 }
 
-const slowestFirst = (a: Sample, b: Sample): number => b.tookMs - a.tookMs
+const slowestFirst = (a: CallSample, b: CallSample): number => b.tookMs - a.tookMs
 
 export class CallSamples implements LoadRecorder {
   readonly #clock: Clock

@@ -9,15 +9,15 @@ import type { Invoker, InvokerOptions } from '../../api/invoker/index.js'
 import type { Clock, Random } from '../../env/index.js'
 import type { RotationOptions } from '../../host/index.js'
 import type { MemberObserver } from '../../member/index.js'
-import { AuditedInvoker, type Callers } from './audited-invoker.js'
-import { Effects, type EffectsParts } from './effects.js'
+import { AuditedInvoker, type CallSource } from './audited-invoker.js'
+import { ChangeAttributor, type ChangeAttributorParts } from './effects.js'
 import { FileSink } from './file-sink.js'
-import { LineQueue, type QueueEnvironment, type Sink } from './line-queue.js'
-import { Recorder, type Selection } from './recorder.js'
-import { Refusals } from './refusals.js'
+import { LineQueue, type QueueEnvironment, type AuditSink } from './line-queue.js'
+import { AuditRecorder, type AuditFilter } from './recorder.js'
+import { RefusalLogLimiter } from './refusals.js'
 import { type SinkAddress, SocketSink } from './socket-sink.js'
 
-export interface AuditOptions extends Selection {
+export interface AuditOptions extends AuditFilter {
   readonly output: { readonly file: string; readonly rotation: RotationOptions } | { readonly socket: SinkAddress }
   readonly bufferBytes: number
 }
@@ -27,11 +27,11 @@ const SOCKET_FILE_BYTES = 100 * 1024 * 1024
 
 export class Audit {
   readonly #lines: LineQueue
-  readonly #refusals: Refusals
-  readonly #recorder: Recorder
-  #effects: Effects | undefined
+  readonly #refusals: RefusalLogLimiter
+  readonly #recorder: AuditRecorder
+  #effects: ChangeAttributor | undefined
 
-  private constructor(lines: LineQueue, refusals: Refusals, recorder: Recorder) {
+  private constructor(lines: LineQueue, refusals: RefusalLogLimiter, recorder: AuditRecorder) {
     this.#lines = lines
     this.#refusals = refusals
     this.#recorder = recorder
@@ -41,18 +41,22 @@ export class Audit {
   static async open(options: AuditOptions, member: string, env: QueueEnvironment & { random: Random }): Promise<Audit> {
     const lines = new LineQueue(await openSink(options, env.clock), member, options.bufferBytes, env)
     const { output } = options
-    const refusals = new Refusals(lines, 'file' in output ? output.rotation.maxSizeBytes : SOCKET_FILE_BYTES, env)
-    return new Audit(lines, refusals, new Recorder(options, env.random, lines, refusals))
+    const refusals = new RefusalLogLimiter(
+      lines,
+      'file' in output ? output.rotation.maxSizeBytes : SOCKET_FILE_BYTES,
+      env,
+    )
+    return new Audit(lines, refusals, new AuditRecorder(options, env.random, lines, refusals))
   }
 
   /** Returns the observer that audits the entries applied by the member of `parts`. Call it once. */
-  observe(parts: EffectsParts): MemberObserver {
-    this.#effects = new Effects(parts, this.#recorder)
+  observe(parts: ChangeAttributorParts): MemberObserver {
+    this.#effects = new ChangeAttributor(parts, this.#recorder)
     parts.store.onCommit(this.#effects)
     return this.#effects
   }
 
-  invoker(options: InvokerOptions, callers: Callers): Invoker {
+  invoker(options: InvokerOptions, callers: CallSource): Invoker {
     invariant(this.#effects !== undefined, 'the member exists before its services')
     return new AuditedInvoker(options, callers, this.#recorder, this.#effects)
   }
@@ -63,7 +67,7 @@ export class Audit {
   }
 }
 
-async function openSink({ output }: AuditOptions, clock: Clock): Promise<Sink> {
+async function openSink({ output }: AuditOptions, clock: Clock): Promise<AuditSink> {
   if ('socket' in output) return new SocketSink(output.socket, clock)
   const sink = new FileSink(output.file, output.rotation, clock)
   await sink.open()

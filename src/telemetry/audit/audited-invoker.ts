@@ -25,18 +25,18 @@ import {
 } from '../../env/index.js'
 import { etcdserverpb, healthpb } from '../../proto/index.js'
 import { AuditedStream } from './audited-stream.js'
-import type { Effects, Proposing } from './effects.js'
-import { Heads } from './heads.js'
+import type { ChangeAttributor, ProposingCall } from './effects.js'
+import { CallerFieldsCache } from './heads.js'
 import { LargeChanges } from './large-changes.js'
-import { OK, type AuditOutcome, outcomeOf } from './outcome.js'
-import type { AuditedRequest, Recorder } from './recorder.js'
-import { type AuditKind, kindOf } from './subject.js'
+import { OK, type AuditOutcome, auditOutcomeOf } from './outcome.js'
+import type { AuditedRequest, AuditRecorder } from './recorder.js'
+import { type AuditKind, auditKindOf } from './subject.js'
 
 /** Source of the calls. `services` are Lock and Election, whose inner calls get a line only if they change a key. */
-export type Callers = 'clients' | 'services'
+export type CallSource = 'clients' | 'services'
 
 /** Audit state of a unary call, from its arrival until its line is written. */
-interface Trail extends AuditedRequest, Proposing {
+interface PendingAuditCall extends AuditedRequest, ProposingCall {
   /** Encoded JSON fields for the method and the caller; empty until the call reaches its service. */
   head: Uint8Array
   isUnauthenticated: boolean
@@ -50,7 +50,7 @@ export class AuditedInvoker extends Invoker {
   readonly #lines: CallLines
   readonly #identify: InvokerOptions['identify']
 
-  constructor(options: InvokerOptions, callers: Callers, recorder: Recorder, effects: Effects) {
+  constructor(options: InvokerOptions, callers: CallSource, recorder: AuditRecorder, effects: ChangeAttributor) {
     const lines = new CallLines(callers, recorder, effects)
     super({ ...options, services: options.services.map((service) => lines.wrap(service)) })
     this.#lines = lines
@@ -64,7 +64,7 @@ export class AuditedInvoker extends Invoker {
       // fails, the request is decoded again.
       call.trail = newTrail('write', undefined, true)
     } else if (info.service !== HEALTH) {
-      call.trail = newTrail(kindOf(info, request), request, false)
+      call.trail = newTrail(auditKindOf(info, request), request, false)
     }
     super.invoke(endpoint, request, sizeBytes, call)
   }
@@ -93,7 +93,7 @@ export class AuditedInvoker extends Invoker {
   override refused({ info, isPublic }: Endpoint, call: ServerCall, status: Status, request?: unknown): void {
     if (info.service === HEALTH) return
     const caller = isPublic ? undefined : this.#identify?.(call)
-    this.#lines.record(this.#lines.ask(info, request, call, caller), outcomeOf(status), undefined)
+    this.#lines.record(this.#lines.ask(info, request, call, caller), auditOutcomeOf(status), undefined)
   }
 
   #finish(call: InvokedUnary, response: unknown, status: Status | undefined): void {
@@ -101,11 +101,11 @@ export class AuditedInvoker extends Invoker {
     if (trail === undefined) return
     call.trail = undefined
     if (status !== undefined && trail.isPlainPut === true) trail.request = call.decodeRequest()
-    this.#lines.record(trail, outcomeOf(status), response)
+    this.#lines.record(trail, auditOutcomeOf(status), response)
   }
 }
 
-const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Trail => ({
+const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): PendingAuditCall => ({
   kind,
   head: EMPTY_BYTES,
   isUnauthenticated: false,
@@ -116,20 +116,20 @@ const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Trail
   changes: undefined,
 })
 
-const trailOf = (call: InvokedUnary): Trail | undefined => call.trail as Trail | undefined
+const trailOf = (call: InvokedUnary): PendingAuditCall | undefined => call.trail as PendingAuditCall | undefined
 
 /** Wraps the services to capture each call's caller, and passes finished calls to the recorder. */
 class CallLines {
-  readonly #callers: Callers
-  readonly #recorder: Recorder
-  readonly #effects: Effects
-  readonly #heads: Heads
+  readonly #callers: CallSource
+  readonly #recorder: AuditRecorder
+  readonly #effects: ChangeAttributor
+  readonly #heads: CallerFieldsCache
 
-  constructor(callers: Callers, recorder: Recorder, effects: Effects) {
+  constructor(callers: CallSource, recorder: AuditRecorder, effects: ChangeAttributor) {
     this.#callers = callers
     this.#recorder = recorder
     this.#effects = effects
-    this.#heads = new Heads(callers === 'services' ? 'service' : undefined)
+    this.#heads = new CallerFieldsCache(callers === 'services' ? 'service' : undefined)
   }
 
   wrap({ name, methods }: Service): Service {
@@ -137,7 +137,7 @@ class CallLines {
   }
 
   ask(info: MethodInfo, request: unknown, call: ServerCall, caller: Caller | undefined): AuditedRequest {
-    const kind = kindOf(info, request)
+    const kind = auditKindOf(info, request)
     return {
       kind,
       head: this.#heads.of(info.method, kind, call, caller),
@@ -147,7 +147,11 @@ class CallLines {
     }
   }
 
-  readonly record = (asked: AuditedRequest & Partial<Proposing>, outcome: AuditOutcome, response: unknown): void => {
+  readonly record = (
+    asked: AuditedRequest & Partial<ProposingCall>,
+    outcome: AuditOutcome,
+    response: unknown,
+  ): void => {
     if (outcome.withoutAccount !== undefined && this.#effects.lacksAccount(asked.caller))
       outcome = outcome.withoutAccount
     const changes = this.#effects.claim(response, asked)

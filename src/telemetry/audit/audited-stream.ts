@@ -3,12 +3,12 @@
 import { RingQueue } from '../../base/index.js'
 import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { OK, type AuditOutcome, denialIn, outcomeOf, refusedWatch } from './outcome.js'
+import { OK, type AuditOutcome, deniedOutcomeOf, auditOutcomeOf, refusedWatchOutcome } from './outcome.js'
 import type { AuditedRequest } from './recorder.js'
 
 const { RangeStreamResponse, WatchRequest, WatchResponse } = etcdserverpb
 
-export interface StreamLines {
+export interface StreamAuditRecorder {
   ask(request: unknown, caller: Caller): AuditedRequest
   record(asked: AuditedRequest, outcome: AuditOutcome, response: unknown): void
 }
@@ -20,12 +20,12 @@ export class AuditedStream implements StreamCall<unknown> {
   readonly deadlineMs: number | undefined
   readonly #call: StreamCall<unknown>
   readonly #opener: Caller
-  readonly #lines: StreamLines
+  readonly #lines: StreamAuditRecorder
   /** Requests without a response. Services answer in order, and end a stream on which too many wait. */
   readonly #waiting = new RingQueue<AuditedRequest>(4)
   #hasAsked = false
 
-  constructor(call: StreamCall<unknown>, opener: Caller, lines: StreamLines) {
+  constructor(call: StreamCall<unknown>, opener: Caller, lines: StreamAuditRecorder) {
     this.metadata = call.metadata
     this.peer = call.peer
     this.commonName = call.commonName
@@ -65,7 +65,7 @@ export class AuditedStream implements StreamCall<unknown> {
   }
 
   end(hidden?: Status): void {
-    const denial = hidden && denialIn(hidden.message)
+    const denial = hidden && deniedOutcomeOf(hidden.message)
     if (denial !== undefined && this.#waiting.length > 0) this.#answer(denial, undefined)
     this.#call.end()
   }
@@ -77,7 +77,7 @@ export class AuditedStream implements StreamCall<unknown> {
   /** Logs the requests that got no response. A stream without any request still gets one line. */
   onClosed(status: Status): void {
     if (!this.#hasAsked) this.#ask(undefined)
-    const outcome = outcomeOf(status)
+    const outcome = auditOutcomeOf(status)
     while (this.#waiting.length > 0) this.#answer(outcome, undefined)
   }
 
@@ -88,7 +88,7 @@ export class AuditedStream implements StreamCall<unknown> {
 
   #onResponse(message: unknown): void {
     if (message instanceof WatchResponse) {
-      if (message.created) this.#answer(message.canceled ? refusedWatch(message.cancelReason) : OK, message)
+      if (message.created) this.#answer(message.canceled ? refusedWatchOutcome(message.cancelReason) : OK, message)
     } else this.#answer(OK, message instanceof RangeStreamResponse ? message.rangeResponse : message)
   }
 

@@ -4,18 +4,18 @@ import { type Index, NO_LEASE } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { noMetrics, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
-import { finish } from '../../core/mvcc/index.js'
+import { runStepsToEnd } from '../../core/mvcc/index.js'
 import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
 import { matches } from '#support/match.js'
 import { etcdserverpb as pb, raftpb } from '../../proto/index.js'
-import { Effects, type EffectsParts, type Proposing } from './effects.js'
+import { ChangeAttributor, type ChangeAttributorParts, type ProposingCall } from './effects.js'
 import { keyText } from './key-text.js'
 import { LineQueue } from './line-queue.js'
 import { ascii } from './line-writer.js'
 import type { AuditLine } from './line.js'
 import { OK } from './outcome.js'
-import { Recorder } from './recorder.js'
-import { Refusals } from './refusals.js'
+import { AuditRecorder } from './recorder.js'
+import { RefusalLogLimiter } from './refusals.js'
 
 const BUFFER_BYTES = 300_000
 const keysOf = (count: number, length: number): string[] =>
@@ -34,14 +34,14 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
   }
   const env = { clock, logger: silentLogger, metrics: noMetrics }
   const queue = new LineQueue({ write, close: async () => undefined }, 'm', BUFFER_BYTES, env)
-  const recorder = new Recorder(
+  const recorder = new AuditRecorder(
     { kinds: ['write'], prefixes: prefixes.map(key), readPercent: 100 },
     seededRandom(),
     queue,
-    new Refusals(queue, BUFFER_BYTES, env),
+    new RefusalLogLimiter(queue, BUFFER_BYTES, env),
   )
   const parts = { store, clock, started: { recovered: { entries: [] } }, membership: { members: () => [] } }
-  const effects = new Effects(parts as unknown as EffectsParts, recorder)
+  const effects = new ChangeAttributor(parts as unknown as ChangeAttributorParts, recorder)
   const filling = store.beginWrite()
   for (const name of keys) filling.put(key(name), value('v'), NO_LEASE)
   filling.end()
@@ -62,13 +62,13 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
     async apply(): Promise<void> {
       effects.onBatch([Object.assign(new raftpb.Entry(), { index: 5, data })])
       const txn = store.beginWrite()
-      finish(txn.deleteSteps(key('k'), key('l'), () => undefined))
+      runStepsToEnd(txn.deleteSteps(key('k'), key('l'), () => undefined))
       await clock.yieldTurn()
       txn.end()
       effects.onResult(5 as Index, { response, status: undefined, swept: undefined })
       await clock.yieldTurn()
     },
-    answer(call: Proposing): void {
+    answer(call: ProposingCall): void {
       const asked = { kind: 'write', head: ascii(',"call":"DeleteRange","via":"grpc"'), request: deleteRange } as const
       recorder.record(asked, OK, response, store.revision, effects.claim(response, call))
     },

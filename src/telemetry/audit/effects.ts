@@ -16,12 +16,12 @@ import type { Index } from '../../base/index.js'
 import type { Caller } from '../../env/index.js'
 import type { ApplyOutcome, MemberObserver, MemberParts } from '../../member/index.js'
 import type { StoredChange } from '../../core/mvcc/index.js'
-import { bodyOf, decodeLogged, type etcdserverpb, type raftpb } from '../../proto/index.js'
+import { raftRequestBody, decodeLogEntryRequest, type etcdserverpb, type raftpb } from '../../proto/index.js'
 import { LargeChanges } from './large-changes.js'
 import { ascii } from './line-writer.js'
-import { field } from './line.js'
+import { jsonFieldText } from './line.js'
 import { OK } from './outcome.js'
-import { type Changes, type Recorder, isDeletion } from './recorder.js'
+import { type Changes, type AuditRecorder, isDeletion } from './recorder.js'
 
 const NO_CHANGES: readonly StoredChange[] = []
 /** Number of ids remembered for proposals without a call, such as lease expiries; far more than can be pending. */
@@ -30,24 +30,24 @@ const OWN_IDS_MAX = 4096
 const KEY_BYTES_MAX = 256 * 1024
 
 /** A call that may propose a request. */
-export interface Proposing {
+export interface ProposingCall {
   id: bigint | undefined
   /** Changes that the call's entry made, if the entry was applied before the response was ready. */
   changes: Changes | undefined
 }
 
-export type EffectsParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'started' | 'clock'>
+export type ChangeAttributorParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'started' | 'clock'>
 
-export class Effects implements MemberObserver {
+export class ChangeAttributor implements MemberObserver {
   /** The call whose handler is running now. A lease revocation that is proposed outside any call is an expiry. */
-  call: Proposing | undefined
-  readonly #parts: EffectsParts
-  readonly #recorder: Recorder
+  call: ProposingCall | undefined
+  readonly #parts: ChangeAttributorParts
+  readonly #recorder: AuditRecorder
   /** Last index of the Raft log when the member started. Entries up to it are logged as replayed. */
   readonly #recoveredIndex: number
   readonly #ownIds = new Set<bigint>()
   /** Calls that are not answered yet, by the id of their proposal. */
-  readonly #calls = new Map<bigint, Proposing>()
+  readonly #calls = new Map<bigint, ProposingCall>()
   #entries: readonly raftpb.Entry[] = []
   /** Changes of the entry that is being applied. */
   #applying: Changes = NO_CHANGES
@@ -57,7 +57,7 @@ export class Effects implements MemberObserver {
   #isSettling = false
   #response: unknown = undefined
 
-  constructor(parts: EffectsParts, recorder: Recorder) {
+  constructor(parts: ChangeAttributorParts, recorder: AuditRecorder) {
     this.#parts = parts
     this.#recorder = recorder
     this.#recoveredIndex = parts.started.recovered.entries.at(-1)?.index ?? 0
@@ -103,7 +103,7 @@ export class Effects implements MemberObserver {
   }
 
   /** Returns the changes of the entry that `call` proposed or that made `response`; none for any other. */
-  claim(response: unknown, call: Partial<Proposing>): Changes {
+  claim(response: unknown, call: Partial<ProposingCall>): Changes {
     if (call.id !== undefined) this.#calls.delete(call.id)
     if (call.changes !== undefined) return call.changes
     if (response === undefined || response !== this.#response) return NO_CHANGES
@@ -125,13 +125,13 @@ export class Effects implements MemberObserver {
     if (changes === NO_CHANGES) return
     const mayDelete = changes instanceof LargeChanges || changes.some(isDeletion)
     if (!mayDelete && this.#calls.size === 0) return
-    const request = decodeLogged(this.#entries[this.#index - this.#entries[0]!.index]!.data)
+    const request = decodeLogEntryRequest(this.#entries[this.#index - this.#entries[0]!.index]!.data)
     const call = this.#calls.get(request.header?.id ?? request.id)
     if (call !== undefined) call.changes = changes
     else if (mayDelete) {
       const head = ascii(this.#headOf(request))
       this.#recorder.record(
-        { kind: 'write', head, request: bodyOf(request), isFromLog: true },
+        { kind: 'write', head, request: raftRequestBody(request), isFromLog: true },
         OK,
         response,
         0,
@@ -152,9 +152,9 @@ export class Effects implements MemberObserver {
     // A request id begins with the low 16 bits of its member's id.
     const origins = this.#parts.membership.members().filter((member) => BigInt.asUintN(16, member.id) === id >> 48n)
     return (
-      `,"call":"${call}","kind":"write","via":"log"${field('user', user)}` +
-      field('origin', origins.length === 1 ? origins[0]!.name : undefined) +
-      field('replayed', this.#index <= this.#recoveredIndex || undefined)
+      `,"call":"${call}","kind":"write","via":"log"${jsonFieldText('user', user)}` +
+      jsonFieldText('origin', origins.length === 1 ? origins[0]!.name : undefined) +
+      jsonFieldText('replayed', this.#index <= this.#recoveredIndex || undefined)
     )
   }
 }

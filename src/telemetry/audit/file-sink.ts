@@ -4,11 +4,11 @@ import { type FileHandle, lstat, open, rename } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { Clock } from '../../env/index.js'
 import { RotatedFiles, type RotationOptions } from '../../host/index.js'
-import type { Sink } from './line-queue.js'
+import type { AuditSink } from './line-queue.js'
 
 const NEWLINE = 0x0a
 
-export class FileSink implements Sink {
+export class FileSink implements AuditSink {
   readonly #path: string
   readonly #sizeMax: number
   readonly #rotated: RotatedFiles

@@ -2,7 +2,7 @@
 
 import type { ServerCall, CallMetadata, Caller } from '../../env/index.js'
 import { ascii } from './line-writer.js'
-import { field } from './line.js'
+import { jsonFieldText } from './line.js'
 import type { AuditKind } from './subject.js'
 
 /** Number of remembered clients; at the limit all are forgotten. */
@@ -21,7 +21,7 @@ interface ClientFields {
   readonly heads: { readonly method: string; readonly kind: AuditKind; readonly bytes: Uint8Array }[]
 }
 
-export class Heads {
+export class CallerFieldsCache {
   readonly #via: string | undefined
   /** Clients by address. */
   readonly #clients = new Map<string, ClientFields>()
@@ -51,7 +51,7 @@ export class Heads {
       return known
     }
     const named = Object.entries({ via, user, certificate, address: peer, agent })
-    const fields = named.map(([name, value]) => field(name, value)).join('')
+    const fields = named.map(([name, value]) => jsonFieldText(name, value)).join('')
     const client = { metadata, via, user, certificate, agent, fields, heads: [] }
     if (this.#clients.size >= CLIENTS_MAX) this.#clients.clear()
     this.#clients.set(peer, client)

@@ -1,4 +1,4 @@
 export { Audit } from './audit.js'
 export { type AuditLine, asciiJson } from './line.js'
 export { readLogs } from './read-files.js'
-export { type Query, lineText, matches } from './search.js'
+export { type AuditQuery, formatAuditLine, matchesAuditQuery } from './search.js'

@@ -4,7 +4,7 @@ import { seededRandom } from '#support/base.js'
 import { type LogFields, noMetrics, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { keyText } from './key-text.js'
-import { LineQueue, type Sink } from './line-queue.js'
+import { LineQueue, type AuditSink } from './line-queue.js'
 import { LineWriter } from './line-writer.js'
 
 function add(queue: LineQueue, fields: string): void {
@@ -12,7 +12,7 @@ function add(queue: LineQueue, fields: string): void {
   queue.end()
 }
 
-function setUp(write: Sink['write'], bufferBytes = 50_000) {
+function setUp(write: AuditSink['write'], bufferBytes = 50_000) {
   const clock = new HandClock()
   const told = { dropped: 0 }
   const warn = (_: string, fields?: LogFields): void => void (told.dropped += Number(fields?.['dropped'] ?? 0))

@@ -8,9 +8,9 @@ import { EMPTY_BYTES } from '../../base/index.js'
 import type { Clock, Counter, Logger, Metrics, Timer } from '../../env/index.js'
 import type { Steps } from '../../core/mvcc/index.js'
 import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.js'
-import { GAP, field } from './line.js'
+import { AUDIT_GAP_CALL, jsonFieldText } from './line.js'
 
-export interface Sink {
+export interface AuditSink {
   /**
    * Writes a prefix of `blocks`, and resolves with its size, at least one byte. Each block ends with a complete line,
    * and is borrowed. Calls must not overlap.
@@ -46,7 +46,7 @@ export class LineQueue {
   unformattedBytes = 0
   /** Size of all lines since the start. */
   totalBytes = 0
-  readonly #sink: Sink
+  readonly #sink: AuditSink
   readonly #member: string
   readonly #bytesMax: number
   readonly #env: QueueEnvironment
@@ -78,9 +78,9 @@ export class LineQueue {
   #wakers: (() => void)[] = []
   #state: 'open' | 'closing' | 'closed' = 'open'
 
-  constructor(sink: Sink, member: string, bytesMax: number, env: QueueEnvironment) {
+  constructor(sink: AuditSink, member: string, bytesMax: number, env: QueueEnvironment) {
     this.#sink = sink
-    this.#member = field('member', member)
+    this.#member = jsonFieldText('member', member)
     this.#bytesMax = bytesMax
     this.#env = env
     this.#droppedTotal = env.metrics.counter('quorate_audit_dropped_lines_total', 'Audit lines that found no room.')
@@ -229,7 +229,11 @@ export class LineQueue {
         if (this.#blocks.length === 0) this.#seal()
         if (this.#blocks.length > 0) await this.#writeBlocks()
         if (this.#gap > 0 && this.#bytes <= this.#bytesMax / 2) {
-          this.begin().text(field('call', GAP) + field('dropped', this.#gap) + field('since', this.#gapSince))
+          this.begin().text(
+            jsonFieldText('call', AUDIT_GAP_CALL) +
+              jsonFieldText('dropped', this.#gap) +
+              jsonFieldText('since', this.#gapSince),
+          )
           this.#keep()
           this.#gap = 0
         }

@@ -15,9 +15,9 @@ export interface AuditLine {
 }
 
 /** Value of the field `call` in the line that reports dropped lines. */
-export const GAP = 'AuditGap'
+export const AUDIT_GAP_CALL = 'AuditGap'
 /** Value of the field `call` in the line that reports how many refused calls were not logged. */
-export const REFUSALS = 'AuditRefusals'
+export const AUDIT_REFUSALS_CALL = 'AuditRefusals'
 
 /** Longest name or user agent in a line, in characters. */
 const TEXT_MAX = 512
@@ -26,7 +26,7 @@ export const asciiJson = (value: unknown): string =>
   JSON.stringify(value).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 
 /** Returns `,"name":value`, or nothing without a value. */
-export function field(name: string, value: string | number | boolean | undefined): string {
+export function jsonFieldText(name: string, value: string | number | boolean | undefined): string {
   if (value === undefined) return ''
   const isLong = typeof value === 'string' && value.length > TEXT_MAX
   return `,"${name}":${asciiJson(isLong ? `${value.slice(0, TEXT_MAX)}...` : value)}`
@@ -36,12 +36,12 @@ export function field(name: string, value: string | number | boolean | undefined
  * Reports whether the range from `key` to `end` contains `wanted`. As in etcd, an empty `end` means one key, and `\0`
  * all keys from `key` on.
  */
-export const hasKey = (key: Key, end: Key, wanted: Key): boolean =>
+export const rangeContainsKey = (key: Key, end: Key, wanted: Key): boolean =>
   end === '' ? key === wanted : key <= wanted && (end === '\0' || wanted < end)
 
-/** Reports whether a range, given as for `hasKey`, overlaps the keys with `prefix`. */
+/** Reports whether a range, given as for `rangeContainsKey`, overlaps the keys with `prefix`. */
 export const touchesPrefix = (key: Key, end: Key, prefix: Key): boolean =>
-  key.startsWith(prefix) || hasKey(key, end, prefix)
+  key.startsWith(prefix) || rangeContainsKey(key, end, prefix)
 
 /** Returns undefined for a corrupt line. */
 export function parseLine(text: string): AuditLine | undefined {

@@ -3,7 +3,7 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
 import { errorCode } from '../../base/index.js'
-import { backupsOf } from '../../host/index.js'
+import { listRotatedFiles } from '../../host/index.js'
 
 export interface LogFile {
   readonly path: string
@@ -26,7 +26,7 @@ export function isRotatedFrom(log: string, path: string): boolean {
   const extension = extname(log)
   // With its option `extension`, logrotate writes `audit.1.log` instead of `audit.log.1`.
   if (plain.endsWith(extension)) names.push(basename(plain, extension).replace(SUFFIX, '') + extension)
-  return names.includes(basename(log)) || backupsOf(log, names).length > 0
+  return names.includes(basename(log)) || listRotatedFiles(log, names).length > 0
 }
 
 /**

@@ -3,7 +3,7 @@
 import { Code, type Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { ascii } from './line-writer.js'
-import { field } from './line.js'
+import { jsonFieldText } from './line.js'
 
 export interface AuditOutcome {
   /** Whether the caller was not identified or lacked a permission. */
@@ -37,7 +37,7 @@ const UNDECIDED = [
 const FIXED_TEXTS: ReadonlySet<string> = new Set(Object.values(errors).map(({ message }) => message))
 const CODE_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(Code).map(([name, code]) => [code, name]))
 
-export function outcomeOf(status: Status | undefined): AuditOutcome {
+export function auditOutcomeOf(status: Status | undefined): AuditOutcome {
   if (status === undefined || status.code === Code.ok) return OK
   const { code, message } = status
   const outcome = failure(code, FIXED_TEXTS.has(message) ? message : undefined)
@@ -47,14 +47,14 @@ export function outcomeOf(status: Status | undefined): AuditOutcome {
 }
 
 /** Returns the outcome of a watch that was rejected. `reason` is always a fixed text, so it is safe to log. */
-export function refusedWatch(reason: string): AuditOutcome {
-  return denialIn(reason) ?? failure(Code.canceled, reason)
+export function refusedWatchOutcome(reason: string): AuditOutcome {
+  return deniedOutcomeOf(reason) ?? failure(Code.canceled, reason)
 }
 
 /** Returns the outcome `denied` if an error's text ends with one of `DENIALS`; otherwise undefined. */
-export function denialIn(text: string): AuditOutcome | undefined {
+export function deniedOutcomeOf(text: string): AuditOutcome | undefined {
   const denial = DENIALS.find(({ message }) => text.endsWith(message))
-  return denial && outcomeOf(denial)
+  return denial && auditOutcomeOf(denial)
 }
 
 function failure(
@@ -62,7 +62,7 @@ function failure(
   text: string | undefined,
   isDenied = DENIALS.some(({ message }) => message === text),
 ): AuditOutcome {
-  const cause = field('code', CODE_NAMES.get(code)) + field('error', text)
+  const cause = jsonFieldText('code', CODE_NAMES.get(code)) + jsonFieldText('error', text)
   const mayTakeEffect = UNDECIDED.some(({ message }) => message === text)
-  return { isDenied, mayTakeEffect, fields: ascii(field('outcome', isDenied ? 'denied' : 'failed') + cause) }
+  return { isDenied, mayTakeEffect, fields: ascii(jsonFieldText('outcome', isDenied ? 'denied' : 'failed') + cause) }
 }

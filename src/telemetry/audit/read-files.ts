@@ -7,7 +7,7 @@ import { resolve } from 'node:path'
 import { Readable, pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { errorCode, errorText } from '../../base/index.js'
-import { type AuditLine, GAP, REFUSALS, asciiJson, parseLine } from './line.js'
+import { type AuditLine, AUDIT_GAP_CALL, AUDIT_REFUSALS_CALL, asciiJson, parseLine } from './line.js'
 import { type LogFile, isRotatedFrom, openLog } from './log-files.js'
 
 export interface ReadOptions {
@@ -104,7 +104,8 @@ async function* readPart({ files }: LogPart, { isWanted, onLoss }: ReadOptions):
           continue
         }
         lastNumber = number
-        if (line.call === GAP || line.call === REFUSALS) onLoss(`${path}:${number}: ${lossText(line)}`)
+        if (line.call === AUDIT_GAP_CALL || line.call === AUDIT_REFUSALS_CALL)
+          onLoss(`${path}:${number}: ${lossText(line)}`)
         else if (isWanted(line)) yield line
       }
     }
@@ -115,7 +116,9 @@ async function* readPart({ files }: LogPart, { isWanted, onLoss }: ReadOptions):
 
 function lossText({ call, dropped = '?', omitted = '?', since = '?', time }: AuditLine): string {
   const loss =
-    call === GAP ? `${asciiJson(dropped)} lines were dropped` : `${asciiJson(omitted)} refused calls got no line`
+    call === AUDIT_GAP_CALL
+      ? `${asciiJson(dropped)} lines were dropped`
+      : `${asciiJson(omitted)} refused calls got no line`
   return `${loss} from ${asciiJson(since)} to ${asciiJson(time)}`
 }
 

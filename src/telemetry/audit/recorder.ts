@@ -9,10 +9,10 @@ import type { LineQueue } from './line-queue.js'
 import { type LineWriter, ascii } from './line-writer.js'
 import { touchesPrefix } from './line.js'
 import { OK, type AuditOutcome } from './outcome.js'
-import type { Refusals } from './refusals.js'
-import { type AuditKind, type Subject, subjectOf } from './subject.js'
+import type { RefusalLogLimiter } from './refusals.js'
+import { type AuditKind, type AuditedArguments, auditedArgumentsOf } from './subject.js'
 
-export interface Selection {
+export interface AuditFilter {
   readonly kinds: readonly string[]
   /** Prefixes of the audited keys; empty for all keys. */
   readonly prefixes: readonly Key[]
@@ -41,7 +41,7 @@ export type Changes = readonly StoredChange[] | LargeChanges
 interface AuditEvent {
   readonly head: Uint8Array
   readonly outcome: AuditOutcome
-  readonly subject: Subject
+  readonly subject: AuditedArguments
   readonly before: number
   readonly revision: number
   readonly isRefusal: boolean
@@ -63,15 +63,15 @@ const PUT_KEY = ascii(',"keys":[{"op":"put","key":"')
 
 export const isDeletion = ({ kind }: StoredChange): boolean => kind === 'delete'
 
-export class Recorder {
-  readonly #selection: Selection
+export class AuditRecorder {
+  readonly #selection: AuditFilter
   readonly #kinds: ReadonlySet<string>
   readonly #wantsWrites: boolean
   readonly #random: Random
   readonly #lines: LineQueue
-  readonly #refusals: Refusals
+  readonly #refusals: RefusalLogLimiter
 
-  constructor(selection: Selection, random: Random, lines: LineQueue, refusals: Refusals) {
+  constructor(selection: AuditFilter, random: Random, lines: LineQueue, refusals: RefusalLogLimiter) {
     this.#selection = selection
     this.#kinds = new Set(selection.kinds)
     this.#wantsWrites = this.#kinds.has('write')
@@ -88,7 +88,7 @@ export class Recorder {
     const { kind, head, request } = asked
     const isLarge = changes instanceof LargeChanges
     if (!this.#wants(kind, outcome)) return isLarge ? changes.release() : undefined
-    const subject = subjectOf(request, response)
+    const subject = auditedArgumentsOf(request, response)
     const made = isLarge ? changes.revision : changes[0]?.main
     const isUnauthenticated = asked.isUnauthenticated === true
     // Lines of refusals are rate-limited. A failed write that may still take effect is exempt, since this may be its
@@ -180,7 +180,7 @@ export class Recorder {
   }
 
   /** Reports whether a call touches the selected prefixes; also true for a call without keys. */
-  #isInPrefixes({ keys }: Subject, changes: readonly StoredChange[]): boolean {
+  #isInPrefixes({ keys }: AuditedArguments, changes: readonly StoredChange[]): boolean {
     if (this.#selection.prefixes.length === 0 || (keys.length === 0 && changes.length === 0)) return true
     return this.#selection.prefixes.some(
       (prefix) =>
@@ -190,7 +190,7 @@ export class Recorder {
   }
 }
 
-function writeKeys(line: LineWriter, { keys }: Subject, bytesMax: number): void {
+function writeKeys(line: LineWriter, { keys }: AuditedArguments, bytesMax: number): void {
   let i = 0
   for (const limit = line.length + bytesMax; i < keys.length && line.length < limit; i++) {
     const { op, key, end } = keys[i]!

@@ -7,10 +7,10 @@ import { matches } from '#support/match.js'
 import { errors, etcdserverpb as pb } from '../../proto/index.js'
 import { LineQueue } from './line-queue.js'
 import { ascii } from './line-writer.js'
-import { type AuditLine, REFUSALS } from './line.js'
-import { outcomeOf } from './outcome.js'
-import { Recorder } from './recorder.js'
-import { Refusals } from './refusals.js'
+import { type AuditLine, AUDIT_REFUSALS_CALL } from './line.js'
+import { auditOutcomeOf } from './outcome.js'
+import { AuditRecorder } from './recorder.js'
+import { RefusalLogLimiter } from './refusals.js'
 
 const FILE_BYTES = 400_000
 const DAY_MS = 24 * 3600_000
@@ -27,8 +27,13 @@ function setUp(fileBytes = FILE_BYTES, bufferBytes = 10_000_000) {
   }
   const env = { clock, logger: silentLogger, metrics: noMetrics }
   const queue = new LineQueue({ write, close: async () => undefined }, 'm', bufferBytes, env)
-  const refusals = new Refusals(queue, fileBytes, env)
-  const recorder = new Recorder({ kinds: ['write'], prefixes: [], readPercent: 100 }, seededRandom(), queue, refusals)
+  const refusals = new RefusalLogLimiter(queue, fileBytes, env)
+  const recorder = new AuditRecorder(
+    { kinds: ['write'], prefixes: [], readPercent: 100 },
+    seededRandom(),
+    queue,
+    refusals,
+  )
   return {
     clock,
     output,
@@ -37,7 +42,7 @@ function setUp(fileBytes = FILE_BYTES, bufferBytes = 10_000_000) {
       const head = ascii(`,"call":"Put","user":"${user}"`)
       recorder.record(
         { kind: 'write', head, request, isUnauthenticated: user === '-' },
-        outcomeOf(status),
+        auditOutcomeOf(status),
         undefined,
         1,
         [],
@@ -68,7 +73,7 @@ t.test('a flood stays within its share, and every call has a line or is counted'
   }
   const lines = await rig.lines()
   const changes = lines.filter(({ outcome }) => outcome === 'ok')
-  const counts = lines.filter(({ call }) => call === REFUSALS)
+  const counts = lines.filter(({ call }) => call === AUDIT_REFUSALS_CALL)
   t.equal(changes.length, 1000)
   t.equal(lines.length - changes.length - counts.length + omittedIn(counts), 5000)
   t.ok(counts.length === 9 || counts.length === 10, 'one count a minute')
@@ -83,7 +88,11 @@ t.test('unauthenticated callers do not use up the lines of users, and time bring
   rig.call('ann', errors.permissionDenied)
   await rig.clock.advance(DAY_MS)
   rig.call('-', errors.authFailed)
-  matches(t, (await rig.lines()).slice(-3), [{ user: 'ann' }, { call: REFUSALS }, { error: errors.authFailed.message }])
+  matches(t, (await rig.lines()).slice(-3), [
+    { user: 'ann' },
+    { call: AUDIT_REFUSALS_CALL },
+    { error: errors.authFailed.message },
+  ])
 })
 
 t.test('timed-out writes of a logged-in user are all logged; anonymous ones may be omitted', async (t) => {

@@ -12,7 +12,7 @@
 
 import type { Counter, Timer } from '../../env/index.js'
 import type { LineQueue, QueueEnvironment } from './line-queue.js'
-import { REFUSALS, field } from './line.js'
+import { AUDIT_REFUSALS_CALL, jsonFieldText } from './line.js'
 
 const REPORT_MS = 60_000
 const MONTH_MS = 30 * 24 * 3600_000
@@ -25,7 +25,7 @@ class Allowance {
   earnedBytes = -Infinity
 }
 
-export class Refusals {
+export class RefusalLogLimiter {
   readonly #lines: LineQueue
   readonly #fileBytes: number
   readonly #env: QueueEnvironment
@@ -69,7 +69,13 @@ export class Refusals {
     this.#timer?.cancel()
     if (this.#omitted === 0) return
     this.#spend(this.#ofUnauthenticated, () => {
-      this.#lines.begin().text(field('call', REFUSALS) + field('omitted', this.#omitted) + field('since', this.#since))
+      this.#lines
+        .begin()
+        .text(
+          jsonFieldText('call', AUDIT_REFUSALS_CALL) +
+            jsonFieldText('omitted', this.#omitted) +
+            jsonFieldText('since', this.#since),
+        )
       this.#lines.end()
     })
     this.#omitted = 0

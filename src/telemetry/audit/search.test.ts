@@ -6,9 +6,9 @@ import { type Key, escapeKey, keyOf, unescapeKey } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
 import { KEY_BYTES_MAX, keyText } from './key-text.js'
-import { type AuditLine, hasKey, parseLine, touchesPrefix } from './line.js'
+import { type AuditLine, rangeContainsKey, parseLine, touchesPrefix } from './line.js'
 import { readLogs } from './read-files.js'
-import { type Query, lineText, matches } from './search.js'
+import { type AuditQuery, formatAuditLine, matchesAuditQuery } from './search.js'
 
 const random = seededRandom()
 const lineAt = (ms: number): AuditLine => ({
@@ -37,7 +37,8 @@ t.test('any key survives a line', async (t) => {
 
 t.test('queries', async (t) => {
   const keys = ['b', 'bb', 'c', 'c\0', 'd', '\xff'] as Key[]
-  const found = (query: (key: Key) => Query): Key[] => keys.filter((key) => matches(lineAt(5), query(key)))
+  const found = (query: (key: Key) => AuditQuery): Key[] =>
+    keys.filter((key) => matchesAuditQuery(lineAt(5), query(key)))
   t.same(
     found((key) => ({ key })),
     ['bb', 'c', 'c\0', '\xff'],
@@ -50,8 +51,9 @@ t.test('queries', async (t) => {
     found((key) => ({ key, deleted: true })),
     ['c\0'],
   )
-  for (const query of [{ user: 'ann' }, { user: 'api' }, { sinceMs: 5, untilMs: 5 }]) t.ok(matches(lineAt(5), query))
-  for (const query of [{ user: 'an' }, { sinceMs: 6 }, { untilMs: 4 }]) t.notOk(matches(lineAt(5), query))
+  for (const query of [{ user: 'ann' }, { user: 'api' }, { sinceMs: 5, untilMs: 5 }])
+    t.ok(matchesAuditQuery(lineAt(5), query))
+  for (const query of [{ user: 'an' }, { sinceMs: 6 }, { untilMs: 4 }]) t.notOk(matchesAuditQuery(lineAt(5), query))
 })
 
 t.test('a changed line is skipped or shown as printable text', async (t) => {
@@ -59,7 +61,9 @@ t.test('a changed line is skipped or shown as printable text', async (t) => {
   const change = (name: string, value: unknown): unknown =>
     name !== '' && random.below(12) === 0 ? structuredClone(values[random.below(values.length)]) : value
   const lines = Array.from({ length: 3000 }, () => parseLine(JSON.stringify(lineAt(0), change)) ?? []).flat()
-  const shown = lines.filter((line) => matches(line, { prefix: 'c' as Key })).map((line) => lineText(line, {}))
+  const shown = lines
+    .filter((line) => matchesAuditQuery(line, { prefix: 'c' as Key }))
+    .map((line) => formatAuditLine(line, {}))
   t.ok(shown.length > 300 && lines.length < 2700)
   t.match(shown.join(''), /^[ -~]+$/)
 })
@@ -106,10 +110,10 @@ t.test('a search finds every line with a cut key, and tells single ones apart by
     }
     const isDecided = wanted.length < KEY_BYTES_MAX || Math.max(key.length, end.length) <= KEY_BYTES_MAX
     for (const [query, expected, isExact] of [
-      [{ key: wanted }, hasKey(key, end, wanted), isDecided || end === ''],
+      [{ key: wanted }, rangeContainsKey(key, end, wanted), isDecided || end === ''],
       [{ prefix: wanted }, touchesPrefix(key, end, wanted), isDecided],
     ] as const) {
-      if ((expected || isExact) && matches(line, query) !== expected)
+      if ((expected || isExact) && matchesAuditQuery(line, query) !== expected)
         wrong.push(
           JSON.stringify([Object.keys(query), ...[key, end, wanted].map((one) => one.slice(KEY_BYTES_MAX - 3))]),
         )

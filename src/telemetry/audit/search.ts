@@ -2,10 +2,10 @@
 
 import { type Key, OPEN_END } from '../../base/index.js'
 import { keyText, parseKeyText } from './key-text.js'
-import { type AuditLine, asciiJson, hasKey, touchesPrefix } from './line.js'
+import { type AuditLine, asciiJson, rangeContainsKey, touchesPrefix } from './line.js'
 
 /** All given conditions must hold. */
-export interface Query {
+export interface AuditQuery {
   readonly key?: Key | undefined
   readonly prefix?: Key | undefined
   /** Matches only lines that deleted a key. With `key` or `prefix`, the deleted key must match those. */
@@ -16,11 +16,11 @@ export interface Query {
   readonly untilMs?: number | undefined
 }
 
-/** Maximum number of keys that `lineText` shows from each list of a line. */
+/** Maximum number of keys that `formatAuditLine` shows from each list of a line. */
 const SHOWN_MAX = 8
 const HIDDEN = ['seq', 'kind', 'revisionBefore']
 
-export function matches(line: AuditLine, query: Query): boolean {
+export function matchesAuditQuery(line: AuditLine, query: AuditQuery): boolean {
   const { user, sinceMs = -Infinity, untilMs = Infinity } = query
   if (user !== undefined && line.user !== user && line['certificate'] !== user) return false
   const timeMs = Date.parse(line.time)
@@ -36,20 +36,23 @@ export function matches(line: AuditLine, query: Query): boolean {
  * Tells whether a logged key or range matches the query. A key that was cut is compared by its hash. If a match with a
  * range or prefix depends on the part that was cut off, it counts as a match.
  */
-function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''): boolean {
+function isWanted({ key: wanted, prefix }: AuditQuery, fromText: string, endText = ''): boolean {
   const from = parseKeyText(fromText)
   const to = parseKeyText(endText)
   if (from === undefined || to === undefined) return false
   const isOneCut = from.isCut && endText === ''
   const last = isOneCut ? from : to
   const end = last.isCut ? ((last.head + OPEN_END) as Key) : last.head
-  if (wanted !== undefined && !hasKey(from.head, end, wanted)) return false
+  if (wanted !== undefined && !rangeContainsKey(from.head, end, wanted)) return false
   if (wanted !== undefined && isOneCut && keyText(wanted) !== fromText) return false
   return prefix === undefined || touchesPrefix(from.head, end, prefix) || (from.isCut && prefix.startsWith(from.head))
 }
 
 /** Formats a line as printable ASCII, showing only the keys that match the query. */
-export function lineText({ time, member, call, keys = [], deleted = [], ...rest }: AuditLine, query: Query): string {
+export function formatAuditLine(
+  { time, member, call, keys = [], deleted = [], ...rest }: AuditLine,
+  query: AuditQuery,
+): string {
   const fields = Object.entries(rest).filter(([name]) => !HIDDEN.includes(name))
   const ranges = keys.filter(({ key, end }) => isWanted(query, key, end))
   return [

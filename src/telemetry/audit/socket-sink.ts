@@ -4,14 +4,14 @@
 import { type Socket, connect } from 'node:net'
 import type { Clock } from '../../env/index.js'
 import { withTcpProbes } from '../../host/index.js'
-import type { Sink } from './line-queue.js'
+import type { AuditSink } from './line-queue.js'
 
 export type SinkAddress = { readonly path: string } | { readonly host: string; readonly port: number }
 
 /** Timeout of a dial, which is then retried like a failed write. */
 const CONNECT_MS = 5000
 
-export class SocketSink implements Sink {
+export class SocketSink implements AuditSink {
   readonly #address: SinkAddress
   readonly #clock: Clock
   #socket: Socket | undefined

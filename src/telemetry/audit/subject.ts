@@ -24,7 +24,7 @@ import {
   v3electionpb,
   v3lockpb,
 } from '../../proto/index.js'
-import { field } from './line.js'
+import { jsonFieldText } from './line.js'
 
 export type { AuditKind }
 
@@ -32,12 +32,12 @@ type Op = 'put' | 'delete' | 'get' | 'compare' | 'watch' | 'queue' | 'permission
 
 const READS_ONLY: AccessVisitor = { range: (right) => right === 'read', lease: () => true, leases: () => true }
 
-export function kindOf({ service, method }: MethodInfo, request: unknown): AuditKind {
+export function auditKindOf({ service, method }: MethodInfo, request: unknown): AuditKind {
   if (request instanceof pb.TxnRequest && requestKindOf(request).visitKeys!(request, READS_ONLY)) return 'read'
   return methodKindOf(service, method, request).audit
 }
 
-export class Subject {
+export class AuditedArguments {
   keys: { readonly op: Op; readonly key: Uint8Array; readonly end: Uint8Array }[] = []
   /** JSON fields, each after a comma. */
   fields = ''
@@ -54,8 +54,8 @@ export class Subject {
     return this.range('queue', bytesOfKey(`${keyOf(name)}/` as Key), bytesOfKey(`${keyOf(name)}0` as Key))
   }
 
-  with(name: string, value: Parameters<typeof field>[1]): this {
-    this.fields += field(name, value)
+  with(name: string, value: Parameters<typeof jsonFieldText>[1]): this {
+    this.fields += jsonFieldText(name, value)
     return this
   }
 
@@ -65,14 +65,14 @@ export class Subject {
 }
 
 /** Returns the keys and arguments to log. `request` is undefined if it was unreadable, `response` after a failure. */
-export function subjectOf(request: unknown, response: unknown): Subject {
-  const subject = new Subject()
+export function auditedArgumentsOf(request: unknown, response: unknown): AuditedArguments {
+  const subject = new AuditedArguments()
   if (typeof request === 'object' && request !== null)
     ROWS.get(request.constructor)?.(subject, request as never, response)
   return subject
 }
 
-type Describe<Req> = (subject: Subject, request: Req, response: unknown) => unknown
+type Describe<Req> = (subject: AuditedArguments, request: Req, response: unknown) => unknown
 
 const row = <Req>(Message: new () => Req, describe: Describe<Req>): [unknown, Describe<never>] => [Message, describe]
 const lease: Describe<{ id: LeaseId }> = (s, { id }) => s.lease(id)
@@ -141,7 +141,7 @@ const ROWS = new Map([
 
 /** Adds the keys of the compares and of the branch that ran. If the call failed, it adds both branches. */
 function addTxn(
-  subject: Subject,
+  subject: AuditedArguments,
   { compare, success, failure }: pb.TxnRequest,
   result: pb.TxnResponse | undefined,
 ): void {

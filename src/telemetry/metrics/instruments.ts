@@ -100,7 +100,7 @@ export class SummaryCell {
   }
 }
 
-export type Cell = ValueCell | HistogramCell | SummaryCell
+export type MetricCell = ValueCell | HistogramCell | SummaryCell
 
 export interface FamilyDescription {
   readonly name: string
@@ -110,7 +110,7 @@ export interface FamilyDescription {
 }
 
 /** A metric with all its time series: one cell for each combination of label values. */
-export class Family<C extends Cell> implements FamilyDescription {
+export class MetricFamily<C extends MetricCell> implements FamilyDescription {
   readonly name: string
   readonly help: string
   readonly type: FamilyDescription['type']

@@ -4,7 +4,14 @@
 
 import { invariant } from '../../base/index.js'
 import type { Counter, Gauge, Histogram, LabelledMetrics } from '../../env/index.js'
-import { type Cell, Family, HistogramCell, SummaryCell, type SummarySource, ValueCell } from './instruments.js'
+import {
+  type MetricCell,
+  MetricFamily,
+  HistogramCell,
+  SummaryCell,
+  type SummarySource,
+  ValueCell,
+} from './instruments.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
 
 type Types = { counter: ValueCell; gauge: ValueCell; histogram: HistogramCell; summary: SummaryCell }
@@ -17,9 +24,9 @@ export const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8; e
  * a bug. The standard metrics exist from the start, those with labels once a set of values is used.
  */
 export class MetricsRegistry implements LabelledMetrics {
-  readonly #families = new Map<string, Family<Cell>>()
+  readonly #families = new Map<string, MetricFamily<MetricCell>>()
   /** Families sorted by name, as in Go; undefined after one was added. */
-  #order: readonly Family<Cell>[] | undefined = undefined
+  #order: readonly MetricFamily<MetricCell>[] | undefined = undefined
   readonly #refreshers: (() => void)[] = []
   readonly #enders: (() => void)[] = []
 
@@ -133,12 +140,12 @@ export class MetricsRegistry implements LabelledMetrics {
     type: T,
     labels: readonly string[],
     bounds: readonly number[] = [],
-  ): Family<Types[T]> {
+  ): MetricFamily<Types[T]> {
     const known = this.#families.get(name)
     if (known !== undefined) {
       invariant(known.type === type, 'metric % is a %, not a %', name, known.type, type)
       invariant(known.labelNames.join() === labels.join(), 'metric % has the labels %', name, known.labelNames.join())
-      return known as Family<Types[T]>
+      return known as MetricFamily<Types[T]>
     }
     const create = {
       counter: () => new ValueCell(),
@@ -146,12 +153,12 @@ export class MetricsRegistry implements LabelledMetrics {
       histogram: () => new HistogramCell(bounds),
       summary: () => new SummaryCell(bounds),
     }
-    const family = new Family<Cell>({ name, help, type, labelNames: labels }, create[type])
+    const family = new MetricFamily<MetricCell>({ name, help, type, labelNames: labels }, create[type])
     this.#add(family)
-    return family as Family<Types[T]>
+    return family as MetricFamily<Types[T]>
   }
 
-  #add(family: Family<Cell>): void {
+  #add(family: MetricFamily<MetricCell>): void {
     invariant(!this.#families.has(family.name), 'metric % exists already', family.name)
     this.#families.set(family.name, family)
     this.#order = undefined

@@ -5,7 +5,7 @@ import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
 import { MetricsRegistry } from './metrics-registry.js'
 import { memoryUsage } from 'node:process'
 import { addProcessMetrics, addThreadMetrics, virtualBytes } from './process-metrics.js'
-import { addServerFacts } from './server-facts.js'
+import { addServerInfoMetrics } from './server-facts.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
 import { lacks } from '#support/host/platform.js'
 import { containing, throws } from '#support/match.js'
@@ -332,7 +332,7 @@ t.test('the delay of the event loop has quantiles per period, and totals', async
 
 t.test('server facts are labels with the value 1', async (t) => {
   const registry = new MetricsRegistry()
-  const facts = addServerFacts(registry, {
+  const facts = addServerInfoMetrics(registry, {
     version: '3.7.1',
     serverId: 0x8e9e05c52164694dn,
     runtimeVersion: 'node v20',

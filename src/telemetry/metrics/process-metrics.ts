@@ -5,7 +5,7 @@ import { PerformanceObserver, constants, performance } from 'node:perf_hooks'
 import type { LoopDelay, Scheduler } from '../../env/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 
-export interface ProcessFacts {
+export interface ProcessStatsSource {
   readonly memoryUsage: () => Omit<NodeJS.MemoryUsage, 'arrayBuffers'>
   /** Returns the number of open file descriptors; undefined if the operating system does not report it. */
   readonly openFileCount: () => number | undefined
@@ -22,7 +22,7 @@ const GC_KINDS: Readonly<Record<number, string>> = {
 /** Registers the metrics, and takes ownership of `delay`. The result's `close` stops the sampling. */
 export const addProcessMetrics = (
   registry: MetricsRegistry,
-  facts: ProcessFacts,
+  facts: ProcessStatsSource,
   delay: LoopDelay,
 ): { close(): void } => {
   const { memoryUsage, openFileCount, openFileLimit } = facts

@@ -3,7 +3,7 @@
 
 import type { MetricsRegistry } from './metrics-registry.js'
 
-export const FIGURES_EVERY_MS = 10_000
+export const CHART_SAMPLE_INTERVAL_MS = 10_000
 const KEPT = 360
 
 /** The histogram behind each chart. */
@@ -15,7 +15,7 @@ const HISTOGRAMS = {
 type Name = keyof typeof HISTOGRAMS
 type Counts = Readonly<Record<Name, readonly number[]>>
 
-export class RecentFigures {
+export class ChartHistory {
   readonly #metrics: MetricsRegistry
   readonly #points: (Counts & { readonly atMs: number })[] = []
 

@@ -3,7 +3,7 @@
 import { BUILD, hexId } from '../../base/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 
-export interface ServerFacts {
+export interface ServerInfoLabels {
   readonly version: string
   readonly serverId: bigint
   readonly runtimeVersion: string
@@ -13,9 +13,9 @@ export interface ServerFacts {
 }
 
 /** Sets the info metrics. The cluster version is not known at the start, and is set later through the result. */
-export const addServerFacts = (
+export const addServerInfoMetrics = (
   registry: MetricsRegistry,
-  { version, serverId, runtimeVersion, quotaBytes, gates }: ServerFacts,
+  { version, serverId, runtimeVersion, quotaBytes, gates }: ServerInfoLabels,
 ): { setClusterVersion(version: string): void } => {
   registry.gauges('etcd_server_version', '', ['server_version'])(version).set(1)
   const buildHelp = 'Version and commit of quorate, as labels.'

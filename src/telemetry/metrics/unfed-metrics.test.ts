@@ -3,17 +3,17 @@ import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import t from 'tap'
 import { STANDARD_METRICS } from './standard-metrics.js'
-import { METRICS_MARKER, metricsDocs, unfedReason } from './unfed-metrics.js'
+import { METRICS_MARKER, metricsDocs, unusedMetricReason } from './unfed-metrics.js'
 
 t.test('every reason belongs to an existing metric', async (t) => {
   const listed = metricsDocs()
     .split('\n')
     .flatMap((item) => item.replace(/.*: |`/g, '').split(', '))
-  const unfed = [...STANDARD_METRICS.keys()].filter((name) => unfedReason(name) !== undefined)
+  const unfed = [...STANDARD_METRICS.keys()].filter((name) => unusedMetricReason(name) !== undefined)
   t.strictSame(listed.sort(), unfed.sort())
-  t.equal(unfedReason('etcd_mvcc_put_total'), undefined)
-  t.match(unfedReason('etcd_grpc_proxy_cache_hits_total'), /another program/)
-  t.equal(unfedReason('etcd_network_peer_sent_bytes_total'), undefined)
+  t.equal(unusedMetricReason('etcd_mvcc_put_total'), undefined)
+  t.match(unusedMetricReason('etcd_grpc_proxy_cache_hits_total'), /another program/)
+  t.equal(unusedMetricReason('etcd_network_peer_sent_bytes_total'), undefined)
 })
 
 t.test('docs/reference/metrics.md lists the metrics that stay at zero', async (t) => {

@@ -18,7 +18,7 @@ const REASONS: readonly (readonly [names: RegExp, reason: string])[] = [
 ]
 
 /** Returns why the metric never changes; undefined for one that does. */
-export const unfedReason = (name: string): string | undefined => REASONS.find(([names]) => names.test(name))?.[1]
+export const unusedMetricReason = (name: string): string | undefined => REASONS.find(([names]) => names.test(name))?.[1]
 
 export const METRICS_MARKER = '<!-- metrics -->'
 

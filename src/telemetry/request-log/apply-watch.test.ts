@@ -2,7 +2,7 @@ import t from 'tap'
 import type { Status } from '../../env/index.js'
 import { MetricsRegistry } from '../metrics/index.js'
 import { errors, etcdserverpb, raftpb } from '../../proto/index.js'
-import { ApplyWatch } from './apply-watch.js'
+import { ApplyTimer } from './apply-watch.js'
 import { bytes, make, recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
 import { containing } from '#support/match.js'
@@ -22,7 +22,7 @@ const world = () => {
   const { logger, lines } = recordingLogger()
   const metrics = new MetricsRegistry()
   let slow = 0
-  const watch = new ApplyWatch({ clock, logger, metrics, warningMs: 100, onSlow: () => slow++ })
+  const watch = new ApplyTimer({ clock, logger, metrics, warningMs: 100, onSlow: () => slow++ })
   const apply = (index: number, tookMs: number, status?: Status): void => {
     clock.tick(tookMs)
     const response = status === undefined ? new PutResponse() : undefined

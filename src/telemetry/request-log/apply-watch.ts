@@ -10,11 +10,18 @@ import {
   type Status,
   exponentialBuckets,
 } from '../../env/index.js'
-import { type ApplyOutcome, type MemberObserver, kindOf } from '../../member/index.js'
-import { bodyOf, decodeLogged, errors, etcdserverpb, proposalText, type raftpb } from '../../proto/index.js'
+import { type ApplyOutcome, type MemberObserver, requestTypeLabel } from '../../member/index.js'
+import {
+  raftRequestBody,
+  decodeLogEntryRequest,
+  errors,
+  etcdserverpb,
+  proposalText,
+  type raftpb,
+} from '../../proto/index.js'
 import { responseBytes } from './response-text.js'
 
-export interface ApplyWatchOptions {
+export interface ApplyTimerOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: LabelledMetrics
@@ -34,8 +41,8 @@ const INNER_TEXTS: ReadonlyMap<Status, string> = new Map<Status, string>([
   [errors.noSpace, 'etcdserver: no space'],
 ])
 
-export class ApplyWatch implements MemberObserver {
-  readonly #options: ApplyWatchOptions
+export class ApplyTimer implements MemberObserver {
+  readonly #options: ApplyTimerOptions
   readonly #histograms: (...labels: string[]) => Histogram
   /** Histograms of successful requests, by response class. This saves decoding each request to learn its kind. */
   readonly #bySuccess = new Map<unknown, Histogram>()
@@ -44,7 +51,7 @@ export class ApplyWatch implements MemberObserver {
   #beganMs = 0
   #response: unknown = undefined
 
-  constructor(options: ApplyWatchOptions) {
+  constructor(options: ApplyTimerOptions) {
     this.#options = options
     this.#histograms = options.metrics.histograms(
       'etcd_server_apply_duration_seconds',
@@ -86,11 +93,11 @@ export class ApplyWatch implements MemberObserver {
 
   #histogramOf(index: number, { response, status }: ApplyOutcome): Histogram {
     if (response === undefined || status !== undefined) {
-      return this.#histograms('v3', kindOf(this.#requestOf(index)), String(!isFailure(status)))
+      return this.#histograms('v3', requestTypeLabel(this.#requestOf(index)), String(!isFailure(status)))
     }
     let histogram = this.#bySuccess.get(response.constructor)
     if (histogram === undefined) {
-      histogram = this.#histograms('v3', kindOf(this.#requestOf(index)), 'true')
+      histogram = this.#histograms('v3', requestTypeLabel(this.#requestOf(index)), 'true')
       this.#bySuccess.set(response.constructor, histogram)
     }
     return histogram
@@ -113,7 +120,7 @@ export class ApplyWatch implements MemberObserver {
     const request = this.#requestOf(index)
     return {
       request: proposalText(request),
-      response: response === undefined ? '' : `size:${responseBytes(response, bodyOf(request))}`,
+      response: response === undefined ? '' : `size:${responseBytes(response, raftRequestBody(request))}`,
       ...(status !== undefined && { error: INNER_TEXTS.get(status) ?? status.message }),
     }
   }
@@ -122,7 +129,7 @@ export class ApplyWatch implements MemberObserver {
     const first = this.#entries[0]?.index ?? 0
     const data = this.#entries[index - first]?.data
     if (data === undefined || data.length === 0) return new etcdserverpb.InternalRaftRequest()
-    return decodeLogged(data)
+    return decodeLogEntryRequest(data)
   }
 }
 

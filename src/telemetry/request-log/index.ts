@@ -1,3 +1,3 @@
-export { ApplyWatch } from './apply-watch.js'
+export { ApplyTimer } from './apply-watch.js'
 export { RequestLog } from './request-log.js'
-export { TraceLines } from './trace-lines.js'
+export { SlowTraceLogger } from './trace-lines.js'

@@ -4,7 +4,7 @@
 
 import { TokenBucket, formatMs } from '../../base/index.js'
 import {
-  type AnswerWatcher,
+  type ResponseWatcher,
   type Clock,
   type LabelledMetrics,
   type Logger,
@@ -23,7 +23,7 @@ import {
   requestText,
 } from '../../proto/index.js'
 import { readResponseText, requestBytes, responseBytes } from './response-text.js'
-import { TRACE_MS, type TraceLines } from './trace-lines.js'
+import { TRACE_THRESHOLD_MS, type SlowTraceLogger } from './trace-lines.js'
 
 export interface RequestLogOptions {
   readonly clock: Clock
@@ -35,8 +35,8 @@ export interface RequestLogOptions {
   readonly warningApplyMs: number
   /** Called for each read that took longer than `warningApplyMs`. */
   readonly onSlowRead: () => void
-  /** Writes traces of calls that took longer than `TRACE_MS`. */
-  readonly traces?: TraceLines | undefined
+  /** Writes traces of calls that took longer than `TRACE_THRESHOLD_MS`. */
+  readonly traces?: SlowTraceLogger | undefined
 }
 
 /**
@@ -71,9 +71,9 @@ export class RequestLog implements RequestWatcher {
     this.#durations = new RequestDurations(options.metrics)
   }
 
-  watch({ service, method }: MethodInfo): (request: unknown) => AnswerWatcher {
+  watch({ service, method }: MethodInfo): (request: unknown) => ResponseWatcher {
     const path = `/${service}/${method}`
-    const ofReads = (kind: ReadKind): AnswerWatcher =>
+    const ofReads = (kind: ReadKind): ResponseWatcher =>
       new KindOfRequest(this.#options, path, { durations: this.#durations.ofKind(kind), isUnread: UNREAD[kind] })
     if (path === RANGE) {
       const ranges = ofReads('Range')
@@ -95,7 +95,7 @@ const RANGE = '/etcdserverpb.KV/Range'
 const TXN = '/etcdserverpb.KV/Txn'
 
 /** Records durations and logs slow calls for one method, or for the read-only transactions. */
-class KindOfRequest implements AnswerWatcher {
+class KindOfRequest implements ResponseWatcher {
   readonly #options: RequestLogOptions
   /** Path of the method, `/service/method`. */
   readonly #path: string
@@ -117,7 +117,7 @@ class KindOfRequest implements AnswerWatcher {
     if (reads !== undefined && (status === undefined || !reads.isUnread(status))) {
       reads.durations.observe(status === undefined, tookMs / 1000)
     }
-    if (tookMs > Math.min(warningUnaryMs, warningApplyMs, TRACE_MS) || logger.debugEnabled)
+    if (tookMs > Math.min(warningUnaryMs, warningApplyMs, TRACE_THRESHOLD_MS) || logger.debugEnabled)
       this.#report(call, response, status, tookMs)
   }
 
@@ -128,7 +128,7 @@ class KindOfRequest implements AnswerWatcher {
     if (tookMs > warningUnaryMs)
       this.#log(stats, () => logger.warn('request stats', this.#stats(call, response, tookMs)))
     else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
-    if (tookMs > TRACE_MS) this.#log(trace, () => traces?.write(call, response, tookMs))
+    if (tookMs > TRACE_THRESHOLD_MS) this.#log(trace, () => traces?.write(call, response, tookMs))
     if (this.#reads === undefined || tookMs <= warningApplyMs) return
     onSlowRead()
     this.#log(read, () => this.#logSlowRead(call.decodeRequest(), response, status, tookMs))

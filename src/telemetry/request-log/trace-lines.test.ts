@@ -3,7 +3,7 @@ import { etcdserverpb } from '../../proto/index.js'
 import { bytes, make, recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
-import { TraceLines } from './trace-lines.js'
+import { SlowTraceLogger } from './trace-lines.js'
 
 const { CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest, RangeResponse } = etcdserverpb
 const { RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
@@ -19,7 +19,7 @@ const traceOf = (request: object, response?: object, beganMs = 1150): Record<str
   const clock = new HandClock({ startMs: 1000 })
   const { logger, lines } = recordingLogger()
   const random = { below: () => 77, uint64: () => 0n }
-  const traces = new TraceLines({ clock, random, logger, applyBeganMs: () => beganMs, readBeganMs: () => beganMs })
+  const traces = new SlowTraceLogger({ clock, random, logger, applyBeganMs: () => beganMs, readBeganMs: () => beganMs })
   clock.tick(160)
   traces.write({ peer: '', startedMs: 1000, decodeRequest: () => request }, response, 160)
   const [line] = lines
@@ -84,7 +84,7 @@ t.test('a long barrier has both of its steps', async (t) => {
   const clock = new HandClock({ startMs: 1000 })
   const { logger, lines } = recordingLogger()
   const random = { below: () => 77, uint64: () => 0n }
-  const traces = new TraceLines({ clock, random, logger, applyBeganMs: () => 0, readBeganMs: () => 0 })
+  const traces = new SlowTraceLogger({ clock, random, logger, applyBeganMs: () => 0, readBeganMs: () => 0 })
   traces.writeBarrier({ startedMs: 5, confirmedMs: 125, endedMs: 125, index: 8 as never, appliedIndex: 9 as never })
   const steps = [
     "'read index received'  (duration: 120ms)",

@@ -4,14 +4,14 @@
 import { formatMs } from '../../base/index.js'
 import type { Clock, Logger, Random, WatchedCall } from '../../env/index.js'
 import { formatLogTime } from '../../host/index.js'
-import type { LongBarrier } from '../../member/index.js'
+import type { SlowBarrierTimes } from '../../member/index.js'
 import { type TracedOperation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.js'
 import { requestBytes } from './response-text.js'
 
 /** Duration above which calls are traced. */
-export const TRACE_MS = 100
+export const TRACE_THRESHOLD_MS = 100
 
-export interface TraceLinesOptions {
+export interface SlowTraceLoggerOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -71,10 +71,10 @@ function rangeTrace({ key, rangeEnd }: etcdserverpb.RangeRequest, response?: etc
   return { operation: 'range', detail, steps: response && READ }
 }
 
-export class TraceLines {
-  readonly #options: TraceLinesOptions
+export class SlowTraceLogger {
+  readonly #options: SlowTraceLoggerOptions
 
-  constructor(options: TraceLinesOptions) {
+  constructor(options: SlowTraceLoggerOptions) {
     this.#options = options
   }
 
@@ -90,7 +90,7 @@ export class TraceLines {
   }
 
   /** Logs the trace of a slow wait for the read index. */
-  writeBarrier({ startedMs, confirmedMs, endedMs, index, appliedIndex }: LongBarrier): void {
+  writeBarrier({ startedMs, confirmedMs, endedMs, index, appliedIndex }: SlowBarrierTimes): void {
     const detail: Detail = [
       ['readStateIndex', index],
       ['appliedIndex', appliedIndex],
@@ -115,12 +115,12 @@ export class TraceLines {
   }
 }
 
-/** Formats a trace's steps. As in etcd, short ones are omitted: those within `TRACE_MS` / (number of steps + 1). */
+/** Formats a trace's steps. As in etcd, short ones are omitted: those within `TRACE_THRESHOLD_MS` / (number of steps + 1). */
 function stepsOf({ steps }: Trace, beganMs: number, startedMs: number, tookMs: number): string[] {
   if (steps === undefined || beganMs < startedMs) return []
   const beforeMs = beganMs - startedMs
   return [beforeMs, tookMs - beforeMs].flatMap((ms, i) =>
-    ms > TRACE_MS / (steps.length + 1) ? [stepText(steps[i]!, ms)] : [],
+    ms > TRACE_THRESHOLD_MS / (steps.length + 1) ? [stepText(steps[i]!, ms)] : [],
   )
 }
 

@@ -2,11 +2,11 @@
 // logged and spans wait in a bounded queue.
 
 import { RingQueue } from '../../base/index.js'
-import { type CallFailure, GrpcChannel, type MethodOf } from '../../client/index.js'
+import { type CallFailure, GrpcChannel, type TypedMethod } from '../../client/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import { TRACE_SERVICE, encodeSpans } from './otlp.js'
-import type { Attribute } from '../../proto/index.js'
-import { refusalOf } from './refusal.js'
+import type { SpanAttribute } from '../../proto/index.js'
+import { classifyExportFailure } from './refusal.js'
 import type { Span } from './span.js'
 
 export const EXPORT_LIMITS = {
@@ -35,7 +35,7 @@ const SETTINGS = {
 
 /** The response is not decoded: a collector that rejects some of the spans logs its reasons itself. */
 const BYTES = { encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes }
-const EXPORT: MethodOf<Uint8Array, Uint8Array, 'unary'> = {
+const EXPORT: TypedMethod<Uint8Array, Uint8Array, 'unary'> = {
   name: 'Export',
   kind: 'unary',
   request: BYTES,
@@ -45,7 +45,7 @@ const EXPORT: MethodOf<Uint8Array, Uint8Array, 'unary'> = {
 export interface ExporterOptions {
   /** Host and port, or any other target of gRPC. */
   readonly address: string
-  readonly resource: readonly Attribute[]
+  readonly resource: readonly SpanAttribute[]
   readonly scope: { readonly name: string; readonly version: string }
   readonly clock: Clock
   readonly logger: Logger
@@ -119,7 +119,7 @@ export class SpanExporter {
     while (batch.length < this.#batchMax && this.#queue.length > 0) batch.push(this.#queue.shift()!)
     const sending = this.#export(batch).then((error) => {
       this.#sending = undefined
-      const refusal = error && refusalOf(error)
+      const refusal = error && classifyExportFailure(error)
       this.#isAway = refusal?.kind === 'later'
       if (refusal?.kind === 'later') {
         this.#retryMs = Math.min(Math.max(refusal.afterMs, EXPORT_LIMITS.retryMs), EXPORT_LIMITS.retryMaxMs)

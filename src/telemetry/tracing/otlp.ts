@@ -9,7 +9,7 @@
 //
 // Written by hand: the generated codecs know no fixed64, and would be loaded by servers that trace nothing.
 
-import { type Attribute, Writer } from '../../proto/index.js'
+import { type SpanAttribute, Writer } from '../../proto/index.js'
 import type { Span } from './span.js'
 
 export const TRACE_SERVICE = 'opentelemetry.proto.collector.trace.v1.TraceService'
@@ -30,7 +30,7 @@ const tag = (field: number, type: number): void => writer.varint32((field << 3) 
 /** Encodes spans as one export request. The caller owns the result. */
 export function encodeSpans(
   spans: readonly Span[],
-  resource: readonly Attribute[],
+  resource: readonly SpanAttribute[],
   scope: { readonly name: string; readonly version: string },
 ): Uint8Array {
   writer.clear()
@@ -74,7 +74,7 @@ function writeSpan({ traceId, spanId, parentId, name, kind, startMs, endMs, attr
   bytes(1, traceId)
 }
 
-function writeAttributes(field: number, attributes: readonly Attribute[]): void {
+function writeAttributes(field: number, attributes: readonly SpanAttribute[]): void {
   for (let i = attributes.length - 1; i >= 0; i--) {
     const [name, value] = attributes[i]!
     nested(field, () => {
@@ -84,7 +84,7 @@ function writeAttributes(field: number, attributes: readonly Attribute[]): void 
   }
 }
 
-function writeValue(value: Attribute[1]): void {
+function writeValue(value: SpanAttribute[1]): void {
   if (typeof value === 'string') return text(1, value)
   if (typeof value === 'boolean') {
     writer.bool(value)

@@ -18,7 +18,7 @@ const NAMES: ReadonlyMap<number, string> = new Map(
 )
 
 /** `status` is undefined for a successful call. */
-export function noteOutcome(span: Span, status: Status | undefined): void {
+export function recordSpanStatus(span: Span, status: Status | undefined): void {
   const code = status?.code ?? Code.ok
   // The only name that gRPC spells differently.
   const name = code === Code.canceled ? 'CANCELLED' : (NAMES.get(code) ?? `CODE(${code})`)

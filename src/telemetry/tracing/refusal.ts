@@ -5,7 +5,8 @@ import { Code } from '../../env/index.js'
 import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.js'
 
 /** What to do with a rejected batch: retry it (`afterMs` is the collector's requested delay), split it, or drop it. */
-export type Refusal = { readonly kind: 'later'; readonly afterMs: number } | { readonly kind: 'too large' | 'final' }
+export type ExportFailure =
+  { readonly kind: 'later'; readonly afterMs: number } | { readonly kind: 'too large' | 'final' }
 
 const PASSING: ReadonlySet<number> = new Set([
   Code.canceled,
@@ -18,7 +19,7 @@ const PASSING: ReadonlySet<number> = new Set([
 /** Matches the texts of gRPC for Go, Node.js, C++ and Java. */
 const TOO_LARGE = /larger than max|exceeds maximum size/i
 
-export const refusalOf = ({ code, details, metadata }: CallFailure): Refusal => {
+export const classifyExportFailure = ({ code, details, metadata }: CallFailure): ExportFailure => {
   const isExhausted = code === Code.resourceExhausted
   if (!isExhausted && !PASSING.has(code)) return { kind: 'final' }
   const afterMs = retryDelayMs(metadata.get('grpc-status-details-bin')[0])

@@ -10,7 +10,7 @@
 import type { Index } from '../../base/index.js'
 import type { LogEntry } from '../../env/index.js'
 import type { MemberObserver } from '../../member/index.js'
-import { type Attribute, DEPTH_MAX, MalformedMessage, Reader, quoratepeer, type raftpb } from '../../proto/index.js'
+import { type SpanAttribute, DEPTH_MAX, MalformedMessage, Reader, quoratepeer, type raftpb } from '../../proto/index.js'
 import type { SpanContext } from './span.js'
 import type { Tracer } from './tracer.js'
 
@@ -18,7 +18,7 @@ import type { Tracer } from './tracer.js'
 const EXPECTED_MAX = 4096
 
 /** Sends a traced request to all other members, before anything that is sent to them later. */
-export type Announce = (request: quoratepeer.TracedRequest) => void
+export type AnnounceTracedRequest = (request: quoratepeer.TracedRequest) => void
 
 interface Expected {
   readonly context: SpanContext
@@ -29,14 +29,14 @@ interface Expected {
 export class RequestTraces implements MemberObserver {
   readonly #tracer: Tracer
   /** Attributes that identify the member. */
-  readonly #attributes: readonly Attribute[]
-  readonly #announce: Announce
+  readonly #attributes: readonly SpanAttribute[]
+  readonly #announce: AnnounceTracedRequest
   readonly #expected = new Map<bigint, Expected>()
   /** Traced entries of the batch that is being applied. */
   readonly #due = new Map<Index, SpanContext>()
   #lastMs = 0
 
-  constructor(tracer: Tracer, memberId: string, announce: Announce) {
+  constructor(tracer: Tracer, memberId: string, announce: AnnounceTracedRequest) {
     this.#tracer = tracer
     this.#attributes = [['member_id', memberId]]
     this.#announce = announce
@@ -103,7 +103,7 @@ export class RequestTraces implements MemberObserver {
     return id === undefined ? undefined : this.#expected.get(id)
   }
 
-  #attributesOf({ index }: LogEntry): Attribute[] {
+  #attributesOf({ index }: LogEntry): SpanAttribute[] {
     return [...this.#attributes, ['index', index]]
   }
 }

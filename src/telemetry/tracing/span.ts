@@ -1,7 +1,7 @@
 // Span of a trace, as OpenTelemetry defines it.
 
 import type { Status } from '../../env/index.js'
-import type { Attribute } from '../../proto/index.js'
+import type { SpanAttribute } from '../../proto/index.js'
 
 /** Identifies a trace and a span in it, to be the parent of further spans. Its bytes must not be modified. */
 export interface SpanContext {
@@ -25,7 +25,7 @@ export class Span implements SpanContext {
   /** Wall-clock time in milliseconds, with fractions. */
   readonly startMs: number
   endMs = 0
-  readonly attributes: Attribute[]
+  readonly attributes: SpanAttribute[]
   /** Status of work that failed because of the server. */
   failure: Status | undefined = undefined
 
@@ -36,7 +36,7 @@ export class Span implements SpanContext {
     name: string,
     kind: SpanKind,
     startMs: number,
-    attributes: Attribute[],
+    attributes: SpanAttribute[],
   ) {
     this.traceId = traceId
     this.spanId = spanId

@@ -11,7 +11,7 @@ import {
   type UnaryCall,
   type Requester,
 } from '../../env/index.js'
-import { noteOutcome } from './outcome.js'
+import { recordSpanStatus } from './outcome.js'
 import type { Span } from './span.js'
 import { TRACEPARENT, traceparentOf } from './trace-context.js'
 import type { Tracer } from './tracer.js'
@@ -57,7 +57,7 @@ abstract class TracedCall<C extends ServerCall> implements ServerCall, CallMetad
   ended(status: Status | undefined): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    noteOutcome(this.#spans[0]!, status)
+    recordSpanStatus(this.#spans[0]!, status)
     const endMs = this.#tracer.now()
     for (let i = this.#spans.length - 1; i >= 0; i--) this.#tracer.end(this.#spans[i]!, endMs)
   }

@@ -3,7 +3,7 @@
 
 import type { CallGate, CallMetadata, Method, MethodInfo, Service, Status } from '../../env/index.js'
 import { requestKindOf } from '../../proto/index.js'
-import { noteOutcome } from './outcome.js'
+import { recordSpanStatus } from './outcome.js'
 import { TracedStream, TracedUnary } from './traced-call.js'
 import type { Tracer } from './tracer.js'
 
@@ -44,7 +44,7 @@ export function tracedGate(gate: CallGate, tracer: Tracer): CallGate {
     if (refusal === undefined) return undefined
     const span = tracer.startCall(`${service}/${method}`, metadata)
     if (span === undefined) return refusal
-    noteOutcome(span, refusal)
+    recordSpanStatus(span, refusal)
     tracer.end(span)
     return refusal
   }

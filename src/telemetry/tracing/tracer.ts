@@ -2,7 +2,7 @@
 // a random number.
 
 import type { CallMetadata, Clock, Random } from '../../env/index.js'
-import type { Attribute } from '../../proto/index.js'
+import type { SpanAttribute } from '../../proto/index.js'
 import { Span, type SpanContext, SpanKind } from './span.js'
 import { SpanClock } from './span-clock.js'
 import { TRACEPARENT, parseTraceparent } from './trace-context.js'
@@ -47,14 +47,14 @@ export class Tracer {
     const { random, samplesPerMillion } = this.#options
     if (remote === undefined ? random.below(MILLION) >= samplesPerMillion : !remote.isSampled) return undefined
     const traceId = remote?.traceId ?? this.#id(16)
-    const attributes: Attribute[] = [
+    const attributes: SpanAttribute[] = [
       ['rpc.method', method],
       ['rpc.system.name', 'grpc'],
     ]
     return new Span(traceId, this.#id(8), remote?.spanId, method, SpanKind.server, this.now(), attributes)
   }
 
-  start(name: string, parent: SpanContext, attributes: Attribute[], startMs = this.now()): Span {
+  start(name: string, parent: SpanContext, attributes: SpanAttribute[], startMs = this.now()): Span {
     return new Span(parent.traceId, this.#id(8), parent.spanId, name, SpanKind.internal, startMs, attributes)
   }
 

@@ -3,9 +3,9 @@
 import { type MemberId, hexId } from '../../base/index.js'
 import type { CallGate, Clock, Logger, Random, Service } from '../../env/index.js'
 import type { MemberObserver } from '../../member/index.js'
-import type { Attribute, quoratepeer } from '../../proto/index.js'
+import type { SpanAttribute, quoratepeer } from '../../proto/index.js'
 import { SpanExporter } from './exporter.js'
-import { type Announce, RequestTraces } from './request-traces.js'
+import { type AnnounceTracedRequest, RequestTraces } from './request-traces.js'
 import { tracedGate, tracedServices } from './traced-services.js'
 import { Tracer } from './tracer.js'
 
@@ -33,7 +33,7 @@ export class Tracing {
 
   constructor(options: TracingOptions) {
     const { address, serviceName, instanceId, samplesPerMillion, serverVersion, clock, random, logger } = options
-    const resource: Attribute[] = [['service.name', serviceName]]
+    const resource: SpanAttribute[] = [['service.name', serviceName]]
     if (instanceId !== '') resource.push(['service.instance.id', instanceId])
     const scope = { name: SCOPE, version: serverVersion }
     this.#exporter = new SpanExporter({ address, clock, logger, resource, scope })
@@ -49,7 +49,7 @@ export class Tracing {
   }
 
   /** Returns the observer that traces the requests of a member. Call it once. */
-  observe(memberId: MemberId, announce: Announce): MemberObserver {
+  observe(memberId: MemberId, announce: AnnounceTracedRequest): MemberObserver {
     this.#requests = new RequestTraces(this.#tracer, hexId(memberId), announce)
     return this.#requests
   }

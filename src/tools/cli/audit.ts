@@ -1,7 +1,13 @@
 // `quorate audit show`: searches the audit logs of members, rotated files included.
 
 import { pipeline } from 'node:stream/promises'
-import { type Query, asciiJson, lineText, matches, readLogs } from '../../telemetry/audit/index.js'
+import {
+  type AuditQuery,
+  asciiJson,
+  formatAuditLine,
+  matchesAuditQuery,
+  readLogs,
+} from '../../telemetry/audit/index.js'
 import { type Key, errorCode, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.js'
 import { parseDuration } from '../../server/config/index.js'
 import { fileError } from './common/file-error.js'
@@ -32,11 +38,11 @@ const show: Subcommand = {
     const paths = args.length > 0 ? args : [process.env[VARIABLE] ?? '']
     if (paths.includes('')) throw badArguments(`name the audit file, or set ${VARIABLE}`)
     const lines = readLogs(paths, {
-      isWanted: (line) => matches(line, query),
+      isWanted: (line) => matchesAuditQuery(line, query),
       onLoss: (text) => void process.stderr.write(`Warning: ${text}\n`),
     })
     async function* texts(): AsyncGenerator<string> {
-      for await (const line of lines) yield `${isJson ? asciiJson(line) : lineText(line, query)}\n`
+      for await (const line of lines) yield `${isJson ? asciiJson(line) : formatAuditLine(line, query)}\n`
     }
     try {
       await pipeline(texts, process.stdout, { end: false })
@@ -47,7 +53,7 @@ const show: Subcommand = {
   },
 }
 
-function queryOf(flags: FlagValues): Query {
+function queryOf(flags: FlagValues): AuditQuery {
   const read = <T>(name: string, parse: (text: string) => T | undefined, form: string): T | undefined => {
     if (!flags.isGiven(name)) return undefined
     if (flags.texts(name).length > 1) throw badArguments(`--${name} may be given once`)

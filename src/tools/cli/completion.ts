@@ -3,13 +3,13 @@
 
 import type { Command } from './command.js'
 import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.js'
-import { TOOL, asTyped } from './common/program.js'
+import { EMULATED_TOOL, withProgramName } from './common/program.js'
 import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
 import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
 
-const TYPED = asTyped('quorate').replace(/\.exe$/, '')
+const TYPED = withProgramName('quorate').replace(/\.exe$/, '')
 /** The program's name in the scripts. A name with special characters is unsafe there, so the default replaces it. */
-const NAME = /^\w[\w.-]*$/.test(TYPED) ? TYPED : (TOOL ?? 'quorate')
+const NAME = /^\w[\w.-]*$/.test(TYPED) ? TYPED : (EMULATED_TOOL ?? 'quorate')
 
 /**
  * Script for bash. It splits the line itself, since bash would also split at `=` and `:`. The function is named as in
@@ -94,7 +94,9 @@ const COMPLETION: Subcommand = {
   ${NAME} completion fish | source
   ${NAME} completion powershell | Out-String | Invoke-Expression`,
   // Accept the tool's global flags, since a shell alias may add them to every command.
-  ...(TOOL === 'etcdutl' ? { flags: [FORMAT_FLAG, ...IGNORED_FLAGS] } : { flags: [], globalFlags: GLOBAL_FLAGS }),
+  ...(EMULATED_TOOL === 'etcdutl'
+    ? { flags: [FORMAT_FLAG, ...IGNORED_FLAGS] }
+    : { flags: [], globalFlags: GLOBAL_FLAGS }),
   run: async (_, args) => {
     const [shell] = args
     if (shell === undefined || args.length > 1) throw new CommandFailed(`accepts 1 arg(s), received ${args.length}`)

@@ -4,16 +4,16 @@ import { resolve } from 'node:path'
 import { memberDirIn } from '../../storage/index.js'
 import { Cipher, Keyring, unsealFiles } from '../../storage/encryption/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.js'
 import { textFlag } from './common/flags.js'
 import { CommandFailed, type Subcommand, badArguments, runSubcommand } from './common/run.js'
 import type { Command } from './command.js'
 
 const command: Subcommand = {
-  usage: `<file or directory> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
+  usage: `<file or directory> <copy> --${ENCRYPTION_KEYS_FLAG.name} {file} [--data-dir {dir}]`,
   summary: "Decrypts an archive's full snapshot, or files that an encrypted member set aside, such as member/etcd",
   details: 'It needs quorate: etcd writes no encrypted files.',
-  flags: [KEYS_FLAG, textFlag('data-dir', '', 'data directory of the member that set the files aside')],
+  flags: [ENCRYPTION_KEYS_FLAG, textFlag('data-dir', '', 'data directory of the member that set the files aside')],
   run: async (flags, args) => {
     const [from, to] = args.map((path) => resolve(path))
     if (from === undefined || to === undefined || args.length > 2) {
@@ -22,7 +22,7 @@ const command: Subcommand = {
     const fs = nodeFileSystem()
     if (!(await fs.exists(from))) throw new CommandFailed(`${from}: no such file or directory`)
     if (await fs.exists(to)) throw new CommandFailed(`${to} exists`)
-    const keys = await keysOf(flags)
+    const keys = await encryptionKeysFromFlags(flags)
     const dataDir = flags.text('data-dir')
     const sealer = dataDir === '' ? new Cipher(keys) : await Keyring.read(fs, memberDirIn(dataDir), keys)
     if (sealer === undefined) throw new CommandFailed(`${dataDir}: not a data directory of an encrypted member`)

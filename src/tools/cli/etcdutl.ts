@@ -4,26 +4,26 @@ import { dirname, resolve } from 'node:path'
 import {
   type KvHash,
   type StoppedMember,
-  defragmentStopped,
-  hashStopped,
+  defragmentStoppedMember,
+  hashStoppedMember,
   snapshotHash,
 } from '../../backup/snapshot/index.js'
 import { errorText, formatMs } from '../../base/index.js'
 import { STORE_DIRECTORIES, diskUnitBytes } from '../../env/index.js'
-import { giveToOwner, nodeDirectories, nodeFileSystem, stayAwake, systemClock } from '../../host/index.js'
+import { chownToDirectoryOwner, nodeDirectories, nodeFileSystem, stayAwake, systemClock } from '../../host/index.js'
 import type { Command } from './command.js'
-import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.js'
 import { isDirectory } from './common/file-error.js'
 import { type FlagValues, boolFlag, durationFlag, intFlag, textFlag } from './common/flags.js'
 import { FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
 import { interruptible } from './common/interruption.js'
 import { CommandFailed, type Subcommand, runSubcommand } from './common/run.js'
 import { readSnapshotFile } from './common/snapshot-file.js'
-import { databaseIn, ownIn, snapDirIn } from '../../storage/index.js'
+import { databaseIn, memberPathFilter, snapDirIn } from '../../storage/index.js'
 
 const FLAGS = [
   FORMAT_FLAG,
-  KEYS_FLAG,
+  ENCRYPTION_KEYS_FLAG,
   durationFlag('timeout', '10s', 'time to wait for a running member to stop; 0 waits without end'),
 ]
 
@@ -65,7 +65,8 @@ async function defragment(flags: FlagValues, memberDir: string): Promise<void> {
     // does.
     return disk.totalBytes > 0 ? disk.freeBytes - fileBytes / 8 : Infinity
   }
-  if (await withMember(flags, memberDir, (member) => defragmentStopped({ ...member, fileBytes, freeBytes }))) return
+  if (await withMember(flags, memberDir, (member) => defragmentStoppedMember({ ...member, fileBytes, freeBytes })))
+    return
   if (!(await nodeFileSystem().exists(databaseIn(snapDirIn(memberDir))))) throw new Error(`${memberDir} has no store`)
   throw new Error(`the data is in etcd's database, which a start of quorate imports; to stay with etcd, ${OWN_ETCDUTL}`)
 }
@@ -96,7 +97,9 @@ const HASHKV: Subcommand = {
 async function hashOf(flags: FlagValues, path: string, revision: number): Promise<KvHash> {
   const memberDir = dirname(dirname(resolve(path)))
   const isOfMember = /[\\/]member[\\/]snap[\\/]db$/.test(resolve(path)) && (await isDirectory(memberDir))
-  const ofStore = isOfMember ? await withMember(flags, memberDir, (member) => hashStopped(member, revision)) : undefined
+  const ofStore = isOfMember
+    ? await withMember(flags, memberDir, (member) => hashStoppedMember(member, revision))
+    : undefined
   return ofStore ?? readSnapshotFile(path, 2, (source) => snapshotHash(source, revision))
 }
 
@@ -126,7 +129,7 @@ async function withMember<T>(
   memberDir: string,
   work: (member: StoppedMember) => Promise<T>,
 ): Promise<T> {
-  const [fs, keys] = [nodeFileSystem(), await keysOf(flags)]
+  const [fs, keys] = [nodeFileSystem(), await encryptionKeysFromFlags(flags)]
   const lockWaitMs = flags.durationMs('timeout') || Infinity
   return interruptible(async (signal) => {
     const release = stayAwake()
@@ -135,7 +138,8 @@ async function withMember<T>(
     } finally {
       release()
       for (const name of STORE_DIRECTORIES)
-        if (await fs.exists(`${memberDir}/${name}`)) await giveToOwner(`${memberDir}/${name}`, ownIn('store'))
+        if (await fs.exists(`${memberDir}/${name}`))
+          await chownToDirectoryOwner(`${memberDir}/${name}`, memberPathFilter('store'))
     }
   })
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { temporaryDirectory } from '#support/host.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
-import { type HealthCommandOptions, health, ownUrl } from './health.js'
+import { type HealthCommandOptions, health, localServerUrl } from './health.js'
 import { lacks } from '#support/host/platform.js'
 import { matches } from '#support/match.js'
 
@@ -27,7 +27,7 @@ t.test('derives the listener from the environment of the server', async (t) => {
       'http://127.0.0.1:2381',
     ],
   ]
-  for (const [env, url] of cases) t.equal(ownUrl(env), url, JSON.stringify(env))
+  for (const [env, url] of cases) t.equal(localServerUrl(env), url, JSON.stringify(env))
 })
 
 interface Output {

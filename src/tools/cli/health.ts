@@ -6,8 +6,8 @@ import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
 import type { ClientTls } from '../../client/index.js'
 import { httpGet } from '../../net/http-client.js'
-import { answerOfFlags, isQuestion } from './common/candidates.js'
-import { CONNECTION_FLAGS, tlsOf } from './common/connection-flags.js'
+import { completeFlags, isCompletionRequest } from './common/candidates.js'
+import { CONNECTION_FLAGS, tlsFromFlags } from './common/connection-flags.js'
 import {
   type Flag,
   type FlagValues,
@@ -18,13 +18,13 @@ import {
   textFlag,
   wrongFlagText,
 } from './common/flags.js'
-import { readPair } from './common/tls-files.js'
+import { readCertAndKey } from './common/tls-files.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
-import { asTyped } from './common/program.js'
+import { withProgramName } from './common/program.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'
-import { explainDial } from './common/tls-mistakes.js'
+import { explainDialError } from './common/tls-mistakes.js'
 
-const NAME = asTyped('quorate health')
+const NAME = withProgramName('quorate health')
 const WRONG_ARGUMENTS = 2
 
 /** Flags of `status` that do not apply: a health check is one HTTP request without authentication. */
@@ -81,8 +81,8 @@ export const health = async (
   words: readonly string[],
   { env = process.env, print = printed }: HealthCommandOptions = {},
 ): Promise<number> => {
-  if (isQuestion(words)) {
-    print(answerOfFlags(words, HELP.flags), 'stdout')
+  if (isCompletionRequest(words)) {
+    print(completeFlags(words, HELP.flags), 'stdout')
     return 0
   }
   const parsed = parseWords(words, env)
@@ -137,9 +137,9 @@ function parseWords(words: readonly string[], env: NodeJS.ProcessEnv): ParsedFla
 function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.ProcessEnv): Checks {
   const listed = flags.list('endpoints')
   if (args.length > (listed.length > 0 ? 0 : 1)) throw new Error('health takes either one URL or --endpoints')
-  const given = tlsOf(flags)
+  const given = tlsFromFlags(flags)
   const { ca, skipVerify = false } = given ?? {}
-  const endpoints = (listed.length > 0 ? listed : [args[0] ?? ownUrl(env)]).map((endpoint) => {
+  const endpoints = (listed.length > 0 ? listed : [args[0] ?? localServerUrl(env)]).map((endpoint) => {
     const text = /^(?:\[.*\]|[\w.-]+):\d+(?:\/|$)/.test(endpoint) ? `http${given ? 's' : ''}://${endpoint}` : endpoint
     if (!SCHEMES.test(text) || !URL.canParse(text)) {
       throw new Error(`${JSON.stringify(endpoint)} is neither host:port nor a URL with http, https, unix or unixs`)
@@ -151,7 +151,8 @@ function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.Proces
   // For a URL or the local server, verify the certificate only with --cacert: it usually does not name the loopback
   // address. Kubernetes' probes do not verify it either.
   const tls = (): Tls => {
-    const { cert, key, problem } = given?.cert === undefined && listed.length === 0 ? ownPair(env) : (given ?? {})
+    const { cert, key, problem } =
+      given?.cert === undefined && listed.length === 0 ? localServerCertAndKey(env) : (given ?? {})
     if (problem !== undefined) throw new Error(problem)
     return { ca, cert, key, rejectUnauthorized: !skipVerify && (listed.length > 0 || ca !== undefined) }
   }
@@ -168,7 +169,7 @@ function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.Proces
  * URL of the listener, derived from the server's variables: the first of `listeners` that is set. Addresses that mean
  * every interface are replaced by the loopback.
  */
-export const ownUrl = (env: NodeJS.ProcessEnv, listeners: readonly string[] = LISTENERS): string => {
+export const localServerUrl = (env: NodeJS.ProcessEnv, listeners: readonly string[] = LISTENERS): string => {
   const lists = listeners.map((name) => (env[name] ?? '').split(',').map((url) => url.trim()))
   const urls = lists.map((list) => list.filter((url) => SCHEMES.test(url))).find((list) => list.length > 0) ?? []
   // Prefer URLs without TLS, which need no certificate. Socket files come last, as they may be relative to another
@@ -187,7 +188,7 @@ const ask = async (url: URL, tls: Checks['tls'], timeoutMs: number): Promise<{ s
     const { status, body } = await httpGet(target, timeoutMs, { socketPath, ...secure })
     return { status, text: body.toString().slice(0, PRINTED_MAX) }
   } catch (cause) {
-    throw new Error(explainDial(causeOf(cause), url.href, secure), { cause })
+    throw new Error(explainDialError(causeOf(cause), url.href, secure), { cause })
   }
 }
 
@@ -198,10 +199,10 @@ const causeOf = (error: unknown): string => {
 }
 
 /** Certificate and key of the server itself, for servers that require client certificates. */
-export const ownPair = (env: NodeJS.ProcessEnv): Partial<ReturnType<typeof readPair>> => {
+export const localServerCertAndKey = (env: NodeJS.ProcessEnv): Partial<ReturnType<typeof readCertAndKey>> => {
   const pair = ['ETCD_CLIENT_', 'ETCD_'].map((prefix) => [env[`${prefix}CERT_FILE`], env[`${prefix}KEY_FILE`]] as const)
   const [cert = '', key = ''] = pair.find(([cert = '', key = '']) => cert !== '' && key !== '') ?? []
-  return cert === '' ? {} : readPair(cert, key)
+  return cert === '' ? {} : readCertAndKey(cert, key)
 }
 
 const printed = (text: string, stream: 'stdout' | 'stderr'): void => void process[stream].write(text)

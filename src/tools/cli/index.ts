@@ -1,16 +1,16 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
 import type { Command } from './command.js'
-import { questionOf, splitQuestion } from './common/candidates.js'
+import { completionMarkerFor, splitCompletionRequest } from './common/candidates.js'
 import { ETCDCTL_FLAGS } from './common/etcdctl.js'
-import { TOOL, asTyped } from './common/program.js'
+import { EMULATED_TOOL, withProgramName } from './common/program.js'
 import { commandNamed, expandHelp, splitCommand } from './common/split-command.js'
-import { ETCDCTL, runTool } from './etcdctl/root.js'
-import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
+import { ETCDCTL_COMMAND_TABLE, runTool } from './etcdctl/root.js'
+import { exitOnSignalAsPid1, ignoreSignals } from './signals.js'
 
 /** Commands by name. Without one, the arguments are flags of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
-  ...Object.fromEntries(Object.entries(ETCDCTL).map(([name, [, load]]) => [name, load])),
+  ...Object.fromEntries(Object.entries(ETCDCTL_COMMAND_TABLE).map(([name, [, load]]) => [name, load])),
   audit: async () => (await import('./audit.js')).audit,
   backup: async () => (await import('./backup/index.js')).backup,
   cert: async () => (await import('./cert/index.js')).cert,
@@ -30,12 +30,14 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
 
 /** Expands an abbreviated etcdctl command. quorate's own cannot be abbreviated, so adding one breaks no script. */
 const fullName = (word: string): string =>
-  Object.hasOwn(SUBCOMMANDS, word) ? word : (commandNamed(word, [...Object.keys(ETCDCTL), 'help', 'version']) ?? word)
+  Object.hasOwn(SUBCOMMANDS, word)
+    ? word
+    : (commandNamed(word, [...Object.keys(ETCDCTL_COMMAND_TABLE), 'help', 'version']) ?? word)
 
 const withFullName = (words: readonly string[]): string[] => words.map((word, i) => (i === 0 ? fullName(word) : word))
 
 const server: Command = async (args) => {
-  const undo = endEarlyAsProcessOne()
+  const undo = exitOnSignalAsPid1()
   const { serve } = await import('./serve.js')
   // `serve` installs its signal handlers before it first awaits, so the early handlers can go right after the call.
   const serving = serve(args)
@@ -47,31 +49,31 @@ const server: Command = async (args) => {
 /** Runs the command that `args` name, or else the server. `args` are the words after the program's name. */
 export const runCommand = async (args: readonly string[]): Promise<number | undefined> => {
   ignoreSignals()
-  const question = questionOf(args[0])
+  const question = completionMarkerFor(args[0])
   const words = question === undefined ? args : [question, ...args.slice(1)]
-  if (TOOL !== undefined) return runTool(TOOL, words)
+  if (EMULATED_TOOL !== undefined) return runTool(EMULATED_TOOL, words)
   if (question !== undefined) return complete(words)
   const [name, ...rest] = withFullName(expandHelp(withFullName(await withCommandFirst(args))))
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
   if (name === undefined) return server([])
   if (/^--?h(?:elp)?$/.test(name)) {
-    if (asTyped('quorate').startsWith('quorate') && process.stdout.isTTY)
+    if (withProgramName('quorate').startsWith('quorate') && process.stdout.isTTY)
       return (await import('./overview.js')).helpByTask()
     // Under the name `etcd`, the server prints the help instead, split between stdout and stderr as scripts expect.
-    if (asTyped('etcd').startsWith('quorate')) return (await import('./overview.js')).help()
+    if (withProgramName('etcd').startsWith('quorate')) return (await import('./overview.js')).help()
   }
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
   const { unknownCommand } = await import('./common/unknown-command.js')
-  process.stderr.write(unknownCommand(asTyped('quorate'), name, Object.keys(SUBCOMMANDS).sort()))
+  process.stderr.write(unknownCommand(withProgramName('quorate'), name, Object.keys(SUBCOMMANDS).sort()))
   if (name === 'start' && process.stderr.isTTY)
-    process.stderr.write(`To start a server, run "${asTyped('quorate')}" without a command.\n`)
+    process.stderr.write(`To start a server, run "${withProgramName('quorate')}" without a command.\n`)
   return 1
 }
 
 /** Handles a shell's completion request, or passes it on to the subcommand that is already typed. */
 async function complete(words: readonly string[]): Promise<number | undefined> {
-  const { name: word = '', rest } = splitQuestion(words)
+  const { name: word = '', rest } = splitCompletionRequest(words)
   const name = fullName(word)
   if (Object.hasOwn(SUBCOMMANDS, name)) return (await SUBCOMMANDS[name]!())(rest)
   return (await import('./overview.js')).completeServer(words)

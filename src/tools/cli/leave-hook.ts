@@ -14,7 +14,7 @@ const LINGER_MS = 1_000
 const LEAVE = /(?:^|[/\0])(?:quorate|etcd)(?:\.js)?\0leave\0/
 
 /** As PID 1, waits until no `quorate leave` runs in the container. Otherwise resolves at once. Never rejects. */
-export const outliveLeave = async (): Promise<void> => {
+export const waitForLeaveCommand = async (): Promise<void> => {
   if (process.pid !== 1 || !(await isLeaveRunning())) return
   const endMs = performance.now() + WAIT_MS_MAX
   while (performance.now() < endMs && (await isLeaveRunning())) await delay(POLL_MS)

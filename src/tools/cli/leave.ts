@@ -2,19 +2,32 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { hexId } from '../../base/index.js'
-import { type Endpoint, type Endpoints, LEARNER, messageIn } from '../../client/index.js'
+import { type Endpoint, type Endpoints, LEARNER_ERROR_MESSAGE, etcdErrorMessage } from '../../client/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
-import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
-import { CONNECTION_FLAGS, connectionOf, isWithheld, reach, timeoutOf } from './common/connection.js'
+import { type PolledMember, type CatchUpStatus, pollCatchUpStatus } from './common/caught-up.js'
+import {
+  CONNECTION_FLAGS,
+  connectionFromFlags,
+  withholdsCredentials,
+  openEndpoints,
+  commandTimeoutMs,
+} from './common/connection.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
-import { plainText } from './common/format.js'
-import { eventHistoryAt, matchedAt } from './common/journal-page.js'
-import { clientUrlsOf, isLinkedIn } from './common/member-urls.js'
-import { type MemberResponse, askAt, membersOf, reasonOf, statusOf, statusOfMember } from './common/members.js'
-import { type OwnServer, ownServer } from './common/own-server.js'
+import { sanitizeForTerminal } from './common/format.js'
+import { eventHistoryAt, fetchMatchIndexes } from './common/journal-page.js'
+import { clientUrlsOf, isReachedByPeers } from './common/member-urls.js'
+import {
+  type MemberResponse,
+  callMemberAt,
+  membersOf,
+  errorLineOf,
+  statusOf,
+  statusOfMember,
+} from './common/members.js'
+import { type LocalServerTarget, localServerTarget } from './common/own-server.js'
 import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.js'
-import { SERVICE_ACCOUNT, reasonToStay } from './common/stateful-set.js'
+import { SERVICE_ACCOUNT, reasonToStayInCluster } from './common/stateful-set.js'
 import { quorumOf } from './common/status-links.js'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
@@ -62,12 +75,12 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   ],
   run: async (flags, args) => {
     refuseArguments('leave', args)
-    const endMs = performance.now() + timeoutOf(flags)
+    const endMs = performance.now() + commandTimeoutMs(flags)
     const isHook = flags.isOn('if-scaled-down')
     if (isHook) {
       const limitMs = Math.max(KUBERNETES_MS, flags.durationMs('dial-timeout'))
       const timeoutMs = Math.floor(Math.min(limitMs, endMs - performance.now()))
-      const reason = await reasonToStay({ env: process.env, serviceAccount, timeoutMs })
+      const reason = await reasonToStayInCluster({ env: process.env, serviceAccount, timeoutMs })
       if (reason !== undefined) {
         process.stdout.write(`The member stays: ${reason}\n`)
         return
@@ -81,7 +94,7 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
       process.stdout.write(`${await departure.run()}\n`)
     } catch (error) {
       if (error instanceof CommandFailed) throw error
-      throw new CommandFailed(messageIn(error) === LEARNER ? LEARNER_OF_ETCD : reasonOf(error))
+      throw new CommandFailed(etcdErrorMessage(error) === LEARNER_ERROR_MESSAGE ? LEARNER_OF_ETCD : errorLineOf(error))
     } finally {
       departure.close()
     }
@@ -90,16 +103,16 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
 
 export const leave: Command = (words) => runSubcommand('quorate leave', leaveCommand(), words).then(exitWith)
 
-const serversOf = async (flags: FlagValues): Promise<OwnServer> => {
-  const connection = await connectionOf(flags)
+const serversOf = async (flags: FlagValues): Promise<LocalServerTarget> => {
+  const connection = await connectionFromFlags(flags)
   const endpoint = flags.text('endpoints')
-  if (endpoint === '') return ownServer(connection, flags)
+  if (endpoint === '') return localServerTarget(connection, flags)
   if (!endpoint.includes(',')) return { own: { ...connection, endpoint }, others: { ...connection, given: [endpoint] } }
   throw badArguments(`one member leaves at a time: name it with --endpoints, not ${endpoint}`)
 }
 
 class Departure {
-  readonly #servers: OwnServer
+  readonly #servers: LocalServerTarget
   readonly #endMs: number
   readonly #unsettledMs: number
   readonly #own: Endpoints
@@ -109,10 +122,10 @@ class Departure {
   #checkedMs = 0
 
   /** `endMs` is the deadline, as a `performance.now`. `unsettledMs` limits the retries in an unhealthy cluster. */
-  constructor(servers: OwnServer, endMs: number, unsettledMs: number) {
+  constructor(servers: LocalServerTarget, endMs: number, unsettledMs: number) {
     this.#unsettledMs = unsettledMs
     this.#servers = servers
-    this.#own = reach([servers.own.endpoint], servers.own, ATTEMPT_MS)
+    this.#own = openEndpoints([servers.own.endpoint], servers.own, ATTEMPT_MS)
     this.#endMs = endMs
   }
 
@@ -177,21 +190,21 @@ class Departure {
       eventHistoryAt(own.endpoint, own.tls, timeoutMs),
       askVoters(),
     ])
-    const follow = async (voter: etcdserverpb.Member): Promise<FollowedMember> => {
-      const isLinked = isLinkedIn([page], voter)
+    const follow = async (voter: etcdserverpb.Member): Promise<PolledMember> => {
+      const isLinked = isReachedByPeers([page], voter)
       if (isLinked) voter.clientUrls = [...(await clientUrlsOf(voter, [own.endpoint], others.tls, timeoutMs))]
       const askStatus = () =>
         this.#statusOf(voter, isLinked ? timeoutMs : undefined).then((answer) =>
           answer.kind === 'ok' ? answer.value : undefined,
         )
-      const askMatched = () => matchedAt(voter.clientUrls, voter.id, others.tls, timeoutMs)
+      const askMatched = () => fetchMatchIndexes(voter.clientUrls, voter.id, others.tls, timeoutMs)
       return { id: voter.id, status: await askStatus(), isLinked, askStatus, askMatched }
     }
     const followed = await Promise.all(voters.map(follow))
-    const askMatched = () => matchedAt([own.endpoint], id, own.tls, timeoutMs)
-    const haveQuorum = (all: readonly Standing[]): boolean =>
+    const askMatched = () => fetchMatchIndexes([own.endpoint], id, own.tls, timeoutMs)
+    const haveQuorum = (all: readonly CatchUpStatus[]): boolean =>
       voters.filter((_, i) => all[i]!.hasCaughtUp === true).length >= quorumOf(voters)
-    const standings = await standingsOf(
+    const standings = await pollCatchUpStatus(
       [...followed, { id, status, isLinked: true, askStatus: askOwn, askMatched }],
       (all) => haveQuorum(all) || this.#leftMs() <= PAUSE_MS,
     )
@@ -217,8 +230,8 @@ class Departure {
         return
       } catch (error) {
         // Another member is the leader already.
-        if (messageIn(error) === 'etcdserver: not leader') return
-        if (messageIn(error).includes('permission denied')) throw error
+        if (etcdErrorMessage(error) === 'etcdserver: not leader') return
+        if (etcdErrorMessage(error).includes('permission denied')) throw error
       }
     }
   }
@@ -233,7 +246,7 @@ class Departure {
     const gone = new AbortController()
     let refusedMs = Infinity
     const onLost = async (error: unknown): Promise<void> => {
-      if (messageIn(error) === 'etcdserver: unhealthy cluster') {
+      if (etcdErrorMessage(error) === 'etcdserver: unhealthy cluster') {
         refusedMs = Math.min(refusedMs, performance.now())
         const isOver = performance.now() - refusedMs > this.#unsettledMs || this.#leftMs() <= 2 * PAUSE_MS
         if (isOver) throw await this.#unhealthy()
@@ -241,12 +254,13 @@ class Departure {
       }
       // The response may have been lost, and the server may have exited since.
       else if (await this.#isGone()) return gone.abort()
-      if (this.#leftMs() <= PAUSE_MS) throw new CommandFailed(`the member could not leave in time: ${reasonOf(error)}`)
+      if (this.#leftMs() <= PAUSE_MS)
+        throw new CommandFailed(`the member could not leave in time: ${errorLineOf(error)}`)
     }
     try {
       await this.#own.follow(remove, { signal: gone.signal, onLost, pauseMaxMs: PAUSE_MS })
     } catch (error) {
-      if (!gone.signal.aborted && messageIn(error) !== 'etcdserver: member not found') throw error
+      if (!gone.signal.aborted && etcdErrorMessage(error) !== 'etcdserver: member not found') throw error
     }
   }
 
@@ -254,7 +268,7 @@ class Departure {
     const answers = await Promise.all(this.#others.map((other) => this.#statusOf(other)))
     const silent = this.#others.flatMap((other, i) => {
       const answer = answers[i]
-      const isAsked = !isWithheld(other.clientUrls, this.#servers.others)
+      const isAsked = !withholdsCredentials(other.clientUrls, this.#servers.others)
       return isAsked && answer?.kind === 'failed' && answer.isSilent ? [nameOf(other)] : []
     })
     const who = silent.length === 0 ? 'not all members are connected' : `no answer from ${silent.join(', ')}`
@@ -266,12 +280,12 @@ class Departure {
     const timeoutMs = Math.min(LOGIN_MS, this.#leftMs())
     const asked = this.#others.map(async ({ clientUrls }) => {
       const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs, redials: false }
-      if (this.#servers.isAnonymous === true || isWithheld(clientUrls, options)) {
+      if (this.#servers.isAnonymous === true || withholdsCredentials(clientUrls, options)) {
         // MemberList would need a login. /quorate/journal does not, and lists a peer connection for each member.
         const pages = await Promise.all(clientUrls.map((url) => eventHistoryAt(url, options.tls, timeoutMs)))
         if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return
       }
-      const answer = await askAt(clientUrls, options, timeoutMs, (at) => membersOf(at, true))
+      const answer = await callMemberAt(clientUrls, options, timeoutMs, (at) => membersOf(at, true))
       if (answer.kind === 'failed' || answer.value.some(({ id }) => id === this.#self.id)) throw new Error('not known')
     })
     return Promise.any(asked).then(
@@ -287,7 +301,7 @@ class Departure {
   ): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
     const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs ?? PROBE_MS, redials: false }
     // Allow more time for the call than for connecting, since it may include a login.
-    return askAt(clientUrls, options, timeoutMs ?? 2 * PROBE_MS, statusOfMember(id))
+    return callMemberAt(clientUrls, options, timeoutMs ?? 2 * PROBE_MS, statusOfMember(id))
   }
 
   #leftMs(): number {
@@ -295,4 +309,4 @@ class Departure {
   }
 }
 
-const nameOf = ({ id, name }: etcdserverpb.Member): string => plainText(name || hexId(id))
+const nameOf = ({ id, name }: etcdserverpb.Member): string => sanitizeForTerminal(name || hexId(id))

@@ -1,9 +1,9 @@
 // Help and shell completion for the top level of `quorate`: its commands, and the server's flags.
 
 import { COMMAND_SUMMARIES, FLAG_GROUPS, flagList } from '../../server/config/index.js'
-import { answerOfGroup } from './common/candidates.js'
+import { completeSubcommands } from './common/candidates.js'
 import { boolFlag, textFlag } from './common/flags.js'
-import { asTyped } from './common/program.js'
+import { withProgramName } from './common/program.js'
 import { groupHelp } from './common/run.js'
 
 const COMMANDS_BY_TASK = {
@@ -18,7 +18,7 @@ const COMMANDS_BY_TASK = {
 
 /** Prints the help for a terminal. The commands come last, so that they stay on the screen. */
 export function helpByTask(): number {
-  const name = asTyped('quorate')
+  const name = withProgramName('quorate')
   const width = Math.max(...Object.keys(COMMAND_SUMMARIES).map((command) => command.length))
   const lineOf = (command: string): string => `  ${command.padEnd(width)}   ${COMMAND_SUMMARIES[command]}\n`
   const groups = Object.entries(COMMANDS_BY_TASK).map(([task, names]) => `${task}:\n${names.map(lineOf).join('')}`)
@@ -38,7 +38,7 @@ Usage:
 
 /** Prints everything to standard output, the commands first, so that a pager starts with them. */
 export function help(): number {
-  const server = `\nWithout a command, "${asTyped('quorate')} [flags]" starts a server. --version prints its version, and
+  const server = `\nWithout a command, "${withProgramName('quorate')} [flags]" starts a server. --version prints its version, and
 --config-file names a file that replaces all flags and variables. The other flags:\n`
   process.stdout.write(groupHelp('quorate', Object.entries(COMMAND_SUMMARIES)) + server + flagList())
   return 0
@@ -52,6 +52,6 @@ export function completeServer(words: readonly string[]): number {
     kind === 'bool' ? boolFlag(name, help) : textFlag(name, '', help),
   )
   const commands = Object.entries({ ...COMMAND_SUMMARIES, help: 'Print the help of a command' })
-  process.stdout.write(answerOfGroup(words, commands, flags))
+  process.stdout.write(completeSubcommands(words, commands, flags))
   return 0
 }

@@ -1,7 +1,7 @@
 // Runs a server with the given configuration until a signal ends it.
 
 import { schedulerOf } from '../../env/index.js'
-import type { DeferredLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
+import type { DeferredLogLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
 import {
   EARLY_LOGGING,
   LogOutputFailed,
@@ -12,7 +12,7 @@ import {
   cpuLimit,
   goArch,
   goOs,
-  keepYoungObjectsYoung,
+  disablePretenuring,
   loadProfiler,
   logRuntimeWarnings,
   lookupHost,
@@ -25,7 +25,7 @@ import {
   openFileCount,
   openFileLimit,
   openLogger,
-  optimiseLater,
+  delayTurboFan,
   ownerAdvice,
   processMemory,
   processorCounts,
@@ -40,9 +40,9 @@ import {
 import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
 import { MemoryBudget, type ServerEnvironment, ServerRunner, startFailure } from '../../server/index.js'
 import { sourceFinder } from '../launch/index.js'
-import { asTyped } from './common/program.js'
+import { withProgramName } from './common/program.js'
 import { loadServerConfig } from './common/server-config.js'
-import { outliveLeave } from './leave-hook.js'
+import { waitForLeaveCommand } from './leave-hook.js'
 
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
@@ -54,14 +54,14 @@ type OnStop = (logger: ProcessLogger, shutdown: () => Promise<void>) => unknown
 
 /** `args` are the flags. Resolves when the server runs. By default, a signal ends the process. */
 export async function serve(args: readonly string[], onStop: OnStop = onStopSignal): Promise<void> {
-  keepYoungObjectsYoung()
-  optimiseLater(cpuLimit())
+  disablePretenuring()
+  delayTurboFan(cpuLimit())
   const outcome = loadServerConfig(args)
   if (outcome.earlyLines.length > 0) write(openLogger(EARLY_LOGGING), outcome.earlyLines)
   if (outcome.kind === 'exit') {
     if (outcome.lines.length > 0) write(mustOpenLogger(outcome.logging ?? EARLY_LOGGING), outcome.lines)
-    process.stderr.write(asTyped(outcome.stderr))
-    process.stdout.write(asTyped(outcome.stdout))
+    process.stderr.write(withProgramName(outcome.stderr))
+    process.stdout.write(withProgramName(outcome.stdout))
     process.exitCode = outcome.code
     return
   }
@@ -94,7 +94,7 @@ async function run({ config, lines }: RunOutcome, onStop: OnStop): Promise<void>
         () => logger.droppedLines,
       )
       // As in etcd, a removed member exits successfully.
-      const onRemoved = (): void => void runner.close().finally(() => outliveLeave().then(() => process.exit(0)))
+      const onRemoved = (): void => void runner.close().finally(() => waitForLeaveCommand().then(() => process.exit(0)))
       const host = hostOf(config)
       budget = host.memory
       return { ...host, logger, metrics, onFatal, onRemoved }
@@ -120,11 +120,11 @@ function hostOf(
     resolver: systemResolver,
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
     memory: new MemoryBudget(config, processMemory()),
-    archives: async () => (await import('./backup/newest.js')).newestStates,
+    archives: async () => (await import('./backup/newest.js')).archivesForBootstrap,
     loadProfiler: () => loadProfiler(systemClock, sourceFinder()),
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
     // A member that has run `quorate leave` also gets here, if no other member confirms in time why it was removed.
-    beforeRejoin: outliveLeave,
+    beforeRejoin: waitForLeaveCommand,
   }
 }
 
@@ -169,6 +169,6 @@ function mustOpenLogger(logging: LoggingConfig): ProcessLogger {
   }
 }
 
-function write(logger: ProcessLogger, lines: readonly DeferredLine[]): void {
+function write(logger: ProcessLogger, lines: readonly DeferredLogLine[]): void {
   for (const { level, message, fields } of lines) logger.log(level, message, fields)
 }

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import t from 'tap'
-import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
+import { exitOnSignalAsPid1, ignoreSignals } from './signals.js'
 
 const listenedTo = (platform: string, execArgv: readonly string[], options?: string): string[] => {
   const signals: string[] = []
@@ -25,11 +25,11 @@ t.test('a stop signal while the server loads ends process 1 at once', async (t) 
   const processOf = (pid: number) =>
     Object.assign(new EventEmitter(), { pid, exit: (code: number) => codes.push(code) })
   const [first, other] = [processOf(1), processOf(42)]
-  const undo = endEarlyAsProcessOne(first as never)
+  const undo = exitOnSignalAsPid1(first as never)
   for (const signal of ['SIGINT', 'SIGTERM']) first.emit(signal)
   t.same(codes, [2, 2])
   undo()
   t.same(first.eventNames(), [])
-  endEarlyAsProcessOne(other as never)
+  exitOnSignalAsPid1(other as never)
   t.same(other.eventNames(), [], 'the default effect stays')
 })

@@ -43,7 +43,7 @@ const UNKILLED_EXIT = 2
  * Makes SIGINT and SIGTERM end the process while the server's code loads. This is needed only as PID 1, as in a
  * container, where signals without a handler are ignored. Returns a function that removes the handlers.
  */
-export const endEarlyAsProcessOne = (
+export const exitOnSignalAsPid1 = (
   target: Pick<NodeJS.Process, 'pid' | 'on' | 'off' | 'exit'> = process,
 ): (() => void) => {
   const signals = target.pid === 1 ? (['SIGINT', 'SIGTERM'] as const) : []

@@ -6,7 +6,7 @@ import { memberDirIn, walDirIn } from '../../storage/index.js'
 import { type Key, escapeKey } from '../../base/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
 import { type SalvageFinding, salvageDataDir } from '../../backup/snapshot/index.js'
-import { keysOf } from './common/encryption-keys.js'
+import { encryptionKeysFromFlags } from './common/encryption-keys.js'
 import { fileError, isDirectory } from './common/file-error.js'
 import type { FlagValues } from './common/flags.js'
 import { CommandFailed, badArguments } from './common/run.js'
@@ -32,7 +32,7 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
     dataDir,
     walDir,
     path,
-    keys: await keysOf(flags),
+    keys: await encryptionKeysFromFlags(flags),
     onFinding: (finding) => print([finding.kind, ...fieldsOf(finding)].join('\t')),
   }).catch((error: unknown) => {
     throw fileError(error, path)

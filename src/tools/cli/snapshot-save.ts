@@ -1,19 +1,19 @@
 import { errorCode } from '../../base/index.js'
-import { type Endpoints, NO_LEADER, messageIn } from '../../client/index.js'
+import { type Endpoints, NO_LEADER, etcdErrorMessage } from '../../client/index.js'
 import { STORE_DIRECTORIES } from '../../env/index.js'
-import { giveToOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
-import { leaveDatabaseIn, outputSnapshot } from '../../backup/snapshot/index.js'
+import { chownToDirectoryOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
+import { exportEtcdDatabaseIn, outputSnapshot } from '../../backup/snapshot/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { CONNECTION_FLAGS, reach, timeoutOf } from './common/connection.js'
-import { KEYS_FLAG } from './common/encryption-keys.js'
+import { CONNECTION_FLAGS, openEndpoints, commandTimeoutMs } from './common/connection.js'
+import { ENCRYPTION_KEYS_FLAG } from './common/encryption-keys.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
-import { reasonOf } from './common/members.js'
+import { errorLineOf } from './common/members.js'
 import { IS_ETCDCTL } from './common/program.js'
 import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
-import { GLOBAL_FLAGS, givenEndpoints, serversOf } from './etcdctl/global-flags.js'
+import { GLOBAL_FLAGS, givenEndpoints, serversFromFlags } from './etcdctl/global-flags.js'
 import { salvage } from './snapshot-salvage.js'
-import { memberDirIn, ownIn, walDirIn } from '../../storage/index.js'
+import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.js'
 
 const MAY_BE_OLD =
   'Warning: the snapshot may lack acknowledged writes, because no member with a leader could send one\n'
@@ -35,28 +35,28 @@ export const save: Subcommand = {
     textFlag('data-dir', '', 'data directory of a stopped member'),
     textFlag('wal-dir', '', 'WAL directory of that member, if it is separate'),
     boolFlag('salvage', 'save what is readable in a corrupt --data-dir'),
-    KEYS_FLAG,
+    ENCRYPTION_KEYS_FLAG,
   ],
   run: async (flags, args) => {
     if (flags.isOn('salvage')) return salvage(flags, args)
-    if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
+    if (flags.isGiven(ENCRYPTION_KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const path = onlyArgument(args, 'snapshot save expects one argument <filename>')
     if (givenEndpoints(flags).length === 0)
       throw new CommandFailed('--endpoints is empty', IS_ETCDCTL ? Exit.interrupted : Exit.badArguments)
-    const { endpoints: urls, options: connection } = await serversOf(flags)
+    const { endpoints: urls, options: connection } = await serversFromFlags(flags)
     if (IS_ETCDCTL && urls.length > 1) {
       const message = `snapshot must be requested to one selected node, not multiple [${urls.join(' ')}]`
       throw new CommandFailed(`${message}; "quorate snapshot save" takes several`, Exit.interrupted)
     }
     let endpoints: Endpoints | undefined
     try {
-      endpoints = reach(urls, connection, Infinity)
-      const version = await download(endpoints, path, timeoutOf(flags))
+      endpoints = openEndpoints(urls, connection, Infinity)
+      const version = await download(endpoints, path, commandTimeoutMs(flags))
       process.stdout.write(`Snapshot saved at ${path}\n`)
       if (version !== '') process.stdout.write(`Server version ${version}\n`)
     } catch (error) {
-      throw new CommandFailed(reasonOf(error), Exit.interrupted)
+      throw new CommandFailed(errorLineOf(error), Exit.interrupted)
     } finally {
       endpoints?.close()
     }
@@ -82,9 +82,9 @@ async function download(endpoints: Endpoints, path: string, timeoutMs: number): 
     },
     {
       onLost: (error, url) => {
-        if (messageIn(error) === NO_LEADER) failuresMax = 2 * length
+        if (etcdErrorMessage(error) === NO_LEADER) failuresMax = 2 * length
         if (++failures >= failuresMax || url === undefined || performance.now() >= endMs) throw error
-        if (length > 1) process.stderr.write(`Warning: no snapshot from ${url}: ${reasonOf(error)}\n`)
+        if (length > 1) process.stderr.write(`Warning: no snapshot from ${url}: ${errorLineOf(error)}\n`)
       },
     },
   )
@@ -101,9 +101,12 @@ const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Pr
     clock: systemClock,
     freeBytes: (path: string) => nodeDirectories.freeBytes(path),
   }
-  const { path, sizeBytes } = await leaveDatabaseIn(parts, flags.text('data-dir'), walDir)
+  const { path, sizeBytes } = await exportEtcdDatabaseIn(parts, flags.text('data-dir'), walDir)
   for (const directory of ['snap', ...STORE_DIRECTORIES])
-    await giveToOwner(`${memberDir}/${directory}`, ownIn(directory === 'snap' ? 'snap' : 'store')).catch(ifMissing)
+    await chownToDirectoryOwner(
+      `${memberDir}/${directory}`,
+      memberPathFilter(directory === 'snap' ? 'snap' : 'store'),
+    ).catch(ifMissing)
   process.stdout.write(`Wrote ${path}, ${sizeBytes} bytes: etcd can go on in this directory\n`)
 }
 

@@ -1,6 +1,6 @@
 import { type SnapshotStatus, snapshotStatus } from '../../backup/snapshot/index.js'
 import { humanBytes } from '../../server/config/index.js'
-import { type Field, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
+import { type OutputField, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
 import { type Subcommand, onlyArgument } from './common/run.js'
 import { readSnapshotFile } from './common/snapshot-file.js'
 
@@ -20,7 +20,7 @@ export const status: Subcommand = {
   },
 }
 
-const fieldsOf = ({ hash, revision, totalKey, totalSize, version }: SnapshotStatus): Field[] => [
+const fieldsOf = ({ hash, revision, totalKey, totalSize, version }: SnapshotStatus): OutputField[] => [
   { json: 'hash', field: 'Hash', title: 'HASH', value: hash, text: hash.toString(16) },
   { json: 'revision', field: 'Revision', title: 'REVISION', value: revision },
   { json: 'totalKey', field: 'Keys', title: 'TOTAL KEYS', value: totalKey },

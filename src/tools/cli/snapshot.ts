@@ -2,7 +2,7 @@
 
 import { keepIgnoredSignals } from '../../host/index.js'
 import type { Command } from './command.js'
-import { TOOL } from './common/program.js'
+import { EMULATED_TOOL } from './common/program.js'
 import { exitWith, runGroup } from './common/run.js'
 import { expandHelp, splitCommand } from './common/split-command.js'
 import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
@@ -14,12 +14,12 @@ import { status } from './snapshot-status.js'
 const IGNORING = { globalFlags: GLOBAL_FLAGS }
 
 const COMMANDS =
-  TOOL === 'etcdutl'
+  EMULATED_TOOL === 'etcdutl'
     ? { status, restore }
     : { save, status: { ...status, ...IGNORING }, restore: { ...restore, ...IGNORING } }
 
 export const snapshot: Command = (words) => {
-  keepIgnoredSignals(TOOL !== undefined)
+  keepIgnoredSignals(EMULATED_TOOL !== undefined)
   // `s` would be ambiguous here. etcdctl 3.7 has no `status`, so scripts may use `s` for `save`.
   const { name, rest } = splitCommand(expandHelp(words))
   return runGroup(

@@ -1,23 +1,42 @@
 // `quorate status`: the members of a cluster, their health and their automatic actions.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { stallIn } from '../../api/progress/index.js'
+import { findDiskStall } from '../../api/progress/index.js'
 import { problemsFrom, refusesWrites } from '../../api/status/index.js'
 import { ORIGIN_REMEDY, hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
-import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
-import { CLUSTER_FLAGS, type Connection, connectionOf, isWithheld, timeoutOf } from './common/connection.js'
+import { type PolledMember, type CatchUpStatus, pollCatchUpStatus } from './common/caught-up.js'
+import {
+  CLUSTER_FLAGS,
+  type CliConnectionOptions,
+  connectionFromFlags,
+  withholdsCredentials,
+  commandTimeoutMs,
+} from './common/connection.js'
 import { type FlagValues, textFlag } from './common/flags.js'
-import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
-import { type MemberPage, eventHistoryAt, healthAt, matchedAt, membersIn } from './common/journal-page.js'
-import { clientUrlsOf, isLinkedIn } from './common/member-urls.js'
-import { ANOTHER_MEMBER, askAt, isWrongAddress, membersOf, statusOf, statusOfMember } from './common/members.js'
+import { JSON_FLAG, sanitizeForTerminal, wantsJson } from './common/format.js'
+import {
+  type JournalResponse,
+  eventHistoryAt,
+  healthAt,
+  fetchMatchIndexes,
+  membersInJournal,
+} from './common/journal-page.js'
+import { clientUrlsOf, isReachedByPeers } from './common/member-urls.js'
+import {
+  WRONG_MEMBER_MESSAGE,
+  callMemberAt,
+  isWrongAddress,
+  membersOf,
+  statusOf,
+  statusOfMember,
+} from './common/members.js'
 import { type ChosenServers, chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
-import { LinkMap, type LinkedMember } from './common/status-links.js'
-import { replacingObstacles } from './common/status-replacing.js'
-import { type ClusterState, type MemberState, UNCHECKED, statusText } from './common/status-text.js'
+import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.js'
+import { reasonsNotToReplace } from './common/status-replacing.js'
+import { type ClusterState, type MemberState, HEALTH_UNKNOWN_PREFIX, statusText } from './common/status-text.js'
 import { tlsAdvice } from './common/status-tls.js'
 import { blamesCertificate, suspectsTls } from './common/tls-mistakes.js'
 
@@ -42,16 +61,16 @@ const command: Subcommand = {
   run: async (flags, args) => {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
-    const { state, linked } = await new Survey(flags, await connectionOf(flags)).run()
+    const { state, linked } = await new Survey(flags, await connectionFromFlags(flags)).run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
     const terminal = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
     stdout.write(isJson ? `${JSON.stringify(state)}\n` : statusText(state, terminal))
     const next = flags.text('before-replacing')
-    const obstacles = next === '' ? [] : replacingObstacles(linked, next)
+    const obstacles = next === '' ? [] : reasonsNotToReplace(linked, next)
     if (obstacles.length > 0) {
       const reasons = state.healthy ? obstacles : [state.problem, ...obstacles]
-      throw new CommandFailed([`do not replace ${plainText(next)} now:`, ...reasons].join('\n  '))
+      throw new CommandFailed([`do not replace ${sanitizeForTerminal(next)} now:`, ...reasons].join('\n  '))
     }
     if (!state.healthy) throw new CommandFailed(state.problem)
   },
@@ -68,7 +87,7 @@ type ListedMember = Pick<etcdserverpb.Member, 'id' | 'name' | 'isLearner'> & {
 interface Probe {
   /** URLs that were tried, and the settings for them. */
   readonly urls: readonly string[]
-  readonly options: Connection
+  readonly options: CliConnectionOptions
   readonly status: etcdserverpb.StatusResponse | undefined
   /** Endpoint that responded; undefined if none did. */
   readonly endpoint: string | undefined
@@ -76,7 +95,7 @@ interface Probe {
   readonly reason: string
   /** Whether the member did not respond at all, as opposed to refusing the request or failing the TLS handshake. */
   readonly isSilent: boolean
-  readonly eventHistory: MemberPage | undefined
+  readonly eventHistory: JournalResponse | undefined
   /** Result of /health, for a member that was sent no password and therefore gives no status. */
   readonly isHealthy?: boolean
   /** Whether the port has refused a connection without TLS. */
@@ -90,14 +109,14 @@ class Survey {
   readonly #servers: ChosenServers
   readonly #timeoutMs: number
 
-  constructor(flags: FlagValues, connection: Connection) {
+  constructor(flags: FlagValues, connection: CliConnectionOptions) {
     const servers = chosenServers({ ...connection, redials: false }, flags)
     // Report a refused connection at once. Retry only if there is a single endpoint, which may still be starting.
     this.#servers = { ...servers, options: { ...servers.options, redials: servers.endpoints.length === 1 } }
-    this.#timeoutMs = timeoutOf(flags)
+    this.#timeoutMs = commandTimeoutMs(flags)
   }
 
-  async run(): Promise<{ state: ClusterState; linked: readonly LinkedMember[] }> {
+  async run(): Promise<{ state: ClusterState; linked: readonly MemberConnectivity[] }> {
     const beganMs = performance.now()
     const given = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#probe([endpoint])))
     const listed = await this.#members(given)
@@ -120,13 +139,13 @@ class Survey {
       await delay(Math.max(0, beganMs + LINK_TIMEOUT_MS - performance.now()))
       probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))
     }
-    const followed = await standingsOf(members.map((member, i) => this.#followed(member, probes[i]!, probes)))
+    const followed = await pollCatchUpStatus(members.map((member, i) => this.#followed(member, probes[i]!, probes)))
     const standings = probes.map((probe, i) => standingByHealth(probe) ?? followed[i]!)
     const states = members.map((member, i) => withStanding(stateOf(member, probes[i]!, probes), standings[i]!))
     const linked = await Promise.all(
       members.map((member, i) => this.#linked(member, states[i]!, probes[i]!, standings[i]!)),
     )
-    const map = new LinkMap(linked)
+    const map = new ConnectivityGraph(linked)
     const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
     const state = clusterOf(await this.#withUnlisted(known, members, given), probes, map)
     const problem = sharedIdIn(given)
@@ -176,7 +195,7 @@ class Survey {
     return isLinked(member, given) ? clientUrlsOf(member, endpoints, others.tls, this.#timeoutMs) : member.clientUrls
   }
 
-  #followed(member: ListedMember, probe: Probe, all: readonly Probe[]): FollowedMember {
+  #followed(member: ListedMember, probe: Probe, all: readonly Probe[]): PolledMember {
     const { status, endpoint, eventHistory, options } = probe
     const urls = endpoint === undefined ? probe.urls : [endpoint]
     return {
@@ -184,22 +203,28 @@ class Survey {
       status,
       isLinked: isLinked(member, all),
       askStatus: async () => {
-        const answer = await askAt(urls, options, this.#timeoutMs, statusOfMember(member.id))
+        const answer = await callMemberAt(urls, options, this.#timeoutMs, statusOfMember(member.id))
         return answer.kind === 'ok' ? answer.value : undefined
       },
-      askMatched: () => matchedAt(eventHistory === undefined ? [] : urls, member.id, options.tls, this.#timeoutMs),
+      askMatched: () =>
+        fetchMatchIndexes(eventHistory === undefined ? [] : urls, member.id, options.tls, this.#timeoutMs),
     }
   }
 
-  async #linked(member: ListedMember, state: MemberState, probe: Probe, standing: Standing): Promise<LinkedMember> {
+  async #linked(
+    member: ListedMember,
+    state: MemberState,
+    probe: Probe,
+    standing: CatchUpStatus,
+  ): Promise<MemberConnectivity> {
     const { endpoint, eventHistory, isSilent, options } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
-    const read = () => askAt([endpoint!], options, this.#timeoutMs, (at) => membersOf(at, true))
+    const read = () => callMemberAt([endpoint!], options, this.#timeoutMs, (at) => membersOf(at, true))
     const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok' && endpoint !== undefined
     return {
       id: state.id,
       name: state.name || state.id,
-      peerUrls: member.peerUrls.map(plainText),
+      peerUrls: member.peerUrls.map(sanitizeForTerminal),
       links,
       isVoter: !member.isLearner,
       isLeader: state.role === 'leader',
@@ -216,7 +241,7 @@ class Survey {
     const learners = probes.filter(({ status }) => status?.isLearner === true)
     const endpoints = [...voters, ...learners].flatMap(({ endpoint }) => endpoint ?? [])
     if (endpoints.length === 0) return []
-    const answer = await askAt(endpoints, this.#servers.options, this.#timeoutMs, (at) => membersOf(at, false))
+    const answer = await callMemberAt(endpoints, this.#servers.options, this.#timeoutMs, (at) => membersOf(at, false))
     return answer.kind === 'ok' ? answer.value : []
   }
 
@@ -224,7 +249,7 @@ class Survey {
   async #probe(endpoints: readonly string[], id?: bigint): Promise<Probe> {
     const options = id === undefined ? this.#servers.options : this.#servers.others
     const [answer, eventHistories] = await Promise.all([
-      askAt(endpoints, options, this.#timeoutMs, id === undefined ? statusOf : statusOfMember(id)),
+      callMemberAt(endpoints, options, this.#timeoutMs, id === undefined ? statusOf : statusOfMember(id)),
       Promise.all(endpoints.map((endpoint) => eventHistoryAt(endpoint, options.tls, this.#timeoutMs))),
     ])
     const eventHistory = eventHistories.find((page) => page !== undefined)
@@ -249,9 +274,9 @@ class Survey {
     const mayBeStalled = options.user !== undefined && failed.isSilent && failed.eventHistory?.hasLeader === true
     if (!isAnonymous && !mayBeStalled) return failed
     if (id !== undefined && eventHistory !== undefined && eventHistory.id !== hexId(id))
-      return { ...failed, reason: ANOTHER_MEMBER, eventHistory: undefined }
+      return { ...failed, reason: WRONG_MEMBER_MESSAGE, eventHistory: undefined }
     const checks = await Promise.all(endpoints.map((endpoint) => healthAt(endpoint, options.tls, this.#timeoutMs)))
-    const stall = stallIn(checks.map(({ reason }) => reason))
+    const stall = findDiskStall(checks.map(({ reason }) => reason))
     if (stall !== undefined) return { ...failed, reason: stall }
     if (!isAnonymous) return failed
     return { ...failed, reason: 'its health check fails', isHealthy: checks.some(({ isHealthy }) => isHealthy) }
@@ -259,7 +284,7 @@ class Survey {
 }
 
 const isLinked = (member: ListedMember, probes: readonly Probe[]): boolean =>
-  isLinkedIn(
+  isReachedByPeers(
     probes.map(({ eventHistory }) => eventHistory),
     member,
   )
@@ -282,14 +307,14 @@ function sharedIdIn(probes: readonly Probe[]): string | undefined {
 }
 
 /** Derives from /health whether a member has caught up. That check is a linearizable read, which fails if it lags. */
-function standingByHealth({ isHealthy, reason }: Probe): Standing | undefined {
-  const stall = stallIn([reason])
+function standingByHealth({ isHealthy, reason }: Probe): CatchUpStatus | undefined {
+  const stall = findDiskStall([reason])
   if (stall !== undefined) return { hasCaughtUp: false, problem: stall }
   return isHealthy === true ? { hasCaughtUp: true, problem: '' } : undefined
 }
 
 /** Marks a lagging member as unhealthy. If it is unhealthy already, that problem is the likelier cause and stays. */
-function withStanding(state: MemberState, { problem }: Standing): MemberState {
+function withStanding(state: MemberState, { problem }: CatchUpStatus): MemberState {
   if (problem === '' || (state.health !== 'ok' && state.health !== 'unknown')) return state
   return { ...state, health: 'ill', problem: state.problem === '' ? problem : `${state.problem}; ${problem}` }
 }
@@ -300,7 +325,7 @@ const isStranded = ({ isSilent, eventHistory }: Probe): boolean =>
 
 /** Lists the members from /quorate/journal. With authentication, gRPC needs a login, and a login needs a quorum. */
 const membersWithoutLogin = (probes: readonly Probe[]): ListedMember[] => {
-  const lists = probes.filter(isStranded).map(({ eventHistory }) => membersIn(eventHistory!))
+  const lists = probes.filter(isStranded).map(({ eventHistory }) => membersInJournal(eventHistory!))
   const found = lists.find((list) => list.length > 0) ?? []
   return found.map((member) => ({ ...member, id: BigInt(`0x${member.id}`) as ListedMember['id'] }))
 }
@@ -352,8 +377,8 @@ const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): Mem
   const isEtcd = all.some(({ eventHistory }) => eventHistory?.links?.some((link) => link.id === id && link.isEtcd))
   const base = {
     id,
-    name: plainText(member.name),
-    endpoint: plainText(endpoint),
+    name: sanitizeForTerminal(member.name),
+    endpoint: sanitizeForTerminal(endpoint),
     ...(isEtcd && status !== undefined && { program: 'etcd' as const }),
     ...eventHistoryOf(probe),
   }
@@ -363,7 +388,7 @@ const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): Mem
   if (status === undefined) {
     if (member.name === '') return { ...base, role, health: 'new', problem: 'it has not started yet' }
     const mayRun = isLinked(member, all) || all.every(({ eventHistory }) => eventHistory?.links === undefined)
-    if (isWithheld(probe.urls, probe.options) && mayRun && probe.eventHistory?.hasLeader !== false)
+    if (withholdsCredentials(probe.urls, probe.options) && mayRun && probe.eventHistory?.hasLeader !== false)
       return { ...base, role: reportedRole, health: 'unknown', problem: probe.reason }
     const isOwn = probe.eventHistory?.id === id
     const failure = failureOf(isOwn ? probe : { ...probe, eventHistory: undefined })
@@ -372,14 +397,14 @@ const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): Mem
     return { ...base, role: reportedRole, health: 'unknown', problem }
   }
   const committed = Math.max(...all.map((other) => other.status?.raftIndex ?? 0))
-  const errors = status.errors.filter((text) => !ALARM.test(text)).map(plainText)
-  const problem = (status.leader === 0n ? ['no leader', stallIn(errors) ?? []].flat() : errors).join(', ')
+  const errors = status.errors.filter((text) => !ALARM.test(text)).map(sanitizeForTerminal)
+  const problem = (status.leader === 0n ? ['no leader', findDiskStall(errors) ?? []].flat() : errors).join(', ')
   return {
     ...base,
     role: status.leader === member.id ? 'leader' : role,
     health: problem === '' ? 'ok' : 'ill',
     problem,
-    version: plainText(status.version),
+    version: sanitizeForTerminal(status.version),
     // etcd 3.3 does not report its applied index.
     ...(status.raftAppliedIndex > 0 && { lag: Math.max(0, committed - status.raftAppliedIndex) }),
     sizeBytes: status.dbSize,
@@ -390,7 +415,7 @@ const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): Mem
 
 const unlistedState = (endpoint: string, probe: Probe): MemberState => {
   const { eventHistory, status } = probe
-  const base = { endpoint: plainText(endpoint), ...eventHistoryOf(probe) }
+  const base = { endpoint: sanitizeForTerminal(endpoint), ...eventHistoryOf(probe) }
   if (status === undefined) {
     const { id, name } = eventHistory ?? { id: '', name: '' }
     const isWaiting = eventHistory !== undefined && id === ''
@@ -408,7 +433,7 @@ const unlistedState = (endpoint: string, probe: Probe): MemberState => {
     role,
     health: 'ill',
     problem,
-    version: plainText(status.version),
+    version: sanitizeForTerminal(status.version),
   }
 }
 
@@ -423,12 +448,12 @@ function expiryNote(members: readonly MemberState[]): string {
 function uncheckedText(members: readonly MemberState[]): string {
   const [first, ...more] = members.filter(({ health }) => health === 'unknown')
   if (first === undefined) return ''
-  return `${UNCHECKED} ${first.name || first.endpoint}${more.length > 0 ? ` and ${more.length} more` : ''}: ${first.problem}`
+  return `${HEALTH_UNKNOWN_PREFIX} ${first.name || first.endpoint}${more.length > 0 ? ` and ${more.length} more` : ''}: ${first.problem}`
 }
 
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
 
-const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], map: LinkMap): ClusterState => {
+const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], map: ConnectivityGraph): ClusterState => {
   const headers = probes.flatMap(({ status }) => status?.header ?? [])
   const texts = new Set(probes.flatMap(({ status }) => status?.errors ?? []))
   const alarms = [...texts].flatMap((text) => {

@@ -5,7 +5,7 @@ import { type ExitOutcome, humanBytes } from '../../server/config/index.js'
 import { silentLogger } from '../../env/index.js'
 import { lookupHost, nodeFileSystem, nodeDirectories, processMemory, systemClock } from '../../host/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type Forecast, type ForecastStep, MemoryBudget, forecastStart } from '../../server/index.js'
+import { type StartForecast, type ForecastStep, MemoryBudget, forecastStart } from '../../server/index.js'
 import { Exit } from './common/run.js'
 import { loadServerConfig } from './common/server-config.js'
 
@@ -38,7 +38,7 @@ export async function verifyPlan(words: readonly string[]): Promise<number> {
 
 const lacksSpace = ({ space }: ForecastStep): boolean => space !== undefined && space.freeBytes < space.neededBytes
 
-function planText(dataDir: string, { isInUse, steps, warnings }: Forecast): string {
+function planText(dataDir: string, { isInUse, steps, warnings }: StartForecast): string {
   const lines = [`The next start on ${dataDir}${isInUse ? ', after the server that runs there has stopped' : ''}:`]
   for (const [i, { kind, description, space, seconds }] of steps.entries()) {
     lines.push(`${i + 1}. ${kind}: ${description}`)

@@ -2,18 +2,18 @@
 // furthest.
 
 import { readdir, stat } from 'node:fs/promises'
-import { giveToOwner, nodeFileSystem, systemClock } from '../../host/index.js'
-import { type VerifiedDir, furthestLogs, verifyDataDir } from '../../backup/snapshot/index.js'
+import { chownToDirectoryOwner, nodeFileSystem, systemClock } from '../../host/index.js'
+import { type VerifiedDir, dirsWithNewestLog, verifyDataDir } from '../../backup/snapshot/index.js'
 import { STORE_DIRECTORIES, silentLogger } from '../../env/index.js'
 import type { Command } from './command.js'
-import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './common/encryption-keys.js'
 import { findingJson, findingLine } from './common/findings.js'
 import { boolFlag, textFlag } from './common/flags.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { ProgressLine } from './common/progress.js'
 import { ReadProgress, type SizedFile } from './common/read-progress.js'
 import { CommandFailed, type Subcommand, badArguments, refuseArguments, runSubcommand } from './common/run.js'
-import { memberDirIn, ownIn, walDirIn } from '../../storage/index.js'
+import { memberDirIn, memberPathFilter, walDirIn } from '../../storage/index.js'
 
 const command: Subcommand = {
   usage: '--data-dir {dir} [--data-dir {dir} ...] [flags]',
@@ -26,7 +26,7 @@ const command: Subcommand = {
     textFlag('data-dir', 'default.etcd', 'data directory; may be repeated'),
     textFlag('wal-dir', '', 'WAL directory, if it is separate; one for each --data-dir, in the same order'),
     boolFlag('plan', 'print the steps of the next start; takes all flags of the server'),
-    KEYS_FLAG,
+    ENCRYPTION_KEYS_FLAG,
     JSON_FLAG,
   ],
   run: async (flags, args) => {
@@ -42,7 +42,7 @@ const command: Subcommand = {
       if (!(await fs.exists(memberDirIn(dataDir))))
         throw new CommandFailed(`${dataDir}: not a data directory of a member`)
     }
-    const keys = await keysOf(flags)
+    const keys = await encryptionKeysFromFlags(flags)
     const dirs: VerifiedDir[] = []
     for (const [i, dataDir] of dataDirs.entries()) {
       const walDir = walDirs[i] || walDirIn(memberDirIn(dataDir))
@@ -54,7 +54,7 @@ const command: Subcommand = {
       // LevelDB rewrites some files when it opens a store. If root ran this, the member's user must get them back.
       for (const directory of STORE_DIRECTORIES) {
         const path = `${memberDirIn(dataDir)}/${directory}`
-        if (await fs.exists(path)) await giveToOwner(path, ownIn('store'))
+        if (await fs.exists(path)) await chownToDirectoryOwner(path, memberPathFilter('store'))
       }
     }
     const findings = dirs.flatMap((dir) => dir.findings)
@@ -89,7 +89,7 @@ const writeSeveral = (dirs: readonly VerifiedDir[], isJson: boolean): void => {
     findings.map((finding) => `${dataDir}: ${findingLine(finding)}`).join('')
   // Print the findings first, since the comparison may fail.
   if (!isJson) process.stdout.write(dirs.map(text).join(''))
-  const keep = furthestLogs(dirs)
+  const keep = dirsWithNewestLog(dirs)
   if (isJson) {
     const parts = dirs.map(({ dataDir, findings }) => ({ dataDir, parts: findings.map(findingJson) }))
     process.stdout.write(`${JSON.stringify({ dataDirs: parts, keep })}\n`)

@@ -2,9 +2,9 @@ import t from 'tap'
 import { closeSource, type MessageSource, type UnaryCall } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { errors } from '../../proto/index.js'
-import { Admission } from './admission.js'
+import { ProxyAdmissionControl } from './admission.js'
 import { PROXY_LIMITS } from './limits.js'
-import type { Encoded } from './relay.js'
+import type { EncodedProxyResponse } from './relay.js'
 
 const { commonCalls, admittedBytes, windowBytes, callBytes } = PROXY_LIMITS
 const LARGE = new Uint8Array(windowBytes)
@@ -12,15 +12,15 @@ const LARGE_CALLS = commonCalls + admittedBytes / windowBytes
 
 t.test('a client that reads no responses gets no further ones, and delays no other client', async (t) => {
   const clock = new HandClock()
-  const handle = new Admission(clock).guard<number>(
+  const handle = new ProxyAdmissionControl(clock).guard<number>(
     (sizeBytes) => sizeBytes,
     (_, call) => call.respond(LARGE),
   )
-  const unread: Encoded[] = []
+  const unread: EncodedProxyResponse[] = []
   const failures: unknown[] = []
   const ask = (peer: string, sizeBytes = 1): (() => void) => {
     let cancel = (): void => undefined
-    const call: UnaryCall<Encoded> = {
+    const call: UnaryCall<EncodedProxyResponse> = {
       peer,
       metadata: new Map<string, string>(),
       deadlineMs: undefined,
@@ -55,10 +55,10 @@ t.test('a client that reads no responses gets no further ones, and delays no oth
 
 t.test('a connection has thousands of calls under way while its responses are small', async (t) => {
   const clock = new HandClock()
-  const admission = new Admission(clock)
-  const underWay: UnaryCall<Encoded>[] = []
+  const admission = new ProxyAdmissionControl(clock)
+  const underWay: UnaryCall<EncodedProxyResponse>[] = []
   const handle = admission.guard<number>(Number, (_, call) => underWay.push(call))
-  const call: UnaryCall<Encoded> = {
+  const call: UnaryCall<EncodedProxyResponse> = {
     peer: 'far',
     metadata: new Map<string, string>(),
     deadlineMs: undefined,

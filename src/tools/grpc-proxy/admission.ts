@@ -8,7 +8,7 @@
 import {
   type CancelCause,
   type Clock,
-  type Blocks,
+  type BlockGenerator,
   type MessageSource,
   joinParts,
   type Status,
@@ -16,7 +16,7 @@ import {
 } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import type { Encoded } from './relay.js'
+import type { EncodedProxyResponse } from './relay.js'
 
 /** Smaller responses stop counting when they are sent, not when they are read. The gRPC server bounds those itself. */
 const COUNTED_BYTES_MIN = 4096
@@ -31,7 +31,7 @@ interface ClientCalls {
   readonly waiting: Set<() => void>
 }
 
-export class Admission {
+export class ProxyAdmissionControl {
   readonly #clock: Clock
   readonly #clients = new Map<string, ClientCalls>()
   /**
@@ -51,8 +51,8 @@ export class Admission {
   }
 
   /** Returns a handler that runs `handle` when the call is admitted. */
-  guard<Req>(sizeOf: (request: Req) => number, handle: (request: Req, call: UnaryCall<Encoded>) => void) {
-    return (request: Req, call: UnaryCall<Encoded>): void => {
+  guard<Req>(sizeOf: (request: Req) => number, handle: (request: Req, call: UnaryCall<EncodedProxyResponse>) => void) {
+    return (request: Req, call: UnaryCall<EncodedProxyResponse>): void => {
       if (this.#common < PROXY_LIMITS.commonCalls) {
         this.#common++
         return handle(request, new AdmittedCall(call, this.#leaveCommon))
@@ -72,7 +72,7 @@ export class Admission {
     return client
   }
 
-  #admit(client: ClientCalls, call: UnaryCall<Encoded>): AdmittedCall {
+  #admit(client: ClientCalls, call: UnaryCall<EncodedProxyResponse>): AdmittedCall {
     let countedBytes = client.expectedBytes
     client.admittedBytes += countedBytes
     const onResponse = (sizeBytes: number): void => {
@@ -84,7 +84,7 @@ export class Admission {
     return new AdmittedCall(call, () => this.#leave(client, countedBytes), onResponse)
   }
 
-  #wait(client: ClientCalls, call: UnaryCall<Encoded>, sizeBytes: number, start: () => void): void {
+  #wait(client: ClientCalls, call: UnaryCall<EncodedProxyResponse>, sizeBytes: number, start: () => void): void {
     if (this.#waitingCalls >= PROXY_LIMITS.calls || this.#waitingBytes >= PROXY_LIMITS.callBytes) {
       return call.fail(errors.tooManyRequests)
     }
@@ -120,13 +120,13 @@ export class Admission {
 const hasRoom = ({ admittedBytes }: ClientCalls): boolean => admittedBytes < PROXY_LIMITS.admittedBytes
 
 /** Wraps a call to report when it stops using memory: it has failed, was canceled, or its response was sent. */
-class AdmittedCall implements UnaryCall<Encoded> {
-  readonly #call: UnaryCall<Encoded>
+class AdmittedCall implements UnaryCall<EncodedProxyResponse> {
+  readonly #call: UnaryCall<EncodedProxyResponse>
   #onResponse: ((sizeBytes: number) => void) | undefined
   #onEnd: (() => void) | undefined
   #onCancel: ((cause: CancelCause) => void) | undefined = undefined
 
-  constructor(call: UnaryCall<Encoded>, onEnd: () => void, onResponse?: (sizeBytes: number) => void) {
+  constructor(call: UnaryCall<EncodedProxyResponse>, onEnd: () => void, onResponse?: (sizeBytes: number) => void) {
     this.#call = call
     this.#onEnd = onEnd
     this.#onResponse = onResponse
@@ -136,7 +136,7 @@ class AdmittedCall implements UnaryCall<Encoded> {
     })
   }
 
-  get metadata(): UnaryCall<Encoded>['metadata'] {
+  get metadata(): UnaryCall<EncodedProxyResponse>['metadata'] {
     return this.#call.metadata
   }
 
@@ -152,7 +152,7 @@ class AdmittedCall implements UnaryCall<Encoded> {
     return this.#call.canceled
   }
 
-  respond(response: Encoded): void {
+  respond(response: EncodedProxyResponse): void {
     this.#onResponse?.(response instanceof Uint8Array ? response.length : response.sizeBytes)
     if (!(response instanceof Uint8Array) || response.length >= COUNTED_BYTES_MIN) {
       return this.#call.respond(new AdmittedResponse(response, () => this.#end()))
@@ -178,12 +178,12 @@ class AdmittedCall implements UnaryCall<Encoded> {
 
 export class AdmittedResponse implements MessageSource {
   readonly sizeBytes: number
-  readonly blocks: Blocks
+  readonly blocks: BlockGenerator
   readonly isInMemory: boolean
   /** The encoded response, unless it is streamed. */
   readonly bytes: Uint8Array | undefined
 
-  constructor(response: Encoded, onClosed: () => void) {
+  constructor(response: EncodedProxyResponse, onClosed: () => void) {
     const source = joinParts([response], onClosed)
     this.sizeBytes = source.sizeBytes
     this.blocks = source.blocks

@@ -13,7 +13,7 @@ import { errors } from '../../proto/index.js'
 import { type ExchangeContext, UnaryExchange } from './exchange.js'
 import { Puller } from '#support/api/invoker.js'
 import { matches } from '#support/match.js'
-import { RelayedResponse, LargeResponses } from './large-responses.js'
+import { RelayedResponse, LargeResponseBudget } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks } from './links.js'
 
@@ -65,7 +65,7 @@ class Call implements MemberCall {
 
 class Scene implements ExchangeContext {
   readonly clock = new HandClock()
-  readonly large = new LargeResponses(this.clock)
+  readonly large = new LargeResponseBudget(this.clock)
   readonly receiveBytesMax = Infinity
   readonly sent: Call[] = []
   readonly outcomes: (Uint8Array | RelayedResponse | Status)[] = []

@@ -12,14 +12,14 @@ import {
   type Status,
 } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
-import { RelayedResponse, type LargeResponses, type Share } from './large-responses.js'
+import { RelayedResponse, type LargeResponseBudget, type ResponseReservation } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { LinkWaiter, UpstreamLinks } from './links.js'
 
 /** State that all unary calls share. */
 export interface ExchangeContext {
   readonly links: UpstreamLinks
-  readonly large: LargeResponses
+  readonly large: LargeResponseBudget
   readonly receiveBytesMax: number
   /** Number of unfinished calls, and the total size of their requests. */
   calls: number
@@ -49,10 +49,10 @@ const NONE_TRIED: readonly MemberLink[] = []
 const NO_RESPONSE: Status = { code: Code.internal, message: 'cardinality violation: expected one response message' }
 
 /** Tells whether the member or its connection has failed, so that another attempt may succeed. */
-export const isLost = ({ code }: Status): boolean => code === Code.unavailable || code === Code.canceled
+export const isMemberUnavailable = ({ code }: Status): boolean => code === Code.unavailable || code === Code.canceled
 
 /** Tells whether a member has refused a call before executing it, for a reason that may not hold for the others. */
-export const isRefusal = ({ message }: Status, headers: CallHeaders): boolean =>
+export const isRetryableRefusal = ({ message }: Status, headers: CallHeaders): boolean =>
   message === errors.notSupportedForLearner.message ||
   (message === errors.noLeader.message && headers.hasleader !== undefined)
 
@@ -69,11 +69,11 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #call: MemberCall | undefined = undefined
   #response: Uint8Array | RelayedResponse | undefined = undefined
   /** Memory reservation for a large response that is buffered whole. */
-  #share: Share | undefined = undefined
+  #share: ResponseReservation | undefined = undefined
   /** Memory reservation for the wider flow-control window that a list request gets before its response begins. */
-  #advance: Share | undefined = undefined
+  #advance: ResponseReservation | undefined = undefined
   /** Slot for a read that was canceled because too many large responses were in flight, and is to be sent again. */
-  #place: Share | undefined = undefined
+  #place: ResponseReservation | undefined = undefined
 
   constructor(
     context: ExchangeContext,
@@ -149,7 +149,8 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
     this.#giveBack()
     if (!isSent && this.#unsent++ < UNSENT_MAX) return this.#send()
     this.#tried = [...this.#tried, this.#link!]
-    const mayRepeat = isRefusal(status, this.#headers) || (isLost(status) && this.#route.isRepeatable)
+    const mayRepeat =
+      isRetryableRefusal(status, this.#headers) || (isMemberUnavailable(status) && this.#route.isRepeatable)
     if (mayRepeat && this.#context.links.hasOther(this.#tried)) this.#send()
     else this.#settle()?.onFailure(status)
   }

@@ -3,7 +3,7 @@ import type { LeaseId } from '../../base/index.js'
 import type { MemberLink, ResponseListener } from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { HandClock } from '#support/env.js'
-import { KeepAlives } from './keep-alives.js'
+import { KeepAliveProxy } from './keep-alives.js'
 import { PROXY_LIMITS } from './limits.js'
 import { Upstream } from './upstream.js'
 
@@ -20,7 +20,7 @@ async function renew(calls: readonly (readonly number[])[]): Promise<string[][]>
     onOpen((request) => requests.push(request))
     for (const [i, request] of requests.entries()) yield { ...request, ttl: i }
   }
-  const keepAlives = new KeepAlives({ stream } as unknown as Upstream, new HandClock())
+  const keepAlives = new KeepAliveProxy({ stream } as unknown as Upstream, new HandClock())
   const responsesTo = (ids: readonly number[]) =>
     new Promise<string[]>((resolve, fail) => {
       const got: string[] = []
@@ -63,7 +63,7 @@ t.test('20,000 renewals fit into one round trip, and a new stream repeats only t
     receiveBytesMax: Infinity,
   })
   upstream.links.use(['far'])
-  const keepAlives = new KeepAlives(upstream, clock)
+  const keepAlives = new KeepAliveProxy(upstream, clock)
   const client = { metadata: new Map<string, string>(), peer: '', deadlineMs: undefined, bufferedBytes: 0 }
   const handlers = [0, 1].map(() => keepAlives.open({ ...client, send: () => true, end: ignore, fail: ignore }))
   for (let i = 0; i < 20_000; i++) handlers[i % 2]!.onMessage({ id: BigInt(i) as LeaseId })

@@ -13,10 +13,10 @@ import {
   type StreamCall,
   type StreamHandler,
   pause,
-  behindEdge,
+  markExceptionsFatal,
 } from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
-import { isLost, isRefusal } from './exchange.js'
+import { isMemberUnavailable, isRetryableRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf, statusFor } from './relay.js'
 import { type Upstream } from './upstream.js'
@@ -33,7 +33,7 @@ interface RelayedRenewal {
   outcome: Response | Status | undefined
 }
 
-export class KeepAlives {
+export class KeepAliveProxy {
   readonly #upstream: Upstream
   readonly #clock: Clock
   readonly #lanes = new TextMap<string, KeepAliveLane>()
@@ -91,7 +91,7 @@ export class KeepAlives {
 
 class KeepAliveLane {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly calls = new Set<object>()
@@ -185,9 +185,9 @@ class KeepAliveLane {
       } catch (error) {
         const ids = [...this.#sent.keys()]
         const status = statusFor(error)
-        if (!hasResponded && isRefusal(status, this.#headers)) {
+        if (!hasResponded && isRetryableRefusal(status, this.#headers)) {
           for (const each of ids) this.#settle(each, status)
-        } else if (!isLost(status) && ids[0] !== undefined) {
+        } else if (!isMemberUnavailable(status) && ids[0] !== undefined) {
           // A member ends the stream at the first renewal that it refuses. The others may still be allowed.
           this.#settle(ids[0], status)
           continue

@@ -3,7 +3,7 @@
 // Without a namespace, ordering or leasing, a fast path forwards responses undecoded, and allocates no Promise.
 
 import { copyBytes } from '../../base/index.js'
-import { type MethodOf, errorOf } from '../../client/index.js'
+import { type TypedMethod, etcdErrorFromCode } from '../../client/index.js'
 import {
   Code,
   type Method,
@@ -14,13 +14,21 @@ import {
   unaryMethod,
 } from '../../env/index.js'
 import { MalformedMessage, etcdserverpb, messageOf, requestKindOf } from '../../proto/index.js'
-import type { Admission } from './admission.js'
+import type { ProxyAdmissionControl } from './admission.js'
 import { type OutcomeListener, type MethodRoute, UnaryExchange } from './exchange.js'
-import type { Leasing } from './leasing.js'
+import type { LeasedKeyCache } from './leasing.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { RequestedKeys, RangeCache } from './range-cache.js'
-import { ENCODED, type Encoded, headersOf, relayStream, relayUnary, statusFor, tokenOf } from './relay.js'
-import { type Origin, type Upstream, routeOf } from './upstream.js'
+import {
+  PASSTHROUGH_CODEC,
+  type EncodedProxyResponse,
+  headersOf,
+  relayStream,
+  relayUnary,
+  statusFor,
+  tokenOf,
+} from './relay.js'
+import { type CallerContext, type Upstream, routeOf } from './upstream.js'
 
 const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
 const { methods } = KVService
@@ -32,10 +40,10 @@ const LIST: MethodRoute = { ...RANGE, isList: true }
 
 export interface KvParts {
   readonly upstream: Upstream
-  readonly admission: Admission
+  readonly admission: ProxyAdmissionControl
   readonly cache: RangeCache
   readonly metrics: Metrics
-  readonly leasing: Leasing | undefined
+  readonly leasing: LeasedKeyCache | undefined
   /**
    * `--experimental-serializable-ordering`: a read never returns an older revision than any response that arrived
    * before the read began.
@@ -81,7 +89,7 @@ export class KvProxy {
     return [
       unaryMethod({
         ...methods.range,
-        response: ENCODED,
+        response: PASSTHROUGH_CODEC,
         handle: this.#admitted(methods.range, (request, call) => this.#range(request, call)),
       }),
       streamMethod({
@@ -94,11 +102,14 @@ export class KvProxy {
     ]
   }
 
-  #admitted<Req>(method: MethodOf<Req, unknown>, handle: (request: Req, call: UnaryCall<Encoded>) => void) {
+  #admitted<Req>(
+    method: TypedMethod<Req, unknown>,
+    handle: (request: Req, call: UnaryCall<EncodedProxyResponse>) => void,
+  ) {
     return this.#parts.admission.guard((request: Req) => method.request.encode(request).length, handle)
   }
 
-  #range(request: etcdserverpb.RangeRequest, call: UnaryCall<Encoded>): void {
+  #range(request: etcdserverpb.RangeRequest, call: UnaryCall<EncodedProxyResponse>): void {
     const { cache, leasing, upstream } = this.#parts
     const token = tokenOf(call.metadata)
     if (request.serializable) {
@@ -129,7 +140,7 @@ export class KvProxy {
     })
   }
 
-  #pass<Req>(route: MethodRoute, method: MethodOf<Req, unknown>, request: Req, passed: Passed): void {
+  #pass<Req>(route: MethodRoute, method: TypedMethod<Req, unknown>, request: Req, passed: Passed): void {
     try {
       passed.start(this.#parts.upstream, route, this.#parts.upstream.encode(method, request))
     } catch (error) {
@@ -137,7 +148,7 @@ export class KvProxy {
     }
   }
 
-  async *#rangeStream(request: etcdserverpb.RangeRequest, origin: Origin) {
+  async *#rangeStream(request: etcdserverpb.RangeRequest, origin: CallerContext) {
     // With ordering, always read linearizably. A stream cannot be retried if its member turns out to be behind.
     const ordered = this.#parts.isOrdered ? linearizable(request) : request
     for await (const piece of this.#parts.upstream.stream(KVService, methods.rangeStream, ordered, origin)) {
@@ -151,9 +162,9 @@ export class KvProxy {
    * repeated as linearizable. The proxy's first read is linearizable too, since no revision is known yet.
    */
   async #read<Req, Res extends Headed>(
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    origin: Origin,
+    origin: CallerContext,
   ): Promise<Res> {
     const { upstream, isOrdered } = this.#parts
     const lowest = this.#revision
@@ -162,24 +173,24 @@ export class KvProxy {
       if (revisionOf(response) >= lowest) return response
     }
     const response = await upstream.unary(KVService, method, linearizable(request), origin)
-    if (revisionOf(response) < lowest) throw errorOf(Code.unknown, NO_GREATER_REVISION)
+    if (revisionOf(response) < lowest) throw etcdErrorFromCode(Code.unknown, NO_GREATER_REVISION)
     return response
   }
 
   #writing<Req extends object, Res extends Headed>(
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     field: keyof etcdserverpb.RequestOp,
     responseIn: (op: etcdserverpb.ResponseOp) => Res | undefined,
   ): Method {
     const { upstream, leasing } = this.#parts
     const route = routeOf(KVService, method)
-    const send = async (request: Req, written: readonly RequestedKeys[], origin: Origin): Promise<Res> => {
+    const send = async (request: Req, written: readonly RequestedKeys[], origin: CallerContext): Promise<Res> => {
       if (written.length === 0) return this.#read(method, request, origin)
       if (leasing === undefined) return upstream.unary(KVService, method, request, origin)
       const { header, responses } = await leasing.write(messageOf(RequestOp, { [field]: request }), written, origin)
       return { ...responseIn(responses[0]!)!, header }
     }
-    const write = async (request: Req, origin: Origin): Promise<Res> => {
+    const write = async (request: Req, origin: CallerContext): Promise<Res> => {
       try {
         const response = await send(request, rangesOf(request).written, origin)
         this.#note(response)
@@ -190,7 +201,7 @@ export class KvProxy {
     }
     // The response to a put is no larger than a request, so it does not wait for the memory of large responses.
     const isPut = field === 'requestPut'
-    const handle = (request: Req, call: UnaryCall<Encoded>): void => {
+    const handle = (request: Req, call: UnaryCall<EncodedProxyResponse>): void => {
       if (this.#isVerbatim) {
         return this.#pass(
           route,
@@ -205,8 +216,12 @@ export class KvProxy {
       })
     }
     return isPut
-      ? unaryMethod({ ...method, response: { encode: ENCODED.encode, decode: ENCODED.decode }, handle })
-      : unaryMethod({ ...method, response: ENCODED, handle: this.#admitted(method, handle) })
+      ? unaryMethod({
+          ...method,
+          response: { encode: PASSTHROUGH_CODEC.encode, decode: PASSTHROUGH_CODEC.decode },
+          handle,
+        })
+      : unaryMethod({ ...method, response: PASSTHROUGH_CODEC, handle: this.#admitted(method, handle) })
   }
 
   /**
@@ -229,13 +244,17 @@ export class KvProxy {
 /** A call whose response goes to the client unchanged. */
 class Passed implements OutcomeListener {
   readonly wholeBytesMax: number
-  readonly #call: UnaryCall<Encoded>
+  readonly #call: UnaryCall<EncodedProxyResponse>
   readonly #onEnd: ((response: Uint8Array | undefined) => void) | undefined
   /** Memory budget for Range responses, which may have been buffered whole for the cache. */
   #large: Upstream['large'] | undefined = undefined
 
   /** `onEnd` runs on any outcome, before the client sees it. It gets the response, unless that is streamed. */
-  constructor(call: UnaryCall<Encoded>, wholeBytesMax: number, onEnd?: (response: Uint8Array | undefined) => void) {
+  constructor(
+    call: UnaryCall<EncodedProxyResponse>,
+    wholeBytesMax: number,
+    onEnd?: (response: Uint8Array | undefined) => void,
+  ) {
     this.wholeBytesMax = wholeBytesMax
     this.#call = call
     this.#onEnd = onEnd
@@ -251,7 +270,7 @@ class Passed implements OutcomeListener {
     exchange.start()
   }
 
-  onResponse(response: Encoded): void {
+  onResponse(response: EncodedProxyResponse): void {
     const bytes = response instanceof Uint8Array ? response : undefined
     this.#onEnd?.(bytes)
     this.#call.respond((bytes && this.#large?.counted(bytes)) ?? response)

@@ -9,12 +9,12 @@
 
 import { RingQueue } from '../../base/index.js'
 import {
-  type Blocks,
+  type BlockGenerator,
   type Clock,
   Code,
   type MemberCall,
   type MessageSource,
-  sourceOf,
+  createMessageSource,
   type Status,
   type Timer,
   Wakeup,
@@ -31,7 +31,7 @@ const CHECK_MS = 1000
 const UNREAD: Status = { code: Code.resourceExhausted, message: 'grpc-proxy: the response was not read in time' }
 
 /** Memory reservation of one large response. */
-export interface Share {
+export interface ResponseReservation {
   sizeBytes: number
   /** Called when a reservation that had to wait is granted. */
   onGranted?(): void
@@ -39,13 +39,13 @@ export interface Share {
   onPressure?(nowMs: number): void
 }
 
-export class LargeResponses {
+export class LargeResponseBudget {
   readonly clock: Clock
-  readonly #granted = new Set<Share>()
+  readonly #granted = new Set<ResponseReservation>()
   /** Reservations that wait for memory, oldest first. */
-  readonly #waiting = new Set<Share>()
+  readonly #waiting = new Set<ResponseReservation>()
   /** Canceled reads that wait for a slot, to be sent again; oldest first. */
-  readonly #deferred = new Set<Share>()
+  readonly #deferred = new Set<ResponseReservation>()
   #grantedBytes = 0
   #check: Timer | undefined
 
@@ -82,25 +82,25 @@ export class LargeResponses {
   }
 
   /** Grants a reservation at once, even beyond the budget. */
-  add(share: Share): void {
+  add(share: ResponseReservation): void {
     this.#granted.add(share)
     this.#grantedBytes += share.sizeBytes
     this.#check ??= this.clock.every(CHECK_MS, () => this.#relieve())
   }
 
   /** Queues a reservation. It is granted when it fits, or when at most half of the budget is in use. */
-  wait(share: Share): void {
+  wait(share: ResponseReservation): void {
     this.#waiting.add(share)
     this.#grant()
   }
 
   /** Queues a read until fewer large responses are in flight. Call it only while `defersReads` is true. */
-  defer(share: Share): void {
+  defer(share: ResponseReservation): void {
     this.#deferred.add(share)
   }
 
   /** Frees a reservation, or withdraws one that waits. Idempotent. */
-  remove(share: Share): void {
+  remove(share: ResponseReservation): void {
     if (this.#granted.delete(share)) this.#grantedBytes -= share.sizeBytes
     this.#waiting.delete(share)
     this.#deferred.delete(share)
@@ -148,10 +148,10 @@ export class LargeResponses {
 /** A response on its way from a member, or from memory, to a client. */
 export class RelayedResponse implements MessageSource {
   readonly sizeBytes: number
-  readonly blocks: Blocks
+  readonly blocks: BlockGenerator
   readonly isInMemory = false
-  readonly #budget: LargeResponses
-  readonly #share: Share
+  readonly #budget: LargeResponseBudget
+  readonly #share: ResponseReservation
   readonly #call: MemberCall | undefined
   readonly #pieces = new RingQueue<Uint8Array>()
   #heldBytes = 0
@@ -164,9 +164,9 @@ export class RelayedResponse implements MessageSource {
   #failure: Status | undefined
 
   /** `call` is the member's call that delivers the bytes. It is canceled if the response is abandoned. */
-  constructor(budget: LargeResponses, sizeBytes: number, shareBytes: number, call: MemberCall | undefined) {
+  constructor(budget: LargeResponseBudget, sizeBytes: number, shareBytes: number, call: MemberCall | undefined) {
     this.sizeBytes = sizeBytes
-    this.blocks = sourceOf(sizeBytes, this.#blocks(), () => this.#abandon(UNREAD)).blocks
+    this.blocks = createMessageSource(sizeBytes, this.#blocks(), () => this.#abandon(UNREAD)).blocks
     this.#budget = budget
     this.#call = call
     this.#pulledMs = budget.clock.monotonicMs()
@@ -194,7 +194,7 @@ export class RelayedResponse implements MessageSource {
     if (this.#missingBytes > 0) this.#abandon(status)
   }
 
-  *#blocks(): Blocks {
+  *#blocks(): BlockGenerator {
     const { clock } = this.#budget
     while (!this.#hasFailed() && this.#heldBytes + this.#missingBytes > 0) {
       this.#widen()

@@ -1,11 +1,11 @@
 import t from 'tap'
 import { silentLogger } from '../../env/index.js'
-import { bytesOfText, etcdserverpb, messageOf } from '../../proto/index.js'
+import { encodeLosslessText, etcdserverpb, messageOf } from '../../proto/index.js'
 import { until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
-import { Leasing } from './leasing.js'
+import { LeasedKeyCache } from './leasing.js'
 import type { Upstream } from './upstream.js'
-import type { WatchFeeds } from './watch-feeds.js'
+import type { WatchCoalescer } from './watch-feeds.js'
 import type { ProxyWatcher } from './watcher.js'
 
 /** Fires no timer, as in a process that was stopped. */
@@ -30,8 +30,8 @@ async function claimed() {
   const { signal } = new AbortController()
   const feeds = { add: (watcher: ProxyWatcher) => (state.watcher = watcher), remove: () => undefined }
   const parts = { upstream: { unary } as unknown as Upstream, clock, logger: silentLogger, closed: signal }
-  const leasing = new Leasing(parts, feeds as unknown as WatchFeeds, bytesOfText('claims/'))
-  const request = messageOf(etcdserverpb.RangeRequest, { key: bytesOfText('a') })
+  const leasing = new LeasedKeyCache(parts, feeds as unknown as WatchCoalescer, encodeLosslessText('claims/'))
+  const request = messageOf(etcdserverpb.RangeRequest, { key: encodeLosslessText('a') })
   const read = () => leasing.read(request, { headers: {}, signal })
   void leasing.run()
   await until(() => (void read(), state.watcher !== undefined))

@@ -8,11 +8,11 @@
 // Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired
 // (leasing.test.ts).
 
-import { pause, behindEdge } from '../../env/index.js'
+import { pause, markExceptionsFatal } from '../../env/index.js'
 import { NO_LEASE, TextMap, concatBytes, keyOf, untilAborted } from '../../base/index.js'
-import { rangeIn } from '../../client/index.js'
+import { addRangePrefix } from '../../client/index.js'
 import {
-  bytesOfText,
+  encodeLosslessText,
   createRevisionOf,
   etcdserverpb,
   keyBytesOf,
@@ -21,40 +21,40 @@ import {
   valueOf,
 } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
+import { type ProxySessionLease, type ProxySessionParts, holdLease, callAsProxy } from './own-lease.js'
 import type { RequestedKeys } from './range-cache.js'
-import { type Origin, failure } from './upstream.js'
-import type { WatchFeeds } from './watch-feeds.js'
+import { type CallerContext, errorFromStatus } from './upstream.js'
+import type { WatchCoalescer } from './watch-feeds.js'
 import { ProxyWatcher, type WatcherStream } from './watcher.js'
 
 const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, RangeRequest, RequestOp, TxnRequest } =
   etcdserverpb
 const { WatchCreateRequest } = etcdserverpb
-const REVOKE = bytesOfText('REVOKE')
+const REVOKE = encodeLosslessText('REVOKE')
 const TTL_SECONDS = 60
 /** Time before a key is claimed again, so that a waiting writer can get its write in. */
 const BACK_OFF_MS = 2000
 const POLL_MS_MAX = 250
 
 interface KeyClaim {
-  readonly lease: OwnLease
+  readonly lease: ProxySessionLease
   /** Cached response; undefined while the key is being claimed, and during the back-off. */
   response: etcdserverpb.RangeResponse | undefined
 }
 
-export class Leasing {
+export class LeasedKeyCache {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
-  readonly #parts: OwnParts
-  readonly #feeds: WatchFeeds
+  readonly #parts: ProxySessionParts
+  readonly #feeds: WatchCoalescer
   readonly #prefix: Uint8Array
   readonly #claims = new TextMap<string, KeyClaim>()
   #sizeBytes = 0
-  #lease: OwnLease | undefined
+  #lease: ProxySessionLease | undefined
 
-  constructor(parts: OwnParts, feeds: WatchFeeds, prefix: Uint8Array) {
+  constructor(parts: ProxySessionParts, feeds: WatchCoalescer, prefix: Uint8Array) {
     this.#feeds = feeds
     this.#parts = parts
     this.#prefix = prefix
@@ -70,7 +70,10 @@ export class Leasing {
   }
 
   /** Serves a read from a claimed key, or tries to claim it. Returns undefined if the caller must ask the cluster. */
-  async read(request: etcdserverpb.RangeRequest, { headers }: Origin): Promise<etcdserverpb.RangeResponse | undefined> {
+  async read(
+    request: etcdserverpb.RangeRequest,
+    { headers }: CallerContext,
+  ): Promise<etcdserverpb.RangeResponse | undefined> {
     if (headers.token !== undefined || !isPlain(request)) return undefined
     const known = this.#claims.get(keyOf(request.key))
     if (known !== undefined) return this.#holds(known.lease) ? known.response : undefined
@@ -84,9 +87,9 @@ export class Leasing {
   async write(
     op: etcdserverpb.RequestOp,
     written: readonly RequestedKeys[],
-    origin: Origin,
+    origin: CallerContext,
   ): Promise<etcdserverpb.TxnResponse> {
-    const ranges = written.map((range) => rangeIn(range, this.#prefix))
+    const ranges = written.map((range) => addRangePrefix(range, this.#prefix))
     const compare = ranges.map((range) => createdAt(range, 0))
     const reads = ranges.map((range) => messageOf(RequestOp, { requestRange: messageOf(RangeRequest, range) }))
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
@@ -105,20 +108,20 @@ export class Leasing {
     }
   }
 
-  #holds({ lost, untilMs }: OwnLease): boolean {
+  #holds({ lost, untilMs }: ProxySessionLease): boolean {
     return !lost.aborted && this.#parts.clock.monotonicMs() < untilMs
   }
 
   /** Reads and claims a key, serves it until the claim is revoked, deletes the claim, and waits for `BACK_OFF_MS`. */
   async #claim(
     request: etcdserverpb.RangeRequest,
-    lease: OwnLease,
+    lease: ProxySessionLease,
     onRead: (response: KeyClaim['response']) => void,
   ): Promise<void> {
     const name = keyOf(request.key)
     const key = concatBytes([this.#prefix, request.key])
     const claim: KeyClaim = { lease, response: undefined }
-    const own = (txn: Partial<etcdserverpb.TxnRequest>) => ownCall(this.#parts, (origin) => this.#txn(txn, origin))
+    const own = (txn: Partial<etcdserverpb.TxnRequest>) => callAsProxy(this.#parts, (origin) => this.#txn(txn, origin))
     this.#claims.set(name, claim)
     try {
       const read = messageOf(RequestOp, { requestRange: request })
@@ -167,7 +170,7 @@ export class Leasing {
           },
           onProgress: () => undefined,
           onCanceled: () => resolve(),
-          fail: (status) => reject(failure(status)),
+          fail: (status) => reject(errorFromStatus(status)),
         }
         this.#feeds.add((watcher = new ProxyWatcher(stream, request)))
       })
@@ -179,7 +182,7 @@ export class Leasing {
     }
   }
 
-  #txn(txn: Partial<etcdserverpb.TxnRequest>, origin: Origin): Promise<etcdserverpb.TxnResponse> {
+  #txn(txn: Partial<etcdserverpb.TxnRequest>, origin: CallerContext): Promise<etcdserverpb.TxnResponse> {
     return this.#parts.upstream.unary(KVService, KVService.methods.txn, messageOf(TxnRequest, txn), origin)
   }
 }

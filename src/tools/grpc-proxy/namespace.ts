@@ -4,7 +4,7 @@
 // Differs: etcd's proxy leaves the Lock and Election services outside of the namespace, where `Unlock` deletes any key.
 
 import { concatBytes } from '../../base/index.js'
-import { prefixed, within } from '../../client/index.js'
+import { addKeyPrefix, stripKeyPrefix } from '../../client/index.js'
 import { etcdserverpb, mvccpb, v3electionpb, v3lockpb } from '../../proto/index.js'
 
 const { CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest } =
@@ -28,14 +28,14 @@ export function intoNamespace<T>(request: T, prefix: Uint8Array): T {
     const { leader } = request
     return { ...request, leader: leader && { ...leader, name: named(leader.name), key: keyed(leader.key) } }
   }
-  return prefixed(request, prefix)
+  return addKeyPrefix(request, prefix)
 }
 
 /** Strips the namespace's prefix from the keys of a response, which may be modified in place. */
 export function outOfNamespace<T>(response: T, prefix: Uint8Array): T {
   if (prefix.length === 0) return response
   if (response instanceof etcdserverpb.RangeStreamResponse) {
-    response.rangeResponse = within(response.rangeResponse, prefix)
+    response.rangeResponse = stripKeyPrefix(response.rangeResponse, prefix)
   } else if (response instanceof LockResponse) {
     response.key = response.key.subarray(prefix.length)
   } else if (response instanceof CampaignResponse && response.leader !== undefined) {
@@ -45,5 +45,5 @@ export function outOfNamespace<T>(response: T, prefix: Uint8Array): T {
     const kv = mvccpb.KeyValueCodec.decode(response.kv, 0, response.kv.length)
     response.kv = mvccpb.KeyValueCodec.encode({ ...kv, key: kv.key.subarray(prefix.length) })
   }
-  return within(response, prefix)
+  return stripKeyPrefix(response, prefix)
 }

@@ -1,10 +1,10 @@
 // A lease of the proxy itself: renewed while it runs, replaced when it is lost, revoked at the end.
 
 import type { LeaseId } from '../../base/index.js'
-import { shared, untilFirstOf } from '../../client/index.js'
+import { withoutListenerLimit, withCombinedSignal } from '../../client/index.js'
 import { type Clock, type Logger, pause } from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { type Origin, type Upstream } from './upstream.js'
+import { type CallerContext, type Upstream } from './upstream.js'
 
 const { LeaseService, LeaseGrantRequest } = etcdserverpb
 const { leaseGrant, leaseKeepAlive, leaseRevoke } = LeaseService.methods
@@ -12,7 +12,7 @@ const OWN_CALL_MS = 5000
 const RETRY_MS = 1000
 const RENEW_MS_MAX = 60_000
 
-export interface OwnParts {
+export interface ProxySessionParts {
   readonly upstream: Upstream
   readonly clock: Clock
   readonly logger: Logger
@@ -20,7 +20,7 @@ export interface OwnParts {
   readonly closed: AbortSignal
 }
 
-export interface OwnLease {
+export interface ProxySessionLease {
   readonly id: LeaseId
   readonly lost: AbortSignal
   /** Time on the monotonic clock before which the lease cannot expire. */
@@ -30,15 +30,15 @@ export interface OwnLease {
 }
 
 /** Runs a request that the proxy makes for itself: without a token, and for at most `timeoutMs`. */
-export async function ownCall<T>(
-  { clock, closed }: Pick<OwnParts, 'clock' | 'closed'>,
-  run: (origin: Origin) => Promise<T>,
+export async function callAsProxy<T>(
+  { clock, closed }: Pick<ProxySessionParts, 'clock' | 'closed'>,
+  run: (origin: CallerContext) => Promise<T>,
   timeoutMs = OWN_CALL_MS,
 ): Promise<T> {
   const late = new AbortController()
   const timer = clock.after(timeoutMs, () => late.abort(new Error('context deadline exceeded')))
   try {
-    return await untilFirstOf([closed, late.signal], (signal) => run({ headers: {}, signal }))
+    return await withCombinedSignal([closed, late.signal], (signal) => run({ headers: {}, signal }))
   } finally {
     timer.cancel()
   }
@@ -46,22 +46,22 @@ export async function ownCall<T>(
 
 /** Keeps a lease until the proxy stops. `onLease` runs for each new lease; if it rejects, that lease is replaced. */
 export async function holdLease(
-  parts: OwnParts,
+  parts: ProxySessionParts,
   ttl: number,
-  onLease: (lease: OwnLease) => Promise<void>,
+  onLease: (lease: ProxySessionLease) => Promise<void>,
 ): Promise<void> {
   const { upstream, clock, logger, closed } = parts
   while (!closed.aborted) {
     const lost = new AbortController()
-    let lease: OwnLease | undefined
+    let lease: ProxySessionLease | undefined
     try {
       const untilMs = clock.monotonicMs() + ttl * 1000
-      const { id } = await ownCall(parts, (origin) =>
+      const { id } = await callAsProxy(parts, (origin) =>
         upstream.unary(LeaseService, leaseGrant, messageOf(LeaseGrantRequest, { ttl }), origin),
       )
-      const held = (lease = { id, lost: shared(lost.signal), untilMs, giveUp: () => lost.abort() })
+      const held = (lease = { id, lost: withoutListenerLimit(lost.signal), untilMs, giveUp: () => lost.abort() })
       await onLease(held)
-      await untilFirstOf([closed, held.lost], (over) => renew({ ...parts, closed: over }, held, ttl))
+      await withCombinedSignal([closed, held.lost], (over) => renew({ ...parts, closed: over }, held, ttl))
     } catch (error) {
       if (!closed.aborted) logger.warn('failed to create a session', { error })
     }
@@ -72,9 +72,9 @@ export async function holdLease(
 }
 
 /** Renews the lease periodically. Resolves when the lease may have expired, or `parts.closed` aborts. */
-async function renew(parts: OwnParts, lease: OwnLease, ttl: number): Promise<void> {
+async function renew(parts: ProxySessionParts, lease: ProxySessionLease, ttl: number): Promise<void> {
   const { upstream, clock, logger, closed } = parts
-  const once = async (origin: Origin): Promise<void> => {
+  const once = async (origin: CallerContext): Promise<void> => {
     const sentMs = clock.monotonicMs()
     for await (const response of upstream.stream(LeaseService, leaseKeepAlive, lease, origin)) {
       lease.untilMs = sentMs + response.ttl * 1000
@@ -84,14 +84,14 @@ async function renew(parts: OwnParts, lease: OwnLease, ttl: number): Promise<voi
   do {
     await pause(clock, Math.min((ttl * 1000) / 3, RENEW_MS_MAX), closed)
     if (closed.aborted) return
-    await ownCall(parts, once).catch((error: unknown) => logger.debug('failed to renew a session', { error }))
+    await callAsProxy(parts, once).catch((error: unknown) => logger.debug('failed to renew a session', { error }))
   } while (clock.monotonicMs() < lease.untilMs)
   logger.warn('session expired; possible network partition or server restart')
 }
 
-async function revoke({ upstream, clock, logger }: OwnParts, lease: OwnLease): Promise<void> {
+async function revoke({ upstream, clock, logger }: ProxySessionParts, lease: ProxySessionLease): Promise<void> {
   const evenAtTheEnd = { clock, closed: new AbortController().signal }
-  await ownCall(evenAtTheEnd, (origin) => upstream.unary(LeaseService, leaseRevoke, lease, origin), RETRY_MS).catch(
+  await callAsProxy(evenAtTheEnd, (origin) => upstream.unary(LeaseService, leaseRevoke, lease, origin), RETRY_MS).catch(
     (error: unknown) => logger.debug('failed to revoke a session', { error }),
   )
 }

@@ -1,7 +1,13 @@
 // The gRPC proxy: serves etcd's services from a cluster. KV, Watch and LeaseKeepAlive have special handlers, and so has
 // MemberList if the proxy has a `registration`. All other methods are forwarded.
 
-import { type MethodOf, type ServiceName, WITHHELD, hasPassword, shared } from '../../client/index.js'
+import {
+  type TypedMethod,
+  type ServiceName,
+  CREDENTIALS_WITHHELD_MESSAGE,
+  hasPassword,
+  withoutListenerLimit,
+} from '../../client/index.js'
 import {
   type CallGate,
   type Method,
@@ -12,18 +18,18 @@ import {
   pause,
 } from '../../env/index.js'
 import { DirectWatchCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
-import { Admission } from './admission.js'
+import { ProxyAdmissionControl } from './admission.js'
 import { loggedService } from './call-log.js'
-import { KeepAlives } from './keep-alives.js'
+import { KeepAliveProxy } from './keep-alives.js'
 import { KvProxy } from './kv.js'
-import { Leasing } from './leasing.js'
-import { type OwnParts, ownCall } from './own-lease.js'
+import { LeasedKeyCache } from './leasing.js'
+import { type ProxySessionParts, callAsProxy } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
 import { type ProxyRegistration, ProxyRegistry } from './registry.js'
 import { relayStream, relayUnary, tokenGate, tokenOf } from './relay.js'
-import { type Origin, Upstream, type UpstreamOptions } from './upstream.js'
+import { type CallerContext, Upstream, type UpstreamOptions } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
-import { WatchFeeds } from './watch-feeds.js'
+import { WatchCoalescer } from './watch-feeds.js'
 
 const { AuthService, ClusterService, KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
 
@@ -49,7 +55,7 @@ export interface ProxyOptions extends UpstreamOptions {
 }
 
 interface ServiceDescriptor extends ServiceName {
-  readonly methods: Readonly<Record<string, MethodOf<unknown, unknown>>>
+  readonly methods: Readonly<Record<string, TypedMethod<unknown, unknown>>>
 }
 
 export class GrpcProxy {
@@ -69,11 +75,11 @@ export class GrpcProxy {
   readonly #watchUpstream: Upstream
   readonly #options: ProxyOptions
   readonly #closed = new AbortController()
-  readonly #own: OwnParts
+  readonly #own: ProxySessionParts
   readonly #cache: RangeCache
-  readonly #feeds: WatchFeeds
+  readonly #feeds: WatchCoalescer
   readonly #registry: ProxyRegistry | undefined
-  readonly #leasing: Leasing | undefined
+  readonly #leasing: LeasedKeyCache | undefined
   #running: Promise<unknown> | undefined
   /** The given endpoints, or the members' URLs from the last sync, before those without TLS are filtered out. */
   #listed: readonly string[] = []
@@ -90,11 +96,11 @@ export class GrpcProxy {
     // No size limit here: `WatchLane` checks each response, so that one large event does not end a shared stream. Watch
     // streams never give their windows back, so these also get a separate memory budget.
     this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity })
-    this.#feeds = new WatchFeeds({ ...options, upstream: this.#watchUpstream })
-    this.#own = { upstream: this.upstream, clock, logger, closed: shared(this.#closed.signal) }
+    this.#feeds = new WatchCoalescer({ ...options, upstream: this.#watchUpstream })
+    this.#own = { upstream: this.upstream, clock, logger, closed: withoutListenerLimit(this.#closed.signal) }
     this.#cache = new RangeCache(clock)
     this.#registry = registration && new ProxyRegistry(this.#own, registration)
-    this.#leasing = leasingPrefix.length > 0 ? new Leasing(this.#own, this.#feeds, leasingPrefix) : undefined
+    this.#leasing = leasingPrefix.length > 0 ? new LeasedKeyCache(this.#own, this.#feeds, leasingPrefix) : undefined
   }
 
   /** Starts connecting, and returns the services; their calls wait for a connection. */
@@ -104,13 +110,13 @@ export class GrpcProxy {
     this.#running = Promise.all([this.#sync(), this.#registry?.run(), this.#leasing?.run()])
     const kv = new KvProxy({
       upstream: this.upstream,
-      admission: new Admission(clock),
+      admission: new ProxyAdmissionControl(clock),
       cache: this.#cache,
       metrics,
       leasing: this.#leasing,
       isOrdered,
     })
-    const keepAlives = new KeepAlives(this.upstream, clock)
+    const keepAlives = new KeepAliveProxy(this.upstream, clock)
     const registry = this.#registry
     const own = [
       ...kv.methods(),
@@ -146,16 +152,16 @@ export class GrpcProxy {
     this.upstream.links.close()
   }
 
-  #passedOn(service: ServiceName, method: MethodOf<unknown, unknown>): Method {
+  #passedOn(service: ServiceName, method: TypedMethod<unknown, unknown>): Method {
     const { kind, name } = method
     const endless = ENDLESS.has(name)
     if (kind !== 'unary') {
-      const responses = (request: unknown, origin: Origin) =>
+      const responses = (request: unknown, origin: CallerContext) =>
         this.upstream.stream(service, { ...method, kind }, request, origin)
       return streamMethod({ ...method, kind, endless, open: (call) => relayStream(call, responses) })
     }
     const changesAnything = CHANGES_ANYTHING.test(name)
-    const respond = async (request: unknown, origin: Origin): Promise<unknown> => {
+    const respond = async (request: unknown, origin: CallerContext): Promise<unknown> => {
       try {
         const response = await this.upstream.unary(service, { ...method, kind }, request, origin)
         if (
@@ -186,7 +192,8 @@ export class GrpcProxy {
     const { logger, losesTls, endpoints: given } = this.#options
     this.#listed = listed
     const unsafe = this.#hasSecrets ? listed.filter(losesTls) : []
-    for (const endpoint of unsafe) logger.warn('leaving out endpoint', { endpoint, error: WITHHELD })
+    for (const endpoint of unsafe)
+      logger.warn('leaving out endpoint', { endpoint, error: CREDENTIALS_WITHHELD_MESSAGE })
     // Add the given endpoints instead, since they may reach the members whose URLs are left out.
     const endpoints =
       unsafe.length === 0 ? listed : [...new Set([...listed.filter((url) => !unsafe.includes(url)), ...given])]
@@ -200,12 +207,12 @@ export class GrpcProxy {
   async #sync(): Promise<void> {
     const { clock, logger, syncMs } = this.#options
     const { closed } = this.#own
-    const list = (origin: Origin) =>
+    const list = (origin: CallerContext) =>
       this.upstream.unary(ClusterService, ClusterService.methods.memberList, { linearizable: true }, origin)
     while (syncMs > 0 && !closed.aborted) {
       await pause(clock, syncMs, closed)
       try {
-        const { members } = await ownCall(this.#own, list)
+        const { members } = await callAsProxy(this.#own, list)
         const found = [...new Set(members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls)))].sort()
         if (found.length > 0 && found.join() !== this.#listed.join()) this.#use(found)
       } catch (error) {

@@ -7,7 +7,7 @@
 // Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 
 import { OPEN_END, TextMap, keyOf } from '../../base/index.js'
-import { type Clock, behindEdge } from '../../env/index.js'
+import { type Clock, markExceptionsFatal } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 
@@ -49,7 +49,7 @@ const nameOf = (token: string | undefined, request: etcdserverpb.RangeRequest): 
 
 export class RangeCache {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly #clock: Clock

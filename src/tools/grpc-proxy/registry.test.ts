@@ -1,17 +1,17 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
-import { memberOf } from './registry.js'
+import { parseProxyRegistration } from './registry.js'
 
 const VALUE = '{"Op":0,"Addr":"a:1","Metadata":"{\\"name\\":\\"n\\"}"}'
 
 t.test('a value is a whole registration or none', async (t) => {
-  matches(t, memberOf(Buffer.from(VALUE)), { name: 'n', clientUrls: ['a:1'] })
+  matches(t, parseProxyRegistration(Buffer.from(VALUE)), { name: 'n', clientUrls: ['a:1'] })
   for (const text of ['', 'null', '[]', '{"Addr":"a","Metadata":null}', VALUE.replace('"a:1"', '1')])
-    t.equal(memberOf(Buffer.from(text)), undefined)
+    t.equal(parseProxyRegistration(Buffer.from(text)), undefined)
   const { below } = seededRandom()
   const members = Array.from({ length: 1000 }, () =>
-    memberOf(Buffer.from(VALUE).map((byte) => (below(50) === 0 ? below(256) : byte))),
+    parseProxyRegistration(Buffer.from(VALUE).map((byte) => (below(50) === 0 ? below(256) : byte))),
   )
   t.ok(
     members.every(

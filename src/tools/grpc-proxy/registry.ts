@@ -3,8 +3,8 @@
 //
 //   <prefix>/<address>   {"Op":0,"Addr":"<address>","Metadata":"{\"name\":\"<host name>\"}"}
 
-import { bytesOfText, etcdserverpb, messageOf, textOf, valueOf } from '../../proto/index.js'
-import { type OwnParts, holdLease, ownCall } from './own-lease.js'
+import { encodeLosslessText, etcdserverpb, messageOf, decodeLosslessText, valueOf } from '../../proto/index.js'
+import { type ProxySessionParts, holdLease, callAsProxy } from './own-lease.js'
 
 const { KVService, Member, MemberListResponse, PutRequest, RangeRequest } = etcdserverpb
 const LIST_MS = 1000
@@ -19,12 +19,12 @@ export interface ProxyRegistration {
 }
 
 export class ProxyRegistry {
-  readonly #parts: OwnParts
+  readonly #parts: ProxySessionParts
   readonly #own: ProxyRegistration
   /** Result of the last read; it serves while the cluster does not respond. */
   #known: etcdserverpb.Member[] = []
 
-  constructor(parts: OwnParts, own: ProxyRegistration) {
+  constructor(parts: ProxySessionParts, own: ProxyRegistration) {
     this.#parts = parts
     this.#own = own
   }
@@ -34,11 +34,13 @@ export class ProxyRegistry {
     const { upstream, logger } = this.#parts
     const { hostName, address, prefix, ttlSeconds } = this.#own
     if (prefix === '') return
-    const key = bytesOfText(`${prefix}/${address}`)
-    const value = bytesOfText(JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostName }) }))
+    const key = encodeLosslessText(`${prefix}/${address}`)
+    const value = encodeLosslessText(
+      JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostName }) }),
+    )
     await holdLease(this.#parts, ttlSeconds, async ({ id }) => {
       const request = messageOf(PutRequest, { key, value, lease: id })
-      await ownCall(this.#parts, (origin) => upstream.unary(KVService, KVService.methods.put, request, origin))
+      await callAsProxy(this.#parts, (origin) => upstream.unary(KVService, KVService.methods.put, request, origin))
       logger.info('registered session with lease', { addr: address, 'lease-ttl': ttlSeconds })
     })
   }
@@ -54,17 +56,17 @@ export class ProxyRegistry {
   async #read(prefix: string): Promise<void> {
     const { upstream, logger } = this.#parts
     const request = messageOf(RangeRequest, {
-      key: bytesOfText(`${prefix}/`),
-      rangeEnd: bytesOfText(`${prefix}0`),
+      key: encodeLosslessText(`${prefix}/`),
+      rangeEnd: encodeLosslessText(`${prefix}0`),
       serializable: true,
     })
     try {
-      const { kvs } = await ownCall(
+      const { kvs } = await callAsProxy(
         this.#parts,
         (origin) => upstream.unary(KVService, KVService.methods.range, request, origin),
         LIST_MS,
       )
-      this.#known = kvs.flatMap((kv) => memberOf(valueOf(kv)) ?? [])
+      this.#known = kvs.flatMap((kv) => parseProxyRegistration(valueOf(kv)) ?? [])
     } catch (error) {
       logger.debug('failed to read the registered proxies', { prefix, error })
     }
@@ -72,9 +74,9 @@ export class ProxyRegistry {
 }
 
 /** Returns undefined for a value that is not a registration. */
-export function memberOf(value: Uint8Array): etcdserverpb.Member | undefined {
+export function parseProxyRegistration(value: Uint8Array): etcdserverpb.Member | undefined {
   try {
-    const { Addr, Metadata } = JSON.parse(textOf(value)) as Record<string, unknown>
+    const { Addr, Metadata } = JSON.parse(decodeLosslessText(value)) as Record<string, unknown>
     const { name } = JSON.parse(String(Metadata)) as Record<string, unknown>
     return typeof Addr === 'string' && typeof name === 'string'
       ? messageOf(Member, { name, clientUrls: [Addr] })

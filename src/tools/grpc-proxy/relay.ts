@@ -17,7 +17,7 @@ import {
 } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import type { Origin } from './upstream.js'
+import type { CallerContext } from './upstream.js'
 
 export const tokenOf = (metadata: CallMetadata): string | undefined =>
   metadata.get('token') ?? metadata.get('authorization')
@@ -33,7 +33,7 @@ export function headersOf({ metadata }: ServerCall): CallHeaders {
 }
 
 /** A response that is encoded already. */
-export type Encoded = Uint8Array | MessageSource
+export type EncodedProxyResponse = Uint8Array | MessageSource
 
 const SOURCE_BYTES_MIN = 64 * 1024
 
@@ -41,7 +41,7 @@ const SOURCE_BYTES_MIN = 64 * 1024
  * Codec for responses that are already encoded. Large ones are handed over as a `MessageSource`, which waits for a slow
  * client. As plain bytes they would fill its send buffer, and its other calls would be refused.
  */
-export const ENCODED: Codec<Encoded> = {
+export const PASSTHROUGH_CODEC: Codec<EncodedProxyResponse> = {
   encode: (bytes) => bytes as Uint8Array,
   decode: (bytes) => bytes,
   source(response) {
@@ -70,7 +70,7 @@ export function statusFor(error: unknown): Status {
     : { code: Code.unavailable, message: `grpc-proxy: ${String(error)}` }
 }
 
-export function relayUnary<Res>(call: UnaryCall<Res>, respond: (origin: Origin) => Promise<Res>): void {
+export function relayUnary<Res>(call: UnaryCall<Res>, respond: (origin: CallerContext) => Promise<Res>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())
   respond({ headers: headersOf(call), signal: gone.signal }).then(
@@ -82,7 +82,7 @@ export function relayUnary<Res>(call: UnaryCall<Res>, respond: (origin: Origin) 
 /** Passes the responses to one request on, no faster than the client reads them. */
 export function relayStream<Req, Res>(
   call: StreamCall<Res>,
-  responses: (request: Req, origin: Origin) => AsyncIterable<Res>,
+  responses: (request: Req, origin: CallerContext) => AsyncIterable<Res>,
 ): StreamHandler<Req> {
   const gone = new AbortController()
   let goOn = (): void => undefined

@@ -1,7 +1,7 @@
 // The proxy's client for the cluster: unary and streaming calls with decoded messages, with `--namespace` applied.
 
 import { RingQueue, untilAborted } from '../../base/index.js'
-import { type EtcdError, type MethodOf, type ServiceName, errorOf } from '../../client/index.js'
+import { type EtcdError, type TypedMethod, type ServiceName, etcdErrorFromCode } from '../../client/index.js'
 import { type CallHeaders, Code, type MemberLink, type Status, pause } from '../../env/index.js'
 import { methodKindOf } from '../../proto/index.js'
 import {
@@ -9,16 +9,16 @@ import {
   type OutcomeListener,
   type MethodRoute,
   UnaryExchange,
-  isLost,
-  isRefusal,
+  isMemberUnavailable,
+  isRetryableRefusal,
 } from './exchange.js'
-import { LargeResponses } from './large-responses.js'
+import { LargeResponseBudget } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks, type LinksOptions } from './links.js'
 import { intoNamespace, outOfNamespace } from './namespace.js'
 
 /** The headers and the cancellation signal of the client on whose behalf a request is sent. */
-export interface Origin {
+export interface CallerContext {
   readonly headers: CallHeaders
   readonly signal: AbortSignal
 }
@@ -34,7 +34,7 @@ const REOPEN_MS = 100
 /** Streams that can carry a lot of data, and so may get a wider flow-control window. */
 const BULKY = /\/(Snapshot|RangeStream|Watch)$/
 
-export const failure = ({ code, message }: Status): EtcdError => errorOf(code, message)
+export const errorFromStatus = ({ code, message }: Status): EtcdError => etcdErrorFromCode(code, message)
 
 export const routeOf = (service: ServiceName, { name }: { readonly name: string }): MethodRoute => ({
   path: `/${service.name}/${name}`,
@@ -43,7 +43,7 @@ export const routeOf = (service: ServiceName, { name }: { readonly name: string 
 
 export class Upstream implements ExchangeContext {
   readonly links: UpstreamLinks
-  readonly large: LargeResponses
+  readonly large: LargeResponseBudget
   readonly receiveBytesMax: number
   calls = 0
   callBytes = 0
@@ -52,7 +52,7 @@ export class Upstream implements ExchangeContext {
   constructor(options: UpstreamOptions) {
     this.#options = options
     this.links = new UpstreamLinks(options)
-    this.large = new LargeResponses(options.clock)
+    this.large = new LargeResponseBudget(options.clock)
     this.receiveBytesMax = options.receiveBytesMax
   }
 
@@ -64,11 +64,11 @@ export class Upstream implements ExchangeContext {
    * Encodes a request for the members.
    * @throws EtcdError
    */
-  encode<Req>(method: MethodOf<Req, unknown>, request: Req): Uint8Array {
+  encode<Req>(method: TypedMethod<Req, unknown>, request: Req): Uint8Array {
     const { namespace, sendBytesMax } = this.#options
     const bytes = method.request.encode(intoNamespace(request, namespace))
     if (bytes.length <= sendBytesMax) return bytes
-    throw errorOf(
+    throw etcdErrorFromCode(
       Code.resourceExhausted,
       `trying to send message larger than max (${bytes.length} vs. ${sendBytesMax})`,
     )
@@ -77,9 +77,9 @@ export class Upstream implements ExchangeContext {
   /** @throws EtcdError, or the reason of the signal */
   async unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
-    origin: Origin,
+    origin: CallerContext,
   ): Promise<Res> {
     const bytes = this.encode(method, request)
     origin.signal.throwIfAborted()
@@ -88,7 +88,7 @@ export class Upstream implements ExchangeContext {
       const outcome: OutcomeListener = {
         wholeBytesMax: Infinity,
         onResponse: (response) => resolve(response as Uint8Array),
-        onFailure: (status) => reject(failure(status)),
+        onFailure: (status) => reject(errorFromStatus(status)),
       }
       exchange = new UnaryExchange(this, routeOf(service, method), bytes, origin.headers, outcome)
       exchange.start()
@@ -107,9 +107,9 @@ export class Upstream implements ExchangeContext {
    */
   async *stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req | undefined,
-    { headers, signal }: Origin,
+    { headers, signal }: CallerContext,
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void> {
     const bytes = request === undefined ? undefined : this.encode(method, request)
@@ -135,17 +135,17 @@ export class Upstream implements ExchangeContext {
       signal.throwIfAborted()
       const status = inbox.status!
       if (status.code === Code.ok) return
-      const isRefused = isRefusal(status, headers)
-      if (inbox.hasResponded || !(isRefused || isLost(status))) throw failure(status)
+      const isRefused = isRetryableRefusal(status, headers)
+      if (inbox.hasResponded || !(isRefused || isMemberUnavailable(status))) throw errorFromStatus(status)
       tried.push(link)
       if (this.links.hasOther(tried)) continue
-      if (isRefused) throw failure(status)
+      if (isRefused) throw errorFromStatus(status)
       tried = []
       await pause(this.#options.clock, REOPEN_MS, signal)
     }
   }
 
-  #decode<Res>(method: Pick<MethodOf<unknown, Res>, 'response'>, bytes: Uint8Array): Res {
+  #decode<Res>(method: Pick<TypedMethod<unknown, Res>, 'response'>, bytes: Uint8Array): Res {
     return outOfNamespace(method.response.decode(bytes, 0, bytes.length), this.#options.namespace)
   }
 
@@ -165,7 +165,7 @@ class ResponseInbox {
   readonly call
   status: Status | undefined
   hasResponded = false
-  readonly #large: LargeResponses
+  readonly #large: LargeResponseBudget
   readonly #signal: AbortSignal
   readonly #messages = new RingQueue<Uint8Array>()
   readonly #isBulky: boolean

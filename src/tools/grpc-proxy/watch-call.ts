@@ -8,7 +8,7 @@ import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandle
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf } from './relay.js'
-import type { WatchFeeds } from './watch-feeds.js'
+import type { WatchCoalescer } from './watch-feeds.js'
 import { NO_WATCH, ProxyWatcher, type WatcherStream } from './watcher.js'
 
 /** A watcher to create, the id of one to cancel, or a progress request. */
@@ -24,7 +24,7 @@ const cannotResume = (why: string): Status => ({
 export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
   readonly headers: CallHeaders
   readonly #call: StreamCall<WatchResponse>
-  readonly #feeds: WatchFeeds
+  readonly #feeds: WatchCoalescer
   readonly #watchers = new Map<bigint, ProxyWatcher>()
   /** Requests that wait until earlier watchers are created, because clients match responses by their order. */
   readonly #requests = new RingQueue<QueuedRequest>()
@@ -42,7 +42,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   /** ID of the cluster to which this stream's revisions refer. It may stay unknown behind another proxy. */
   #clusterId = NO_CLUSTER
 
-  constructor(call: StreamCall<WatchResponse>, feeds: WatchFeeds) {
+  constructor(call: StreamCall<WatchResponse>, feeds: WatchCoalescer) {
     this.#call = call
     this.#feeds = feeds
     this.headers = headersOf(call)

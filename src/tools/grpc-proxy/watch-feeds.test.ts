@@ -15,9 +15,9 @@ import {
   mvccpb,
 } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { type Origin, type Upstream, failure } from './upstream.js'
+import { type CallerContext, type Upstream, errorFromStatus } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
-import { WatchFeeds } from './watch-feeds.js'
+import { WatchCoalescer } from './watch-feeds.js'
 
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
@@ -110,7 +110,7 @@ class Members {
   readonly keys = ['', '']
   readonly streams = new Set<MemberStream>()
   readonly clock = new HandClock()
-  readonly feeds = new WatchFeeds({
+  readonly feeds = new WatchCoalescer({
     upstream: this as unknown as Upstream,
     clock: this.clock,
     metrics: noMetrics,
@@ -149,7 +149,7 @@ class Members {
     _service: unknown,
     _method: unknown,
     _request: unknown,
-    { headers, signal }: Origin,
+    { headers, signal }: CallerContext,
     onOpen: (send: (request: etcdserverpb.WatchRequest) => void) => void,
   ) {
     const stream = new MemberStream(this, headers.token)
@@ -159,7 +159,7 @@ class Members {
       for (;;) {
         await new Promise<void>((resolve) => (stream.wake = resolve))
         signal.throwIfAborted()
-        if (stream.isBroken) throw failure(errors.stopped)
+        if (stream.isBroken) throw errorFromStatus(errors.stopped)
         yield* stream.delivered.splice(0)
       }
     } finally {

@@ -15,23 +15,23 @@
 // authorizes a different request from the one that was made.
 
 import { TextMap } from '../../base/index.js'
-import { type Clock, type Counter, type Metrics, behindEdge } from '../../env/index.js'
+import { type Clock, type Counter, type Metrics, markExceptionsFatal } from '../../env/index.js'
 import { SharedWatchResponse, type etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type Upstream } from './upstream.js'
-import { WatchLane, type WatchLaneOwner, type LaneSteps } from './watch-lane.js'
-import { lowerHeaders, piecesFrom, revisionOf, split } from './watch-pieces.js'
-import type { Feed, ProxyWatcher } from './watcher.js'
+import { WatchLane, type WatchLaneOwner, type WatchWorkSteps } from './watch-lane.js'
+import { lowerHeaderRevisions, responsesFromRevision, eventRevisionOf, splitWatchResponse } from './watch-pieces.js'
+import type { SharedWatchFeed, ProxyWatcher } from './watcher.js'
 
 type WatchResponse = etcdserverpb.WatchResponse
 
-export interface FeedParts extends Pick<WatchLaneOwner, 'upstream' | 'clock' | 'receiveBytesMax'> {
+export interface WatchCoalescerParts extends Pick<WatchLaneOwner, 'upstream' | 'clock' | 'receiveBytesMax'> {
   readonly metrics: Metrics
 }
 
-export class WatchFeeds implements WatchLaneOwner {
+export class WatchCoalescer implements WatchLaneOwner {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly upstream: Pick<Upstream, 'stream'>
@@ -40,7 +40,7 @@ export class WatchFeeds implements WatchLaneOwner {
   /** Number of watchers of all clients, including paused ones. `ProxyWatchCall` updates it. */
   watcherCount = 0
   readonly #lanes = new TextMap<string, WatchLane>()
-  readonly #joinable = new TextMap<string, Feed>()
+  readonly #joinable = new TextMap<string, SharedWatchFeed>()
   /** User name of each token that was issued through this proxy, oldest first. */
   readonly #users = new TextMap<string, string>()
   readonly #savedEvents: Counter
@@ -49,7 +49,7 @@ export class WatchFeeds implements WatchLaneOwner {
   #spent = 0
   #nextTurn: Promise<void> | undefined
 
-  constructor({ upstream, clock, metrics, receiveBytesMax }: FeedParts) {
+  constructor({ upstream, clock, metrics, receiveBytesMax }: WatchCoalescerParts) {
     this.upstream = upstream
     this.clock = clock
     this.receiveBytesMax = receiveBytesMax
@@ -116,7 +116,7 @@ export class WatchFeeds implements WatchLaneOwner {
     this.#lanes.delete(lane.name)
   }
 
-  *onCreated(feed: Feed, response: WatchResponse): LaneSteps {
+  *onCreated(feed: SharedWatchFeed, response: WatchResponse): WatchWorkSteps {
     const { revision = 0, clusterId, memberId } = response.header ?? {}
     const { lane, isReopening } = feed
     const isEarly = !isReopening && feed.from > revision
@@ -144,12 +144,12 @@ export class WatchFeeds implements WatchLaneOwner {
     if (feed.watchers.size > 0) lane.reopen(feed)
   }
 
-  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps {
+  onResponse(feed: SharedWatchFeed, response: WatchResponse, sizeBytes: number): WatchWorkSteps {
     if (response.canceled) return this.#onCanceled(feed, response)
     return response.events.length > 0 ? this.#onEvents(feed, response, sizeBytes) : this.#onNotice(feed, response)
   }
 
-  *onBroken(feed: Feed): LaneSteps {
+  *onBroken(feed: SharedWatchFeed): WatchWorkSteps {
     this.#hide(feed)
     for (const watcher of feed.watchers) {
       this.add(watcher)
@@ -157,7 +157,7 @@ export class WatchFeeds implements WatchLaneOwner {
     }
   }
 
-  *#onCanceled(feed: Feed, response: WatchResponse): LaneSteps {
+  *#onCanceled(feed: SharedWatchFeed, response: WatchResponse): WatchWorkSteps {
     const { compactRevision } = response
     this.#hide(feed)
     for (const watcher of feed.watchers) {
@@ -170,18 +170,18 @@ export class WatchFeeds implements WatchLaneOwner {
     }
   }
 
-  *#onEvents(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps {
+  *#onEvents(feed: SharedWatchFeed, response: WatchResponse, sizeBytes: number): WatchWorkSteps {
     // Most clients have one watcher per stream, with ID 0. For all of those, the response is encoded only once.
     response.watchId = 0n
     // Collect all fragments before passing them on, because a watcher cannot resume in the middle of a revision.
     const pieces = (feed.fragments ??= [])
     const isSplit = pieces.length === 0 && !response.fragment && sizeBytes > PROXY_LIMITS.joinedBytes
-    if (isSplit) yield* split(response, pieces)
+    if (isSplit) yield* splitWatchResponse(response, pieces)
     else pieces.push(messageOf(SharedWatchResponse, response))
     if (response.fragment) return
     feed.fragments = undefined
-    const [first, last] = [revisionOf(pieces[0]!.events[0]!), revisionOf(response.events.at(-1)!)]
-    lowerHeaders(pieces, last)
+    const [first, last] = [eventRevisionOf(pieces[0]!.events[0]!), eventRevisionOf(response.events.at(-1)!)]
+    lowerHeaderRevisions(pieces, last)
     feed.from = last + 1
     feed.isLive ||= last >= feed.createdAt
     if (!feed.name.startsWith('+')) this.#hide(feed)
@@ -189,7 +189,7 @@ export class WatchFeeds implements WatchLaneOwner {
     const cost = 1 + ((isSplit ? 1 : pieces.length) * sizeBytes) / 1024
     for (const watcher of feed.watchers) {
       if (watcher.next <= last) {
-        const own = watcher.next <= first ? pieces : piecesFrom(pieces, watcher.next)
+        const own = watcher.next <= first ? pieces : responsesFromRevision(pieces, watcher.next)
         if (watcher.stream.onEvents(watcher, own, last)) watcher.next = last + 1
       }
       yield cost
@@ -197,7 +197,7 @@ export class WatchFeeds implements WatchLaneOwner {
     yield* this.#merge(feed)
   }
 
-  *#onNotice(feed: Feed, response: WatchResponse): LaneSteps {
+  *#onNotice(feed: SharedWatchFeed, response: WatchResponse): WatchWorkSteps {
     const next = (response.header?.revision ?? 0) + 1
     if (!feed.name.startsWith('+')) this.#hide(feed)
     feed.isLive ||= feed.from <= next
@@ -216,7 +216,7 @@ export class WatchFeeds implements WatchLaneOwner {
    * Moves the feed's watchers to an equal feed that is up to date, or at the same revision. If there is none, registers
    * this feed for others to join. Names of up-to-date feeds start with `+`.
    */
-  *#merge(feed: Feed): LaneSteps {
+  *#merge(feed: SharedWatchFeed): WatchWorkSteps {
     if (feed.watchers.size === 0 || feed.name.startsWith('+')) return
     const liveName = `+${feed.kind}`
     yield* this.#join(feed, this.#joinable.get(liveName))
@@ -228,7 +228,7 @@ export class WatchFeeds implements WatchLaneOwner {
   }
 
   /** Moves the feed's watchers to `other`, for as long as that can be joined and they would miss no event there. */
-  *#join(feed: Feed, other: Feed | undefined): LaneSteps {
+  *#join(feed: SharedWatchFeed, other: SharedWatchFeed | undefined): WatchWorkSteps {
     if (other === undefined) return
     for (const watcher of feed.watchers) {
       if (other.name === '' || other.from > feed.from) return
@@ -237,7 +237,7 @@ export class WatchFeeds implements WatchLaneOwner {
     }
   }
 
-  #move(watcher: ProxyWatcher, feed: Feed): void {
+  #move(watcher: ProxyWatcher, feed: SharedWatchFeed): void {
     const isAsking = watcher.feed?.lane.forget(watcher) === true
     this.remove(watcher)
     if (feed.watchers.add(watcher).size > 1) this.#sharing++
@@ -247,7 +247,7 @@ export class WatchFeeds implements WatchLaneOwner {
     if (isAsking) this.requestProgress(watcher)
   }
 
-  #hide(feed: Feed): void {
+  #hide(feed: SharedWatchFeed): void {
     if (feed.name !== '') this.#joinable.delete(feed.name)
     feed.name = ''
   }

@@ -14,31 +14,31 @@ import {
   type Status,
   type Timer,
   pause,
-  behindEdge,
+  markExceptionsFatal,
 } from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
-import { isLost, isRefusal } from './exchange.js'
+import { isMemberUnavailable, isRetryableRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { statusFor } from './relay.js'
 import { type Upstream } from './upstream.js'
-import { Feed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
+import { SharedWatchFeed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
 
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
 
 /** Work that can pause between event-loop turns. Each step yields its cost: 1 per watcher, and 1 per KiB sent to it. */
-export type LaneSteps = Generator<number, void, void>
+export type WatchWorkSteps = Generator<number, void, void>
 
 /** Handles the responses of all lanes. */
 export interface WatchLaneOwner {
   readonly upstream: Pick<Upstream, 'stream'>
   readonly clock: Clock
   readonly receiveBytesMax: number
-  onCreated(feed: Feed, response: WatchResponse): LaneSteps
+  onCreated(feed: SharedWatchFeed, response: WatchResponse): WatchWorkSteps
   /** Receives the events, progress notifications and cancellation of an open feed. */
-  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps
+  onResponse(feed: SharedWatchFeed, response: WatchResponse, sizeBytes: number): WatchWorkSteps
   /** Resumes the watchers of a feed whose stream to the member has ended. */
-  onBroken(feed: Feed): LaneSteps
+  onBroken(feed: SharedWatchFeed): WatchWorkSteps
   /** Counts a step. Returns a promise to wait for when this turn's budget is spent. */
   spend(cost: number): Promise<void> | undefined
   onClosed(lane: WatchLane): void
@@ -55,22 +55,22 @@ const PROGRESS_MS = 200
 
 export class WatchLane implements FeedLane {
   static {
-    behindEdge(this)
+    markExceptionsFatal(this)
   }
 
   readonly name: string
   readonly headers: CallHeaders
   readonly #owner: WatchLaneOwner
   readonly #closed = new AbortController()
-  readonly #waiting = new RingQueue<Feed>()
-  #lastWaiting: Feed | undefined
+  readonly #waiting = new RingQueue<SharedWatchFeed>()
+  #lastWaiting: SharedWatchFeed | undefined
   /** Queued feeds of resuming watchers, by key range and options, so that equal watchers resume on one feed. */
-  readonly #resuming = new TextMap<string, Feed>()
-  readonly #opening = new RingQueue<Feed>()
+  readonly #resuming = new TextMap<string, SharedWatchFeed>()
+  readonly #opening = new RingQueue<SharedWatchFeed>()
   #openingBytes = 0
   /** Feeds whose create request was lost with the stream, in reverse order. They are sent again before `#waiting`. */
-  #unanswered: Feed[] = []
-  readonly #open = new Map<bigint, Feed>()
+  #unanswered: SharedWatchFeed[] = []
+  readonly #open = new Map<bigint, SharedWatchFeed>()
   #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
   #isSendDue = false
   #isRunning = false
@@ -95,10 +95,10 @@ export class WatchLane implements FeedLane {
    * Returns a queued feed for the watcher, creating one if needed. A new watcher may share only the last feed in the
    * queue, or its client would get the create responses out of order.
    */
-  feedFor({ spec, next, isCreated }: ProxyWatcher): Feed {
+  feedFor({ spec, next, isCreated }: ProxyWatcher): SharedWatchFeed {
     let feed = isCreated ? this.#resuming.get(spec) : this.#lastWaiting
     if (feed === undefined || (!isCreated && (feed.spec !== spec || feed.from !== next))) {
-      this.#enqueue((feed = new Feed(this, spec, next)))
+      this.#enqueue((feed = new SharedWatchFeed(this, spec, next)))
       if (isCreated) this.#resuming.set(spec, feed)
     }
     feed.from = Math.min(feed.from, next)
@@ -106,14 +106,14 @@ export class WatchLane implements FeedLane {
   }
 
   /** Cancels a feed's watch at the member, and queues a new create request for it. */
-  reopen(feed: Feed): void {
+  reopen(feed: SharedWatchFeed): void {
     this.cancel(feed)
     this.#enqueue(feed)
     this.#lastWaiting = undefined
   }
 
   /** Cancels an open feed at the member. A queued feed without watchers is just skipped when its turn comes. */
-  cancel(feed: Feed): void {
+  cancel(feed: SharedWatchFeed): void {
     const { id } = feed
     feed.id = undefined
     if (id !== undefined && this.#open.delete(id)) {
@@ -137,7 +137,7 @@ export class WatchLane implements FeedLane {
     return this.#wantingProgress.delete(watcher) || wasAsked
   }
 
-  #enqueue(feed: Feed): void {
+  #enqueue(feed: SharedWatchFeed): void {
     this.#waiting.push((this.#lastWaiting = feed))
     if (!this.#isRunning) void this.#run()
     this.#sendSoon()
@@ -164,7 +164,7 @@ export class WatchLane implements FeedLane {
     }
   }
 
-  #create(feed: Feed, send: (request: etcdserverpb.WatchRequest) => void): void {
+  #create(feed: SharedWatchFeed, send: (request: etcdserverpb.WatchRequest) => void): void {
     const request = new WatchRequest()
     request.createRequest = feed.createRequest()
     feed.progressBefore = this.#progressSent
@@ -189,7 +189,7 @@ export class WatchLane implements FeedLane {
     })
   }
 
-  #hasWatchers(feeds: RingQueue<Feed>): boolean {
+  #hasWatchers(feeds: RingQueue<SharedWatchFeed>): boolean {
     for (let i = 0; i < feeds.length; i++) if (feeds.at(i).watchers.size > 0) return true
     return false
   }
@@ -260,7 +260,7 @@ export class WatchLane implements FeedLane {
     return failing([feed], { code: Code.resourceExhausted, message: text })
   }
 
-  *#onEnd(status: Status | undefined, hasResponded: boolean): LaneSteps {
+  *#onEnd(status: Status | undefined, hasResponded: boolean): WatchWorkSteps {
     if (
       status?.code === Code.resourceExhausted &&
       status.message.includes('larger than max') &&
@@ -269,7 +269,11 @@ export class WatchLane implements FeedLane {
       // The member's request size limit is below the proxy's. Fail only the longest request, which surely exceeds it.
       const feeds = Array.from({ length: this.#opening.length }, (_, i) => this.#opening.at(i))
       yield* failing([feeds.reduce((a, b) => (b.spec.length > a.spec.length ? b : a))], status)
-    } else if (status !== undefined && !hasResponded && (!isLost(status) || isRefusal(status, this.headers))) {
+    } else if (
+      status !== undefined &&
+      !hasResponded &&
+      (!isMemberUnavailable(status) || isRetryableRefusal(status, this.headers))
+    ) {
       // The member refused the stream itself. All queued feeds have the same headers, so fail them all.
       this.#resuming.clear()
       this.#lastWaiting = undefined
@@ -295,7 +299,7 @@ export class WatchLane implements FeedLane {
    * the request. etcd may deliver it after confirming a newer watch, whose past events are still to come. Advancing
    * that watcher would skip those events, so it waits for another progress response.
    */
-  *#onProgress(response: WatchResponse): LaneSteps {
+  *#onProgress(response: WatchResponse): WatchWorkSteps {
     const revision = response.header?.revision ?? 0
     this.#progressReceived++
     let isIncomplete = false
@@ -318,9 +322,9 @@ export class WatchLane implements FeedLane {
 }
 
 /** Returns the size of a create request with its framing, roughly. */
-const requestBytesOf = ({ spec }: Feed): number => spec.length + 24
+const requestBytesOf = ({ spec }: SharedWatchFeed): number => spec.length + 24
 
-function* failing(feeds: readonly Feed[], status: Status): LaneSteps {
+function* failing(feeds: readonly SharedWatchFeed[], status: Status): WatchWorkSteps {
   for (const { watchers } of feeds) {
     for (const { stream } of watchers) {
       stream.fail(status)

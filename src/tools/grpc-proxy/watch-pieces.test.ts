@@ -3,7 +3,7 @@ import { type Key, NO_LEASE } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { encodeDeletion, encodeKeyValue, etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { lowerHeaders, revisionOf, split } from './watch-pieces.js'
+import { lowerHeaderRevisions, eventRevisionOf, splitWatchResponse } from './watch-pieces.js'
 
 t.test('pieces have whole revisions in order, and only a single revision exceeds the limit', async (t) => {
   for (const seed of seedsToRun(10)) {
@@ -16,12 +16,12 @@ t.test('pieces have whole revisions in order, and only a single revision exceeds
       return mvccpb.EventCodec.encode({ type: 0, kv, prevKv: undefined })
     })
     const pieces: etcdserverpb.WatchResponse[] = []
-    Array.from(split(messageOf(etcdserverpb.WatchResponse, { events }), pieces))
+    Array.from(splitWatchResponse(messageOf(etcdserverpb.WatchResponse, { events }), pieces))
     const joined = pieces.flatMap((piece) => piece.events)
     t.ok(joined.length === events.length && joined.every((event, i) => event === events[i]), `seed ${seed}`)
     let last = 0
     for (const piece of pieces) {
-      const revisions = piece.events.map(revisionOf)
+      const revisions = piece.events.map(eventRevisionOf)
       const sizeBytes = piece.events.reduce((sum, { length }) => sum + length, 0)
       t.ok(revisions[0]! > last && (sizeBytes <= PROXY_LIMITS.joinedBytes || new Set(revisions).size === 1))
       last = revisions.at(-1)!
@@ -37,7 +37,7 @@ t.test('each piece names the revision of its last event, and fragments that of t
     return messageOf(etcdserverpb.WatchResponse, { header, fragment, events })
   }
   const headersOf = (...pieces: etcdserverpb.WatchResponse[]): string[] => {
-    lowerHeaders(pieces, 8)
+    lowerHeaderRevisions(pieces, 8)
     return pieces.map(({ header }) => `${header!.revision} in ${header!.raftTerm}`)
   }
   t.same(headersOf(piece(false, 2, 3), piece(false, 5), piece(false, 6, 8)), ['3 in 7', '5 in 7', '8 in 7'])

@@ -41,7 +41,7 @@ export class ProxyWatcher {
   isCreated = false
   /** Next revision that the watcher needs. Without a start revision it is 0, until a member reports the current one. */
   next: number
-  feed: Feed | undefined = undefined
+  feed: SharedWatchFeed | undefined = undefined
 
   /** Keeps no reference to `request` or its bytes. */
   constructor(stream: WatcherStream, request: CreateRequest) {
@@ -64,14 +64,14 @@ export class ProxyWatcher {
 /** The part of `WatchLane`, a Watch stream to a member, that feeds use. */
 export interface FeedLane {
   readonly headers: CallHeaders
-  reopen(feed: Feed): void
-  cancel(feed: Feed): void
+  reopen(feed: SharedWatchFeed): void
+  cancel(feed: SharedWatchFeed): void
   requestProgress(watcher: ProxyWatcher): void
   forget(watcher: ProxyWatcher): boolean
 }
 
 /** One watch on a member, whose events go to all of its `watchers`. */
-export class Feed {
+export class SharedWatchFeed {
   readonly lane: FeedLane
   readonly spec: string
   readonly watchers = new Set<ProxyWatcher>()

@@ -23,7 +23,7 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
 import { embeddedFiles } from '../../base/index.js'
-import { cacheDirectory, codeName, removeOld } from './compiled-code.js'
+import { cacheDirectory, codeCacheFileName, removeOldCodeCaches } from './compiled-code.js'
 
 export type Exports = Readonly<Record<string, unknown>>
 
@@ -103,7 +103,7 @@ function compiled(
 /** Returns the cache file's name. It depends on `path` too, since cached code contains that path for stack traces. */
 const nameOf = (path: string, checksum: Checksum): string => {
   const v8 = checksum(new Script('').createCachedData().subarray(0, V8_HEADER_BYTES))
-  return codeName(basename(path, '.cjs'), checksum(`${path} ${process.version} ${process.arch}`, v8))
+  return codeCacheFileName(basename(path, '.cjs'), checksum(`${path} ${process.version} ${process.arch}`, v8))
 }
 
 const readCode = (files: BorrowedFiles, file: string, sumOf: Checksum): Buffer | undefined => {
@@ -134,7 +134,7 @@ const write = (file: string, script: Script, sumOf: Checksum): void => {
     // The disk is full or the directory is gone. The next start just compiles again.
     remove(temporary)
   }
-  removeOld(dirname(file), Date.now())
+  removeOldCodeCaches(dirname(file), Date.now())
 }
 
 const isWritable = (directory: string): boolean => {

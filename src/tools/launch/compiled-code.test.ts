@@ -12,7 +12,7 @@ import {
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
-import { cacheDirectory, codeName, removeOld } from './compiled-code.js'
+import { cacheDirectory, codeCacheFileName, removeOldCodeCaches } from './compiled-code.js'
 import { lacks } from '#support/host/platform.js'
 
 const NODE = 'v24.1.0-x64-0a1b2c3d-1000'
@@ -60,7 +60,8 @@ t.test('leaves nothing in a home that is, or may become, a data directory', { sk
   t.equal(cacheDirectory({ HOME }), undefined)
   t.same(readdirSync(join(HOME, '.cache')), ['other'], 'but not what other programs keep there')
   mkdirSync(join(HOME, '.cache/quorate'))
-  for (const name of ['backup.db', codeName('server', 1)]) writeFileSync(join(HOME, '.cache/quorate', name), '')
+  for (const name of ['backup.db', codeCacheFileName('server', 1)])
+    writeFileSync(join(HOME, '.cache/quorate', name), '')
   t.equal(cacheDirectory({ HOME }), undefined)
   t.same(readdirSync(join(HOME, '.cache/quorate')), ['backup.db'], 'nor what the user keeps there')
 })
@@ -89,7 +90,11 @@ t.test('the lack of a writable directory is not an error', async (t) => {
 t.test('removes compiled code older than 30 days, and no other file', async (t) => {
   const directory = temporaryDirectory(t)
   for (const name of [NODE, 'dev']) mkdirSync(join(directory, name))
-  const own = [codeName('server', 0xabc), `${codeName('library', 2 ** 32 - 1)}.77`, `${NODE}/0a1b2c3d`]
+  const own = [
+    codeCacheFileName('server', 0xabc),
+    `${codeCacheFileName('library', 2 ** 32 - 1)}.77`,
+    `${NODE}/0a1b2c3d`,
+  ]
   const others = ['my-cafe.code', 'server-1.code.bak', '0a1b2c3d', 'dev/0a1b2c3d', `${NODE}/notes`]
   const [all, nowMs] = [[...own, ...others], Date.now()]
   for (const name of all) {
@@ -97,9 +102,9 @@ t.test('removes compiled code older than 30 days, and no other file', async (t) 
     utimesSync(join(directory, name), nowMs / 1000, nowMs / 1000)
   }
   const leftAfter = (days: number): string[] => {
-    removeOld(directory, nowMs + days * 86_400_000)
+    removeOldCodeCaches(directory, nowMs + days * 86_400_000)
     return all.filter((name) => existsSync(join(directory, name)))
   }
   t.same([leftAfter(29), leftAfter(31)], [all, others])
-  removeOld(join(directory, 'missing'), nowMs)
+  removeOldCodeCaches(join(directory, 'missing'), nowMs)
 })

@@ -26,7 +26,7 @@ export const useCompiledCode = (env: NodeJS.ProcessEnv = process.env): void => {
 }
 
 /** File name of a bundled script's code cache. Its temporary file has a dot and the process ID appended. */
-export const codeName = (script: string, key: number): string => `${script}-${key.toString(16)}.code`
+export const codeCacheFileName = (script: string, key: number): string => `${script}-${key.toString(16)}.code`
 const CODE_FILE = /^(?:server|etcdctl|library)-[0-9a-f]{1,8}\.code(?:\.\d+)?$/
 /** Node.js makes a directory for each of its versions, with a file for each module. */
 const NODE_DIRECTORY = /^(?:v\d+\.\d+\.\d+[\w.-]*-\w+-)?[0-9a-f]{8}(?:-\d+)?$/
@@ -45,7 +45,7 @@ const codeFilesIn = (directory: string): string[] => [
 /**
  * Removes cache files older than `KEPT_MS`, which pile up with upgrades. A start recreates any that are still needed.
  */
-export const removeOld = (directory: string, nowMs: number): void => {
+export const removeOldCodeCaches = (directory: string, nowMs: number): void => {
   try {
     for (const path of codeFilesIn(directory)) {
       const found = lstatSync(path, { throwIfNoEntry: false })
@@ -93,7 +93,7 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
 const removeCache = (parent: string): void => {
   const directory = join(parent, 'quorate')
   if (existsSync(directory)) {
-    removeOld(directory, Infinity)
+    removeOldCodeCaches(directory, Infinity)
     for (const path of [...pathsIn(directory, NODE_DIRECTORY, 'isDirectory'), directory]) rmdirSync(path)
   }
   rmdirSync(parent)

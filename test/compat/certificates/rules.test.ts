@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import t from 'tap'
-import { FORM_RULES, PATH_RULES } from '#src/trust/rules.js'
+import { WELL_FORMEDNESS_RULES, PATH_RULES } from '#src/trust/rules.js'
 import { TrustedCas } from '#src/trust/verify.js'
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
@@ -43,7 +43,12 @@ const runs = seedsToRun(2000).map((seed) => {
 
 t.test('every rule refuses some mutant, and many are admitted', async (t) => {
   const fired = new Set(runs.map(({ verdict }) => verdict))
-  const names = [...[...FORM_RULES, ...PATH_RULES].map(({ name }) => name), 'structure', 'signed path', 'steps']
+  const names = [
+    ...[...WELL_FORMEDNESS_RULES, ...PATH_RULES].map(({ name }) => name),
+    'structure',
+    'signed path',
+    'steps',
+  ]
   t.equal(new Set(names).size, names.length, 'names are unique')
   if (!hasFixedSeeds()) return
   t.same(

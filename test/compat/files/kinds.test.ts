@@ -11,7 +11,7 @@ import { errorText } from '#src/base/index.js'
 import { connect } from '#src/connect.js'
 import { jwtKeys } from '#src/core/auth/tokens/jwt-keys.js'
 import { type LogFields, silentLogger } from '#src/env/index.js'
-import { readOperatorFileNow } from '#src/files/index.js'
+import { readOperatorFileSync } from '#src/files/index.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { RevocationFile, tlsFiles, trustedCas } from '#src/net/index.js'
 import { readRootPassword } from '#src/server/auth/password-file.js'
@@ -21,7 +21,7 @@ import { parseRules } from '#src/server/limits/rules.js'
 import { StartFailed } from '#src/server/start-failed.js'
 import { readKeyFile } from '#src/storage/encryption/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
-import { readCas, readPair } from '#src/tools/cli/common/tls-files.js'
+import { readCaBundle, readCertAndKey } from '#src/tools/cli/common/tls-files.js'
 import { readSystemCas } from '#src/trust/system-cas.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { containing } from '#support/match.js'
@@ -51,7 +51,8 @@ const loggerOf = (say: Say) => ({
 const fail = (error: unknown): never => {
   throw new Error(errorText(error))
 }
-const usable = ({ problem, ...pair }: ReturnType<typeof readPair>) => (problem === undefined ? pair : fail(problem))
+const usable = ({ problem, ...pair }: ReturnType<typeof readCertAndKey>) =>
+  problem === undefined ? pair : fail(problem)
 
 interface Kind {
   /** Name of a PEM file of the lab, or the text of another kind of file. */
@@ -63,12 +64,12 @@ const PEM_KINDS: Readonly<Record<string, Kind>> = {
   CAs: { clean: 'ca.crt', read: (say) => trustedCas(PATH, loggerOf(say))() },
   certificate: { clean: 'a.crt', read: (say) => tlsFiles(PATH, lab.path('a.key'), loggerOf(say))() },
   key: { clean: 'a.key', read: (say) => tlsFiles(lab.path('a.crt'), PATH, loggerOf(say))() },
-  'CAs of a command': { clean: 'ca.crt', read: (say) => readCas(PATH, say) },
-  'certificate of a command': { clean: 'a.crt', read: (say) => usable(readPair(PATH, lab.path('a.key'), say)) },
-  'key of a command': { clean: 'a.key', read: (say) => usable(readPair(lab.path('a.crt'), PATH, say)) },
+  'CAs of a command': { clean: 'ca.crt', read: (say) => readCaBundle(PATH, say) },
+  'certificate of a command': { clean: 'a.crt', read: (say) => usable(readCertAndKey(PATH, lab.path('a.key'), say)) },
+  'key of a command': { clean: 'a.key', read: (say) => usable(readCertAndKey(lab.path('a.crt'), PATH, say)) },
   'JWT key': {
     clean: 'a.key',
-    read: () => jwtKeys('ES256', readOperatorFileNow(PATH), Buffer.of()).signing!.export({ format: 'jwk' }),
+    read: () => jwtKeys('ES256', readOperatorFileSync(PATH), Buffer.of()).signing!.export({ format: 'jwk' }),
   },
   'revocation list': { clean: 'ca.crl.pem', read: () => new RevocationFile(PATH).serials() },
 }
@@ -87,13 +88,13 @@ const TEXT_KINDS: Readonly<Record<string, Kind>> = {
     read: async () => {
       const env = { fs, clock: systemClock, logger: silentLogger, metrics: new MetricsRegistry(new Map()) }
       const limits = await Limits.read(PATH, env)
-      return limits.ok ? parseRules(readOperatorFileNow(PATH)) : fail(limits.error)
+      return limits.ok ? parseRules(readOperatorFileSync(PATH)) : fail(limits.error)
     },
   },
   configuration: {
     clean: 'name: e1\ndata-dir: /d\n',
     read: () => {
-      const outcome = loadConfig(['--config-file', PATH], {}, readOperatorFileNow)
+      const outcome = loadConfig(['--config-file', PATH], {}, readOperatorFileSync)
       return outcome.kind === 'run' ? outcome.config : fail(outcome.lines.at(-1)!.fields['error'])
     },
   },

@@ -4,7 +4,7 @@ import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
 import t from 'tap'
-import { decodePem, pemText } from '#src/base/index.js'
+import { decodePem, encodePem } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { QUICK_START, missingReference } from '../../support/reference-etcd.js'
@@ -21,7 +21,7 @@ t.test("finds the blocks that Go's encoding/pem finds", { skip: missing('go') },
   const seeds = seedsToRun(20_000)
   const texts = seeds.map((seed) => {
     const { below, pick, bytes, chance } = seededRandom(seed)
-    const block = (): string => pemText([{ type: pick(['KEY', 'X509 CRL']), der: bytes(pick([0, 1, 2, 3, 50])) }])
+    const block = (): string => encodePem([{ type: pick(['KEY', 'X509 CRL']), der: bytes(pick([0, 1, 2, 3, 50])) }])
     let text = Array.from({ length: 1 + below(3) }, () => (chance(50) ? block() : pick(EDITS)[1](block()))).join('')
     for (let left = below(4); left > 0; left--) {
       // Most rules concern the ends of lines.

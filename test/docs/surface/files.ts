@@ -6,7 +6,7 @@ import { parse } from 'yaml'
 import { gatewayRoutes } from '#src/proto/generated/gateway.js'
 import { PROBE_PATH } from '#src/server/bootstrap/formation/probe.js'
 import { GATE_SPECS } from '#src/server/config/feature-gates.js'
-import { FLAG_NAMES, fileKeyOf, rowOf, variableOf } from '#src/server/config/flag-table.js'
+import { FLAG_NAMES, fileKeyOf, flagDefinition, envVariableOf } from '#src/server/config/flag-table.js'
 import { STANDARD_METRICS } from '#src/telemetry/metrics/standard-metrics.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { slashed } from '#support/host/platform.js'
@@ -30,9 +30,9 @@ export const namesInFiles = (): string[] => [...flags(), ...metrics(), ...protoc
 function* flags(): Generator<string> {
   for (const name of FLAG_NAMES) {
     yield `flag --${name}`
-    yield `flag --${name} variable ${variableOf(name)}`
+    yield `flag --${name} variable ${envVariableOf(name)}`
     if (fileKeyOf(name) !== undefined) yield `flag --${name} key ${fileKeyOf(name)}`
-    for (const choice of rowOf(name).choices ?? []) yield `flag --${name}=${choice}`
+    for (const choice of flagDefinition(name).choices ?? []) yield `flag --${name}=${choice}`
   }
   for (const gate of Object.keys(GATE_SPECS)) yield `flag --feature-gates=${gate}`
 }

@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import t, { type Test } from 'tap'
-import { failed } from '#src/base/index.js'
+import { parseFailure } from '#src/base/index.js'
 import { FILE_BYTES_MAX } from '#src/server/limits/limits.js'
 import { parseRules } from '#src/server/limits/rules.js'
 import { matches } from '#support/match.js'
@@ -100,7 +100,7 @@ t.test('the chart accepts the rules that the server accepts, and no others', { s
   ]
   for (const limits of cases) {
     const file = Buffer.from(JSON.stringify(limits))
-    const wanted = file.length > FILE_BYTES_MAX ? failed('the file is too large') : parseRules(file)
+    const wanted = file.length > FILE_BYTES_MAX ? parseFailure('the file is too large') : parseRules(file)
     const name = JSON.stringify(limits).slice(0, 100)
     if (wanted.ok) {
       const rendered = parseRules(Buffer.from(render(t, { limits }).content!))

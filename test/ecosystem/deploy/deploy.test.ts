@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
 import { run } from '#src/tools/cli/backup/run.js'
-import { ownUrl } from '#src/tools/cli/health.js'
+import { localServerUrl } from '#src/tools/cli/health.js'
 import { urlTexts } from '#src/server/config/index.js'
 import { lacks } from '#support/host/platform.js'
 import { openStoreIn } from '../../support/disk-store.js'
@@ -45,7 +45,7 @@ t.test('docker-compose.yml has two clusters of three, reachable from this machin
     t.equal(config.initialCluster.size, 3)
     const [, host, port] = /^(127\.0\.0\.1):(\d+):2379$/.exec(ports.join()) ?? []
     t.same(urlTexts(config.advertiseClientUrls), [`${tls ? 'https' : 'http'}://${host}:${port}`])
-    t.match(ownUrl(environment), /^http:\/\/127\.0\.0\.1:/, `${name}: the health check needs no certificate`)
+    t.match(localServerUrl(environment), /^http:\/\/127\.0\.0\.1:/, `${name}: the health check needs no certificate`)
   }
   t.end()
 })

@@ -7,17 +7,17 @@ import t, { type Test } from 'tap'
 import { LogWriter } from '#src/backup/archive/archiver/log-writer.js'
 import { archiverMetrics } from '#src/backup/archive/archiver/metrics.js'
 import { prune } from '#src/backup/archive/archiver/prune.js'
-import { resume } from '#src/backup/archive/archiver/resume.js'
+import { findResumePoint } from '#src/backup/archive/archiver/resume.js'
 import {
   Archive,
   type ArchiveSource,
   DirectoryStore,
   SealedStore,
-  findLostEnd,
+  findCorruptTail,
   openPointInTime,
 } from '#src/backup/archive/index.js'
-import { fullName, logName } from '#src/backup/archive/names.js'
-import { RecordKind, encodeRecord, encodeSeen, encodeStart } from '#src/backup/archive/records.js'
+import { fullSnapshotName, logName } from '#src/backup/archive/names.js'
+import { RecordKind, encodeRecord, encodeSeenRevision, encodeStartRecord } from '#src/backup/archive/records.js'
 import { S3Store } from '#src/backup/archive/s3/index.js'
 import type { ArchiveReader } from '#src/backup/archive/store.js'
 import { bucketOf } from '#src/backup/snapshot/index.js'
@@ -52,7 +52,7 @@ const storeIn = (bucket: UnrulyStore, killed?: AbortSignal): S3Store => {
 }
 
 const startRecord = (timeMs: number): Uint8Array =>
-  encodeRecord(RecordKind.start, timeMs, encodeStart({ format: 1, cluster: 'c', after: 1 }))
+  encodeRecord(RecordKind.start, timeMs, encodeStartRecord({ format: 1, cluster: 'c', after: 1 }))
 
 /** Each revision puts two keys of its own, in two fragments. Some fill a log at once. */
 function fragmentOf(revision: number, isWhole: boolean): Uint8Array {
@@ -78,7 +78,7 @@ async function restoresAll(t: Test, store: ArchiveSource, last: number): Promise
   const opened = new Map<string, Promise<ArchiveReader>>()
   const open = (name: string) => opened.get(name) ?? opened.set(name, store.open(name)).get(name)!
   const archive = await Archive.open({ ...store, list: () => store.list(), open })
-  t.equal(await findLostEnd(archive), undefined)
+  t.equal(await findCorruptTail(archive), undefined)
   const expected: string[] = []
   for (let revision = 2; revision <= last; revision++) {
     const target = { kind: 'revision', revision } as const
@@ -115,13 +115,15 @@ for (const seed of seedsToRun(2)) {
     for (let run = 0; run < 5; run++) {
       const [stopped, killed] = [new AbortController(), new AbortController()]
       const store = new SealedStore(storeIn(bucket, killed.signal), keys)
-      const { timeline, cluster, revisions } = (await resume(store, true)).position!
+      const { timeline, cluster, revisions } = (await findResumePoint(store, true)).position!
       t.ok(revisions.complete >= durable, 'the next archiver finds all that was durable')
       const writer = `0000000${run}`
       for (let i = 0; i < 2; i++) {
-        bucket.objects.set(fullName(i, run * 1000, OLD_TIMELINE), Buffer.alloc(0))
+        bucket.objects.set(fullSnapshotName(i, run * 1000, OLD_TIMELINE), Buffer.alloc(0))
         bucket.objects.set(logName(i, 0, OLD_TIMELINE, writer), Buffer.alloc(0))
-        await insist(() => store.save(emptySnapshot.chunks(), async () => fullName(1, clock.wallMs(), timeline)))
+        await insist(() =>
+          store.save(emptySnapshot.chunks(), async () => fullSnapshotName(1, clock.wallMs(), timeline)),
+        )
       }
       // The old timeline goes only when the current one has a snapshot older than `keepMs`.
       const nowMs = clock.wallMs() + 2 * DAY_MS
@@ -142,7 +144,8 @@ for (const seed of seedsToRun(2)) {
           await log.events(fragmentOf(revision, isWhole), clock.wallMs(), revision - (isWhole ? 0 : 1), isWhole)
           for (let turns = random.below(4); turns > 0; turns--) await nextTurn()
         }
-        if (random.chance(20)) await log.note(encodeRecord(RecordKind.seen, clock.wallMs(), encodeSeen(revision)))
+        if (random.chance(20))
+          await log.note(encodeRecord(RecordKind.seen, clock.wallMs(), encodeSeenRevision(revision)))
         if (random.chance(10)) await log.begin({ timeline, cluster, after: revision })
         if (random.chance(20)) bucket.release(1)
       }
@@ -162,7 +165,7 @@ await t.test('a snapshot in several parts stays whole', async (t) => {
   const [store, content] = [storeIn(bucket), Buffer.alloc(PART_BYTES + 1, 'snapshot.')]
   bucket.faultPercent = 50
   for (let i = 0; bucket.drawn.size < 4 * FATES.length && i < 100; i++) {
-    const name = fullName(i, 0, TIMELINE)
+    const name = fullSnapshotName(i, 0, TIMELINE)
     await insist(() => store.save(Readable.from([content]), async () => name))
     bucket.release()
     t.ok(bucket.objects.get(name)!.equals(content))

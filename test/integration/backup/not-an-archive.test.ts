@@ -3,16 +3,16 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
-import { RecordKind, encodeRecord, encodeSeen } from '#src/backup/archive/records.js'
+import { RecordKind, encodeRecord, encodeSeenRevision } from '#src/backup/archive/records.js'
 import { putRecord, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { seededRandom } from '#support/base.js'
 import { containing, matches } from '#support/match.js'
 import { mustRun } from '#support/server/config.js'
-import { newestStates } from '#src/tools/cli/backup/newest.js'
+import { archivesForBootstrap } from '#src/tools/cli/backup/newest.js'
 import { type Logger, noEventHistory, silentLogger } from '#src/env/index.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
-import { UNREAD } from '#src/server/bootstrap/formation/decide.js'
-import { FirstState } from '#src/server/bootstrap/formation/first-state.js'
+import { ARCHIVE_UNREAD } from '#src/server/bootstrap/formation/decide.js'
+import { InitialRestore } from '#src/server/bootstrap/formation/first-state.js'
 import type { ServerEnvironment } from '#src/server/index.js'
 import { EtcdDatabase, levelDirectories, memorySource, openSnapshot } from '#src/storage/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -73,19 +73,19 @@ const read = async (from: string, reading: Reading = {}): Promise<string> => {
     wallMs: () => Date.now() + laterMs,
     after: (_ms: number, then: () => void) => void Promise.resolve((changed ??= meanwhile?.())).then(then),
   }
-  const env = { clock, fs: nodeFileSystem(), logger, archives: async () => newestStates }
+  const env = { clock, fs: nodeFileSystem(), logger, archives: async () => archivesForBootstrap }
   let last = ''
   const eventHistory = {
     did: (step: string, fields?: object) => void (last = `${step} ${JSON.stringify(fields)}`),
     waits: (_task: string, why: string | undefined) => void (last = why === undefined ? last : `waits: ${why}`),
   }
-  const state = new FirstState(config, env as unknown as ServerEnvironment, {
+  const state = new InitialRestore(config, env as unknown as ServerEnvironment, {
     eventHistory,
     stores: levelDirectories(env.fs, config.memberDir, () => Promise.reject(new Error('reading needs no store'))),
     onProgress: () => undefined,
   })
   await state.read('begin a cluster')
-  if (last.startsWith('waits') !== ((await state.describe()) === UNREAD))
+  if (last.startsWith('waits') !== ((await state.describe()) === ARCHIVE_UNREAD))
     throw new Error(`another state after: ${last}`)
   return last
 }
@@ -125,9 +125,9 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
   const order = (id: string): Reading => ({
     flags: [`--quorate-restore-to-time=${time}`, `--quorate-restore-id=${id}`],
   })
-  const content = await newestStates.contentOf(at)
-  await Promise.all([1, 2].map(() => newestStates.recordOrder(at, '19:00+01:00')))
-  t.equal(await newestStates.contentOf(at), content, 'a recorded order does not change the content')
+  const content = await archivesForBootstrap.contentOf(at)
+  await Promise.all([1, 2].map(() => archivesForBootstrap.recordOrder(at, '19:00+01:00')))
+  t.equal(await archivesForBootstrap.contentOf(at), content, 'a recorded order does not change the content')
   t.match(await read(at, order('19:00+01:00')), /^waits: a cluster was already restored/)
   t.match(await read(at, order('19:00')), /^read an earlier state/)
   matches(t, await read(at), RESTORED)
@@ -185,7 +185,7 @@ t.test('logs the age, and waits above --quorate-restore-max-age', async (t) => {
 
   // An idle cluster: the archiver has confirmed two hours later that nothing is missing.
   const idle = workbench.directory()
-  const seen = encodeRecord(RecordKind.seen, Date.now() + 2 * HOUR_MS, encodeSeen(WRITES + 1))
+  const seen = encodeRecord(RecordKind.seen, Date.now() + 2 * HOUR_MS, encodeSeenRevision(WRITES + 1))
   await putFiles(idle, { ...WHOLE, [LOG]: Buffer.concat([log, seen]) })
   const meanwhile = (): Promise<void> => putFiles(idle, { [LOG]: Buffer.concat([log, seen, seen]) })
   matches(
@@ -204,8 +204,8 @@ t.test('a member records only an order that it carried out, and tries again afte
     argv: [`--data-dir=${workbench.directory()}`, `--quorate-restore-from=${from}`, ...order],
   })
   const warnings: string[] = []
-  const env = { fs: nodeFileSystem(), logger: warningsTo(warnings), archives: async () => newestStates }
-  const state = new FirstState(config, env as unknown as ServerEnvironment, {
+  const env = { fs: nodeFileSystem(), logger: warningsTo(warnings), archives: async () => archivesForBootstrap }
+  const state = new InitialRestore(config, env as unknown as ServerEnvironment, {
     eventHistory: noEventHistory,
     stores: levelDirectories(env.fs, config.memberDir, () => Promise.reject(new Error('recording needs no store'))),
     onProgress: () => undefined,
@@ -224,7 +224,7 @@ t.test('the list shows a pause, and both kinds of restore warn of a time within 
   const from = workbench.directory()
   const endMs = Date.now() + 2 * HOUR_MS
   const [begin, asked, end] = [endMs - HOUR_MS, endMs - 1000, endMs].map((ms) => new Date(ms).toISOString())
-  const seen = encodeRecord(RecordKind.seen, endMs - HOUR_MS, encodeSeen(WRITES + 1))
+  const seen = encodeRecord(RecordKind.seen, endMs - HOUR_MS, encodeSeenRevision(WRITES + 1))
   await putFiles(from, { ...WHOLE, [LOG]: Buffer.concat([log, seen, putRecord(WRITES + 2, endMs)]) })
   const listed = await quorateCommand(workbench, ['backup', 'list', '--from', from, '-w', 'json'])
   t.match(listed.stdout, containing(`"pauses":[{"from":"${begin}","to":"${end}"}]`))
@@ -257,7 +257,7 @@ t.test('a further restore goes beyond the revisions of earlier ones', async (t) 
   const path = join(workbench.directory(), 'restored.db')
   const restored = async (): Promise<number> => {
     const source = { restoreFrom: await directoryOf(archive), restoreToTimeMs: timeOf(4), encryptionKeys: '' }
-    await newestStates.saveState(source, path, { fs: nodeFileSystem(), logger: silentLogger }, () => undefined)
+    await archivesForBootstrap.saveState(source, path, { fs: nodeFileSystem(), logger: silentLogger }, () => undefined)
     return revisionOfFile()
   }
   const revisionOfFile = async (): Promise<number> => {

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Archive, DirectoryStore, replayArchive } from '#src/backup/archive/index.js'
-import { fullName, logName } from '#src/backup/archive/names.js'
-import { encodeRecord, encodeStart, RecordKind } from '#src/backup/archive/records.js'
-import { bucketOf, partsOfFile, saveSnapshot } from '#src/backup/snapshot/index.js'
+import { fullSnapshotName, logName } from '#src/backup/archive/names.js'
+import { encodeRecord, encodeStartRecord, RecordKind } from '#src/backup/archive/records.js'
+import { bucketOf, asSnapshotStream, saveSnapshot } from '#src/backup/snapshot/index.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { etcdserverpb, mvccpb } from '#src/proto/index.js'
 import { encodeRevisionKey, planSnapshotFile } from '#src/storage/index.js'
@@ -73,8 +73,8 @@ const writeFull = async (directory: string, revision: number, history = HISTORY,
   const file = await planSnapshotFile([bucketOf('key', rows), bucketOf('meta', [])])
   await saveSnapshot(
     nodeFileSystem(),
-    join(directory, fullName(revision, timeMs, SPAN)),
-    partsOfFile(file),
+    join(directory, fullSnapshotName(revision, timeMs, SPAN)),
+    asSnapshotStream(file),
     () => undefined,
   )
 }
@@ -90,7 +90,7 @@ const archiveOf = async (logged: readonly Change[]): Promise<string> => {
   )
   const response = Object.assign(new etcdserverpb.WatchResponse(), { events })
   const records = [
-    encodeRecord(RecordKind.start, 0, encodeStart({ format: 1, cluster: '1', after: 2 })),
+    encodeRecord(RecordKind.start, 0, encodeStartRecord({ format: 1, cluster: '1', after: 2 })),
     encodeRecord(RecordKind.events, 0, etcdserverpb.WatchResponseCodec.encode(response)),
   ]
   writeFileSync(join(directory, logName(2, 0, SPAN, SPAN)), Buffer.concat(records))
@@ -133,11 +133,11 @@ t.test('accepts a sound archive, says what it has not compared, and shows its pr
 
 t.test('restores the newest state from a single snapshot, and fails only if no span has one', async (t) => {
   const from = await archiveOf(LOGGED)
-  for (const revision of [4, 5]) rmSync(join(from, fullName(revision, 0, SPAN)))
+  for (const revision of [4, 5]) rmSync(join(from, fullSnapshotName(revision, 0, SPAN)))
   writeFileSync(join(from, logName(2, 1000, '0000000b', SPAN)), '')
   const single = await verify(from, '--replay')
   t.same([single.code, ...replaysIn(single.stdout).slice(1)], [0, NEWEST, 'not compared: it has no snapshot'])
-  rmSync(join(from, fullName(2, 0, SPAN)))
+  rmSync(join(from, fullSnapshotName(2, 0, SPAN)))
   const none = await verify(from, '--replay')
   t.same([none.code, replaysIn(none.stdout).at(-1)], [1, 'not restored: no span has a full snapshot'])
 })
@@ -145,7 +145,7 @@ t.test('restores the newest state from a single snapshot, and fails only if no s
 t.test('skips the newest state of a span that is pruned during the run', async (t) => {
   const path = await archiveOf(LOGGED)
   const archive = await Archive.open(new DirectoryStore({ fs: nodeFileSystem(), path }))
-  for (const revision of [2, 4, 5]) rmSync(join(path, fullName(revision, 0, SPAN)))
+  for (const revision of [2, 4, 5]) rmSync(join(path, fullSnapshotName(revision, 0, SPAN)))
   for await (const { part, problem } of replayArchive({
     archive,
     unreadable: new Set(),
@@ -210,7 +210,7 @@ t.test('compares two snapshots of one revision', async (t) => {
 
 t.test('passes over a corrupt snapshot, and names what it cannot compare', async (t) => {
   const from = await archiveOf(LOGGED)
-  writeFileSync(join(from, fullName(4, 0, SPAN)), 'damage')
+  writeFileSync(join(from, fullSnapshotName(4, 0, SPAN)), 'damage')
   const { code, stdout } = await verify(from, '--replay')
   t.same(
     [code, ...replaysIn(stdout)],
@@ -228,7 +228,7 @@ t.test('skips a snapshot that is pruned during the run, but not an archive that 
   const archive = await Archive.open(new DirectoryStore({ fs: nodeFileSystem(), path }))
   const first = async () =>
     (await replayArchive({ archive, unreadable: new Set(), sourceFor: () => archive.store }).next()).value!
-  rmSync(join(path, fullName(2, 0, SPAN)))
+  rmSync(join(path, fullSnapshotName(2, 0, SPAN)))
   const { facts, problem } = await first()
   t.same([facts, problem], [{ skipped: 'the snapshot was removed meanwhile' }, undefined])
   for (const name of readdirSync(path)) rmSync(join(path, name))

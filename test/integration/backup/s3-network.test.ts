@@ -10,7 +10,7 @@ import t from 'tap'
 import { S3Bucket, connectS3 } from '#src/backup/archive/s3/index.js'
 import { seededRandom } from '#support/base.js'
 import { matches, rejects } from '#support/match.js'
-import { storeAgents } from '#src/tools/cli/backup/agents.js'
+import { s3HttpAgents } from '#src/tools/cli/backup/agents.js'
 import { memorySource } from '#src/storage/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -56,7 +56,7 @@ t.test('a store is trusted by its issuing CA alone, with and without a proxy', {
   t.teardown(() => void (process.env = before))
   const ask = (host: string, ca: string): Promise<unknown> => {
     process.env = host === '127.0.0.1' ? {} : { HTTPS_PROXY: proxy.url() }
-    const agent = storeAgents(lab.read(`${ca}.crt`)).httpsAgent
+    const agent = s3HttpAgents(lab.read(`${ca}.crt`)).httpsAgent
     return new Promise((resolve) => {
       get({ host, port, agent }, ({ statusCode }) => resolve(statusCode)).on('error', ({ message }) => resolve(message))
     }).finally(() => agent.destroy())
@@ -120,7 +120,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
   const open = async (prefix: string, settings: Record<string, string> = {}): Promise<S3Bucket> => {
     const plain = Object.entries(process.env).filter(([name]) => !/^AWS_|_proxy$/i.test(name))
     process.env = { ...Object.fromEntries(plain), ...environment, ...keys, ...settings }
-    const agents = storeAgents(lab.read('ca.crt'))
+    const agents = s3HttpAgents(lab.read('ca.crt'))
     const client = await connectS3({ wallMs: () => Date.now(), bucket: BUCKET, region: undefined, agents })
     return workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix, partBytes: 5 * 1024 * 1024 }))
   }

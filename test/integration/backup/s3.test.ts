@@ -14,7 +14,7 @@ import { connectS3, S3Bucket, S3Store } from '#src/backup/archive/s3/index.js'
 import { TestingArchive } from '#support/backup/archive/archive.js'
 import { runSeed, seededRandom } from '#support/base.js'
 import { matches, rejects } from '#support/match.js'
-import { storeAgents } from '#src/tools/cli/backup/agents.js'
+import { s3HttpAgents } from '#src/tools/cli/backup/agents.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
@@ -80,7 +80,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       wallMs: () => nowMs,
       bucket,
       region: region || undefined,
-      agents: storeAgents(undefined),
+      agents: s3HttpAgents(undefined),
     })
     return new S3Store({
       bucket: workbench.own(new S3Bucket({ client, bucket, prefix, partBytes: PART_BYTES })),
@@ -205,7 +205,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       wallMs: () => nowMs,
       bucket: BUCKET,
       region: 'eu-west-1',
-      agents: storeAgents(undefined),
+      agents: s3HttpAgents(undefined),
     })
     const store = new S3Store({
       bucket: workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix: 'room' })),
@@ -234,7 +234,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       wallMs: () => nowMs,
       bucket: BUCKET,
       region: 'eu-west-1',
-      agents: storeAgents(undefined),
+      agents: s3HttpAgents(undefined),
     })
     const bucket = workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix: 'ahead' }))
     for (const { name } of await logs.list()) {
@@ -414,7 +414,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       wallMs: () => nowMs,
       bucket: BUCKET,
       region: 'eu-west-1',
-      agents: storeAgents(undefined),
+      agents: s3HttpAgents(undefined),
     })
     let asked = ''
     client.middlewareStack.add(

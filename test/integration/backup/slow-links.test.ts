@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import t from 'tap'
 import { ArchiverSession, type SessionOptions } from '#src/backup/archive/archiver/session.js'
-import { Lag } from '#src/backup/archive/archiver/lag.js'
+import { ArchiveLag } from '#src/backup/archive/archiver/lag.js'
 import { S3Bucket, connectS3 } from '#src/backup/archive/s3/index.js'
 import { type Endpoint, EtcdError, GrpcLink } from '#src/client/index.js'
 import { pause } from '#src/env/index.js'
@@ -85,7 +85,7 @@ t.test('the archiver stays with a member while the bytes of its watch arrive', a
   const session = new ArchiverSession({
     member,
     clock,
-    lag: new Lag(0),
+    lag: new ArchiveLag(0),
     leaseIntervalMs: 1000,
     position: undefined,
     report: () => ({ archive: '00000000', lagMs: 0, reasons: [] }),

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { fullName } from '#src/backup/archive/names.js'
+import { fullSnapshotName } from '#src/backup/archive/names.js'
 import { TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { History } from '#support/backup/archive/history.js'
 import { containing, matches } from '#support/match.js'
@@ -28,7 +28,7 @@ type Change = (files: TestingArchive) => void
 /** Writes an archive of the key `k` that has a pause from second 10 to 100, and ends at second 110. */
 const archiveOf = async (change?: Change): Promise<string> => {
   const [files, directory] = [new TestingArchive(), workbench.directory()]
-  files.append(fullName(2, at(0), '0000000a'), snapshot)
+  files.append(fullSnapshotName(2, at(0), '0000000a'), snapshot)
   files.scriptedLog('0000000a', '00000001', 2, 'start@0 put@10 start@100 put@100 put@110')
   change?.(files)
   for (const { name, sizeBytes } of await files.list())
@@ -40,7 +40,7 @@ const toSecond = (second: number): string => `--to-time=${new Date(at(second)).t
 const CASES: readonly (readonly [warning: string, target: string, change?: Change])[] = [
   ['no archiver followed the cluster', toSecond(50)],
   ['Nothing is known of the time', toSecond(500)],
-  ['corrupt snapshot', '--to-revision=4', (files) => files.append(fullName(3, at(10), '0000000a'), snapshot)],
+  ['corrupt snapshot', '--to-revision=4', (files) => files.append(fullSnapshotName(3, at(10), '0000000a'), snapshot)],
   [
     'the end of the archive is corrupt',
     toSecond(110),
@@ -49,7 +49,7 @@ const CASES: readonly (readonly [warning: string, target: string, change?: Chang
   [
     'Span 0000000b also contains',
     '--to-revision=2',
-    (files) => files.append(fullName(2, at(-99), '0000000b'), snapshot),
+    (files) => files.append(fullSnapshotName(2, at(-99), '0000000b'), snapshot),
   ],
 ]
 
@@ -75,8 +75,8 @@ t.test('an exact time causes no warning', async (t) => {
 
 t.test('the restore of an empty state names the last span that was used', async (t) => {
   const from = await archiveOf((files) => {
-    files.append(fullName(1, at(200), '0000000b'), empty)
-    files.append(fullName(1, at(300), '0000000c'), empty)
+    files.append(fullSnapshotName(1, at(200), '0000000b'), empty)
+    files.append(fullSnapshotName(1, at(300), '0000000c'), empty)
   })
   const advice = /has no keys.* --span 0000000a/
   matches(t, await restore(`--from=${from}`), { code: 0, stderr: advice })

@@ -5,7 +5,7 @@ import t from 'tap'
 import { systemClock } from '#src/host/index.js'
 import { startCluster, startEtcd } from '#src/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { CLUSTER_FLAGS, connectionOf, reach } from '#src/tools/cli/common/connection.js'
+import { CLUSTER_FLAGS, connectionFromFlags, openEndpoints } from '#src/tools/cli/common/connection.js'
 import { parseFlags } from '#src/tools/cli/common/flags.js'
 import { matches, rejects } from '#support/match.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
@@ -35,7 +35,9 @@ t.test('a write whose connection breaks is not sent again', async (t) => {
   const workbench = new Workbench(t)
   const etcd = workbench.own(await startEtcd())
   const relay = workbench.own(await relayTo(etcd.endpoint))
-  const endpoints = workbench.own(reach([relay.endpoint], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
+  const endpoints = workbench.own(
+    openEndpoints([relay.endpoint], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS),
+  )
   const held = relay.holdAt('only once')
   const request = messageOf(PutRequest, { key: Buffer.from('only once') })
   const failed = rejects(t, endpoints.any(KVService, KVService.methods.put, request), { code: 'UNAVAILABLE' })
@@ -50,7 +52,7 @@ t.test('snapshot save passes a member without a leader, or else warns', async (t
   const [cluster, healthy] = [workbench.own(await startCluster(2)), workbench.own(await startEtcd())]
   await cluster.members[1]!.stop()
   const alone = cluster.endpoints[0]!
-  const endpoints = workbench.own(reach([alone], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
+  const endpoints = workbench.own(openEndpoints([alone], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
   const status = () => endpoints.any(MaintenanceService, MaintenanceService.methods.status, new StatusRequest())
   await waitFor('the loss of the leader', async () => (await status()).leader === 0n)
   const file = join(workbench.directory(), 'snapshot.db')
@@ -84,8 +86,10 @@ t.test('each TLS mistake gets one line with its remedy', { skip: missingOpenssl 
     const words = Object.entries(files).map(([flag, name]) => `--${flag}=${lab.path(name)}`)
     const parsed = parseFlags(CLUSTER_FLAGS, words)
     if (!('flags' in parsed)) throw new Error('wrong flags')
-    const connection = await connectionOf(parsed.flags)
-    const endpoints = workbench.own(reach([url], { ...connection, dialTimeoutMs: HANG_MS, redials: false }, HANG_MS))
+    const connection = await connectionFromFlags(parsed.flags)
+    const endpoints = workbench.own(
+      openEndpoints([url], { ...connection, dialTimeoutMs: HANG_MS, redials: false }, HANG_MS),
+    )
     await endpoints.any(MaintenanceService, MaintenanceService.methods.status, new StatusRequest())
     return 'OK'
   }

@@ -4,7 +4,7 @@ import * as http2 from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { GatewayClient } from '#src/api/ui/gateway.js'
-import { WITHHELD } from '#src/client/index.js'
+import { CREDENTIALS_WITHHELD_MESSAGE } from '#src/client/index.js'
 import { connect } from '#src/index.js'
 import { seededRandom } from '#support/base.js'
 import { containing } from '#support/match.js'
@@ -109,14 +109,14 @@ t.test('m1 and m2 advertise only http, m3 also https', { skip: missingOpenssl },
     await keepsSecrets(`the proxy uses plain URLs until the first ${secret}`, async (t) => {
       const { child, client } = await startProxy(workbench, m1.endpoint, [CA, '--endpoints-auto-sync-interval=100ms'])
       await logged(child, plain[1]!)
-      t.notMatch(child.stderr, WITHHELD)
+      t.notMatch(child.stderr, CREDENTIALS_WITHHELD_MESSAGE)
       const as = { metadata: { token: 'a.1' } }
       // The four URLs would take turns.
       for (let i = 0; i < 4; i++) {
         if (secret === 'password') await client.call('Auth/UserChangePassword', user)
         else await (secret === 'token' ? client.put('k', 'v', as) : client.watch('k', {}, as))
       }
-      if (leaks.length === 0) await logged(child, WITHHELD)
+      if (leaks.length === 0) await logged(child, CREDENTIALS_WITHHELD_MESSAGE)
       if (leaks.length === 0) await logged(child, JSON.stringify([m3.clientUrl, m1.endpoint]))
       await child.kill()
     })
@@ -136,7 +136,7 @@ t.test('m1 and m2 advertise only http, m3 also https', { skip: missingOpenssl },
       for (const secret of [USER, `--auth-jwt-token=${token}`]) {
         const { code, stdout, stderr } = await etcdctl(...command.split(' '), '--cluster', secret)
         t.same([code, urlsIn(stdout), urlsIn(stderr)], [1, [m3.clientUrl], plain.slice(0, 2).sort()], command)
-        t.match(stderr, containing(WITHHELD))
+        t.match(stderr, containing(CREDENTIALS_WITHHELD_MESSAGE))
       }
     }
   })
@@ -157,7 +157,7 @@ t.test('m1 and m2 advertise only http, m3 also https', { skip: missingOpenssl },
     t.equal(status[1]!.health, 'unknown')
     for (const members of [status, top])
       t.same(
-        members.map(({ problem = '' }) => problem.includes(WITHHELD)),
+        members.map(({ problem = '' }) => problem.includes(CREDENTIALS_WITHHELD_MESSAGE)),
         [false, true, false],
       )
   })

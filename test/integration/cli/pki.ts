@@ -2,7 +2,7 @@
 import { type KeyObject, X509Certificate, createPublicKey, generateKeyPairSync } from 'node:crypto'
 import { cpSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Profile, issueCertificate } from '#src/net/index.js'
+import { type CertificateProfile, issueCertificate } from '#src/net/index.js'
 import { ProgramThread } from '../../support/own-etcdctl.js'
 import type { Workbench } from '../../support/workbench.js'
 
@@ -67,7 +67,13 @@ export class Pki {
 
   /** Writes a CA of the operator's, which is valid in the given days from now. */
   async writeCa([from, to]: readonly [number, number], key: KeyObject = ecKey(), isCa = true): Promise<void> {
-    const holder: Profile = { subject: { commonName: 'own' }, hosts: [], keyUsages: ['keyCertSign'], sides: [], isCa }
+    const holder: CertificateProfile = {
+      subject: { commonName: 'own' },
+      hosts: [],
+      keyUsages: ['keyCertSign'],
+      sides: [],
+      isCa,
+    }
     const validity = { notBefore: new Date(Date.now() + from * DAY_MS), notAfter: new Date(Date.now() + to * DAY_MS) }
     const certificate = await issueCertificate({ holder, publicKey: createPublicKey(key), ...validity }, { key })
     mkdirSync(this.path, { recursive: true })

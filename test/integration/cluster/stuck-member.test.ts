@@ -5,7 +5,7 @@ import { closeSync, existsSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { GatewayClient } from '#src/api/ui/gateway.js'
-import { Observer } from '#src/api/ui/picture.js'
+import { PageModelLoader } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 import { containing, matches } from '#support/match.js'
 import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
@@ -48,7 +48,7 @@ const { fetch } = globalThis
 const polling = { intervalMs: 1000, timeoutMs: HANG_MS }
 
 /** Runs the page's observer as in a browser that has opened it at this member. */
-function observerAt({ clientUrl }: ClusterMember): Observer {
+function observerAt({ clientUrl }: ClusterMember): PageModelLoader {
   // Compressing the metrics needs one of the threads that this test holds.
   const headers = { 'Accept-Encoding': 'identity' }
   const location = new URL(`${clientUrl}/ui`)
@@ -57,7 +57,7 @@ function observerAt({ clientUrl }: ClusterMember): Observer {
     location,
     fetch: (url: string, init?: RequestInit) => fetch(new URL(url, location), { headers, ...init }),
   })
-  return new Observer(new GatewayClient())
+  return new PageModelLoader(new GatewayClient())
 }
 
 t.test('a follower that lacks one entry lets no other voter go until it has stored it', async (t) => {

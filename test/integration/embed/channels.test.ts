@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { reach } from '#src/tools/cli/common/connection.js'
+import { openEndpoints } from '#src/tools/cli/common/connection.js'
 import { HandClock } from '#support/env.js'
 import { matches, rejects } from '#support/match.js'
 import { systemClock } from '#src/host/index.js'
@@ -101,7 +101,9 @@ t.test('6 MB take few round trips, for the client and for the archiver', async (
   for (let i = 0; i < 6; i++) await etcd.client.put(`k${i}`, 'x'.repeat(1_000_000))
   const way = await distantFrom(t, etcd.endpoint)
   const client = workbench.own(await connect({ endpoints: way.endpoint, timeoutMs }))
-  const archivers = workbench.own(reach([way.endpoint], { clock: systemClock, dialTimeoutMs: timeoutMs }, timeoutMs))
+  const archivers = workbench.own(
+    openEndpoints([way.endpoint], { clock: systemClock, dialTimeoutMs: timeoutMs }, timeoutMs),
+  )
   const member = await archivers.follow(async (connected) => connected)
   const { MaintenanceService, SnapshotRequest } = etcdserverpb
   const transfers = {

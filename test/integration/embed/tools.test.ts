@@ -2,7 +2,7 @@
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
-import { reach } from '#src/tools/cli/common/connection.js'
+import { openEndpoints } from '#src/tools/cli/common/connection.js'
 import { HandClock } from '#support/env.js'
 import { matches, rejects } from '#support/match.js'
 import { systemClock } from '#src/host/index.js'
@@ -185,7 +185,7 @@ t.test('users and roles survive a restart, tokens do not, and clients continue',
   const user = { name: 'root', password: 'secret' }
   const client = await connect({ endpoints: cluster.endpoints, user })
   // The clients of commands log in the same way.
-  const plain = reach(cluster.endpoints, { user, clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS)
+  const plain = openEndpoints(cluster.endpoints, { user, clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS)
   t.teardown(() => plain.close())
   const { KVService, RangeRequest, MaintenanceService, SnapshotRequest, StatusRequest } = etcdserverpb
   await plain.any(MaintenanceService, MaintenanceService.methods.status, new StatusRequest())

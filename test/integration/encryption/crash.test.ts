@@ -11,7 +11,7 @@ import { ReceivedDatabase } from '#src/server/import/index.js'
 import { IDS, WAL_OPTIONS, directoriesIn } from '#support/server/import.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { rejects, throws } from '#support/match.js'
-import { createWal, finishSealing, isEncrypted, openWal, writeWhole } from '#src/storage/index.js'
+import { createWal, finishSealing, isEncrypted, openWal, writeTextAtomically } from '#src/storage/index.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { openSealedStore } from '#src/storage/values/sealed-store.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../../support/sim-file-system.js'
@@ -55,17 +55,17 @@ class Machine {
     const confState = { voters: [IDS.memberId], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
     await wal.saveSnapshot({ index: index(SNAPSHOT_AT), term: term(1), confState, data: dataOf(0) })
     await wal.close()
-    await writeWhole(fs, walDir, `${segmentName(0, 0)}.broken`, SECRET)
-    await writeWhole(fs, snapDir, 'db', SECRET)
-    await writeWhole(fs, '/data', 'old', keyFileText(testKey('old')))
-    await writeWhole(fs, '/data', 'both', keyFileText(testKey('new'), testKey('old')))
+    await writeTextAtomically(fs, walDir, `${segmentName(0, 0)}.broken`, SECRET)
+    await writeTextAtomically(fs, snapDir, 'db', SECRET)
+    await writeTextAtomically(fs, '/data', 'old', keyFileText(testKey('old')))
+    await writeTextAtomically(fs, '/data', 'both', keyFileText(testKey('new'), testKey('old')))
     return machine
   }
 
   /** A file in the directory names its catalogue, which thus follows renames. */
   readonly catalogue = async (directory: string): Promise<Backend> => {
     if (!(await this.fs.exists(`${directory}/CURRENT`))) {
-      await writeWhole(this.fs, directory, 'CURRENT', String(this.catalogues.push(new MemoryBackend()) - 1))
+      await writeTextAtomically(this.fs, directory, 'CURRENT', String(this.catalogues.push(new MemoryBackend()) - 1))
     }
     return this.catalogues[Number(Buffer.from(this.fs.content(`${directory}/CURRENT`)))]!
   }

@@ -5,7 +5,7 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { UNUSED_MS } from '#src/env/index.js'
+import { IDLE_MEMORY_PERIOD_MS } from '#src/env/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { anonymousBytes } from '../../support/memory-group.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -17,7 +17,7 @@ const WAKE_UPS_MAX = 15
 const PUTS = 300
 const PUTS_AT_ONCE = 20
 /** Full collections that belong together are two periods apart (src/host/slack.ts). */
-const SETTLED_MS = 2.5 * UNUSED_MS
+const SETTLED_MS = 2.5 * IDLE_MEMORY_PERIOD_MS
 
 /** A thread wakes up once for each time that it has gone to sleep. */
 const wakeUpsOf = (pid: number): number =>
@@ -34,7 +34,7 @@ async function settled(url: string): Promise<void> {
     if (count !== last) [last, sinceMs] = [count, performance.now()]
     return performance.now() - sinceMs >= SETTLED_MS
   }
-  await waitFor('end of the collections', hasStopped, { intervalMs: UNUSED_MS / 2, timeoutMs: 2 * HANG_MS })
+  await waitFor('end of the collections', hasStopped, { intervalMs: IDLE_MEMORY_PERIOD_MS / 2, timeoutMs: 2 * HANG_MS })
 }
 
 t.test('a member at rest', { skip: process.platform === 'linux' ? false : 'needs /proc' }, async (t) => {

@@ -1,7 +1,7 @@
 // Values of /metrics after a known history, and the documented list of metrics that stay at zero.
 import { get } from 'node:http'
 import t from 'tap'
-import { unfedReason } from '#src/telemetry/metrics/index.js'
+import { unusedMetricReason } from '#src/telemetry/metrics/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -72,7 +72,7 @@ t.test('counts all events exactly', async (t) => {
   t.equal(cleared.get('etcd_debugging_server_alarms{alarm_type="NOSPACE",server_id="7"}'), 0)
   for (const [name, value] of after) {
     const base = name.replace(/\{.*$/, '').replace(/_(?:bucket|sum|count)$/, '')
-    if (unfedReason(base) !== undefined) t.equal(value, 0, `${name} is listed as staying at zero`)
+    if (unusedMetricReason(base) !== undefined) t.equal(value, 0, `${name} is listed as staying at zero`)
   }
 })
 

@@ -4,7 +4,7 @@ import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom } from '#support/base.js'
 import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
 import { appliedRows } from '#support/member/snapshot.js'
-import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
+import { appliedIndexOf, openNewestStore } from '#src/member/snapshot/stores.js'
 import {
   IDS,
   type Rows,
@@ -69,7 +69,7 @@ t.test('refuses data that cannot be kept unchanged', async (t) => {
 t.test('authentication stays on', async (t) => {
   const { directories, start } = await world(row('auth', 'authEnabled', Uint8Array.of(1)), log())
   await start()
-  const { backend } = await openNewest({ directories, logger: silentLogger })
+  const { backend } = await openNewestStore({ directories, logger: silentLogger })
   t.same(backend.get('auth', Buffer.from('authEnabled')), Buffer.of(1))
 })
 
@@ -93,7 +93,7 @@ t.test('a downgrade continues', async (t) => {
   const json = '{"target-version":"3.6.0","enabled":true}'
   const { directories, start } = await world(row('cluster', 'downgrade', json), log())
   await start()
-  const { backend } = await openNewest({ directories, logger: silentLogger })
+  const { backend } = await openNewestStore({ directories, logger: silentLogger })
   t.equal(Buffer.from(backend.get('cluster', Buffer.from('downgrade'))!).toString(), json)
 })
 
@@ -126,7 +126,7 @@ t.test('replaces a store that was never written to', async (t) => {
   const { directories, start } = await world(whole, log())
   await (await directories.open('store')).close()
   await start()
-  t.equal(appliedIndexOf((await openNewest({ directories, logger: silentLogger })).backend), 5)
+  t.equal(appliedIndexOf((await openNewestStore({ directories, logger: silentLogger })).backend), 5)
 })
 
 t.test('if a store exists too, the state with more log entries wins', async (t) => {
@@ -147,7 +147,7 @@ t.test('if a store exists too, the state with more log entries wins', async (t) 
       t.same(await directories.list(), ['store'])
       return (error as Error).message
     }
-    const { backend } = await openNewest({ directories, logger: silentLogger })
+    const { backend } = await openNewestStore({ directories, logger: silentLogger })
     t.equal((await directories.list()).length, 1)
     const names: string[] = []
     for await (const slice of backend.scan('authRoles', EMPTY_BYTES, undefined)) {
@@ -174,7 +174,7 @@ t.test('a snapshot of 3.6 or later, restored by 3.4, has the members of the rest
   await wal.saveSnapshot({ index: index(5), term: term(1), confState, data })
   await wal.close()
   await start()
-  const { backend } = await openNewest({ directories, logger: silentLogger })
+  const { backend } = await openNewestStore({ directories, logger: silentLogger })
   t.match(Buffer.from(backend.get('members', Buffer.from('1'))!).toString(), /http:\/\/new/)
   t.equal(backend.get('members', Buffer.from('7')), undefined, 'the old cluster is gone')
 })
@@ -195,7 +195,7 @@ t.test("uses a database received from a leader when the log begins after the mem
   await received.write(await databaseOf({ meta: metaRows(5), members: [encodeMemberRow(old)] }), 0)
   await received.close()
   await start()
-  const { backend } = await openNewest({ directories, logger: silentLogger })
+  const { backend } = await openNewestStore({ directories, logger: silentLogger })
   t.equal(appliedIndexOf(backend), 5)
   t.match(Buffer.from(backend.get('members', Buffer.from('1'))!).toString(), /http:\/\/new/, 'as the .snap file says')
   t.equal(Buffer.from(backend.get('cluster', Buffer.from('clusterVersion'))!).toString(), '3.5.0')

@@ -7,7 +7,7 @@ import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '#src/ba
 import { seededRandom } from '#support/base.js'
 import { BUCKETS, type FileSystem, silentLogger } from '#src/env/index.js'
 import { databaseBuckets } from '#src/member/snapshot/client-snapshots.js'
-import { Installation } from '#src/member/snapshot/installation.js'
+import { SnapshotInstallation } from '#src/member/snapshot/installation.js'
 import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { MemoryDirectories, snapshotMessageAt } from '#support/member/snapshot.js'
 import { ReceivedDatabase } from '#src/server/import/index.js'
@@ -51,7 +51,7 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
     directories,
     logger: silentLogger,
     clusterId: CLUSTER,
-    installation: new Installation(),
+    installation: new SnapshotInstallation(),
     freeSlot: async () => 'store.next',
     receiveDatabase: () => ReceivedDatabase.begin(files?.(disk) ?? disk, SNAP, 1),
     driver: {

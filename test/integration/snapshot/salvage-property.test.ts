@@ -13,7 +13,7 @@ import { silentLogger } from '#src/env/index.js'
 import { quickClock } from '#support/env.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { temporaryDirectory } from '#support/host.js'
-import { mainOf, hintOf, scanRevisions } from '#src/core/mvcc/index.js'
+import { readMainRevision, hintOf, scanRevisions } from '#src/core/mvcc/index.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 import { matches } from '#support/match.js'
 import { type SalvageFinding, salvageDataDir } from '#src/backup/snapshot/index.js'
@@ -142,7 +142,11 @@ function unreported(made: Made, { rows, findings, doubts, leases }: Awaited<Retu
   const problems: string[] = []
   const written = new Map(rows.map(({ key, value }) => [hex(key), hex(value)]))
   for (const { key, value } of made.rows) {
-    const [name, main, other] = [`${mainOf(key, 0)} ${keyOfKeyValue(value)}`, mainOf(key, 0), written.get(hex(key))]
+    const [name, main, other] = [
+      `${readMainRevision(key, 0)} ${keyOfKeyValue(value)}`,
+      readMainRevision(key, 0),
+      written.get(hex(key)),
+    ]
     if (other === hex(value) || doubts.length > 0) continue
     if (other !== undefined) problems.push(`wrong revision ${name}`)
     else if (main > made.compacted && !lost.has(name) && !history.has(name)) problems.push(`no revision ${name}`)

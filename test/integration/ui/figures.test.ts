@@ -2,7 +2,7 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
-import { MetricsRegistry, RecentFigures } from '#src/telemetry/metrics/index.js'
+import { MetricsRegistry, ChartHistory } from '#src/telemetry/metrics/index.js'
 import { figuresBetween } from '#src/api/ui/figures.js'
 import { historyPoints } from '#src/api/ui/history.js'
 import { latencyBetween } from '#src/api/ui/latency.js'
@@ -79,7 +79,7 @@ t.test('rates are differences per time', async (t) => {
 
 t.test('the recorded hour has the same figures as the page would compute', async (t) => {
   const registry = new MetricsRegistry()
-  const recent = new RecentFigures(registry)
+  const recent = new ChartHistory(registry)
   const random = seededRandom()
   const answered = registry.histograms('etcd_server_request_duration_seconds', '', BOUNDS, ['type', 'success'])
   const seen: { readonly atMs: number; readonly metrics: MetricsText }[] = []

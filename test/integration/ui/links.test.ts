@@ -3,7 +3,7 @@ import t from 'tap'
 import type { GatewayClient } from '#src/api/ui/gateway.js'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
 import { askStatus } from '#src/api/ui/members.js'
-import type { Picture } from '#src/api/ui/picture.js'
+import type { PageModel } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 import { matches } from '#support/match.js'
 
@@ -23,7 +23,7 @@ t.test('names broken links, but not those to a member that does not respond', as
     matched: undefined,
     status: id === 'e' ? undefined : status,
   }))
-  const picture: Picture = {
+  const picture: PageModel = {
     atMs: 0,
     heardMs: 0,
     self: 'a',
@@ -52,7 +52,7 @@ t.test('the stalled disk of a single member is critical', async (t) => {
   const stall = 'disk stalled: a write to the log has been unfinished for 6 s'
   const gateway = { call: async () => ({ header: { member_id: '10' }, leader: '10', errors: [stall] }) }
   const status = await askStatus(gateway as unknown as GatewayClient, [''], 'a')
-  const picture = { members: [{ name: 'm1', status }], mark: 0, eventHistories: [] } as unknown as Picture
+  const picture = { members: [{ name: 'm1', status }], mark: 0, eventHistories: [] } as unknown as PageModel
   matches(
     t,
     problemsOf(picture).find(({ title }) => title === 'The disk of m1 has stalled'),

@@ -1,7 +1,7 @@
 // The addresses of the status page.
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { type Address, VIEWS, fragmentOf, parseAddress } from '#src/api/ui/location.js'
+import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from '#src/api/ui/location.js'
 import { seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
 
@@ -39,7 +39,7 @@ t.test('released addresses open the keys, and malformed parts have their default
 
 t.test('every address survives a URL, and every fragment is an address', async (t) => {
   for (let i = 0; i < 2000; i++) {
-    const address: Address = {
+    const address: PageAddress = {
       view: VIEWS[random.below(3)]!,
       deleted: random.below(2) === 1,
       prefix: text(),
@@ -50,7 +50,7 @@ t.test('every address survives a URL, and every fragment is an address', async (
       against: random.below(3),
     }
     for (const one of [address, parseAddress(`#${text()}${text()}`)]) {
-      const back = parseAddress(new URL(`http://member/ui${fragmentOf(one)}`).hash)
+      const back = parseAddress(new URL(`http://member/ui${toUrlFragment(one)}`).hash)
       if (!isDeepStrictEqual(back, one)) return void t.strictSame(back, one)
     }
   }

@@ -34,7 +34,8 @@ t.test('keys and values look the same, and the page reads its own texts back', a
   const wrong = all.filter((bytes) => {
     const key = bytes.toString('latin1')
     const isSame =
-      pageKeys.keyText(key) === commandKeys.keyText(bytes) && pageKeys.valueText(key) === commandKeys.valueText(bytes)
+      pageKeys.keyText(key) === commandKeys.printableKey(bytes) &&
+      pageKeys.valueText(key) === commandKeys.printableValue(bytes)
     return !isSame || [pageKeys.keyText(key), pageKeys.urlText(key)].some((text) => pageKeys.parseKey(text) !== key)
   })
   t.same(wrong, [])

@@ -3,11 +3,11 @@
 
 import { Membership } from '#src/core/apply/index.js'
 import { RowList } from '#support/core/mvcc.js'
-import type { TokenKeeper } from '#src/core/auth/index.js'
+import type { AuthTokenProvider } from '#src/core/auth/index.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { SeededRandom } from '#support/base.js'
 import type { LocalChannel } from '#src/api/invoker/index.js'
-import { Hub } from '#src/server/embed/hub.js'
+import { InProcessNetwork } from '#src/server/embed/hub.js'
 import { type Backend, type BackendRow, type Bucket, silentLogger } from '#src/env/index.js'
 import { type LoginParts, type Member, createRestoredLog } from '#src/member/index.js'
 import { appliedRows } from '#support/member/snapshot.js'
@@ -48,7 +48,7 @@ export class Cluster {
   readonly #timeline: Timeline
   readonly #random: SeededRandom
   readonly #truth: Truth
-  #hub!: Hub
+  #hub!: InProcessNetwork
   /** Tokens of earlier generations have expired. */
   #tokenGeneration = 0
 
@@ -68,7 +68,7 @@ export class Cluster {
 
   /** Bootstraps a cluster with the data of a snapshot. `token` determines its id. */
   async start(token: string, snapshot: readonly BackendRow[] = []): Promise<void> {
-    this.#hub = new Hub(new ProcessClock(this.#timeline), () => undefined)
+    this.#hub = new InProcessNetwork(new ProcessClock(this.#timeline), () => undefined)
     const servers = []
     for (const name of NAMES) servers.push(await this.#create(name, token, snapshot))
     this.#truth.begin(servers[0]!.member.revision)
@@ -159,7 +159,7 @@ export class Cluster {
   /** Tokens work like JWTs: they carry the auth revision of their login, so a new role makes them old. */
   #login(): LoginParts {
     const nothing = (): void => undefined
-    const tokens: TokenKeeper = {
+    const tokens: AuthTokenProvider = {
       prefix: () => '',
       issue: async ({ user, authRevision }) => `${user}.${authRevision}.${this.#tokenGeneration}`,
       check: (token) => {

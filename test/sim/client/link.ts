@@ -10,15 +10,15 @@
 // streams takes no further call.
 
 import type { SeededRandom } from '#support/base.js'
-import { CallFailed, type LocalCallOptions, type LocalRequests } from '#src/api/invoker/index.js'
+import { CallFailed, type LocalCallOptions, type LocalClientStream } from '#src/api/invoker/index.js'
 import {
   EtcdError,
   type Link,
   type LinkOptions,
-  type MethodOf,
+  type TypedMethod,
   NotSent,
   type ServiceName,
-  errorOf,
+  etcdErrorFromCode,
 } from '#src/client/index.js'
 import { type Caller, Code, type Codec } from '#src/env/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
@@ -129,7 +129,7 @@ export class SimLink implements Link {
 
   async unary<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
@@ -145,7 +145,7 @@ export class SimLink implements Link {
           (answer) => down.send(() => resolve(answer)),
           (error: unknown) => {
             if (!(error instanceof CallFailed)) throw error
-            down.send(() => reject(errorOf(error.status.code, error.status.message)))
+            down.send(() => reject(etcdErrorFromCode(error.status.code, error.status.message)))
           },
         )
       up.send(() => node.clock.run(serve))
@@ -165,7 +165,7 @@ export class SimLink implements Link {
 
   async *stream<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
@@ -174,7 +174,7 @@ export class SimLink implements Link {
     const node = this.#connect(options)
     this.#streams++
     const inbox: Res[] = []
-    const call: { end?: EtcdError | 'ok'; wake?: () => void; served?: LocalRequests<Req> } = {}
+    const call: { end?: EtcdError | 'ok'; wake?: () => void; served?: LocalClientStream<Req> } = {}
     const end = (reason: EtcdError | 'ok'): void => {
       if (call.end !== undefined) return
       call.end = reason
@@ -189,7 +189,7 @@ export class SimLink implements Link {
       )
     }
     const [up, down] = this.#lanes(() => end(reset()))
-    const open = (): LocalRequests<Req> => {
+    const open = (): LocalClientStream<Req> => {
       streams.set(call, method.name)
       const onMessage = (message: Res): void => {
         const hasEvents = message instanceof etcdserverpb.WatchResponse && message.events.length > 0
@@ -200,7 +200,7 @@ export class SimLink implements Link {
         })
       }
       const onEnd = ({ code, message }: { code: Code; message: string }): void =>
-        down.send(() => end(code === Code.ok ? 'ok' : errorOf(code, message)))
+        down.send(() => end(code === Code.ok ? 'ok' : etcdErrorFromCode(code, message)))
       return node.channel.stream(service, method, { onMessage, onEnd }, this.#callOptions(options))
     }
     const send = (message: Req): void => {

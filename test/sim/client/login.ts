@@ -6,21 +6,21 @@ import {
   type Link,
   type LinkOptions,
   UserChannel,
-  callFailure,
-  errorOf,
-  failureOf,
+  asCallFailure,
+  etcdErrorFromCode,
+  createCallFailure,
   statusOf,
 } from '#src/client/index.js'
 
 type Channel = Pick<GrpcChannel, 'unary' | 'open'>
 
 const asGrpc = (error: unknown): never => {
-  throw error instanceof EtcdError ? failureOf(statusOf(error).code, error.message) : error
+  throw error instanceof EtcdError ? createCallFailure(statusOf(error).code, error.message) : error
 }
 
 const asClient = (error: unknown): never => {
-  const failure = callFailure(error)
-  throw failure === undefined ? error : errorOf(failure.code, failure.details)
+  const failure = asCallFailure(error)
+  throw failure === undefined ? error : etcdErrorFromCode(failure.code, failure.details)
 }
 
 async function* failingBy<T>(convert: (error: unknown) => never, all: AsyncIterable<T>): AsyncGenerator<T, void, void> {

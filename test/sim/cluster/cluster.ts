@@ -12,7 +12,7 @@ import {
   PeerUnavailable,
   type QueryMethod,
   type Service,
-  type SnapshotReceipt,
+  type IncomingSnapshotWriter,
   type UnaryCall,
 } from '#src/env/index.js'
 import { HandClock } from '#support/env.js'
@@ -20,7 +20,7 @@ import { MemoryDirectories } from '#support/member/snapshot.js'
 import { LogLines, MemoryLogProvider } from '#support/member.js'
 import type { RaftNetwork } from '#src/net/index.js'
 import { encodeMemberJson, type raftpb } from '#src/proto/index.js'
-import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'
+import type { PeerHttpGet } from '#src/server/bootstrap/existing-cluster.js'
 import type { ProcessPeers } from '#src/server/index.js'
 import { type Host, type ServerSettings, type SimServer, bootstrapFlags, createServer, peerUrl } from './server.js'
 
@@ -193,7 +193,7 @@ export class SimCluster {
   }
 
   /** Serves the pages that a member reads before it bootstraps or joins a cluster. */
-  readonly #fetchPage: FetchPage = async (url, path) => {
+  readonly #fetchPage: PeerHttpGet = async (url, path) => {
     const node = [...this.nodes.values()].find(({ name }) => peerUrl(name) === url)
     if (node === undefined) throw new PeerUnavailable('nobody is there')
     const { membership } = node.state
@@ -280,7 +280,7 @@ class ClusterNetwork implements RaftNetwork {
     const target = this.#cluster.nodes.get(message.to)?.network.receiver
     const isUp = (): boolean => !signal.aborted && this.#cluster.isConnected(this.#self, message.to)
     if (target === undefined || !isUp() || !this.#cluster.carriesSnapshots) return false
-    let receipt: SnapshotReceipt | undefined
+    let receipt: IncomingSnapshotWriter | undefined
     try {
       receipt = await target.beginSnapshot(message)
       if (receipt === undefined) return false

@@ -2,12 +2,12 @@
 //
 // Runs: quick, computing
 import t from 'tap'
-import type { DiskRoom } from '#src/member/space-guard.js'
+import type { MeasuredDiskSpace } from '#src/member/space-guard.js'
 import { SimCluster } from './cluster.js'
 
 t.test('a defragmentation repeats the snapshot that was skipped', async (t) => {
   let [isContested, attempts] = [true, 0]
-  const disk: DiskRoom = {
+  const disk: MeasuredDiskSpace = {
     unitBytes: 50_000,
     isLogTight: false,
     logWrittenUnits: 0,

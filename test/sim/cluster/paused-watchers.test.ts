@@ -2,9 +2,9 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { POSTPONED_MS } from '#src/core/mvcc/compaction/postponement.js'
+import { COMPACTION_POSTPONE_MS } from '#src/core/mvcc/compaction/postponement.js'
 import { MEMBER } from '#src/env/index.js'
-import type { DiskRoom } from '#src/member/space-guard.js'
+import type { MeasuredDiskSpace } from '#src/member/space-guard.js'
 import { etcdserverpb as pb } from '#src/proto/index.js'
 import { bytes, make } from '#support/api/grpc.js'
 import { createRequest, readEvent, TestSink } from '#support/core/mvcc/watch.js'
@@ -73,7 +73,7 @@ t.test('it gets everything after two compactions, whose hashes equal those of th
 
 t.test('it is canceled when its time is over', async (t) => {
   const { clock, resume, isFreed } = await paused()
-  clock.tick(POSTPONED_MS.roomy - 3 * AT_ONCE_MS)
+  clock.tick(COMPACTION_POSTPONE_MS.roomy - 3 * AT_ONCE_MS)
   await clock.advance(AT_ONCE_MS)
   t.notOk(isFreed())
   await clock.advance(3 * AT_ONCE_MS)
@@ -94,7 +94,7 @@ t.test('a restart completes the compaction', async (t) => {
 for (const method of ['defragment', 'hash'] as const) {
   t.test(`${method} takes the history from it`, async (t) => {
     const { cluster, node, resume, isFreed } = await paused()
-    await cluster.drive<unknown>(node.member[method](), POSTPONED_MS.short + AT_ONCE_MS)
+    await cluster.drive<unknown>(node.member[method](), COMPACTION_POSTPONE_MS.short + AT_ONCE_MS)
     t.same([isFreed(), await resume()], [true, 'compacted'])
   })
 }
@@ -108,7 +108,7 @@ t.test('its history yields to writers that near the quota', async (t) => {
 t.test('its history yields when the key index is short of memory', async (t) => {
   let isShort = false
   const { clock, resume, isFreed } = await paused({ parts: { guards: { key_index: { isShort: () => isShort } } } })
-  await clock.advance(2 * POSTPONED_MS.short)
+  await clock.advance(2 * COMPACTION_POSTPONE_MS.short)
   t.notOk(isFreed())
   isShort = true
   await clock.advance(AT_ONCE_MS)
@@ -117,7 +117,7 @@ t.test('its history yields when the key index is short of memory', async (t) => 
 
 t.test('its history yields before the disk is low', async (t) => {
   let roomBytes = 1e9
-  const disk: DiskRoom = {
+  const disk: MeasuredDiskSpace = {
     unitBytes: VALUE_BYTES,
     isLogTight: false,
     logWrittenUnits: 0,
@@ -132,7 +132,7 @@ t.test('its history yields before the disk is low', async (t) => {
   }
   const { clock, node, put, resume } = await paused({ parts: { disk } })
   await put(PUTS)
-  await clock.advance(2 * POSTPONED_MS.short)
+  await clock.advance(2 * COMPACTION_POSTPONE_MS.short)
   t.ok(node.state.store.inUseBytes > 2 * PUTS * VALUE_BYTES)
   roomBytes = PUTS * VALUE_BYTES
   await clock.advance(AT_ONCE_MS)

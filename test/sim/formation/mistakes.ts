@@ -2,37 +2,37 @@
 
 import {
   type ProbeResponse,
-  type Decision,
-  type SlotUrls,
+  type FormationDecision,
+  type PeerUrlsKey,
   type ProbeResult,
-  decide,
+  decideFormation,
 } from '#src/server/bootstrap/formation/decide.js'
 import type { Mistakes } from './world.js'
 
-type View = ReadonlyMap<SlotUrls, ProbeResult>
+type View = ReadonlyMap<PeerUrlsKey, ProbeResult>
 type Decide = NonNullable<Mistakes['decide']>
 
 /** Applies the rules to another view than the member has. */
 const seeing =
-  (change: (seen: ProbeResult, own: ProbeResponse, slot: SlotUrls) => ProbeResult): Decide =>
+  (change: (seen: ProbeResult, own: ProbeResponse, slot: PeerUrlsKey) => ProbeResult): Decide =>
   (own, view) =>
-    decide(own, new Map([...view].map(([slot, seen]) => [slot, change(seen, own, slot)])))
+    decideFormation(own, new Map([...view].map(([slot, seen]) => [slot, change(seen, own, slot)])))
 
 /** Replaces a decision. */
 const deciding =
-  (change: (decision: Decision, own: ProbeResponse, view: View) => Decision): Decide =>
+  (change: (decision: FormationDecision, own: ProbeResponse, view: View) => FormationDecision): Decide =>
   (own, view) =>
-    change(decide(own, view), own, view)
+    change(decideFormation(own, view), own, view)
 
 /** Decides as if nobody remembered a cluster, which is still recorded. */
 const withoutMemory: Decide = (own, view) => {
-  const decision = decide(own, view)
+  const decision = decideFormation(own, view)
   const isLedInView = [...view.values()].some((seen) => 'stage' in seen && seen.stage.kind === 'led')
   if (isLedInView || decision.kind === 'remember') return decision
   return seeing((seen) => ({ ...seen, remembers: undefined }))({ ...own, remembers: undefined }, view)
 }
 
-const WAIT: Decision = { kind: 'wait', why: 'mistake' }
+const WAIT: FormationDecision = { kind: 'wait', why: 'mistake' }
 
 const TWO = /two clusters/
 const STUCK = /no progress/

@@ -7,22 +7,22 @@
 import { seededRandom, type SeededRandom } from '#support/base.js'
 import {
   type ProbeResponse,
-  type Bootstrap,
-  type Decision,
-  type SlotUrls,
+  type BootstrapAgreement,
+  type FormationDecision,
+  type PeerUrlsKey,
   type BootstrapPlan,
   type ProbeResult,
   type FormationStage,
-  UNREAD,
+  ARCHIVE_UNREAD,
   clusterIdOf,
-  decide,
+  decideFormation,
 } from '#src/server/bootstrap/formation/decide.js'
-import { isBinding } from '#src/server/bootstrap/formation/cluster-record.js'
+import { forbidsBootstrap } from '#src/server/bootstrap/formation/cluster-record.js'
 import type { ClusterRecord } from '#src/server/bootstrap/formation/codec.js'
 
 /** Deviations from the rules, which the simulation has to find. */
 export interface Mistakes {
-  readonly decide?: (own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResult>) => Decision
+  readonly decide?: (own: ProbeResponse, seen: ReadonlyMap<PeerUrlsKey, ProbeResult>) => FormationDecision
   readonly hasOldNonces?: boolean
   readonly takesPartForAll?: boolean
   readonly forgetsAtRestart?: boolean
@@ -39,7 +39,7 @@ interface Log {
 }
 
 interface Disk {
-  readonly record?: Bootstrap | undefined
+  readonly record?: BootstrapAgreement | undefined
   readonly log?: Log | undefined
   /** `member/cluster.json`. */
   readonly memory?: Omit<ClusterRecord, 'removals'> | undefined
@@ -53,15 +53,15 @@ interface Process {
   readonly onlyJoins: boolean
   remembers: string | undefined
   /** Probe results of the current round. */
-  readonly seen: Map<SlotUrls, ProbeResult>
+  readonly seen: Map<PeerUrlsKey, ProbeResult>
   /** Slots that were not probed in this round. */
-  readonly unprobed: Set<SlotUrls>
+  readonly unprobed: Set<PeerUrlsKey>
   /** Steps of a decision that are not done. */
   readonly todo: (() => void)[]
 }
 
 interface Slot {
-  readonly urls: SlotUrls
+  readonly urls: PeerUrlsKey
   disk: Disk
   old: Disk | undefined
   /** The volume while it is not mounted; `disk` is then the directory below it. */
@@ -76,14 +76,14 @@ interface Slot {
   /** State of the archive that the process has read. */
   from: string
   /** Slots whose names this one resolves. */
-  known: ReadonlySet<SlotUrls>
+  known: ReadonlySet<PeerUrlsKey>
   /** Contents of the discovery service when this member last read it. */
-  registered: readonly SlotUrls[]
+  registered: readonly PeerUrlsKey[]
 }
 
 interface Cluster {
   /** Member id by slot. */
-  readonly members: Map<SlotUrls, string>
+  readonly members: Map<PeerUrlsKey, string>
   readonly token: string
   hasHadLeader: boolean
 }
@@ -114,9 +114,9 @@ export class World {
   readonly #cut = new Set<string>()
   /** Newest state of the archive that a cluster is restored from; empty without one. */
   #archive: string
-  readonly #discovery: SlotUrls[] = []
+  readonly #discovery: PeerUrlsKey[] = []
   /** A listed address that belongs to a foreign cluster for good; undefined without one. */
-  readonly #stray: SlotUrls | undefined
+  readonly #stray: PeerUrlsKey | undefined
   /** Flags for the next start of each member. */
   #token = 't'
   #state: 'auto' | 'join' = 'auto'
@@ -347,7 +347,7 @@ export class World {
     const { record, log } = slot.disk
     const isOther = this.#source === 'list' && !this.#isHealed && this.#random.chance(10)
     slot.expected = Math.min(this.#initialCount + (isOther ? 1 : 0), this.#slots.length)
-    slot.from = this.#archive === '' ? '' : UNREAD
+    slot.from = this.#archive === '' ? '' : ARCHIVE_UNREAD
     slot.registered = []
     const process: Process = {
       stage: { kind: 'empty', plan: this.#planOf(slot), nonce: this.#nonce(slot) },
@@ -375,7 +375,7 @@ export class World {
   /** Returns the cluster that a member without data remembers. */
   #recall(slot: Slot): string | undefined {
     const { memory } = slot.disk
-    if (memory === undefined || !isBinding(memory, this.#token)) return undefined
+    if (memory === undefined || !forbidsBootstrap(memory, this.#token)) return undefined
     if (this.#mistakes.forgetsAtRestart === true) return undefined
     if (memory.hasData && this.#mistakes.forgetsWithData === true) return undefined
     slot.disk = { ...slot.disk, memory: { ...memory, flag: this.#token, hasData: false } }
@@ -417,7 +417,7 @@ export class World {
       slot.registered = [...this.#discovery]
     }
     if (stage.kind === 'empty') {
-      if (slot.from !== this.#archive && this.#random.chance(30)) slot.from = UNREAD
+      if (slot.from !== this.#archive && this.#random.chance(30)) slot.from = ARCHIVE_UNREAD
       const plan = this.#planOf(slot)
       if (plan.initialMembers.join() !== stage.plan.initialMembers.join() || plan.from !== stage.plan.from)
         process.stage = { kind: 'empty', plan, nonce: this.#nonce(slot) }
@@ -429,7 +429,7 @@ export class World {
     for (const urls of [...listed, ...agreed]) if (urls !== slot.urls) process.unprobed.add(urls)
   }
 
-  #listed(slot: Slot): readonly SlotUrls[] {
+  #listed(slot: Slot): readonly PeerUrlsKey[] {
     if (this.#source === 'discovery') return slot.registered
     if (this.#source === 'records') return this.#planOf(slot).initialMembers
     return [...this.#slots.map(({ urls }) => urls), ...(this.#stray === undefined ? [] : [this.#stray])]
@@ -457,7 +457,7 @@ export class World {
 
   #decide(slot: Slot, process: Process): void {
     const own = this.#responseOf(slot, process)
-    const decision = (this.#mistakes.decide ?? decide)(own, new Map(process.seen))
+    const decision = (this.#mistakes.decide ?? decideFormation)(own, new Map(process.seen))
     if (decision.kind !== 'wait' && !process.isMember) this.#note(`${slot.urls}: ${describe(decision)}`, decision.kind)
     switch (decision.kind) {
       case 'wait':
@@ -496,7 +496,7 @@ export class World {
     if (memory?.hasData === true) throw new Violation(`${urls} bootstraps after it belonged to ${memory.clusterId}`)
   }
 
-  #bootstrap(slot: Slot, process: Process, bootstrap: Bootstrap): (() => void)[] {
+  #bootstrap(slot: Slot, process: Process, bootstrap: BootstrapAgreement): (() => void)[] {
     const clusterId = idOf(bootstrap)
     const member = `${clusterId} ${slot.urls}`
     return [
@@ -607,7 +607,7 @@ export class World {
     return `${urls} ${why} ${disk.log?.clusterId ?? ''} ${seen.size}`
   }
 
-  #at(urls: SlotUrls): Slot {
+  #at(urls: PeerUrlsKey): Slot {
     return this.#slots.find((slot) => slot.urls === urls)!
   }
 
@@ -618,8 +618,8 @@ export class World {
 }
 
 /** Ids are hashes, and asked for often. */
-const ids = new WeakMap<Bootstrap, string>()
-function idOf(bootstrap: Bootstrap): string {
+const ids = new WeakMap<BootstrapAgreement, string>()
+function idOf(bootstrap: BootstrapAgreement): string {
   const id = ids.get(bootstrap) ?? clusterIdOf(bootstrap)
   ids.set(bootstrap, id)
   return id
@@ -627,7 +627,7 @@ function idOf(bootstrap: Bootstrap): string {
 
 const RETURNED: Disk = {}
 
-const foreignAt = (slot: SlotUrls): ProbeResponse => ({
+const foreignAt = (slot: PeerUrlsKey): ProbeResponse => ({
   name: 'foreign',
   slot,
   stage: { kind: 'led', clusterId: 'f0', hasLeader: true, token: { flag: 'foreign', proven: 'foreign' } },
@@ -637,7 +637,7 @@ const holds = ({ log }: Disk, member: string | undefined): boolean => member !==
 
 const linkOf = (a: Slot, b: Slot): string => [a.urls, b.urls].sort().join(' ')
 
-const describe = (decision: Decision): string =>
+const describe = (decision: FormationDecision): string =>
   'bootstrap' in decision
     ? `${decision.kind} ${idOf(decision.bootstrap)}`
     : `${decision.kind} ${'why' in decision ? decision.why : 'clusterId' in decision ? decision.clusterId : ''}`

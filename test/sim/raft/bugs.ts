@@ -7,7 +7,7 @@ import { changeConfiguration } from '#src/core/raft/config-change.js'
 import type { LogPosition, RaftLog, StableMark } from '#src/core/raft/log.js'
 import { EntryType, Message, MessageType } from '#src/core/raft/pb.js'
 import type { Entry } from '#src/core/raft/pb.js'
-import { quorumReached } from '#src/core/raft/quorum.js'
+import { highestReachedByQuorum } from '#src/core/raft/quorum.js'
 import type { Raft } from '#src/core/raft/raft.js'
 import type { ReadAnswer, ReadQueue } from '#src/core/raft/read-index.js'
 import { index as toIndex, NO_MEMBER, NO_TERM } from '#src/base/index.js'
@@ -370,7 +370,7 @@ const matchByMark = (reads: ReadQueue): void => {
   })
   replace(reads, 'takeConfirmed', (voters, self) => {
     const isConfirmed = ({ mark }: { readonly mark: number }): boolean =>
-      quorumReached(voters, (id) => (id === self || acked.get(mark)!.has(id) ? 1 : 0)) === 1
+      highestReachedByQuorum(voters, (id) => (id === self || acked.get(mark)!.has(id) ? 1 : 0)) === 1
     const count = pending.findLastIndex(isConfirmed) + 1
     return pending.splice(0, count)
   })

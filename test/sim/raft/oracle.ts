@@ -4,7 +4,7 @@
 import { index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId, Term } from '#src/base/index.js'
 import type { AppendJob, RaftConfig, RawNode } from '#src/core/raft/index.js'
-import { difference } from '#src/core/raft/config-change.js'
+import { countDifferingMembers } from '#src/core/raft/config-change.js'
 import type { LogPosition } from '#src/core/raft/log.js'
 import { EntryType, MessageType } from '#src/core/raft/pb.js'
 import type { ConfState, Entry, HardState, Message } from '#src/core/raft/pb.js'
@@ -242,7 +242,7 @@ export class Oracle {
     if (this.#adjacent.has(pair)) return
     this.#adjacent.add(pair)
     const joint = before.votersOutgoing.length + after.votersOutgoing.length > 0
-    if (!joint && before.voters.length > 0 && difference(before.voters, after.voters) > 1) {
+    if (!joint && before.voters.length > 0 && countDifferingMembers(before.voters, after.voters) > 1) {
       violate('I10 membership', `voters go from ${describeConfState(before)} to ${text} in one step`)
     }
     if (!quorumsMeet(before, after)) violate('I10 membership', `quorums of ${pair} need not meet`)

@@ -1,10 +1,10 @@
 // Bugs that a run can plant, and that the simulation must find (server-findings.test.ts).
 
-import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
+import { LockKeysInUse } from '#src/api/grpc/keys-in-use.js'
 import { REDIRECT, Redirector } from '#src/api/grpc/redirector.js'
 import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
 import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
-import { ServedVoters } from '#src/member/cluster/served-voters.js'
+import { PublishedVoters } from '#src/member/cluster/served-voters.js'
 import { SpaceGuard } from '#src/member/space-guard.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
@@ -15,14 +15,14 @@ import { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
 import { RawNode } from '#src/core/raft/index.js'
 import { ReadQueue } from '#src/core/raft/read-index.js'
-import { Preference } from '#src/member/placement/preference.js'
+import { PreferredLeaderBackoff } from '#src/member/placement/preference.js'
 import type { ReadWaiter } from '#src/member/api.js'
-import { Cooldown } from '#src/member/placement/cooldown.js'
+import { TransferCooldown } from '#src/member/placement/cooldown.js'
 import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
 import { LeaseForwarder } from '#src/member/leases/lease-forwarder.js'
-import { Account } from '#src/server/memory/ledger.js'
+import { MemoryAccount } from '#src/server/memory/ledger.js'
 import { MemberLoop } from '#src/member/member-loop.js'
 import { Member } from '#src/member/member.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
@@ -57,8 +57,8 @@ const PAST_FAULTS = {
         },
     ),
   'a learner needs only a share of the index': () => patch(Member.prototype, 'hasCaughtUp', () => async () => true),
-  'an empty member votes under its old ID': () => patch(ServedVoters.prototype, 'has', () => () => false),
-  'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
+  'an empty member votes under its old ID': () => patch(PublishedVoters.prototype, 'has', () => () => false),
+  'a lock key is taken over without a write': () => patch(LockKeysInUse.prototype, 'isKept', () => () => true),
   'a removed member gives up its data without proof': () =>
     patch(
       SelfReplacement.prototype,
@@ -266,7 +266,7 @@ const PLANTED = {
           return entries
         },
     ),
-  'memory is lent twice': () => patch(Account.prototype, 'fits', () => () => true),
+  'memory is lent twice': () => patch(MemoryAccount.prototype, 'fits', () => () => true),
   'a member differs, and nobody checks': (world: World) =>
     patch(
       Member.prototype,
@@ -311,8 +311,9 @@ const PLANTED = {
           return isRefused
         },
     ),
-  'the failures of a preferred member are forgotten': () => patch(Preference.prototype, 'onFailed', () => ignore),
-  'hand-overs know no rest': () => patch(Cooldown.prototype, 'isOver', () => () => true),
+  'the failures of a preferred member are forgotten': () =>
+    patch(PreferredLeaderBackoff.prototype, 'onFailed', () => ignore),
+  'hand-overs know no rest': () => patch(TransferCooldown.prototype, 'isOver', () => () => true),
   'a new leader fails waiting reads': () =>
     patch(
       MemberLoop.prototype,

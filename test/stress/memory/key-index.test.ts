@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
-import type { Picture } from '#src/api/ui/picture.js'
+import type { PageModel } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 import { matches } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'
@@ -60,7 +60,7 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   const eventHistories = [eventHistoryOf(JSON.parse(await text('/quorate/journal')))]
   matches(
     t,
-    problemsOf({ members: [], eventHistories } as unknown as Picture).find(({ title }) => /refused/.test(title)),
+    problemsOf({ members: [], eventHistories } as unknown as PageModel).find(({ title }) => /refused/.test(title)),
     { title: 'Writes are refused for lack of memory', advice: /^default: .*compact the history/, isCritical: true },
   )
   await first.server.terminate()

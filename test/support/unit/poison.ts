@@ -1,11 +1,11 @@
 // Makes hidden faults in this process visible: reused memory is overwritten when its loan ends, and an exception that a
 // server has contained fails the test. The common support imports it, so that a test has it, however it is started.
 import { startPoisoning } from '#src/base/poison.js'
-import { reportContained } from '#src/env/edge.js'
+import { setContainedExceptionHook } from '#src/env/edge.js'
 
 startPoisoning()
 // Thrown in a callback of its own, where the code under test cannot catch it.
-reportContained((error) =>
+setContainedExceptionHook((error) =>
   // eslint-disable-next-line no-restricted-syntax -- a test's own clock may never run it
   setImmediate(() => {
     throw error

@@ -14,17 +14,17 @@ import type { ArchiverReport } from '../../../api/status/index.js'
 import type { Endpoint, Endpoints } from '../../../client/index.js'
 import { type Clock, type LabelledMetrics, type Logger, pause } from '../../../env/index.js'
 import type { ArchiveStore } from '../store.js'
-import { ClockJump } from './clock-jump.js'
-import { takeFulls } from './fulls.js'
-import { HistoryProof, Unproven } from './history-proof.js'
+import { ClockJumpDetector } from './clock-jump.js'
+import { takeFullSnapshots } from './fulls.js'
+import { SameClusterCheck, Unproven } from './history-proof.js'
 import { ArchiveKeyCheck } from './key-check.js'
-import { Lag } from './lag.js'
+import { ArchiveLag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
-import { LogCheck } from './log-check.js'
+import { MissingLogCheck } from './log-check.js'
 import { LogWriter, type StoredLog } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
-import { type Resumed, resume } from './resume.js'
+import { type ArchiveResumePoint, findResumePoint } from './resume.js'
 import { type ArchivePosition, ArchiverSession, type AuthState, Gap } from './session.js'
 
 export interface ArchiverOptions {
@@ -62,11 +62,11 @@ export class Archiver {
   readonly #id: string
   readonly #stopping = new AbortController()
   readonly #metrics: ArchiverMetrics
-  readonly #lag: Lag
+  readonly #lag: ArchiveLag
   readonly #log: LogWriter
-  readonly #logCheck: LogCheck
-  readonly #clockJump: ClockJump
-  readonly #proof: HistoryProof
+  readonly #logCheck: MissingLogCheck
+  readonly #clockJump: ClockJumpDetector
+  readonly #proof: SameClusterCheck
   readonly #keyCheck: ArchiveKeyCheck | undefined
   /** Timeline that must not be continued, and the reason. */
   #locked: { readonly timeline: string; readonly reason: string } | undefined
@@ -84,15 +84,15 @@ export class Archiver {
     this.#options = options
     this.#id = archiveId(store.location)
     this.#metrics = archiverMetrics(metrics)
-    this.#clockJump = new ClockJump(clock)
-    this.#lag = new Lag(clock.wallMs())
+    this.#clockJump = new ClockJumpDetector(clock)
+    this.#lag = new ArchiveLag(clock.wallMs())
     const onDurable = (revision: number, log: StoredLog): void => {
       this.#logCheck.noteDurable(revision, log)
       this.#lag.durable(revision)
       this.#metrics.revision.set(revision)
     }
     const { signal } = this.#stopping
-    this.#proof = new HistoryProof(clock, signal)
+    this.#proof = new SameClusterCheck(clock, signal)
     this.#log = new LogWriter({
       store,
       clock,
@@ -111,7 +111,7 @@ export class Archiver {
     const onLost = (timeline: string, reason: string): void => {
       if (this.#position?.timeline === timeline) onLocked(timeline, reason)
     }
-    this.#logCheck = new LogCheck({ store, clock, logger, signal, onLost })
+    this.#logCheck = new MissingLogCheck({ store, clock, logger, signal, onLost })
     this.#keyCheck = options.encrypts
       ? new ArchiveKeyCheck({ store, clock, logger, metrics, signal, onLocked })
       : undefined
@@ -132,7 +132,7 @@ export class Archiver {
    * @throws when the archive cannot be read
    */
   async open(): Promise<void> {
-    const resumed = await resume(this.#options.store, this.#options.encrypts)
+    const resumed = await findResumePoint(this.#options.store, this.#options.encrypts)
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
     this.#running = Promise.all([
       this.#runSessions(resumed),
@@ -199,7 +199,7 @@ export class Archiver {
     await this.#log.close()
   }
 
-  async #runSessions({ position, gap, leases: known }: Resumed): Promise<void> {
+  async #runSessions({ position, gap, leases: known }: ArchiveResumePoint): Promise<void> {
     const { clock, logger, leaseIntervalMs, newTimeline, endpoints } = this.#options
     const { signal } = this.#stopping
     const leases = new LeasePoll(clock, this.#log, known)
@@ -284,9 +284,9 @@ export class Archiver {
     this.#options.logger.warn('backup: gap in the archive, closing it with a full snapshot', { reason })
   }
 
-  #takeFulls({ needsFull = false }: Resumed): Promise<void> {
+  #takeFulls({ needsFull = false }: ArchiveResumePoint): Promise<void> {
     const { store, clock, logger, fullEveryMs, endpoints } = this.#options
-    return takeFulls({
+    return takeFullSnapshots({
       store,
       clock,
       logger,

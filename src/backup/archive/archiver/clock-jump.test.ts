@@ -1,11 +1,11 @@
 import t from 'tap'
 import { systemClock } from '../../../host/index.js'
-import { ClockJump } from './clock-jump.js'
+import { ClockJumpDetector } from './clock-jump.js'
 
 t.test('reports a clock that was set ahead once', async (t) => {
   const DAY_MS = 86_400_000
   let [wallMs, monotonicMs] = [1e12, 0]
-  const jump = new ClockJump({ ...systemClock, wallMs: () => wallMs, monotonicMs: () => monotonicMs })
+  const jump = new ClockJumpDetector({ ...systemClock, wallMs: () => wallMs, monotonicMs: () => monotonicMs })
   const after = (wall: number, time: number): boolean => {
     wallMs += wall
     monotonicMs += time

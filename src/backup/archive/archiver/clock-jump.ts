@@ -4,7 +4,7 @@ import type { Clock } from '../../../env/index.js'
 
 const JUMP_MS = 3_600_000
 
-export class ClockJump {
+export class ClockJumpDetector {
   readonly #clock: Clock
   #aheadMs: number
   #isHeld = false

@@ -4,16 +4,16 @@
 import { errorText } from '../../../base/index.js'
 import type { Endpoint, Endpoints } from '../../../client/index.js'
 import { type Clock, type Logger, pause } from '../../../env/index.js'
-import { checkedBlobs } from '../../snapshot/index.js'
+import { verifySnapshotStream } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
-import { type FullFile, fullName, NAME_STEP_MS, timelinesOf } from '../names.js'
+import { type FullSnapshotFile, fullSnapshotName, NAME_TIME_RESOLUTION_MS, timelinesOf } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import { NO_SNAPSHOT } from './health.js'
-import { type HistoryProof, Unproven } from './history-proof.js'
+import { type SameClusterCheck, Unproven } from './history-proof.js'
 import type { ArchiverMetrics } from './metrics.js'
-import { type ArchivePosition, type AuthState, readHead } from './session.js'
+import { type ArchivePosition, type AuthState, readClusterRevision } from './session.js'
 
 const LOOK_EVERY_MS = 500
 /** Interval at which the archive is listed: a lifecycle rule or a person may have removed its snapshot. */
@@ -29,7 +29,7 @@ const RETRY_MAX_MS = 60_000
 const REACHED_WITHIN_MS = 60_000
 const REACHED_LOOK_MS = 20
 
-export interface FullsOptions {
+export interface FullSnapshotOptions {
   readonly store: ArchiveStore
   readonly clock: Clock
   readonly logger: Logger
@@ -37,7 +37,7 @@ export interface FullsOptions {
   readonly everyMs: number
   /** Endpoints with connections apart from those of the watch, so that a snapshot does not delay events. */
   readonly endpoints: Endpoints
-  readonly proof: HistoryProof
+  readonly proof: SameClusterCheck
   /** Position of the watch; undefined before it runs. */
   readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
@@ -53,7 +53,7 @@ export interface FullsOptions {
 }
 
 /** Takes a full snapshot whenever one is due, until `signal` aborts. */
-export const takeFulls = async (options: FullsOptions): Promise<void> => {
+export const takeFullSnapshots = async (options: FullSnapshotOptions): Promise<void> => {
   const { clock, logger, metrics, position, signal, prune, store, endpoints } = options
   let retryMs = RETRY_MIN_MS
   let timeline = ''
@@ -133,7 +133,7 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
  * for the archiver's user always means a restart of the archiver.
  */
 const archivedAuth = async (
-  { store, logger, signal }: FullsOptions,
+  { store, logger, signal }: FullSnapshotOptions,
   timelineId: string,
   live: AuthState,
 ): Promise<AuthState> => {
@@ -155,21 +155,21 @@ const archivedAuth = async (
 }
 
 /** Tells whether `dueMs` has come. A time more than one interval ahead counts too: the clock was set back. */
-const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
+const isDue = ({ clock, everyMs }: FullSnapshotOptions, dueMs: number): boolean => {
   const waitMs = dueMs - clock.wallMs()
-  return waitMs <= 0 || waitMs > everyMs + NAME_STEP_MS
+  return waitMs <= 0 || waitMs > everyMs + NAME_TIME_RESOLUTION_MS
 }
 
-const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonly FullFile[]> =>
+const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonly FullSnapshotFile[]> =>
   timelinesOf(await store.list()).find(({ id }) => id === timelineId)?.fulls ?? []
 
 /** Returns the time of the newest snapshot, or 0. Ignores times in the future, which come from a wrong clock. */
-const newestMsOf = (fulls: readonly FullFile[], nowMs: number): number =>
-  Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_STEP_MS))
+const newestMsOf = (fulls: readonly FullSnapshotFile[], nowMs: number): number =>
+  Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_TIME_RESOLUTION_MS))
 
 /** Resolves with the name of the snapshot, and whether authentication is enabled in it. */
 const takeFull = async (
-  options: FullsOptions,
+  options: FullSnapshotOptions,
   endpoint: Endpoint,
   current: ArchivePosition,
 ): Promise<{ name: string; isEnabled: boolean }> => {
@@ -177,7 +177,7 @@ const takeFull = async (
   const member = await proof.admit(endpoint, position())
   const known = current.revisions.complete
   // After this linearizable read the member has applied everything that the archive holds.
-  const { cluster } = await readHead(member, signal)
+  const { cluster } = await readClusterRevision(member, signal)
   if (cluster !== current.cluster) throw new Error('the member belongs to another cluster now')
   const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
   const parts = member.stream(service, service.methods.snapshot, new SnapshotRequest(), { signal })
@@ -188,7 +188,7 @@ const takeFull = async (
     const revision = await database.currentRevision()
     if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
     await reached(options, current, revision)
-    return fullName(revision, clock.wallMs(), current.timeline)
+    return fullSnapshotName(revision, clock.wallMs(), current.timeline)
   }
   const name = await store.save(blobsOf(parts), nameOf, signal)
   return { name, isEnabled }
@@ -197,7 +197,7 @@ const takeFull = async (
 async function* blobsOf(
   parts: AsyncIterable<etcdserverpb.SnapshotResponse>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  for await (const { blob } of checkedBlobs(parts)) yield blob
+  for await (const { blob } of verifySnapshotStream(parts)) yield blob
 }
 
 const databaseIn = async (snapshot: ByteSource): Promise<EtcdDatabase> =>
@@ -209,7 +209,7 @@ const databaseIn = async (snapshot: ByteSource): Promise<EtcdDatabase> =>
  * before the snapshot would be missing.
  */
 const reached = async (
-  { clock, position, storedTimeline, signal }: FullsOptions,
+  { clock, position, storedTimeline, signal }: FullSnapshotOptions,
   current: ArchivePosition,
   revision: number,
 ): Promise<void> => {

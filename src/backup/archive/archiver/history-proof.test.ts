@@ -2,8 +2,8 @@ import t from 'tap'
 import { putEvent, ScriptedMember } from '#support/backup/archive/member.js'
 import { HandClock } from '#support/env.js'
 import { RevisionJoiner } from '../revisions.js'
-import { HistoryProof } from './history-proof.js'
-import { readHead, watchAll } from './session.js'
+import { SameClusterCheck } from './history-proof.js'
+import { readClusterRevision, watchAll } from './session.js'
 
 const [A, B, NEXT] = [putEvent('a', 5), putEvent('b', 5), putEvent('c', 6)]
 
@@ -13,7 +13,7 @@ const scene = () => {
   const position = { timeline: 't', cluster: 'c', revisions: new RevisionJoiner(4) }
   position.revisions.take([A, B], false)
   member.revision = 5
-  const proof = new HistoryProof(clock, stopping.signal)
+  const proof = new SameClusterCheck(clock, stopping.signal)
   const admit = () => proof.admit(member.endpoint(false), position)
   const verdict = (): Promise<string> => admit().then(() => 'admitted', String)
   return { clock, stopping, member, position, proof, admit, verdict }
@@ -86,7 +86,7 @@ t.test('a proof holds for one connection and one history', async (t) => {
   member.connection = {}
   member.send({})
   await t.resolves(earlier.next(), 'an open stream continues')
-  await t.rejects(readHead(proven, stopping.signal), /was replaced/)
+  await t.rejects(readClusterRevision(proven, stopping.signal), /was replaced/)
   await t.rejects(watch().next(), /was replaced/)
   t.match(await verdict(), /^Unproven/)
   t.match(await verdict(), /^Unproven/)

@@ -5,14 +5,14 @@
 import type { Endpoint } from '../../../client/index.js'
 import type { Clock, Timer } from '../../../env/index.js'
 import { RevisionJoiner } from '../revisions.js'
-import { type ArchivePosition, readHead, SILENT_MAX_MS, watchAll } from './session.js'
+import { type ArchivePosition, readClusterRevision, WATCH_SILENCE_MAX_MS, watchAll } from './session.js'
 
 /** The server at an advertised URL could not prove that it belongs to the archived cluster. */
 export class Unproven extends Error {
   override readonly name = 'Unproven'
 }
 
-export class HistoryProof {
+export class SameClusterCheck {
   readonly #clock: Clock
   readonly #signal: AbortSignal
   #proven = new WeakSet<object>()
@@ -51,7 +51,7 @@ export class HistoryProof {
   async #findDoubt(member: Endpoint, position: ArchivePosition | undefined): Promise<string | undefined> {
     if (position?.revisions.digest === undefined) return 'the archive has no change to compare yet'
     const { complete, digest } = position.revisions
-    const { cluster, revision } = await readHead(member, this.#signal)
+    const { cluster, revision } = await readClusterRevision(member, this.#signal)
     if (cluster !== position.cluster) return `its cluster ID is ${cluster}, the archive's is ${position.cluster}`
     if (revision < complete) return `it is at revision ${revision}, behind the archive's ${complete}`
     const shown = await this.#digestAt(member, complete)
@@ -66,7 +66,7 @@ export class HistoryProof {
     let silence: Timer | undefined
     const onBytes = (): void => {
       silence?.cancel()
-      silence = this.#clock.after(SILENT_MAX_MS, end)
+      silence = this.#clock.after(WATCH_SILENCE_MAX_MS, end)
     }
     onBytes()
     this.#signal.addEventListener('abort', end)

@@ -7,8 +7,8 @@
 
 import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics, pause } from '../../../env/index.js'
 import { Archive } from '../archive.js'
-import { NotInArchive, cover, findPointInTime, isoTime } from '../point-in-time.js'
-import type { FullFile, Timeline } from '../names.js'
+import { NotInArchive, findCoveringLogs, findPointInTime, isoTime } from '../point-in-time.js'
+import type { FullSnapshotFile, Timeline } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveSource } from '../store.js'
 
@@ -129,8 +129,8 @@ export class ArchiveKeyCheck {
 async function refusalOf(
   archive: Archive,
   timeline: Timeline,
-  full: FullFile | undefined,
-  next: FullFile | undefined,
+  full: FullSnapshotFile | undefined,
+  next: FullSnapshotFile | undefined,
   isThorough: boolean,
 ): Promise<string | undefined> {
   try {
@@ -141,7 +141,7 @@ async function refusalOf(
       next === undefined ? (await archive.endOf(timeline)).revision : Math.max(full.revision, next.revision - 1)
     const revision = isThorough ? last : full.revision
     await findPointInTime(archive, { kind: 'revision', revision }, timeline.id)
-    await cover(archive, timeline, full, revision)
+    await findCoveringLogs(archive, timeline, full, revision)
   } catch (error) {
     if (error instanceof KeyRefused) return error.message
     if (!(error instanceof NotInArchive)) throw error

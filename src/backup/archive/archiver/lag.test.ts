@@ -1,8 +1,8 @@
 import t from 'tap'
-import { Lag } from './lag.js'
+import { ArchiveLag } from './lag.js'
 
 t.test('the lag is the age of the newest cluster revision that the archive has reached', async (t) => {
-  const lag = new Lag(0)
+  const lag = new ArchiveLag(0)
   lag.head(10, 100)
   t.same([lag.revisions, lag.behindMs(150)], [10, 150])
   lag.head(12, 200)

@@ -1,7 +1,7 @@
 // Lag of the archive behind the cluster. It is measured against revisions that the cluster reports from time to time,
 // so that a watch that is silent by mistake shows up.
 
-export class Lag {
+export class ArchiveLag {
   #durable = 0
   /** Newest known revision of the cluster. */
   #head = 0

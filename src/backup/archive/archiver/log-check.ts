@@ -3,7 +3,7 @@
 
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { Archive } from '../archive.js'
-import { cover, NotInArchive } from '../point-in-time.js'
+import { findCoveringLogs, NotInArchive } from '../point-in-time.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveFile, ArchiveSource } from '../store.js'
 import type { StoredLog } from './log-writer.js'
@@ -18,7 +18,7 @@ interface LogCheckOptions {
   readonly onLost: (timeline: string, reason: string) => void
 }
 
-export class LogCheck {
+export class MissingLogCheck {
   readonly #options: LogCheckOptions
   /** Names of the logs that the last check has listed, or that were written since. */
   readonly #known = new Set<string>()
@@ -66,7 +66,7 @@ export class LogCheck {
       throw new NotInArchive(`${store.location}: ${last.name} is gone`)
     const gone = expected.filter((name) => !listed.has(name))
     const full = timeline.fulls.at(-1)
-    if (gone.length > 0 && full !== undefined) await cover(archive, timeline, full, revision)
+    if (gone.length > 0 && full !== undefined) await findCoveringLogs(archive, timeline, full, revision)
     for (const name of gone) this.#known.delete(name)
     for (const name of listed) this.#known.add(name)
   }

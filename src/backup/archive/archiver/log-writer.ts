@@ -5,7 +5,7 @@ import { concatBytes, errorText, type LeaseId } from '../../../base/index.js'
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { encodeLeases } from '../lease-log.js'
 import { logName } from '../names.js'
-import { encodeRecord, encodeStart, RecordKind } from '../records.js'
+import { encodeRecord, encodeStartRecord, RecordKind } from '../records.js'
 import type { ArchiveStore, ArchiveWriter } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
 
@@ -147,7 +147,11 @@ export class LogWriter {
   }
 
   #startRecord({ cluster, after }: WatchStart): Uint8Array {
-    return encodeRecord(RecordKind.start, this.#options.clock.wallMs(), encodeStart({ format: 1, cluster, after }))
+    return encodeRecord(
+      RecordKind.start,
+      this.#options.clock.wallMs(),
+      encodeStartRecord({ format: 1, cluster, after }),
+    )
   }
 
   async #add(bytes: Uint8Array, { start, isWhole }: { start?: WatchStart; isWhole: boolean }): Promise<void> {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { silentLogger } from '../../../env/index.js'
 import { Archive } from '../archive.js'
-import { cover, NotInArchive } from '../point-in-time.js'
+import { findCoveringLogs, NotInArchive } from '../point-in-time.js'
 import { HOUR_MS, TestingArchive, putRecord, timeOf } from '#support/backup/archive/archive.js'
 import { matches } from '#support/match.js'
 import { type PruneOptions, prune } from './prune.js'
@@ -29,10 +29,10 @@ t.test('removes only files that no kept point in time needs', async (t) => {
     const first = timeline.fulls[0]!
     t.ok(first.revision <= Math.max(20, 100 - keepHours), `${keepHours} h: from revision ${first.revision} on`)
     t.ok(first.revision + 24 > Math.min(92, 100 - keepHours), `${keepHours} h: and no more than needed`)
-    await cover(await Archive.open(store), timeline, first, 100)
+    await findCoveringLogs(await Archive.open(store), timeline, first, 100)
     t.equal(timelines.length, keepHours > 80 ? 2 : 1, `${keepHours} h: the old span`)
     t.equal(removed.length > 0, keepHours < 80, `${removed.length} files`)
-    await t.rejects(cover(await Archive.open(store), timeline, first, 101), NotInArchive)
+    await t.rejects(findCoveringLogs(await Archive.open(store), timeline, first, 101), NotInArchive)
   }
 })
 
@@ -132,7 +132,7 @@ t.test(
       const archive = await Archive.open(store)
       const own = archive.timelines.at(-1)!
       t.same([own.fulls.length, own.logs.length], [2, 2 + fulls.length])
-      await cover(archive, own, own.fulls[0]!, 100 + ahead)
+      await findCoveringLogs(archive, own, own.fulls[0]!, 100 + ahead)
     }
   },
 )

@@ -3,9 +3,9 @@
 
 import { KeyRefused, type Logger } from '../../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
-import { MARKS_APART_MAX_MS } from '../log-scan.js'
-import { type ArchiveLog, NAME_STEP_MS, startMsOf, type Timeline } from '../names.js'
-import { checkFull } from '../restore.js'
+import { RECORD_INTERVAL_MAX_MS } from '../log-scan.js'
+import { type ArchiveLog, NAME_TIME_RESOLUTION_MS, startMsOf, type Timeline } from '../names.js'
+import { verifyFullSnapshot } from '../restore.js'
 import { haveSameHistory } from './same-history.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveStore } from '../store.js'
@@ -13,7 +13,7 @@ import type { ArchiveStore } from '../store.js'
 /** Another archiver counts as stopped after this long without a record. It allows for restarts and clock skew. */
 const STOPPED_AFTER_MS = 600_000
 /** A running archiver writes a record within this time, even if the cluster is idle. */
-const NEXT_MARK_MS = 2 * MARKS_APART_MAX_MS
+const NEXT_MARK_MS = 2 * RECORD_INTERVAL_MAX_MS
 
 export interface PruneOptions {
   readonly store: ArchiveStore
@@ -64,7 +64,7 @@ const overlapsOf = async (archive: Archive, timeline: Timeline): Promise<Archive
   const overlaps: ArchiveLog[] = []
   for (const other of archive.timelines) {
     // The margin allows for rounding: times are rounded down in the names of logs, and up in those of snapshots.
-    const log = other.logs.findLast(({ timeMs }) => timeMs + 2 * NAME_STEP_MS <= endMs)
+    const log = other.logs.findLast(({ timeMs }) => timeMs + 2 * NAME_TIME_RESOLUTION_MS <= endMs)
     if (other === timeline || log === undefined || newestNameMs(other) <= endMs) continue
     const [own, scan] = [await scanOf(timeline.logs.at(-1)), await scanOf(log)]
     const hasRevision = log.after <= revision && revision <= (scan?.lastMark?.revision ?? 0)
@@ -89,7 +89,7 @@ const outdatedOfOther = async (
   const beganMs = current === undefined ? nowMs : startMsOf(current)
   const { timeMs: endMs } = await archive.reachOf(timeline)
   const silentMs = Math.abs(nowMs - endMs)
-  if (silentMs < STOPPED_AFTER_MS && endMs > beganMs + NAME_STEP_MS) {
+  if (silentMs < STOPPED_AFTER_MS && endMs > beganMs + NAME_TIME_RESOLUTION_MS) {
     // No warning for a second archiver of the same cluster. An unreadable timeline counts as another cluster's.
     if (current !== undefined && (await haveSameHistory(archive, current, timeline).catch(() => false))) return []
     logger.warn(
@@ -110,7 +110,7 @@ const outdatedOfOther = async (
   const names = await outdated(archive, timeline, oldestMs)
   const survivor = timeline.fulls.find(({ name }) => !names.includes(name))
   // Verify the surviving snapshot before older ones are removed. If it is corrupt, no archiver will replace it.
-  if (survivor !== timeline.fulls[0]) await checkFull(archive.store, survivor!)
+  if (survivor !== timeline.fulls[0]) await verifyFullSnapshot(archive.store, survivor!)
   return names
 }
 
@@ -120,9 +120,9 @@ const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number):
   if (first === undefined) return []
   const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
   // The log that ends at the snapshot's revision stays unless a later log began before `oldestMs`: for the time in
-  // between, no other log maps a time to a revision. `NAME_STEP_MS` allows for the rounding of times in names.
+  // between, no other log maps a time to a revision. `NAME_TIME_RESOLUTION_MS` allows for the rounding of times in names.
   const isFollowed = timeline.logs.some(
-    ({ after, timeMs }) => after >= first.revision && timeMs + NAME_STEP_MS <= oldestMs,
+    ({ after, timeMs }) => after >= first.revision && timeMs + NAME_TIME_RESOLUTION_MS <= oldestMs,
   )
   const outdatedRevision = isFollowed ? first.revision : first.revision - 1
   for (const logs of logsByWriter(timeline.logs)) {

@@ -5,19 +5,19 @@ import { KeyRefused } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { applyListing } from '../lease-log.js'
 import type { LogScan } from '../log-scan.js'
-import { cover, NotInArchive, overdueLogs } from '../point-in-time.js'
+import { findCoveringLogs, NotInArchive, oldLogsWithNewChanges } from '../point-in-time.js'
 import type { Timeline } from '../names.js'
 import { RevisionJoiner } from '../revisions.js'
 import type { ArchiveStore } from '../store.js'
 import type { ArchivePosition } from './session.js'
 
-export interface Resumed {
+export interface ArchiveResumePoint {
   /** End of the archive; undefined if it is empty or cannot be continued. */
   readonly position: ArchivePosition | undefined
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
-  /** A snapshot is due at once: the newest state needs `overdueLogs`, which releases up to 0.7.0 do not read. */
+  /** A snapshot is due at once: the newest state needs `oldLogsWithNewChanges`, which releases up to 0.7.0 do not read. */
   readonly needsFull?: boolean
   /** Logs of the timeline that is continued. */
   readonly logs?: Timeline['logs']
@@ -28,7 +28,7 @@ export interface Resumed {
  * encryption key is, the result is a gap, and the archive needs a new snapshot at once.
  * @throws KeyRefused unless the archiver `encrypts`: an encrypted archive is never continued in plain text
  */
-export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Resumed> => {
+export const findResumePoint = async (store: ArchiveStore, encrypts: boolean): Promise<ArchiveResumePoint> => {
   const archive = await Archive.open(store)
   let newest: { readonly timeline: Timeline; readonly scan: LogScan; readonly to: number } | undefined
   let newestMs = -1
@@ -59,14 +59,14 @@ export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Re
   const { timeline, scan, to } = newest
   const full = timeline.fulls.at(-1)
   try {
-    if (full !== undefined) await cover(archive, timeline, full, to)
+    if (full !== undefined) await findCoveringLogs(archive, timeline, full, to)
   } catch (error) {
     if (!(error instanceof NotInArchive || (encrypts && error instanceof KeyRefused))) throw error
     return { position: undefined, gap: error.message, leases }
   }
   for (const listing of scan.listings) applyListing(leases, listing)
   const revisions = new RevisionJoiner(to, scan.digest)
-  const needsFull = full !== undefined && (await overdueLogs(archive, timeline, full, to)).length > 0
+  const needsFull = full !== undefined && (await oldLogsWithNewChanges(archive, timeline, full, to)).length > 0
   return {
     position: { timeline: timeline.id, cluster: scan.cluster!, revisions },
     gap: undefined,

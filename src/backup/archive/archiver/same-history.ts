@@ -3,7 +3,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import type { Archive } from '../archive.js'
-import { readRun } from '../log-scan.js'
+import { readRevisionRun } from '../log-scan.js'
 import type { Timeline } from '../names.js'
 
 /**
@@ -31,7 +31,7 @@ async function digestAt(archive: Archive, { logs }: Timeline, revision: number):
   const reader = await archive.store.open(log.name)
   try {
     let digest = 0
-    for await (const changes of readRun(reader, run, revision - 1, revision, [])) {
+    for await (const changes of readRevisionRun(reader, run, revision - 1, revision, [])) {
       for (const { keyValue } of changes) digest = crc32c(keyValue, digest)
     }
     return digest

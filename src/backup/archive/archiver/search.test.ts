@@ -16,7 +16,7 @@ import { concatBytes } from '../../../base/index.js'
 import { noMetrics, silentLogger } from '../../../env/index.js'
 import { memorySource } from '../../../storage/index.js'
 import { Archive } from '../archive.js'
-import { overdueLogs } from '../point-in-time.js'
+import { oldLogsWithNewChanges } from '../point-in-time.js'
 import { replayArchive } from '../replay.js'
 import { openPointInTime } from '../restore.js'
 import type { ArchiveStore } from '../store.js'
@@ -132,7 +132,11 @@ class Site {
     const { state, timeline, base, revision } = await restoreNewest(archive)
     assert.equal(state.isAuthEnabled, isAuthEnabled, 'authentication is restored wrong')
     if (!this.#mayBeOverdue)
-      assert.equal((await overdueLogs(archive, timeline, base, revision)).length, 0, 'changes are in an old log')
+      assert.equal(
+        (await oldLogsWithNewChanges(archive, timeline, base, revision)).length,
+        0,
+        'changes are in an old log',
+      )
     for (const { history, timeline, replacedMs } of this.#lost) {
       if (this.clock.wallMs() < replacedMs + KEEP_MS)
         assert.equal(await history.restore(archive, NEWEST, timeline), history.revision)

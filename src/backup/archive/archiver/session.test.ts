@@ -4,10 +4,10 @@ import { HandClock } from '#support/env.js'
 import { concatBytes, leaseId } from '../../../base/index.js'
 import { noMetrics, silentLogger } from '../../../env/index.js'
 import { memorySource } from '../../../storage/index.js'
-import { leasesAt, ttlOf } from '../lease-log.js'
-import { MARKS_APART_MAX_MS, scanLog } from '../log-scan.js'
+import { leasesAt, grantedTtlAt } from '../lease-log.js'
+import { RECORD_INTERVAL_MAX_MS, scanLog } from '../log-scan.js'
 import type { ArchiveStore } from '../store.js'
-import { Lag } from './lag.js'
+import { ArchiveLag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
 import { LogWriter } from './log-writer.js'
 import { archiverMetrics } from './metrics.js'
@@ -38,7 +38,7 @@ const scene = async (t: Test) => {
     member: member.endpoint(true),
     log,
     leases: new LeasePoll(clock, log, new Map()),
-    lag: new Lag(0),
+    lag: new ArchiveLag(0),
     leaseIntervalMs: LEASE_INTERVAL_MS,
     position: undefined,
     newTimeline: () => 't',
@@ -64,7 +64,7 @@ t.test('asks for a new lease alone and once, also if it has ended', async (t) =>
   member.leases.set(2n, 7)
   put(0n, 1n, 2n, 2n, 3n)
   t.same((await callsIn(1000)).sort(), ['LeaseTimeToLive 2', 'LeaseTimeToLive 3'])
-  t.equal(ttlOf((await scan()).listings, leaseId(2n), Infinity), 7)
+  t.equal(grantedTtlAt((await scan()).listings, leaseId(2n), Infinity), 7)
   put(2n, 3n, 4n)
   t.same(await callsIn(1000), ['LeaseTimeToLive 4'])
   t.same(await callsIn(LEASE_INTERVAL_MS), ['LeaseLeases'])
@@ -120,5 +120,5 @@ t.test('marks the log of a quiet cluster that sends progress notifications every
     member.send({})
     await callsIn(5000)
   }
-  t.ok(clock.wallMs() - (await scan()).lastMark!.timeMs <= MARKS_APART_MAX_MS)
+  t.ok(clock.wallMs() - (await scan()).lastMark!.timeMs <= RECORD_INTERVAL_MAX_MS)
 })

@@ -6,9 +6,9 @@ import { hexId, NO_LEASE } from '../../../base/index.js'
 import { type Endpoint, hasCode } from '../../../client/index.js'
 import { type Clock, pause } from '../../../env/index.js'
 import { etcdserverpb, leaseOf } from '../../../proto/index.js'
-import { encodeRecord, encodeSeen, RecordKind } from '../records.js'
+import { encodeRecord, encodeSeenRevision, RecordKind } from '../records.js'
 import { type KeyChange, RevisionJoiner } from '../revisions.js'
-import type { Lag } from './lag.js'
+import type { ArchiveLag } from './lag.js'
 import type { LeasePoll } from './lease-poll.js'
 import type { LogWriter } from './log-writer.js'
 import type { ArchiverMetrics } from './metrics.js'
@@ -21,7 +21,7 @@ const MEMBERS_EVERY_MS = 5_000
 /** While there are no events, a `seen` record is written at this interval to show that the log is still current. */
 const SEEN_EVERY_MS = 10_000
 /** A watch that lags behind the cluster and delivers no byte for this long is abandoned. */
-export const SILENT_MAX_MS = 15_000
+export const WATCH_SILENCE_MAX_MS = 15_000
 /** Shortest pause between two rounds of requests for leases. */
 const LEASES_PAUSE_MS = 200
 
@@ -51,7 +51,7 @@ export interface SessionOptions {
   readonly metrics: ArchiverMetrics
   readonly log: LogWriter
   readonly leases: LeasePoll
-  readonly lag: Lag
+  readonly lag: ArchiveLag
   readonly leaseIntervalMs: number
   /** Position to continue from; undefined starts a new timeline at the cluster's current revision. */
   readonly position: ArchivePosition | undefined
@@ -63,7 +63,7 @@ export interface SessionOptions {
   onPosition(position: ArchivePosition): void
   /** Called with the client URLs of the voting members. */
   onMembers(urls: readonly string[]): void
-  /** Called for each AuthStatus response, always with a new object: `takeFulls` tells reports apart by identity. */
+  /** Called for each AuthStatus response, always with a new object: `takeFullSnapshots` tells reports apart by identity. */
   onAuth(auth: AuthState): void
 }
 
@@ -179,7 +179,7 @@ export class ArchiverSession {
   async #readHead(): Promise<{ cluster: string; revision: number }> {
     const { member, clock, lag } = this.#options
     const askedMs = clock.wallMs()
-    const head = await this.#behindEvents(() => readHead(member, this.#ended.signal))
+    const head = await this.#behindEvents(() => readClusterRevision(member, this.#ended.signal))
     lag.head(head.revision, askedMs)
     return head
   }
@@ -238,12 +238,16 @@ export class ArchiverSession {
       const { revision } = await this.#readHead()
       const nowMs = clock.monotonicMs()
       const { complete } = this.#revisions
-      if (revision > complete && !this.#isWriting && nowMs - Math.max(this.#lastMs, this.#heardMs) > SILENT_MAX_MS) {
+      if (
+        revision > complete &&
+        !this.#isWriting &&
+        nowMs - Math.max(this.#lastMs, this.#heardMs) > WATCH_SILENCE_MAX_MS
+      ) {
         throw new Error(`the watch is silent at revision ${complete}, the cluster is at ${revision}`)
       }
       if (revision > complete || nowMs - Math.max(seenMs, this.#loggedMs) < SEEN_EVERY_MS) continue
       seenMs = nowMs
-      await log.note(encodeRecord(RecordKind.seen, wallMs, encodeSeen(complete)))
+      await log.note(encodeRecord(RecordKind.seen, wallMs, encodeSeenRevision(complete)))
     }
   }
 
@@ -317,7 +321,10 @@ export function watchAll(
 }
 
 /** Asks for the id and the revision of the cluster, with a linearizable read. */
-export async function readHead(member: Endpoint, signal: AbortSignal): Promise<{ cluster: string; revision: number }> {
+export async function readClusterRevision(
+  member: Endpoint,
+  signal: AbortSignal,
+): Promise<{ cluster: string; revision: number }> {
   // Only the header is needed. Ask for a single key, since for a range the server would count all keys in it.
   const request = new etcdserverpb.RangeRequest()
   request.key = Buffer.from([0])

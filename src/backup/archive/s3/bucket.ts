@@ -15,9 +15,9 @@ import {
 import { Upload } from '@aws-sdk/lib-storage'
 import type { ByteSource } from '../../../storage/index.js'
 import type { ArchiveFile } from '../store.js'
-import { hasStatus, plainError } from './errors.js'
+import { hasStatus, explainS3Error } from './errors.js'
 import { listObjects, listUploads } from './listing.js'
-import { demandReceipts } from './receipts.js'
+import { requireWriteConfirmation } from './receipts.js'
 
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */
@@ -48,7 +48,7 @@ export class S3Bucket {
 
   constructor({ client, bucket, prefix, partBytes = PART_BYTES }: BucketOptions) {
     this.#client = client
-    demandReceipts(client)
+    requireWriteConfirmation(client)
     this.#bucket = bucket
     this.#prefix = prefix === '' ? '' : `${prefix}/`
     this.#partBytes = partBytes
@@ -68,7 +68,7 @@ export class S3Bucket {
       return true
     } catch (error) {
       if (hasStatus(error, 404)) return false
-      throw plainError(`${this.url}/${name}`, 'read objects', error)
+      throw explainS3Error(`${this.url}/${name}`, 'read objects', error)
     }
   }
 
@@ -143,7 +143,7 @@ export class S3Bucket {
     } catch (error) {
       // Permissions may cover only the keys below the prefix.
       if (hasStatus(error, 403, 404)) return false
-      throw plainError(this.url, 'read objects', error)
+      throw explainS3Error(this.url, 'read objects', error)
     }
   }
 
@@ -151,7 +151,7 @@ export class S3Bucket {
     try {
       return await listUploads(this.#client, this.#place())
     } catch (error) {
-      throw plainError(this.url, 'list uploads', error)
+      throw explainS3Error(this.url, 'list uploads', error)
     }
   }
 
@@ -163,7 +163,7 @@ export class S3Bucket {
     } catch (error) {
       // Google Cloud Storage reports a missing object, unlike Amazon S3. A missing bucket has the same status, 404.
       if ((error as Error).name === 'NoSuchKey') return
-      throw plainError(this.url, 'delete objects', error)
+      throw explainS3Error(this.url, 'delete objects', error)
     }
     // Some stores confirm a deletion with 200, but so does a proxy with its own page. Check that the object is gone.
     if (await this.has(name)) throw new Error(`${this.url}/${name}: the store has not confirmed the deletion`)
@@ -190,7 +190,8 @@ export class S3Bucket {
         // An empty object has no valid range.
         if (position === 0 && !listedBytes && hasStatus(error, 416)) return { bytes: new Uint8Array(0), sizeBytes: 0 }
         // The client does not repeat a request whose response breaks off after the headers.
-        if (!hasResponded || attempt === READ_ATTEMPTS) throw plainError(`${this.url}/${name}`, 'read objects', error)
+        if (!hasResponded || attempt === READ_ATTEMPTS)
+          throw explainS3Error(`${this.url}/${name}`, 'read objects', error)
       }
     }
   }
@@ -216,7 +217,12 @@ export class S3Bucket {
       return await send()
     } catch (error) {
       const checksums = await this.#client.config.requestChecksumCalculation()
-      throw plainError(this.url, permission, error, permission === 'write objects' && checksums === 'WHEN_SUPPORTED')
+      throw explainS3Error(
+        this.url,
+        permission,
+        error,
+        permission === 'write objects' && checksums === 'WHEN_SUPPORTED',
+      )
     }
   }
 }

@@ -4,7 +4,7 @@
 import { Readable } from 'node:stream'
 import { HeadBucketCommand, ListObjectsV2Command, S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
-import { piecesOf } from '../../../base/index.js'
+import { splitBytes } from '../../../base/index.js'
 import { loadProfileFiles } from './profile-files.js'
 
 /**
@@ -81,7 +81,7 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
     (next) => (args) => {
       const request = args.request as { readonly body?: unknown }
       if (!(request.body instanceof Uint8Array)) return next(args)
-      const body = Readable.from(piecesOf(request.body))
+      const body = Readable.from(splitBytes(request.body))
       return next({ ...args, request: Object.assign(Object.create(request) as object, request, { body }) })
     },
     { step: 'deserialize', priority: 'low' },

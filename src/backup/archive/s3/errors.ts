@@ -14,7 +14,7 @@ export const hasStatus = (error: unknown, ...statuses: readonly number[]): boole
  * Turns an error of the SDK into a message for the operator. `permission` names the operation that was tried.
  * `hasChecksum` says that the request had an optional checksum, which some stores reject.
  */
-export const plainError = (url: string, permission: string, cause: unknown, hasChecksum = false): Error => {
+export const explainS3Error = (url: string, permission: string, cause: unknown, hasChecksum = false): Error => {
   const error = cause as ServiceError
   // Google Cloud Storage refuses checksums with 412.
   const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 412, 501) || error.name === 'SignatureDoesNotMatch')

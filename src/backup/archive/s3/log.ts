@@ -11,7 +11,7 @@
 
 import { concatBytes, invariant } from '../../../base/index.js'
 import { PARTS_AT_ONCE } from '../joined-files.js'
-import { partName } from '../names.js'
+import { logPartName } from '../names.js'
 import type { ArchiveWriter } from '../store.js'
 import type { S3Bucket } from './bucket.js'
 
@@ -23,12 +23,12 @@ const QUEUED_MAX = 4096
 export class BucketLog implements ArchiveWriter {
   readonly #bucket: S3Bucket
   readonly #name: string
-  readonly #sweeper: Sweeper
+  readonly #sweeper: LogPartRemover
   #parts: { readonly name: string; readonly bytes: Uint8Array }[] = []
   #sizeBytes = 0
   #isOver = false
 
-  constructor(bucket: S3Bucket, name: string, sweeper: Sweeper) {
+  constructor(bucket: S3Bucket, name: string, sweeper: LogPartRemover) {
     this.#bucket = bucket
     this.#name = name
     this.#sweeper = sweeper
@@ -41,11 +41,11 @@ export class BucketLog implements ArchiveWriter {
       this.#isOver = true
       await this.#replaceParts(this.#name, [bytes])
     } else if (this.#parts.length < PARTS_MAX) {
-      const name = partName(this.#name, this.#sizeBytes, end)
+      const name = logPartName(this.#name, this.#sizeBytes, end)
       await this.#bucket.put(name, bytes)
       this.#parts.push({ name, bytes })
     } else {
-      const name = partName(this.#name, 0, end)
+      const name = logPartName(this.#name, 0, end)
       this.#parts = [{ name, bytes: await this.#replaceParts(name, [bytes]) }]
     }
     this.#sizeBytes = end
@@ -68,7 +68,7 @@ export class BucketLog implements ArchiveWriter {
 }
 
 /** Removes replaced parts in the background, so that appends never wait for deletions. */
-export class Sweeper {
+export class LogPartRemover {
   readonly onFailure: (error: unknown) => void
   readonly #bucket: S3Bucket
   readonly #queue: string[] = []

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { externalDataInterceptor, getHomeDir } from '@smithy/core/config'
-import { fileText } from '../../../base/index.js'
+import { decodeTextFile } from '../../../base/index.js'
 import { readOperatorFile } from '../../../files/index.js'
 
 const FILES = { AWS_CONFIG_FILE: 'config', AWS_SHARED_CREDENTIALS_FILE: 'credentials' }
@@ -15,7 +15,7 @@ export async function loadProfileFiles(): Promise<void> {
   for (const [variable, name] of Object.entries(FILES)) {
     const given = process.env[variable] || `~/.aws/${name}`
     const path = given.startsWith('~/') ? join(getHomeDir(), given.slice(2)) : given
-    const text = await readOperatorFile(path).then(fileText, (error: NodeJS.ErrnoException) => {
+    const text = await readOperatorFile(path).then(decodeTextFile, (error: NodeJS.ErrnoException) => {
       if (error.code === 'EFBIG') throw error
       return ''
     })

@@ -13,7 +13,7 @@ const RECEIPTS: Readonly<Record<string, 'ETag' | 'UploadId'>> = {
 }
 
 /** Installs the check as middleware, so that it also covers the requests that the SDK's uploader makes. */
-export function demandReceipts(client: S3Client): void {
+export function requireWriteConfirmation(client: S3Client): void {
   client.middlewareStack.add(
     (next, { commandName = '' }) =>
       async (args) => {

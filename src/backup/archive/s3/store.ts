@@ -8,7 +8,7 @@ import { isArchiveName } from '../names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
 import type { S3Bucket } from './bucket.js'
 import { hasStatus } from './errors.js'
-import { BucketLog, Sweeper } from './log.js'
+import { BucketLog, LogPartRemover } from './log.js'
 
 /** Size and age at which the next log starts. A log is in memory until then. */
 const LOG_BYTES_MAX = 1024 * 1024
@@ -47,7 +47,7 @@ export class S3Store implements ArchiveStore {
   readonly #temporary: string
   readonly #memoryBytesMax: number
   readonly #joined: JoinedFiles
-  readonly #sweeper: Sweeper
+  readonly #sweeper: LogPartRemover
   /** Name of the newest log, which may exist only in parts. */
   #created = ''
   #files = 0
@@ -61,7 +61,9 @@ export class S3Store implements ArchiveStore {
     this.location = bucket.url
     this.#memoryBytesMax = memoryBytesMax
     this.logAgeMaxMs = isWriter ? LOG_AGE_MAX_MS : ANY_LOG_AGE_MAX_MS
-    this.#sweeper = new Sweeper(bucket, (error) => logger.warn('backup: cannot tidy up', { place: bucket.url, error }))
+    this.#sweeper = new LogPartRemover(bucket, (error) =>
+      logger.warn('backup: cannot tidy up', { place: bucket.url, error }),
+    )
     this.#joined = new JoinedFiles({
       location: bucket.url,
       list: async () => (await bucket.list()).filter(({ name }) => isArchiveName(name)),

@@ -12,7 +12,7 @@ import { KeyValueView, type etcdserverpb, encodeKeyValue, encodeTombstone } from
 const CANDIDATES_MAX = 4
 
 /** Returns the chunk with `valueOf(size)` in place of each value that is not empty. */
-export function chunkOf(hint: Uint8Array, valueOf: (sizeBytes: number) => Uint8Array): Uint8Array {
+export function chunkFromHint(hint: Uint8Array, valueOf: (sizeBytes: number) => Uint8Array): Uint8Array {
   const builder = new ChunkBuilder()
   const revision = new ChunkHint().load(hint)
   const keyValue = (): Uint8Array => {
@@ -50,7 +50,7 @@ export class ChunkRepairs {
    * returns the repaired chunk, or undefined if no candidate gives the right checksum.
    */
   add(hint: Uint8Array, corrupt: Uint8Array, isOriginal: (chunk: Uint8Array) => boolean): () => Uint8Array | undefined {
-    const view = new ChunkView(chunkOf(hint, (sizeBytes) => new Uint8Array(sizeBytes)))
+    const view = new ChunkView(chunkFromHint(hint, (sizeBytes) => new Uint8Array(sizeBytes)))
     const chunk = view.bytes
     const kv = new KeyValueView()
     const slots: Slot[] = []

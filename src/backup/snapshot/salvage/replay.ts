@@ -8,16 +8,16 @@ import {
   FINISHED_COMPACT_KEY,
   SCHEDULED_COMPACT_KEY,
   type Store,
-  finish,
+  runStepsToEnd,
   nextKey,
   rangeEnd,
 } from '../../../core/mvcc/index.js'
 import { etcdserverpb, type raftpb } from '../../../proto/index.js'
 import { offlineLoadOptions } from '../verify.js'
-import { partsOf } from './requests.js'
+import { loggedOperationsOf } from './requests.js'
 import type { SalvagedRows } from './salvaged-rows.js'
 
-export interface Replayed {
+export interface SalvageReplayResult {
   /** Store for lookups in the newest state. */
   readonly store: Pick<Store, 'lookup' | 'revision' | 'compactRevision'>
   /** Entries with requests that were not applied. */
@@ -34,7 +34,7 @@ export async function replay(
   rows: SalvagedRows,
   log: RecoveredLog<raftpb.Entry> | undefined,
   clock: Clock,
-): Promise<Replayed> {
+): Promise<SalvageReplayResult> {
   const state = await loadIdle(rows, clock)
   const { store, membership } = state
   const resumeCompactions = store.pinHistory(-Infinity)
@@ -54,13 +54,14 @@ export async function replay(
   )
   const comparesLost = ({ target, key, rangeEnd: end }: etcdserverpb.Compare): boolean =>
     target === etcdserverpb.CompareTarget.VALUE &&
-    finish(store.view().everyValueSteps(keyOf(key), rangeEnd(end) ?? nextKey(keyOf(key)), (kv) => !rows.isLost(kv))) ===
-      false
+    runStepsToEnd(
+      store.view().everyValueSteps(keyOf(key), rangeEnd(end) ?? nextKey(keyOf(key)), (kv) => !rows.isLost(kv)),
+    ) === false
   const obstacleTo = (entry: raftpb.Entry): string | undefined => {
     // With a single voter, every written entry is committed, even if the stored commit index is still behind.
     const isCommitted = entry.index <= log!.hardState.commit || confStateOf(membership).voters.length === 1
     if (!isCommitted) return 'is not known to be committed'
-    return partsOf(entry)?.compares.some(comparesLost) === true ? 'compares a lost value' : undefined
+    return loggedOperationsOf(entry)?.compares.some(comparesLost) === true ? 'compares a lost value' : undefined
   }
   let unapplied: raftpb.Entry[] = []
   try {
@@ -71,7 +72,7 @@ export async function replay(
         machine.applyAll([entry])
         continue
       }
-      unapplied = log!.entries.filter((later) => later.index >= entry.index && partsOf(later) !== undefined)
+      unapplied = log!.entries.filter((later) => later.index >= entry.index && loggedOperationsOf(later) !== undefined)
       if (unapplied.length > 0)
         doubts.add(`entry ${entry.index} of the log ${obstacle}: it and all later ones are left out`)
       break

@@ -1,18 +1,18 @@
 // Extracts the compares, puts and deletes of a logged request, from all branches of its transactions.
 
-import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../../proto/index.js'
+import { decodeLogEntryRequest, type etcdserverpb, isLegacyRequest, raftpb } from '../../../proto/index.js'
 
-export interface RequestParts {
+export interface LoggedOperations {
   readonly compares: etcdserverpb.Compare[]
   readonly puts: etcdserverpb.PutRequest[]
   readonly deletes: etcdserverpb.DeleteRangeRequest[]
 }
 
 /** Returns undefined for an entry that holds no request. */
-export function partsOf({ type, data }: raftpb.Entry): RequestParts | undefined {
+export function loggedOperationsOf({ type, data }: raftpb.Entry): LoggedOperations | undefined {
   if (type !== raftpb.EntryType.EntryNormal || data.length === 0 || isLegacyRequest(data)) return undefined
-  const request = decodeLogged(data)
-  const parts: RequestParts = { compares: [], puts: [], deletes: [] }
+  const request = decodeLogEntryRequest(data)
+  const parts: LoggedOperations = { compares: [], puts: [], deletes: [] }
   const add = ({ requestPut, requestDeleteRange, requestTxn }: Operation): void => {
     if (requestPut !== undefined) parts.puts.push(requestPut)
     if (requestDeleteRange !== undefined) parts.deletes.push(requestDeleteRange)

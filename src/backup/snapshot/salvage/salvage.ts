@@ -18,12 +18,12 @@ import {
   type RecoveredLog,
   STORE_DIRECTORIES,
 } from '../../../env/index.js'
-import { asCompleted, databaseBuckets, receivedPointOf } from '../../../member/index.js'
-import { mainOf, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
+import { asCompletedStore, databaseBuckets, receivedPointOf } from '../../../member/index.js'
+import { readMainRevision, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
 import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.js'
 import {
   type LeafRow,
-  JournalMissing,
+  LevelLogMissing,
   SalvagedStore,
   openLevelCopy,
   encodeRevisionKey,
@@ -35,9 +35,9 @@ import {
   storeMismatch,
   visitEntries,
 } from '../../../storage/index.js'
-import { partsOfFile, outputSnapshot } from '../save.js'
-import { type Replayed, replay } from './replay.js'
-import { partsOf } from './requests.js'
+import { asSnapshotStream, outputSnapshot } from '../save.js'
+import { type SalvageReplayResult, replay } from './replay.js'
+import { loggedOperationsOf } from './requests.js'
 import { type Corruption, SalvagedRows } from './salvaged-rows.js'
 
 export interface SalvageOptions {
@@ -62,7 +62,7 @@ export type SalvageFinding =
   /** An entry that was left out may have changed this key, or the range up to `end`. */
   | { readonly kind: 'unapplied'; readonly index: Index; readonly key: Key; readonly end: Key | undefined }
 
-export interface Salvaged {
+export interface SalvageResult {
   readonly revision: number
   readonly sizeBytes: number
   /** Number of findings of each kind. */
@@ -83,7 +83,7 @@ const NO_POINT: AppliedPoint = { index: NO_INDEX, term: NO_TERM }
 const ANY_KEY = 'any key may be missing or have an older value, and deleted keys may be back'
 
 /** @throws KeyRefused, OriginMismatch, FileLocked while the member runs, Error if nothing is readable */
-export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged> {
+export async function salvageDataDir(options: SalvageOptions): Promise<SalvageResult> {
   const { dataDir, walDir, keys } = options
   const memberDir = memberDirIn(dataDir)
   const keyring = await Keyring.read(options.fs, memberDir, keys)
@@ -103,7 +103,11 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
     const buckets = databaseBuckets(state.rows).map((bucket) =>
       bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
     )
-    const { sizeBytes } = await outputSnapshot(options.fs, options.path, partsOfFile(await planSnapshotFile(buckets)))
+    const { sizeBytes } = await outputSnapshot(
+      options.fs,
+      options.path,
+      asSnapshotStream(await planSnapshotFile(buckets)),
+    )
     return { revision: replayed.store.revision, sizeBytes, ...counts, doubts: [...state.doubts, ...replayed.doubts] }
   } finally {
     for (const store of stores) await store.close()
@@ -118,7 +122,7 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
 async function openStore(options: SalvageOptions, directory: string): Promise<SalvagedStore> {
   const { fs, clock, dataDir, walDir, openCatalogue } = options
   const store = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue })
-  if (!(store.others instanceof JournalMissing)) return store
+  if (!(store.others instanceof LevelLogMissing)) return store
   const tables = await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue: openLevelCopy })
   let isContinued = false
   try {
@@ -135,7 +139,7 @@ async function openStore(options: SalvageOptions, directory: string): Promise<Sa
 async function bestState(
   options: SalvageOptions,
   stores: readonly SalvagedStore[],
-): Promise<{ state: State; replayed: Replayed }> {
+): Promise<{ state: State; replayed: SalvageReplayResult }> {
   const { fs, clock, dataDir, walDir } = options
   const withReplay = async (state: State) => ({ state, replayed: await replay(state.rows, state.log, clock) })
   const snapDir = snapDirIn(memberDirIn(dataDir))
@@ -169,7 +173,7 @@ async function bestState(
 
 async function lastRevisionIn(rows: SalvagedRows): Promise<number> {
   let last = 0
-  for await (const slice of scanRevisions(rows)) for (const { key } of slice) last = mainOf(key, 0)
+  for await (const slice of scanRevisions(rows)) for (const { key } of slice) last = readMainRevision(key, 0)
   return last
 }
 
@@ -177,7 +181,7 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
   const { others } = store
   const rows = new SalvagedRows()
   const corruptions = await rows.takeRevisions(store.rows(), (visit) =>
-    visitEntries(fs, walDir, (entry) => partsOf(entry)?.puts.forEach(visit)),
+    visitEntries(fs, walDir, (entry) => loggedOperationsOf(entry)?.puts.forEach(visit)),
   )
   if (others instanceof Error) {
     const doubts = [
@@ -188,7 +192,7 @@ async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: Salvage
   const doubts = corruptions.some(({ kind }) => kind === 'unknown')
     ? [`records are lost together with their index, so their keys are unknown: ${ANY_KEY}`]
     : []
-  await rows.takeOthers(receivedPointOf(others) === undefined ? others : asCompleted(others))
+  await rows.takeOthers(receivedPointOf(others) === undefined ? others : asCompletedStore(others))
   const point = pointOf(others)
   const { log, corruption } = await salvageLog(fs, walDir, snapDirIn(memberDirIn(dataDir)), point.index)
   const isContinued = log !== undefined && continues(log, point)
@@ -211,9 +215,9 @@ function continues({ snapshot, entries }: RecoveredLog<raftpb.Entry>, point: App
 
 async function listLosses(
   { rows, corruptions }: State,
-  { store, unapplied }: Replayed,
+  { store, unapplied }: SalvageReplayResult,
   report: (finding: SalvageFinding) => void,
-): Promise<Pick<Salvaged, 'lost' | 'history'>> {
+): Promise<Pick<SalvageResult, 'lost' | 'history'>> {
   const counts = { lost: 0, history: 0 }
   let last: Corruption | undefined
   for (const one of corruptions) {
@@ -225,7 +229,7 @@ async function listLosses(
   let expected = Math.max(store.compactRevision, 1) + 1
   for await (const slice of scanRevisions(rows)) {
     for (const row of slice) {
-      const revision = mainOf(row.key, 0)
+      const revision = readMainRevision(row.key, 0)
       if (hasUnknown && revision > expected) report({ kind: 'missing', from: expected, to: revision - 1 })
       expected = Math.max(expected, revision + 1)
       if (!rows.isLost(row.value)) continue
@@ -235,7 +239,7 @@ async function listLosses(
     }
   }
   for (const entry of unapplied) {
-    const { puts, deletes } = partsOf(entry)!
+    const { puts, deletes } = loggedOperationsOf(entry)!
     for (const { key, rangeEnd } of [...puts.map(({ key }) => ({ key, rangeEnd: undefined })), ...deletes]) {
       const end = rangeEnd === undefined || rangeEnd.length === 0 ? undefined : keyOf(rangeEnd)
       report({ kind: 'unapplied', index: entry.index, key: keyOf(key), end })
@@ -245,13 +249,13 @@ async function listLosses(
 }
 
 /** If this put is its key's newest change, returns the row key of a tombstone at the same revision. */
-function tombstoneKeyFor({ key, value }: LeafRow, store: Replayed['store']): Uint8Array | undefined {
+function tombstoneKeyFor({ key, value }: LeafRow, store: SalvageReplayResult['store']): Uint8Array | undefined {
   const newest = store.lookup(keyOfKeyValue(value))
   const isNewest = newest !== undefined && Buffer.compare(encodeRevisionKey(newest.mod, newest.sub, false), key) === 0
   return isNewest ? encodeRevisionKey(newest.mod, newest.sub, true) : undefined
 }
 
-const withoutLost = (rows: SalvagedRows, { store }: Replayed): DatabaseBucket => ({
+const withoutLost = (rows: SalvagedRows, { store }: SalvageReplayResult): DatabaseBucket => ({
   name: 'key',
   rows: async function* () {
     for await (const slice of scanRevisions(rows)) {

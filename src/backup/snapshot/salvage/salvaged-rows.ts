@@ -15,7 +15,7 @@ import {
 import { ChunkView, isDeadRowKey, hintOf } from '../../../core/mvcc/index.js'
 import { type etcdserverpb, valueOf } from '../../../proto/index.js'
 import type { FoundRow } from '../../../storage/index.js'
-import { ChunkRepairs, chunkOf } from './chunk-repair.js'
+import { ChunkRepairs, chunkFromHint } from './chunk-repair.js'
 
 const SLICE_BYTES = 1024 * 1024
 const MARK_BYTES = 16
@@ -142,7 +142,7 @@ export class SalvagedRows implements Backend {
   async close(): Promise<void> {}
 
   #marked(hint: Uint8Array): Read {
-    return () => chunkOf(hint, () => this.#mark)
+    return () => chunkFromHint(hint, () => this.#mark)
   }
 }
 

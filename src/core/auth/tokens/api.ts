@@ -7,13 +7,13 @@
 import type { ClientError } from '../../../proto/index.js'
 
 /** The user of a token, and the auth revision for checking its requests. */
-export interface Checked {
+export interface TokenIdentity {
   readonly name: string
   readonly authRevision: number
 }
 
 /** An applied `Authenticate` entry. */
-export interface Grant {
+export interface TokenGrant {
   readonly user: string
   /** Auth revision when the entry was applied. */
   readonly authRevision: number
@@ -23,15 +23,15 @@ export interface Grant {
   readonly index: number
 }
 
-export interface TokenKeeper {
+export interface AuthTokenProvider {
   /**
    * Returns the part of a token that goes through the log, so that all members agree on it. Empty when there is none.
    */
   prefix(): string
   /** Called on every member when it applies the entry, before `applied` is called with its index. */
-  assign(grant: Grant): void
+  assign(grant: TokenGrant): void
   /** Returns the token of an assigned grant, or an error for the client. */
-  issue(grant: Grant): Promise<string | ClientError>
+  issue(grant: TokenGrant): Promise<string | ClientError>
   /** Reports that the state machine has reached `index`. Calls may skip indexes. */
   applied(index: number): void
   /**
@@ -39,7 +39,7 @@ export interface TokenKeeper {
    * Returns a promise only for a new token: a simple one whose entry is not applied here yet, or a JWT at its first
    * use. The wait ends with undefined when `gaveUp` aborts; callers that may leave must pass it.
    */
-  check(token: string, gaveUp?: AbortSignal): Checked | undefined | Promise<Checked | undefined>
+  check(token: string, gaveUp?: AbortSignal): TokenIdentity | undefined | Promise<TokenIdentity | undefined>
   /** Called when a user was deleted or has a new password. */
   forgetUser(name: string): void
   /** Called when authentication was disabled. */

@@ -1,17 +1,17 @@
 // Requests that wait until the state machine has applied an index.
 
-import { WAITING_CALL_BYTES, type WaitingRoom } from '../../../env/index.js'
+import { WAITING_CALL_BYTES, type WaitingCallMemory } from '../../../env/index.js'
 
 /** Ends a wait. `isApplied` is false if the caller gave up, or `close` was called. */
 type Settle = (isApplied: boolean) => void
 
 export class IndexWaits {
-  readonly #room: WaitingRoom
+  readonly #room: WaitingCallMemory
   /** The waiters, by the index that they wait for. All of these indexes are above the applied one. */
   readonly #waits = new Map<number, Set<Settle>>()
   #appliedIndex = 0
 
-  constructor(room: WaitingRoom) {
+  constructor(room: WaitingCallMemory) {
     this.#room = room
   }
 

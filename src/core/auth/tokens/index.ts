@@ -1,4 +1,10 @@
-export { type Checked, type Grant, type PasswordHasher, PasswordRefused, type TokenKeeper } from './api.js'
+export {
+  type TokenIdentity,
+  type TokenGrant,
+  type PasswordHasher,
+  PasswordRefused,
+  type AuthTokenProvider,
+} from './api.js'
 export { type JwtOptions, openJwtTokens } from './jwt-tokens.js'
 export { noTokens } from './no-tokens.js'
 export { SimpleTokens } from './simple-tokens.js'

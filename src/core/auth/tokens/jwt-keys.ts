@@ -1,7 +1,7 @@
 // Parses the keys of signed tokens, with the error texts of Go's JWT library.
 
 import { type KeyObject, createPrivateKey, createPublicKey, createSecretKey } from 'node:crypto'
-import { type PemBlock, pemCause, pemText, readPem } from '../../../base/index.js'
+import { type PemBlock, pemFailureHint, encodePem, readPem } from '../../../base/index.js'
 
 type Family = 'RSA' | 'ECDSA' | 'Ed25519' | 'HMAC'
 
@@ -87,7 +87,7 @@ function publicKey(family: Asymmetric, file: Uint8Array): KeyObject {
   const key =
     attempt(() => createPublicKey({ key: der, format: 'der', type: 'spki' })) ??
     (family === 'RSA' ? attempt(() => createPublicKey({ key: der, format: 'der', type: 'pkcs1' })) : undefined) ??
-    (type === 'CERTIFICATE' && family !== 'Ed25519' ? attempt(() => createPublicKey(pemText([block]))) : undefined)
+    (type === 'CERTIFICATE' && family !== 'Ed25519' ? attempt(() => createPublicKey(encodePem([block]))) : undefined)
   if (key === undefined) throw new UnusableKeys('x509: failed to parse public key')
   if (key.asymmetricKeyType !== KEY_TYPES[family]) throw new UnusableKeys(`key is not a valid ${family} public key`)
   return key
@@ -97,7 +97,7 @@ function publicKey(family: Asymmetric, file: Uint8Array): KeyObject {
 function firstBlock(file: Uint8Array): PemBlock {
   const pem = readPem(file)
   const [block] = pem.blocks
-  if (block === undefined || block.isEncrypted) throw new UnusableKeys(NOT_PEM + pemCause(pem))
+  if (block === undefined || block.isEncrypted) throw new UnusableKeys(NOT_PEM + pemFailureHint(pem))
   return block
 }
 

@@ -3,13 +3,13 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import type { LogFields } from '../../../env/index.js'
 import { errors } from '../../../proto/index.js'
-import type { Grant, TokenKeeper } from './api.js'
+import type { TokenGrant, AuthTokenProvider } from './api.js'
 import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.js'
-import { REMEMBERED_TOKENS_MAX, RememberedTokens } from './remembered-tokens.js'
+import { CACHED_TOKENS_MAX, VerifiedTokenCache } from './remembered-tokens.js'
 import { HandClock } from '#support/env.js'
 import { matches, rejects } from '#support/match.js'
 
-const GRANT: Grant = { user: 'ann', authRevision: 7, prefix: '', index: 3 }
+const GRANT: TokenGrant = { user: 'ann', authRevision: 7, prefix: '', index: 3 }
 
 const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 })
 const curve = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve })
@@ -54,7 +54,7 @@ const setUp = (t: { teardown(close: () => void): void }) => {
     if (text === undefined) throw new Error(`open ${path}: no such file or directory`)
     return Buffer.from(text)
   }
-  const open = async (options: Partial<JwtOptions>): Promise<TokenKeeper> => {
+  const open = async (options: Partial<JwtOptions>): Promise<AuthTokenProvider> => {
     const full = { signMethod: 'RS256', publicKeyFile: '', privateKeyFile: '', ttlMs: 300_000, ...options }
     const tokens = await openJwtTokens(full, { clock, logger: { info: log, warn: log, error: log }, readFile })
     t.teardown(() => tokens.close())
@@ -63,7 +63,7 @@ const setUp = (t: { teardown(close: () => void): void }) => {
   return { clock, files, lines, open }
 }
 
-const issued = async (tokens: TokenKeeper, grant = GRANT): Promise<string> => {
+const issued = async (tokens: AuthTokenProvider, grant = GRANT): Promise<string> => {
   const token = await tokens.issue(grant)
   if (typeof token !== 'string') throw new Error(token.message)
   return token
@@ -285,13 +285,13 @@ t.test('refuses corrupt keys and tokens without a crash', async (t) => {
 })
 
 t.test('limits the cache of verified tokens', async (t) => {
-  const remembered = new RememberedTokens()
+  const remembered = new VerifiedTokenCache()
   const checked = { name: 'u', authRevision: 1 }
-  for (let i = 0; i <= REMEMBERED_TOKENS_MAX; i++) remembered.add(`t${i}`, checked, 10)
+  for (let i = 0; i <= CACHED_TOKENS_MAX; i++) remembered.add(`t${i}`, checked, 10)
   remembered.add('x'.repeat(5000), checked, 10)
-  t.equal(remembered.size, REMEMBERED_TOKENS_MAX)
+  t.equal(remembered.size, CACHED_TOKENS_MAX)
   t.equal(remembered.find('t0', 5), undefined)
   t.equal(remembered.find('t1', 5), checked)
   t.equal(remembered.find('t1', 10), undefined)
-  t.equal(remembered.size, REMEMBERED_TOKENS_MAX - 1)
+  t.equal(remembered.size, CACHED_TOKENS_MAX - 1)
 })

@@ -3,9 +3,9 @@
 import { TextMap, readPem, warnOfPem } from '../../../base/index.js'
 import type { Clock, Logger, Timer } from '../../../env/index.js'
 import { type ClientError, errors } from '../../../proto/index.js'
-import type { Checked, Grant, TokenKeeper } from './api.js'
+import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.js'
 import { type JwtKeys, isSignMethod, jwtKeys, usesPem } from './jwt-keys.js'
-import { RememberedTokens } from './remembered-tokens.js'
+import { VerifiedTokenCache } from './remembered-tokens.js'
 
 export interface JwtOptions {
   /** Value of `alg` in a token. */
@@ -17,7 +17,7 @@ export interface JwtOptions {
   readonly ttlMs: number
 }
 
-export interface JwtSeams {
+export interface JwtTokensParts {
   readonly clock: Pick<Clock, 'wallMs' | 'every'>
   readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
   readonly readFile: (path: string) => Promise<Uint8Array>
@@ -37,7 +37,7 @@ interface KeyFiles {
  * Reads the keys and watches their files.
  * @throws Error with etcd's text when the options cannot work.
  */
-export async function openJwtTokens(options: JwtOptions, seams: JwtSeams): Promise<TokenKeeper> {
+export async function openJwtTokens(options: JwtOptions, seams: JwtTokensParts): Promise<AuthTokenProvider> {
   try {
     const files = await readOptions(options, seams)
     const keys = keysOf(files, options, seams)
@@ -49,7 +49,7 @@ export async function openJwtTokens(options: JwtOptions, seams: JwtSeams): Promi
   }
 }
 
-async function readOptions(options: JwtOptions, seams: JwtSeams): Promise<KeyFiles> {
+async function readOptions(options: JwtOptions, seams: JwtTokensParts): Promise<KeyFiles> {
   try {
     const files = await readKeyFiles(options, seams)
     if (isSignMethod(options.signMethod)) return files
@@ -60,22 +60,22 @@ async function readOptions(options: JwtOptions, seams: JwtSeams): Promise<KeyFil
   }
 }
 
-class JwtTokens implements TokenKeeper {
+class JwtTokens implements AuthTokenProvider {
   readonly #options: JwtOptions
-  readonly #seams: JwtSeams
+  readonly #seams: JwtTokensParts
   readonly #jose: Jose
   readonly #timer: Timer
   #files: KeyFiles
   /** The current keys. Replacing them also clears `#remembered`, so that tokens of an old key are verified again. */
   #keys: JwtKeys
-  #remembered = new RememberedTokens()
+  #remembered = new VerifiedTokenCache()
   /** Tokens being verified for the first time; concurrent calls share the result. */
-  readonly #checks = new TextMap<string, Promise<Checked | undefined>>()
+  readonly #checks = new TextMap<string, Promise<TokenIdentity | undefined>>()
   #isReading = false
   /** Result of the last attempt to read the files, to log each problem once. */
   #problem = ''
 
-  constructor(options: JwtOptions, seams: JwtSeams, jose: Jose, files: KeyFiles, keys: JwtKeys) {
+  constructor(options: JwtOptions, seams: JwtTokensParts, jose: Jose, files: KeyFiles, keys: JwtKeys) {
     this.#options = options
     this.#seams = seams
     this.#jose = jose
@@ -92,7 +92,7 @@ class JwtTokens implements TokenKeeper {
     // Other members need no knowledge of a signed token.
   }
 
-  async issue({ user, authRevision }: Grant): Promise<string | ClientError> {
+  async issue({ user, authRevision }: TokenGrant): Promise<string | ClientError> {
     const { signing } = this.#keys
     if (signing === undefined) return errors.tokenVerifyOnly
     const { signMethod, ttlMs } = this.#options
@@ -112,7 +112,7 @@ class JwtTokens implements TokenKeeper {
     // A signed token is verified without the log, so no request waits for an applied index.
   }
 
-  check(token: string): Checked | undefined | Promise<Checked | undefined> {
+  check(token: string): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
     const remembered = this.#remembered.find(token, this.#seams.clock.wallMs())
     if (remembered !== undefined) return remembered
     const running = this.#checks.get(token)
@@ -134,7 +134,7 @@ class JwtTokens implements TokenKeeper {
     this.#timer.cancel()
   }
 
-  async #verify(token: string): Promise<Checked | undefined> {
+  async #verify(token: string): Promise<TokenIdentity | undefined> {
     const remembered = this.#remembered
     try {
       const { payload } = await this.#jose.jwtVerify(token, this.#keys.verifying, {
@@ -166,7 +166,7 @@ class JwtTokens implements TokenKeeper {
       if (isEqual(files, this.#files)) return
       this.#files = files
       this.#keys = keysOf(files, this.#options, this.#seams)
-      this.#remembered = new RememberedTokens()
+      this.#remembered = new VerifiedTokenCache()
       this.#checks.clear()
       logger.info('loaded changed keys of JWT tokens')
     } catch (error) {
@@ -180,13 +180,13 @@ class JwtTokens implements TokenKeeper {
   }
 }
 
-async function readKeyFiles(options: JwtOptions, { readFile }: JwtSeams): Promise<KeyFiles> {
+async function readKeyFiles(options: JwtOptions, { readFile }: JwtTokensParts): Promise<KeyFiles> {
   const read = async (path: string): Promise<Uint8Array> => (path === '' ? new Uint8Array(0) : readFile(path))
   const publicFile = await read(options.publicKeyFile)
   return { publicFile, privateFile: await read(options.privateKeyFile) }
 }
 
-function keysOf({ privateFile, publicFile }: KeyFiles, options: JwtOptions, { logger }: JwtSeams): JwtKeys {
+function keysOf({ privateFile, publicFile }: KeyFiles, options: JwtOptions, { logger }: JwtTokensParts): JwtKeys {
   if (usesPem(options.signMethod)) {
     warnOfPem(logger, options.privateKeyFile, privateFile, readPem(privateFile))
     warnOfPem(logger, options.publicKeyFile, publicFile, readPem(publicFile))

@@ -1,9 +1,9 @@
 // `--auth-token=` without a type: no tokens are issued, and only certificates identify users.
 
 import { errors } from '../../../proto/index.js'
-import type { TokenKeeper } from './api.js'
+import type { AuthTokenProvider } from './api.js'
 
-export const noTokens: TokenKeeper = {
+export const noTokens: AuthTokenProvider = {
   prefix: () => '',
   assign: () => undefined,
   issue: () => Promise.resolve(errors.authFailed),

@@ -1,18 +1,18 @@
 // Cache of tokens with a verified signature.
 
-import type { Checked } from './api.js'
+import type { TokenIdentity } from './api.js'
 
 /** Capacity of the cache. When it is full, the oldest token is evicted, and verified again at its next use. */
-export const REMEMBERED_TOKENS_MAX = 10_000
-/** Longer tokens are verified each time: together with `REMEMBERED_TOKENS_MAX` this limits the memory. */
+export const CACHED_TOKENS_MAX = 10_000
+/** Longer tokens are verified each time: together with `CACHED_TOKENS_MAX` this limits the memory. */
 const REMEMBERED_TOKEN_CHARS_MAX = 4_096
 
 interface Remembered {
-  readonly checked: Checked
+  readonly checked: TokenIdentity
   readonly endsMs: number
 }
 
-export class RememberedTokens {
+export class VerifiedTokenCache {
   readonly #tokens = new Map<string, Remembered>()
 
   get size(): number {
@@ -20,9 +20,9 @@ export class RememberedTokens {
   }
 
   /** Caches a verified token until `endsMs`, its expiry in wall-clock time. */
-  add(token: string, checked: Checked, endsMs: number): void {
+  add(token: string, checked: TokenIdentity, endsMs: number): void {
     if (token.length > REMEMBERED_TOKEN_CHARS_MAX) return
-    if (this.#tokens.size >= REMEMBERED_TOKENS_MAX && !this.#tokens.has(token)) {
+    if (this.#tokens.size >= CACHED_TOKENS_MAX && !this.#tokens.has(token)) {
       for (const oldest of this.#tokens.keys()) {
         this.#tokens.delete(oldest)
         break
@@ -31,7 +31,7 @@ export class RememberedTokens {
     this.#tokens.set(token, { checked, endsMs })
   }
 
-  find(token: string, nowMs: number): Checked | undefined {
+  find(token: string, nowMs: number): TokenIdentity | undefined {
     const found = this.#tokens.get(token)
     if (found === undefined) return undefined
     if (nowMs < found.endsMs) return found.checked

@@ -1,7 +1,7 @@
 import t from 'tap'
-import { WAITING_CALL_BYTES, WaitingRoom } from '../../../env/index.js'
+import { WAITING_CALL_BYTES, WaitingCallMemory } from '../../../env/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import type { Checked } from './api.js'
+import type { TokenIdentity } from './api.js'
 import { SimpleTokens, type SimpleTokensOptions } from './simple-tokens.js'
 import { HandClock } from '#support/env.js'
 
@@ -126,7 +126,7 @@ t.test('a token is valid with the index before its entry too, as etcd makes it',
 })
 
 t.test('any number of requests wait for their tokens', async (t) => {
-  const room = new WaitingRoom()
+  const room = new WaitingCallMemory()
   const { tokens } = setUp({ room })
   const waits = Array.from({ length: 11_000 }, async () => tokens.check('a.7'))
   tokens.assign({ user: 'u', authRevision: 5, prefix: 'a', index: 7 })
@@ -135,7 +135,7 @@ t.test('any number of requests wait for their tokens', async (t) => {
 })
 
 t.test('limits waits by their memory', async (t) => {
-  const room = new WaitingRoom()
+  const room = new WaitingCallMemory()
   room.hasRoom = () => room.heldBytes < 2 * WAITING_CALL_BYTES
   const { tokens } = setUp({ room })
   const waits = [tokens.check('a.3'), tokens.check('b.1')]
@@ -182,7 +182,7 @@ t.test('agrees with a plain list over random histories', async (t) => {
       } else if (draw < 85 && given.length > 0) {
         const token = given[random.below(given.length)]!
         const known = model.find((entry) => entry.token === token && clock.monotonicMs() - entry.usedMs <= 10_000)
-        const expected: Checked | undefined = known && { name: known.user, authRevision: authStore.revision }
+        const expected: TokenIdentity | undefined = known && { name: known.user, authRevision: authStore.revision }
         if (known !== undefined) known.usedMs = clock.monotonicMs()
         if (!t.same(tokens.check(token), expected, `seed ${seed}, step ${step}`)) return
       } else if (draw < 90) {

@@ -5,8 +5,8 @@
 // are accepted.
 
 import { TextMap } from '../../../base/index.js'
-import { type Clock, type Random, WaitingRoom } from '../../../env/index.js'
-import type { Checked, Grant, TokenKeeper } from './api.js'
+import { type Clock, type Random, WaitingCallMemory } from '../../../env/index.js'
+import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.js'
 import { IndexWaits } from './index-waits.js'
 
 export interface SimpleTokensOptions {
@@ -19,7 +19,7 @@ export interface SimpleTokensOptions {
   /** Default: `SIMPLE_TOKENS_MAX`. */
   readonly tokensMax?: number
   /** Limits the memory of requests that wait until the login entry of their token is applied. */
-  readonly room?: WaitingRoom
+  readonly room?: WaitingCallMemory
 }
 
 /** Maximum number of tokens. Beyond it, roughly the least recently used one is evicted. */
@@ -37,7 +37,7 @@ const LOOKS = 4
 /** Shared by all tokens of a user, so that all of them can be revoked in one step. */
 interface Owner {
   /** Cached result of `check` for this user's tokens. It is replaced when the auth revision changes. */
-  checked: Checked
+  checked: TokenIdentity
   isForgotten: boolean
   tokens: number
 }
@@ -49,7 +49,7 @@ interface Entry {
   placedMs: number
 }
 
-export class SimpleTokens implements TokenKeeper {
+export class SimpleTokens implements AuthTokenProvider {
   readonly #options: SimpleTokensOptions
   readonly #ttlMs: number
   readonly #tokensMax: number
@@ -65,7 +65,7 @@ export class SimpleTokens implements TokenKeeper {
     this.#options = options
     this.#ttlMs = (options.ttlSeconds === 0 ? TTL_DEFAULT_SECONDS : options.ttlSeconds) * 1000
     this.#tokensMax = options.tokensMax ?? SIMPLE_TOKENS_MAX
-    this.#waits = new IndexWaits(options.room ?? new WaitingRoom())
+    this.#waits = new IndexWaits(options.room ?? new WaitingCallMemory())
   }
 
   /** Number of tokens in memory, including expired ones. */
@@ -79,7 +79,7 @@ export class SimpleTokens implements TokenKeeper {
     return prefix
   }
 
-  assign(grant: Grant): void {
+  assign(grant: TokenGrant): void {
     const nowMs = this.#options.clock.monotonicMs()
     this.#makeRoom(nowMs)
     const token = tokenText(grant)
@@ -89,7 +89,7 @@ export class SimpleTokens implements TokenKeeper {
     this.#entries.set(token, { owner, usedMs: nowMs, placedMs: nowMs })
   }
 
-  issue(grant: Grant): Promise<string> {
+  issue(grant: TokenGrant): Promise<string> {
     return Promise.resolve(tokenText(grant))
   }
 
@@ -97,7 +97,7 @@ export class SimpleTokens implements TokenKeeper {
     this.#waits.applied(index)
   }
 
-  check(token: string, gaveUp?: AbortSignal): Checked | undefined | Promise<Checked | undefined> {
+  check(token: string, gaveUp?: AbortSignal): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
     const entry = this.#entries.get(token)
     if (entry !== undefined) return this.#use(entry)
     const index = indexOf(token)
@@ -124,7 +124,7 @@ export class SimpleTokens implements TokenKeeper {
     this.forgetAll()
   }
 
-  #use(entry: Entry): Checked | undefined {
+  #use(entry: Entry): TokenIdentity | undefined {
     const { owner } = entry
     const nowMs = this.#options.clock.monotonicMs()
     if (owner.isForgotten || nowMs - entry.usedMs > this.#ttlMs) return undefined
@@ -151,7 +151,7 @@ export class SimpleTokens implements TokenKeeper {
   /**
    * Waits until the token's login is applied here, and checks again. The login is at `index`, or for etcd at the next.
    */
-  async #checkLater(token: string, index: number, gaveUp: AbortSignal | undefined): Promise<Checked | undefined> {
+  async #checkLater(token: string, index: number, gaveUp: AbortSignal | undefined): Promise<TokenIdentity | undefined> {
     for (const place of [index, index + 1]) {
       if (place > this.#waits.appliedIndex && !(await this.#waits.wait(place, gaveUp))) return undefined
       const entry = this.#entries.get(token) ?? this.#rename(token, index)
@@ -204,7 +204,7 @@ export class SimpleTokens implements TokenKeeper {
   }
 }
 
-const tokenText = ({ prefix, index }: Pick<Grant, 'prefix' | 'index'>): string => `${prefix}.${index}`
+const tokenText = ({ prefix, index }: Pick<TokenGrant, 'prefix' | 'index'>): string => `${prefix}.${index}`
 
 const UINT64_MAX = 2n ** 64n - 1n
 

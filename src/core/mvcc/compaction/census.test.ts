@@ -4,8 +4,8 @@ import { KeyIndex } from '../keys/key-index.js'
 import { ChunkBuilder } from '../log/chunk.js'
 import { Chunk } from '../log/chunk-directory.js'
 import { RevisionLog } from '../log/revision-log.js'
-import { finish } from '../slices.js'
-import { Census } from './census.js'
+import { runStepsToEnd } from '../slices.js'
+import { SurvivorCounts } from './census.js'
 import { hashKvSteps } from './hash.js'
 import { MemoryBackend } from '#support/core/mvcc.js'
 
@@ -31,7 +31,7 @@ function merge(log: RevisionLog, pos: number): void {
 
 t.test('a merged chunk has no count, and the others keep theirs', async (t) => {
   const log = logOf(5, 5000)
-  const census = finish(Census.beginSteps(log))
+  const census = runStepsToEnd(SurvivorCounts.beginSteps(log))
   for (const main of [3, 4]) census.add(main, 0)
   merge(log, 1)
   t.strictSame(
@@ -43,10 +43,10 @@ t.test('a merged chunk has no count, and the others keep theirs', async (t) => {
 t.test('a census continues at its revision when chunks go during a pause', async (t) => {
   const log = logOf(0, 0)
   for (let main = 1; main <= 10_000; main++) log.adopt(main, 0, 5000, 0, 0, 0)
-  const steps = Census.beginSteps(log)
+  const steps = SurvivorCounts.beginSteps(log)
   t.notOk(steps.next().done)
   log.replace(0, 100, [])
-  const census = finish(steps)
+  const census = runStepsToEnd(steps)
   for (let main = 101; main <= 10_000; main++) census.add(main, 0)
   const counts = Array.from({ length: 9899 }, (_, pos) => census.countOf(log.chunkAt(pos)!, log.chunkAt(pos + 1)!))
   t.ok(counts.every((count) => count === 1))
@@ -55,11 +55,11 @@ t.test('a census continues at its revision when chunks go during a pause', async
 t.test('a hash counts no revision twice when its last chunk is merged with the next', async (t) => {
   for (const first of [0, 1]) {
     const state = { index: new KeyIndex(), log: logOf(300, 5000), backend: new MemoryBackend() }
-    const expected = finish(hashKvSteps(state, 300, -1))
+    const expected = runStepsToEnd(hashKvSteps(state, 300, -1))
     const steps = hashKvSteps(state, 300, -1)
     t.notOk(steps.next().done)
     for (let pos = first; pos + 1 < state.log.chunkCount; pos++) merge(state.log, pos)
-    t.same(finish(steps), expected)
+    t.same(runStepsToEnd(steps), expected)
   }
 })
 

@@ -10,10 +10,10 @@ import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
 /** Memory of a census for each chunk. */
-export const CENSUS_BYTES = 8 + 4 + 2
+export const SURVIVOR_COUNT_BYTES = 8 + 4 + 2
 const STEP_CHUNKS = 8192
 
-export class Census {
+export class SurvivorCounts {
   /** First revisions of the ranges, ascending. */
   readonly #mains: Float64Array
   readonly #subs: Uint32Array
@@ -31,8 +31,8 @@ export class Census {
   }
 
   /** Returns a census with a count of 0 for each chunk of `log`. */
-  static *beginSteps(log: RevisionLog): Steps<Census> {
-    const census = new Census(log.chunkCount)
+  static *beginSteps(log: RevisionLog): Steps<SurvivorCounts> {
+    const census = new SurvivorCounts(log.chunkCount)
     for (let pos = 0; census.#length < census.#mains.length && pos < log.chunkCount;) {
       const { main, sub } = log.chunkAt(pos++)!
       census.#mains[census.#length] = main

@@ -5,7 +5,7 @@ import { hashBackend } from './backend-hash.js'
 import { isDeadRowKey } from '../log/chunk.js'
 import { OPEN_END } from '../keys/key-index.js'
 import { RangeQuery } from '../read/range.js'
-import { type RevisionRow, RevisionRows, measureRevisions, scanRevisions } from '../log/revision-rows.js'
+import { type RevisionRow, RevisionRowPacker, measureRevisions, scanRevisions } from '../log/revision-rows.js'
 import type { Store } from '../store.js'
 import {
   commit,
@@ -272,7 +272,7 @@ t.test('an export of single revisions is imported as an equal store', async (t) 
   await sweep(store, backend, store.compact(200).swept)
   const other = new MemoryBackend()
   const sink = new RowList()
-  const packer = new RevisionRows()
+  const packer = new RevisionRowPacker()
   for (const row of await revisions(backend)) packer.add(sink, row)
   packer.finish(sink)
   await other.write(sink.rows)
@@ -322,7 +322,7 @@ t.test('measures rows while it reads them, also those that compaction left in th
 t.test('a bumped revision adds a row without content, which no read shows', async (t) => {
   const backend = new MemoryBackend()
   const sink = new RowList()
-  const packer = new RevisionRows()
+  const packer = new RevisionRowPacker()
   packer.add(sink, { key: Buffer.from('00000000000003e85f0000000000000000', 'hex'), value: new Uint8Array(0) })
   packer.finish(sink)
   await backend.write(sink.rows)

@@ -15,17 +15,17 @@
 import { type Key, SerialQueue, formatMs, humanBytes } from '../../../base/index.js'
 import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'
 import type { Chunk } from '../log/chunk-directory.js'
-import { type CompactionHashes, compactionHashSteps, type HashRule, STEP_REVISIONS } from './hash.js'
+import { type CompactionHashes, compactionHashSteps, type HashRevisionFilter, STEP_REVISIONS } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
-import { Postponement } from './postponement.js'
+import { PostponedCompactions } from './postponement.js'
 import { ReadAhead } from '../log/read-ahead.js'
 import type { ReadPins } from '../read/read-pins.js'
 import { revisionKey } from '../revision-key.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import { awaitSteps, type Steps } from '../slices.js'
-import { Survivors, survivorSteps, WALK_STEP } from './survivors.js'
-import { type Rewriting, Sweep } from './sweep.js'
+import { CompactionSurvivors, hasSurvivorSteps, KEYS_PER_WALK_STEP } from './survivors.js'
+import { type ChunkRewritePolicy, CompactionSweep } from './sweep.js'
 
 export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
 export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
@@ -73,7 +73,7 @@ type Position = Pick<Chunk, 'main' | 'sub'>
 
 /** State that the passes of a defragmentation share, until a compaction comes between them. */
 interface Defragmentation {
-  survivors: Survivors | undefined
+  survivors: CompactionSurvivors | undefined
 }
 
 interface Waiter {
@@ -86,7 +86,7 @@ export class Compactor {
   readonly #parts: CompactorParts
   readonly #runner: TaskQueue
   readonly #defragmentRunner: TaskQueue
-  readonly #postponement: Postponement
+  readonly #postponement: PostponedCompactions
   readonly #defragmentations = new SerialQueue()
   /** Resolves when all passes requested so far have ended in memory; their rows may not be committed yet. */
   #passes: Promise<void> = Promise.resolve()
@@ -100,7 +100,7 @@ export class Compactor {
   #finishedBatch = 0
   /** Revision of the newest compaction that no longer waits for reads of older revisions. */
   #unblocked = -1
-  /** Uncommitted changes of the passes, as in `Sweep.changedBytes`, by batch number, oldest first. */
+  /** Uncommitted changes of the passes, as in `CompactionSweep.changedBytes`, by batch number, oldest first. */
   readonly #unwritten = new Map<number, number>()
   /** Size that the log would have now without the writes since the current compaction began. */
   #baseBytes = 0
@@ -119,7 +119,7 @@ export class Compactor {
     this.#parts = parts
     this.#runner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.#isBehind() })
     this.#defragmentRunner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.isBusy })
-    this.#postponement = new Postponement(parts.pins, parts.clock, (at) => {
+    this.#postponement = new PostponedCompactions(parts.pins, parts.clock, (at) => {
       void this.#enqueue(undefined, () => (this.#finished < at ? this.#steps(at, undefined) : undefined))
     })
     this.#scheduled = scheduled
@@ -254,10 +254,10 @@ export class Compactor {
   *#defragmentSteps(shared: Defragmentation, from: Position, bytesMax: number): Steps<Position | undefined> {
     const { index, log, backend } = this.#parts
     if (shared.survivors?.at !== this.#finished)
-      shared.survivors = yield* Survivors.collectSteps(index, log, this.#finished)
+      shared.survivors = yield* CompactionSurvivors.collectSteps(index, log, this.#finished)
     const rows = new ReadAhead(log, backend, this.#finished)
     const pos = Math.max(0, log.placeOf(from.main, from.sub) - 1)
-    const sweep = new Sweep(index, log, rows, shared.survivors, undefined, pos)
+    const sweep = new CompactionSweep(index, log, rows, shared.survivors, undefined, pos)
     try {
       while (!this.#stopped && sweep.changedBytes < bytesMax && sweep.visitedBytes < STRETCH_BYTES) {
         const wait = sweep.prepare('any dead') ?? this.#roomInBatch()
@@ -301,14 +301,17 @@ export class Compactor {
   *#steps(at: number, previous: number | undefined): Steps<void> {
     const { index, log, backend, hashes, logger, clock, observer } = this.#parts
     const begun = clock.monotonicMs()
-    const survivors = yield* Survivors.collectSteps(index, log, at)
-    let rule: HashRule | undefined
+    const survivors = yield* CompactionSurvivors.collectSteps(index, log, at)
+    let rule: HashRevisionFilter | undefined
     if (previous !== undefined) {
-      const isFiltered = yield* survivorSteps(index, at, true)
-      rule = { previous, counted: isFiltered ? survivors : yield* Survivors.collectSteps(index, log, previous) }
+      const isFiltered = yield* hasSurvivorSteps(index, at, true)
+      rule = {
+        previous,
+        counted: isFiltered ? survivors : yield* CompactionSurvivors.collectSteps(index, log, previous),
+      }
     }
     const rows = new ReadAhead(log, backend, at)
-    const sweep = new Sweep(index, log, rows, survivors, rule)
+    const sweep = new CompactionSweep(index, log, rows, survivors, rule)
     try {
       yield* this.#sweepSteps(sweep)
     } finally {
@@ -345,9 +348,9 @@ export class Compactor {
     })
   }
 
-  *#sweepSteps(sweep: Sweep): Steps<void> {
+  *#sweepSteps(sweep: CompactionSweep): Steps<void> {
     const { batchLimit, sleepMs, backend, clock, observer } = this.#parts
-    let rewriting: Rewriting = 'half dead'
+    let rewriting: ChunkRewritePolicy = 'half dead'
     let changedBytesMax = backend.spareBytes === undefined ? Infinity : 0
     for (let batchEnd = batchLimit; !this.#stopped;) {
       if (sweep.changedBytes >= changedBytesMax) {
@@ -374,7 +377,7 @@ export class Compactor {
   }
 
   /** Returns true when the pass is over. */
-  #step(sweep: Sweep, revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
+  #step(sweep: CompactionSweep, revisionsMax: number, rewriting: ChunkRewritePolicy, changedBytesMax: number): boolean {
     const { log, onRows } = this.#parts
     const { removed, changedBytes } = sweep
     const { rowBytes, nextBatch } = log
@@ -429,7 +432,7 @@ const release = (waiters: readonly Waiter[], at: number): Waiter[] => {
  */
 function prune(index: KeyIndex, from: Key, at: number): Key | undefined {
   const gone: Key[] = []
-  const next = index.walk(from, OPEN_END, WALK_STEP, (record) => {
+  const next = index.walk(from, OPEN_END, KEYS_PER_WALK_STEP, (record) => {
     if (!record.compact(at)) gone.push(record.key)
   })
   for (const key of gone) index.remove(key)

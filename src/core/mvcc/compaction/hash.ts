@@ -12,7 +12,7 @@ import { compareRevisions } from '../revision-key.js'
 import { ReadAhead } from '../log/read-ahead.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
-import { Survivors, survivorSteps } from './survivors.js'
+import { CompactionSurvivors, hasSurvivorSteps } from './survivors.js'
 
 /** Seed of HashKV: CRC-32C of the bucket's name. */
 const KEY_BUCKET = new Uint8Array([0x6b, 0x65, 0x79])
@@ -35,23 +35,23 @@ export interface HashKvResult {
 }
 
 /** Selects the revisions up to the compact revision that a hash includes. Later revisions are always included. */
-export interface HashRule {
+export interface HashRevisionFilter {
   /** The compact revision; for the hash of a compaction, the one before it. */
   readonly previous: number
   /** The revisions up to `previous` that are hashed (see `beginSteps`); undefined if the store was never compacted. */
-  readonly counted: Survivors | undefined
+  readonly counted: CompactionSurvivors | undefined
 }
 
 /** Computes the hash of the revisions up to `at`. Add the chunks in order, by their digests or by their rows. */
 export class RevisionHasher {
   readonly #lost: LostPuts
   readonly #at: number
-  readonly #rule: HashRule
+  readonly #rule: HashRevisionFilter
   #hash = crc32c(KEY_BUCKET)
   /** Like `#hash`, but including the puts that etcd loses (keys/lost-puts.ts). */
   #wholeHash = this.#hash
 
-  constructor(lost: LostPuts, at: number, rule: HashRule) {
+  constructor(lost: LostPuts, at: number, rule: HashRevisionFilter) {
     this.#lost = lost
     this.#at = at
     this.#rule = rule
@@ -131,7 +131,7 @@ export function* compactionHashSteps(
 /**
  * Creates a hasher with etcd's rule: a revision up to `previous` is hashed only if a compaction at `at` would keep it.
  * If that compaction would keep nothing, etcd applies no filter. The hash then includes all that the compaction at
- * `previous` keeps, even if it has not finished here. For `tombstones`, see `survivorSteps`.
+ * `previous` keeps, even if it has not finished here. For `tombstones`, see `hasSurvivorSteps`.
  */
 function* beginSteps(
   { index, log }: HashedState,
@@ -139,10 +139,10 @@ function* beginSteps(
   previous: number,
   tombstones: boolean,
 ): Steps<RevisionHasher> {
-  let counted: Survivors | undefined
+  let counted: CompactionSurvivors | undefined
   if (previous > 0) {
-    const isFiltered = yield* survivorSteps(index, at, tombstones)
-    counted = yield* Survivors.collectSteps(index, log, isFiltered ? at : previous)
+    const isFiltered = yield* hasSurvivorSteps(index, at, tombstones)
+    counted = yield* CompactionSurvivors.collectSteps(index, log, isFiltered ? at : previous)
   }
   return new RevisionHasher(index.lost, at, { previous, counted })
 }

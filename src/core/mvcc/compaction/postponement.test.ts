@@ -6,13 +6,13 @@ import { commit, deleteRange, key, MemoryBackend, openStore, sweep, value } from
 import { ReadPins } from '../read/read-pins.js'
 import type { Store } from '../store.js'
 import { RetainedHistory } from '../watch/retained-history.js'
-import { POSTPONED_MS, Postponement } from './postponement.js'
+import { COMPACTION_POSTPONE_MS, PostponedCompactions } from './postponement.js'
 
 t.test('compactions that come during a wait share the next one, which counts from the last', async (t) => {
   const clock = new HandClock()
   const pins = new ReadPins(clock)
   const over: number[] = []
-  const postponement = new Postponement(pins, clock, (revision) => over.push(revision))
+  const postponement = new PostponedCompactions(pins, clock, (revision) => over.push(revision))
   for (const revision of [1, 10, 30]) {
     const pin = pins.pin(revision, { postpones: true, onExpired: () => pins.release(pin) })
   }
@@ -21,13 +21,13 @@ t.test('compactions that come during a wait share the next one, which counts fro
     await clock.advance(1000)
   }
   t.equal(clock.timers, 1)
-  await clock.advance(POSTPONED_MS.roomy - 1001)
+  await clock.advance(COMPACTION_POSTPONE_MS.roomy - 1001)
   t.same(over, [5])
   await clock.advance(1)
   t.same(over, [5, 20])
   postponement.shorten(40)
   postponement.add(40)
-  await clock.advance(POSTPONED_MS.short - 1)
+  await clock.advance(COMPACTION_POSTPONE_MS.short - 1)
   t.same(over, [5, 20])
   await clock.advance(1)
   t.same([over, clock.timers], [[5, 20, 40], 0])

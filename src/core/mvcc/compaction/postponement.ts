@@ -2,7 +2,7 @@
 // over for everybody else: reads below it are refused, its hash is stored, and its caller has the response.
 //
 // Only one wait runs at a time, however many compactions are postponed. Compactions that arrive during a wait share the
-// next one, which is timed from the last of them. So a watcher gets one to two times `POSTPONED_MS.roomy` to catch up.
+// next one, which is timed from the last of them. So a watcher gets one to two times `COMPACTION_POSTPONE_MS.roomy` to catch up.
 //
 // Rejected: queueing the events instead, as etcd does. The history already has them, once for all watchers and on disk.
 
@@ -13,9 +13,9 @@ import type { ReadPins } from '../read/read-pins.js'
  * Time that a compaction waits for slow watchers: `roomy` normally, `short` when its space is needed. The short wait
  * lets a reading client finish a burst of events, but ends before blocked writes or `etcdctl defrag` time out.
  */
-export const POSTPONED_MS = { roomy: 300_000, short: 2000 } as const
+export const COMPACTION_POSTPONE_MS = { roomy: 300_000, short: 2000 } as const
 
-export class Postponement {
+export class PostponedCompactions {
   /** The newest compaction that was postponed. */
   revision = -1
   readonly #pins: ReadPins
@@ -63,7 +63,7 @@ export class Postponement {
   #setTimer(): void {
     if (this.#wait === undefined) return
     const { revision, startedMs } = this.#wait
-    const endMs = startedMs + (revision <= this.#needed ? POSTPONED_MS.short : POSTPONED_MS.roomy)
+    const endMs = startedMs + (revision <= this.#needed ? COMPACTION_POSTPONE_MS.short : COMPACTION_POSTPONE_MS.roomy)
     this.#timer?.cancel()
     this.#timer = this.#clock.after(Math.max(0, endMs - this.#clock.monotonicMs()), () =>
       this.#pins.expireBelow(revision, 'compaction'),

@@ -5,8 +5,8 @@ import { ChunkBuilder, ChunkView } from '../log/chunk.js'
 import { KeyIndex } from '../keys/key-index.js'
 import { KeyState } from '../keys/key-record.js'
 import { RevisionLog } from '../log/revision-log.js'
-import { finish } from '../slices.js'
-import { Survivors } from './survivors.js'
+import { runStepsToEnd } from '../slices.js'
+import { CompactionSurvivors } from './survivors.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { key, MemoryBackend } from '#support/core/mvcc.js'
 
@@ -35,7 +35,7 @@ class History {
   }
 
   survivors(at: number, blocksMax?: number): number[] {
-    const survivors = finish(Survivors.collectSteps(this.index, this.log, at, blocksMax))
+    const survivors = runStepsToEnd(CompactionSurvivors.collectSteps(this.index, this.log, at, blocksMax))
     return this.where(survivors.has.bind(survivors))
   }
 }
@@ -69,7 +69,7 @@ t.test('searches no key while the blocks suffice', async (t) => {
 t.test('without blocks, searches the history of a key once, however many revisions it has', async (t) => {
   const history = new History()
   for (let main = 1; main <= 20_000; main++) history.change(key('hot'), main, 0)
-  const survivors = finish(Survivors.collectSteps(history.index, history.log, 5000, 0))
+  const survivors = runStepsToEnd(CompactionSurvivors.collectSteps(history.index, history.log, 5000, 0))
   const { chains } = history.index.records
   const newestAt = chains.newestAt.bind(chains)
   let searches = 0

@@ -2,7 +2,7 @@
 
 import { type Key, TextMap } from '../../../base/index.js'
 import { KeyValueView } from '../../../proto/index.js'
-import { Census } from './census.js'
+import { SurvivorCounts } from './census.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { ChunkView } from '../log/chunk.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
@@ -10,7 +10,7 @@ import { type KeyRecord, KeyState } from '../keys/key-record.js'
 import type { Steps } from '../slices.js'
 
 /** Keys visited between two chances to pause. */
-export const WALK_STEP = 1024
+export const KEYS_PER_WALK_STEP = 1024
 const REMEMBERED_KEYS_MAX = 16_384
 /**
  * Bits in one block of the survivor bitmap. A block covers this many consecutive main revisions for one sub revision.
@@ -28,10 +28,10 @@ const KEYS_PER_BLOCK = 64
  * in an order unlike that of the keys. So one walk of the index sets a bit for each survivor, in blocks that exist only
  * where there is one. If the survivors are too scattered for the blocks, the others are searched by their keys.
  */
-export class Survivors {
+export class CompactionSurvivors {
   readonly at: number
   /** Number of survivors in each chunk. */
-  readonly census: Census
+  readonly census: SurvivorCounts
   readonly #index: KeyIndex
   readonly #blocksMax: number
   /** Offset of each block in `#bits`, keyed by `blockOf`. A block that exists has the bits of all its survivors. */
@@ -46,7 +46,7 @@ export class Survivors {
    */
   readonly #remembered = new TextMap<Key, KeyState>()
 
-  private constructor(index: KeyIndex, census: Census, at: number, blocksMax: number) {
+  private constructor(index: KeyIndex, census: SurvivorCounts, at: number, blocksMax: number) {
     this.census = census
     this.at = at
     this.#index = index
@@ -60,14 +60,14 @@ export class Survivors {
     log: RevisionLog,
     at: number,
     blocksMax = Math.min(BLOCKS_MIN + Math.floor(index.size / KEYS_PER_BLOCK), BLOCKS_MAX),
-  ): Steps<Survivors> {
-    const survivors = new Survivors(index, yield* Census.beginSteps(log), at, blocksMax)
+  ): Steps<CompactionSurvivors> {
+    const survivors = new CompactionSurvivors(index, yield* SurvivorCounts.beginSteps(log), at, blocksMax)
     const state = new KeyState()
     const visit = (record: KeyRecord): void => {
       if (record.lookup(at, state)) survivors.#add(state.mod, state.sub)
     }
     for (let from: Key | undefined = FIRST_KEY; from !== undefined;) {
-      from = index.walk(from, OPEN_END, WALK_STEP, visit)
+      from = index.walk(from, OPEN_END, KEYS_PER_WALK_STEP, visit)
       if (from !== undefined) yield
     }
     return survivors
@@ -118,11 +118,11 @@ const blockOf = (main: number, sub: number): number => main - (main % BLOCK_BITS
  * Reports whether a compaction at `at` keeps any revision (with `tombstones`) or any put (without) of any key. Usually
  * done at once.
  */
-export function* survivorSteps(index: KeyIndex, at: number, tombstones: boolean): Steps<boolean> {
+export function* hasSurvivorSteps(index: KeyIndex, at: number, tombstones: boolean): Steps<boolean> {
   let any = false
   let from: Key | undefined = FIRST_KEY
   while (from !== undefined && !any) {
-    from = index.walk(from, OPEN_END, WALK_STEP, (record) => {
+    from = index.walk(from, OPEN_END, KEYS_PER_WALK_STEP, (record) => {
       any ||= record.survivesAny(at, tombstones)
     })
     if (from !== undefined) yield

@@ -13,12 +13,12 @@ import {
   SMALL_CHUNK_BYTES,
 } from '../log/chunk.js'
 import { digestOfRow } from '../log/digest.js'
-import { type HashKvResult, type HashRule, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
+import { type HashKvResult, type HashRevisionFilter, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import type { KeyIndex } from '../keys/key-index.js'
 import { RevisionSet } from '../keys/lost-puts.js'
 import type { ReadAhead } from '../log/read-ahead.js'
 import type { RevisionLog } from '../log/revision-log.js'
-import type { Survivors } from './survivors.js'
+import type { CompactionSurvivors } from './survivors.js'
 
 /** Fixed cost added to `changedBytes` for each changed chunk, for the work that its commit takes. */
 const CHANGE_BYTES = 2048
@@ -29,10 +29,10 @@ const CHANGE_BYTES = 2048
  * - 'half dead': rewrite those that are small or at least half dead (a normal compaction).
  * - 'any dead': also rewrite those with any dead revision (a defragmentation).
  */
-export type Rewriting = 'none' | 'half dead' | 'any dead'
+export type ChunkRewritePolicy = 'none' | 'half dead' | 'any dead'
 
 /** The revisions of one chunk that the compaction removes; `dead` has a bit for each revision. */
-interface Verdict {
+interface DeadRevisions {
   readonly dead: Uint8Array
   readonly deadCount: number
   /** Bytes that the dead revisions take in the row. */
@@ -44,12 +44,12 @@ interface Verdict {
  * removed before the puts of its key, a crash in between would bring the key back. The index is pruned only after the
  * pass, which needs it to tell the survivors.
  */
-export class Sweep {
+export class CompactionSweep {
   readonly #index: KeyIndex
   readonly #log: RevisionLog
   readonly #at: number
   readonly #rows: ReadAhead
-  readonly #survivors: Survivors
+  readonly #survivors: CompactionSurvivors
   /** Undefined when the pass makes no hash. */
   readonly #hasher: RevisionHasher | undefined
   /** Lost puts (keys/lost-puts.ts) that survive this compaction, and so must still be tracked. */
@@ -69,8 +69,8 @@ export class Sweep {
     index: KeyIndex,
     log: RevisionLog,
     rows: ReadAhead,
-    survivors: Survivors,
-    rule: HashRule | undefined,
+    survivors: CompactionSurvivors,
+    rule: HashRevisionFilter | undefined,
     pos = 0,
   ) {
     this.#pos = pos
@@ -93,7 +93,7 @@ export class Sweep {
   }
 
   /** Returns a promise while the next row is being fetched. Call it again afterwards. */
-  prepare(rewriting: Rewriting): Promise<void> | undefined {
+  prepare(rewriting: ChunkRewritePolicy): Promise<void> | undefined {
     return this.#rows.prepare(this.#pos, (pos) => this.#needsRow(pos, rewriting))
   }
 
@@ -101,7 +101,7 @@ export class Sweep {
    * Processes up to about `revisionsMax` further revisions, as far as their rows are there, and stops once
    * `changedBytes` has reached `changedBytesMax`. Returns true when the pass is over.
    */
-  step(revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
+  step(revisionsMax: number, rewriting: ChunkRewritePolicy, changedBytesMax: number): boolean {
     this.#log.pack()
     const rewrite = new Rewrite(this.#log)
     const visitedMax = this.visited + Math.min(revisionsMax, STEP_REVISIONS)
@@ -139,7 +139,7 @@ export class Sweep {
     return count === 0 ? 'none' : undefined
   }
 
-  #needsRow(pos: number, rewriting: Rewriting): boolean {
+  #needsRow(pos: number, rewriting: ChunkRewritePolicy): boolean {
     const chunk = this.#log.chunkAt(pos)!
     const keeps = this.#keeps(pos)
     if (keeps === undefined) return true
@@ -164,7 +164,7 @@ export class Sweep {
     } else this.#pos = rewrite.finish(this.#pos) + 1
   }
 
-  #passByRow(chunk: Chunk, view: ChunkView, rewrite: Rewrite, rewriting: Rewriting): void {
+  #passByRow(chunk: Chunk, view: ChunkView, rewrite: Rewrite, rewriting: ChunkRewritePolicy): void {
     const next = this.#log.chunkAt(this.#pos + 1)
     // Try the digest both before and after removing revisions. A chunk written since the last compaction is hashed with
     // all its revisions, an older chunk only with its survivors.
@@ -189,7 +189,7 @@ export class Sweep {
     else this.#hasher?.add(part)
   }
 
-  #judge(view: ChunkView): Verdict {
+  #judge(view: ChunkView): DeadRevisions {
     const dead = new Uint8Array((view.count + 7) >> 3)
     let deadCount = 0
     let deadBytes = 0
@@ -207,7 +207,12 @@ export class Sweep {
     return { dead, deadCount, deadBytes }
   }
 
-  #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadCount, deadBytes }: Verdict, rewriting: Rewriting): boolean {
+  #isWorthRewriting(
+    chunk: Chunk,
+    view: ChunkView,
+    { deadCount, deadBytes }: DeadRevisions,
+    rewriting: ChunkRewritePolicy,
+  ): boolean {
     if (rewriting === 'none') return deadCount === view.count
     if (isWasteful(chunk, deadBytes, rewriting)) return true
     // Small chunks are merged, except the newest one, which writes still extend.
@@ -217,7 +222,7 @@ export class Sweep {
 
 const isSmall = (chunk: Chunk): boolean => chunk.rowBytes < SMALL_CHUNK_BYTES
 
-const isWasteful = (chunk: Chunk, deadBytes: number, rewriting: Exclude<Rewriting, 'none'>): boolean =>
+const isWasteful = (chunk: Chunk, deadBytes: number, rewriting: Exclude<ChunkRewritePolicy, 'none'>): boolean =>
   rewriting === 'any dead' ? deadBytes > 0 : 2 * deadBytes >= chunk.rowBytes - CHUNK_HEADER_BYTES
 
 /** Merges a run of adjacent chunks into fewer, fuller ones. */
@@ -235,7 +240,7 @@ class Rewrite {
   }
 
   /** Adds the live revisions of `chunk` to the run. It must directly follow the chunk added before. */
-  take(chunk: Chunk, view: ChunkView, { dead, deadCount }: Verdict): void {
+  take(chunk: Chunk, view: ChunkView, { dead, deadCount }: DeadRevisions): void {
     this.#sources.push(chunk)
     this.#gone += deadCount
     for (let i = 0; i < view.count; i++) {

@@ -2,7 +2,7 @@
 
 import { type Key, OPEN_END, keyOf } from '../../../base/index.js'
 import { KeyRecord, KeyRecords, KeyState } from './key-record.js'
-import { KeyTree, NOTHING } from './key-tree.js'
+import { KeyTree, NO_RECORD_ID } from './key-tree.js'
 import { LostPuts } from './lost-puts.js'
 import type { Steps } from '../slices.js'
 
@@ -36,7 +36,7 @@ export class KeyIndex {
   /** Returns the record of `key`, borrowed until the next call of `get`, `put` or `lookup`. */
   get(key: Key): KeyRecord | undefined {
     const id = this.#tree.get(key)
-    return id === NOTHING ? undefined : this.#found.moveTo(id)
+    return id === NO_RECORD_ID ? undefined : this.#found.moveTo(id)
   }
 
   /** Records a put and returns the key's record, borrowed as by `get`. */
@@ -68,7 +68,7 @@ export class KeyIndex {
   /** Returns the id of the key's record in `records`. */
   idOf(key: Key): number | undefined {
     const id = this.#tree.get(key)
-    return id === NOTHING ? undefined : id
+    return id === NO_RECORD_ID ? undefined : id
   }
 
   /** Adds a key whose record already exists under `id`. */
@@ -83,7 +83,7 @@ export class KeyIndex {
 
   remove(key: Key): void {
     const id = this.#tree.remove(key)
-    if (id !== NOTHING) this.records.remove(id)
+    if (id !== NO_RECORD_ID) this.records.remove(id)
   }
 
   /** Reports whether `key` exists at revision `at`, and fills `found` if it does. */

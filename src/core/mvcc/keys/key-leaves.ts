@@ -15,10 +15,10 @@
 //   6+2K   K   ids of the keys
 
 import type { Key } from '../../../base/index.js'
-import { firstAtLeast, ordinalOf, sharedLength } from './key-ordinal.js'
+import { firstAtLeast, keyBytesAsOrdinal, boundsPrefixLength } from './key-ordinal.js'
 
 /** Resolves record ids to keys and their state. The tree asks only for ids that were added and not removed. */
-export interface KeyNames {
+export interface KeyRecordResolver {
   keyOf(id: number): Key
   isLive(id: number): boolean
   /** Returns the revision of the key's last creation or deletion. */
@@ -41,8 +41,8 @@ const LINE_WORDS = 16
 const PAGE_BITS = 7
 const PAGE_LEAVES = 1 << PAGE_BITS
 
-export class Leaves {
-  readonly #names: KeyNames
+export class KeyTreeLeaves {
+  readonly #names: KeyRecordResolver
   readonly #keysMax: number
   readonly #leafWords: number
   // Each page is accessed both as 32-bit words and as doubles.
@@ -51,7 +51,7 @@ export class Leaves {
   #count = 0
   #firstUnused = NO_LEAF
 
-  constructor(names: KeyNames, keysMax: number) {
+  constructor(names: KeyRecordResolver, keysMax: number) {
     this.#names = names
     this.#keysMax = keysMax
     this.#leafWords = Math.ceil((HEAD_WORDS + 3 * keysMax) / LINE_WORDS) * LINE_WORDS
@@ -171,7 +171,7 @@ export class Leaves {
     const at = this.#at(leaf)
     const first = this.#ordinalsAt(leaf)
     const end = first + words[at + COUNT]!
-    const ordinal = ordinalOf(key, words[at + SHARED]!)
+    const ordinal = keyBytesAsOrdinal(key, words[at + SHARED]!)
     const found = firstAtLeast(numbers, first, end, ordinal)
     if (found === end || numbers[found] !== ordinal) return ~(found - first)
     let behind = found + 1
@@ -213,7 +213,7 @@ export class Leaves {
     const count = words[at + COUNT]!
     const first = this.#ordinalsAt(leaf)
     for (let i = first + count; i > first + pos; i--) numbers[i] = numbers[i - 1]!
-    numbers[first + pos] = ordinalOf(key, words[at + SHARED]!)
+    numbers[first + pos] = keyBytesAsOrdinal(key, words[at + SHARED]!)
     const ids = this.#idsAt(leaf)
     for (let i = ids + count; i > ids + pos; i--) words[i] = words[i - 1]!
     words[ids + pos] = id
@@ -240,7 +240,7 @@ export class Leaves {
     const start = this.#idsAt(leaf)
     for (let i = 0; i < ids.length; i++) words[start + i] = ids[i]!
     words[this.#at(leaf) + COUNT] = ids.length
-    this.#share(leaf, sharedLength(low, high))
+    this.#share(leaf, boundsPrefixLength(low, high))
   }
 
   /** Moves the keys from position `kept` on to a new leaf after `leaf` and returns it; call `setFences` afterwards. */
@@ -260,7 +260,7 @@ export class Leaves {
   /** Narrows the range of `leaf` to [low, high). */
   setFences(leaf: number, low: Key | undefined, high: Key | undefined): void {
     // Recomputing the ordinals reads every key, so skip it while the old ones still tell all keys apart.
-    if (this.count(leaf) === 0 || this.#hasTies(leaf)) this.#share(leaf, sharedLength(low, high))
+    if (this.count(leaf) === 0 || this.#hasTies(leaf)) this.#share(leaf, boundsPrefixLength(low, high))
   }
 
   /** Moves all keys of the next leaf into `leaf`, whose range becomes [low, high). */
@@ -268,7 +268,7 @@ export class Leaves {
     const right = this.next(leaf)
     this.#copy(right, 0, leaf)
     this.setNext(leaf, this.next(right))
-    this.#share(leaf, sharedLength(low, high))
+    this.#share(leaf, boundsPrefixLength(low, high))
     this.remove(right)
   }
 
@@ -301,7 +301,7 @@ export class Leaves {
     words[at + SHARED] = shared
     const count = words[at + COUNT]!
     const first = this.#ordinalsAt(leaf)
-    for (let i = 0; i < count; i++) numbers[first + i] = ordinalOf(this.keyAt(leaf, i), shared)
+    for (let i = 0; i < count; i++) numbers[first + i] = keyBytesAsOrdinal(this.keyAt(leaf, i), shared)
   }
 
   #wordsOf(leaf: number): Int32Array {

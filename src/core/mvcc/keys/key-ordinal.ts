@@ -6,7 +6,7 @@ import type { Key } from '../../../base/index.js'
 const ORDINAL_BYTES = 6
 
 /** Returns the bytes of `key` from `at` on as a number, padded with zeros. */
-export const ordinalOf = (key: Key, at: number): number => {
+export const keyBytesAsOrdinal = (key: Key, at: number): number => {
   const { length } = key
   if (at + ORDINAL_BYTES <= length) return threeBytes(key, at) * 0x1000000 + threeBytes(key, at + 3)
   let ordinal = 0
@@ -18,7 +18,7 @@ const threeBytes = (key: Key, at: number): number =>
   (key.charCodeAt(at) << 16) | (key.charCodeAt(at + 1) << 8) | key.charCodeAt(at + 2)
 
 /** Returns the length of the prefix that all keys in [low, high) have in common; undefined means no bound. */
-export const sharedLength = (low: Key | undefined, high: Key | undefined): number => {
+export const boundsPrefixLength = (low: Key | undefined, high: Key | undefined): number => {
   if (low === undefined || high === undefined) return 0
   const end = Math.min(low.length, high.length)
   let shared = 0

@@ -15,18 +15,18 @@
 // need memory.
 
 import type { Key } from '../../../base/index.js'
-import type { KeyNames } from './key-leaves.js'
+import type { KeyRecordResolver } from './key-leaves.js'
 import {
-  isBefore,
+  isRevisionBefore,
   LEASE_BYTES_END,
   NO_CHAIN,
   RevisionChains,
   type RevisionVisitor,
   setSubAndSizes,
-  sizesAt,
-  subAt,
+  unpackSizes,
+  unpackSubRevision,
 } from './revision-chains.js'
-import { PageTable, SlotSupply } from './slot-pages.js'
+import { PageTable, SlotAllocator } from './slot-pages.js'
 
 /** A generation before the newest one. */
 class EndedGeneration {
@@ -56,7 +56,7 @@ export class KeyState {
   mod = 0
   sub = 0
   version = 0
-  /** `sizeBytes` and `leaseBytes`, packed into one number (see `sizesAt`). */
+  /** `sizeBytes` and `leaseBytes`, packed into one number (see `unpackSizes`). */
   sizes = 0
 
   /** Size of the stored KeyValue. */
@@ -114,7 +114,7 @@ class Page {
 const NO_PAGE = new Page(0)
 
 /** The records of an index, by ids from 0 on. Ids of removed records are reused. */
-export class KeyRecords implements KeyNames {
+export class KeyRecords implements KeyRecordResolver {
   readonly chains = new RevisionChains()
   /** Length of all keys. */
   keyBytes = 0
@@ -130,7 +130,7 @@ export class KeyRecords implements KeyNames {
   hasBoxedRevisions = false
   readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
   readonly #pages = this.#table.pages
-  readonly #supply = new SlotSupply(this.#table, {
+  readonly #supply = new SlotAllocator(this.#table, {
     slotsPerPage: PAGE_RECORDS,
     numbersPerSlot: NUMBERS,
     newPage: () => new Page(PAGE_RECORDS),
@@ -253,11 +253,11 @@ export class KeyRecord {
   }
 
   get sub(): number {
-    return subAt(this.#page.words, 2 * this.#at + SUB_WORD)
+    return unpackSubRevision(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
   #sizes(): number {
-    return sizesAt(this.#page.words, 2 * this.#at + SUB_WORD)
+    return unpackSizes(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
   /** Size of the newest KeyValue; 0 while the key is deleted. */
@@ -381,7 +381,7 @@ export class KeyRecord {
   lookup(at: number, found: KeyState, subLimit = Infinity): boolean {
     if (this.#isDeletedBefore(at, subLimit)) return false
     const { main } = this
-    if (main !== 0 && isBefore(main, this.sub, at, subLimit)) {
+    if (main !== 0 && isRevisionBefore(main, this.sub, at, subLimit)) {
       found.create = this.create
       found.mod = main
       found.sub = this.sub
@@ -393,7 +393,7 @@ export class KeyRecord {
   }
 
   #isDeletedBefore(at: number, subLimit: number): boolean {
-    return !this.live && isBefore(this.#deleted(), this.#deletedSub(), at, subLimit)
+    return !this.live && isRevisionBefore(this.#deleted(), this.#deletedSub(), at, subLimit)
   }
 
   #lookupOlder(at: number, found: KeyState, subLimit: number): boolean {
@@ -410,7 +410,7 @@ export class KeyRecord {
     const { main, sub } = this
     const { chains } = this.#records
     if (this.#isDeletedBefore(at, subLimit) && !visit(this.#deleted(), this.#deletedSub(), 0)) return false
-    if (main !== 0 && isBefore(main, sub, at, subLimit) && !visit(main, sub, this.#sizes())) return false
+    if (main !== 0 && isRevisionBefore(main, sub, at, subLimit) && !visit(main, sub, this.#sizes())) return false
     if (!chains.visitBefore(this.#older(), at, subLimit, visit)) return false
     const ended = this.#ended()
     const count = endedBefore(ended, at, subLimit)
@@ -479,7 +479,7 @@ const endedBefore = (ended: readonly EndedGeneration[], at: number, subLimit: nu
   let hi = ended.length
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
-    if (isBefore(ended[mid]!.main, ended[mid]!.sub, at, subLimit)) lo = mid + 1
+    if (isRevisionBefore(ended[mid]!.main, ended[mid]!.sub, at, subLimit)) lo = mid + 1
     else hi = mid
   }
   return lo

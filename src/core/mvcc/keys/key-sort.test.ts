@@ -2,7 +2,7 @@ import t from 'tap'
 import type { Key } from '../../../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { sortKeySteps } from './key-sort.js'
-import { finish } from '../slices.js'
+import { runStepsToEnd } from '../slices.js'
 
 t.test('sorts like a comparison of bytes, with shared prefixes, zeros and keys that begin others', async (t) => {
   const random = seededRandom()
@@ -11,7 +11,7 @@ t.test('sorts like a comparison of bytes, with shared prefixes, zeros and keys t
     Array.from({ length: random.below(7) }, () => parts[random.below(parts.length)]).join('') as Key
   for (const length of [0, 1, 2, 3, 5, 10, 100, 5000]) {
     const keys = [...new Set(Array.from({ length }, randomKey))]
-    const sorted = finish(sortKeySteps(keys)).map((pos) => keys[pos])
+    const sorted = runStepsToEnd(sortKeySteps(keys)).map((pos) => keys[pos])
     t.equal(sorted.join(), keys.sort().join(), `${length} keys`)
   }
 })

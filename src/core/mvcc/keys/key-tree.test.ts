@@ -3,8 +3,8 @@ import t from 'tap'
 import type { Key } from '../../../base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import type { Random } from '../../../env/index.js'
-import { KeyTree, NOTHING } from './key-tree.js'
-import { finish } from '../slices.js'
+import { KeyTree, NO_RECORD_ID } from './key-tree.js'
+import { runStepsToEnd } from '../slices.js'
 
 const OPEN_END = '\u0100' as Key
 const pick = <T>(random: Random, list: readonly T[]): T => list[random.below(list.length)]!
@@ -129,18 +129,19 @@ const run = (seed: number, keysMax: number, steps: number): string | undefined =
     const known = model.ids.size > 0 && random.below(2) === 0 ? pick(random, [...model.ids.keys()]) : undefined
     const key = known ?? randomKey(random)
     const found = tree.get(key)
-    if (found !== (model.ids.get(key) ?? NOTHING)) return `step ${step}: get of ${JSON.stringify(key)}`
-    if (found !== NOTHING && random.below(3) === 0) {
+    if (found !== (model.ids.get(key) ?? NO_RECORD_ID)) return `step ${step}: get of ${JSON.stringify(key)}`
+    if (found !== NO_RECORD_ID && random.below(3) === 0) {
       model.change(key, step)
       tree.changed(key)
     } else if (random.below(10) < growth) {
-      if (found === NOTHING) {
+      if (found === NO_RECORD_ID) {
         model.add(key, step)
         tree.add(key, step)
       }
       if (tree.get(key) !== model.ids.get(key)) return `step ${step}: get after add`
     } else {
-      if (tree.remove(key) !== (model.ids.get(key) ?? NOTHING)) return `step ${step}: remove of ${JSON.stringify(key)}`
+      if (tree.remove(key) !== (model.ids.get(key) ?? NO_RECORD_ID))
+        return `step ${step}: remove of ${JSON.stringify(key)}`
       model.remove(key)
     }
     if (step % 16 === 0) {
@@ -149,10 +150,11 @@ const run = (seed: number, keysMax: number, steps: number): string | undefined =
     }
     if (random.below(400) === 0) {
       tree = new KeyTree(model, keysMax)
-      finish(tree.loadSteps(model.sorted().map((name) => model.ids.get(name)!)))
+      runStepsToEnd(tree.loadSteps(model.sorted().map((name) => model.ids.get(name)!)))
     }
   }
-  for (const key of model.sorted()) if (tree.remove(key) === NOTHING) return `end: remove of ${JSON.stringify(key)}`
+  for (const key of model.sorted())
+    if (tree.remove(key) === NO_RECORD_ID) return `end: remove of ${JSON.stringify(key)}`
   return tree.size === 0 && idsIn(tree, '' as Key, OPEN_END, 5).length === 0 ? undefined : 'not empty in the end'
 }
 
@@ -196,7 +198,7 @@ t.test('holds a hundred thousand keys, inserted in any order or loaded', async (
   const orders = { ascending: names, descending: names.toReversed(), scattered, loaded: undefined }
   for (const [name, order] of Object.entries(orders)) {
     const tree = new KeyTree({ keyOf, isLive: () => true, sinceOf: () => 1, existedAt: () => true })
-    if (order === undefined) finish(tree.loadSteps(names.map(numberOf)))
+    if (order === undefined) runStepsToEnd(tree.loadSteps(names.map(numberOf)))
     else for (const key of order) tree.add(key, numberOf(key))
     t.equal(tree.size, COUNT)
     t.ok(

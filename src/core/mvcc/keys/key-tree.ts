@@ -10,15 +10,15 @@
 // Nearly all of the tree is leaves (key-leaves.ts); the nodes above them are objects with keys of their own.
 
 import type { Key } from '../../../base/index.js'
-import { type KeyNames, Leaves, NO_LEAF } from './key-leaves.js'
-import { firstAtLeast, ordinalOf, sharedLength } from './key-ordinal.js'
+import { type KeyRecordResolver, KeyTreeLeaves, NO_LEAF } from './key-leaves.js'
+import { firstAtLeast, keyBytesAsOrdinal, boundsPrefixLength } from './key-ordinal.js'
 import type { Steps } from '../slices.js'
 
 /** Wide nodes: fewer levels, and walks stay in one place longer. A leaf of this many keys fills twelve cache lines. */
 const NODE_KEYS_MAX = 62
 
 /** Result of `get` for a missing key; ids start at 0. */
-export const NOTHING = -1
+export const NO_RECORD_ID = -1
 
 /** An inner node, or on the lowest level the number of a leaf. */
 type Child = InnerNode | number
@@ -53,9 +53,9 @@ interface Path {
 }
 
 export class KeyTree {
-  readonly #names: KeyNames
+  readonly #names: KeyRecordResolver
   readonly #keysMax: number
-  readonly #leaves: Leaves
+  readonly #leaves: KeyTreeLeaves
   #root: Child
   /** Levels of inner nodes. */
   #height = 0
@@ -64,13 +64,13 @@ export class KeyTree {
   #lastKey: Key | undefined
   #lastLeaf: number
   #lastPos = 0
-  #lastId = NOTHING
+  #lastId = NO_RECORD_ID
 
   /** `keysMax` >= 2 keys per node. */
-  constructor(names: KeyNames, keysMax = NODE_KEYS_MAX) {
+  constructor(names: KeyRecordResolver, keysMax = NODE_KEYS_MAX) {
     this.#names = names
     this.#keysMax = keysMax
-    this.#leaves = new Leaves(names, keysMax)
+    this.#leaves = new KeyTreeLeaves(names, keysMax)
     this.#root = this.#lastLeaf = this.#leaves.add()
   }
 
@@ -82,7 +82,7 @@ export class KeyTree {
     if (key === this.#lastKey) return this.#lastId
     const leaf = this.#leafOf(key)
     const pos = this.#leaves.search(leaf, key)
-    const id = pos < 0 ? NOTHING : this.#leaves.idAt(leaf, pos)
+    const id = pos < 0 ? NO_RECORD_ID : this.#leaves.idAt(leaf, pos)
     this.#lastKey = key
     this.#lastLeaf = leaf
     this.#lastPos = pos < 0 ? ~pos : pos
@@ -108,7 +108,7 @@ export class KeyTree {
    */
   remove(key: Key): number {
     const id = this.get(key)
-    if (id === NOTHING) return NOTHING
+    if (id === NO_RECORD_ID) return NO_RECORD_ID
     const path = this.#pathTo(key)
     this.#lastKey = undefined
     this.#size--
@@ -195,7 +195,7 @@ export class KeyTree {
 
   /** Reports that a key of the tree was deleted or created again. */
   changed(key: Key): void {
-    if (this.get(key) !== NOTHING) this.#leaves.changed(this.#lastLeaf)
+    if (this.get(key) !== NO_RECORD_ID) this.#leaves.changed(this.#lastLeaf)
   }
 
   /**
@@ -363,7 +363,7 @@ const highFence = (path: Path, level: number): Key | undefined =>
 
 /** Returns the position of the child that `key` belongs to. Compares strings only where ordinals are equal. */
 const childFor = ({ keys, ordinals, count, shared }: InnerNode, key: Key): number => {
-  const ordinal = ordinalOf(key, shared)
+  const ordinal = keyBytesAsOrdinal(key, shared)
   let pos = firstAtLeast(ordinals, 0, count, ordinal)
   let end = pos
   while (end < count && ordinals[end] === ordinal) end++
@@ -377,9 +377,9 @@ const childFor = ({ keys, ordinals, count, shared }: InnerNode, key: Key): numbe
 
 /** Sets the range of `node` to [low, high) and computes its ordinals; undefined means no bound. */
 const setFences = (node: InnerNode, low: Key | undefined, high: Key | undefined): void => {
-  const shared = sharedLength(low, high)
+  const shared = boundsPrefixLength(low, high)
   node.shared = shared
-  for (let i = 0; i < node.count; i++) node.ordinals[i] = ordinalOf(node.keys[i]!, shared)
+  for (let i = 0; i < node.count; i++) node.ordinals[i] = keyBytesAsOrdinal(node.keys[i]!, shared)
 }
 
 /** Inserts `child` after child `pos`. */
@@ -391,7 +391,7 @@ const insertChild = (node: InnerNode, pos: number, separator: Key, child: Child)
     children[i + 1] = children[i]!
   }
   keys[pos] = separator
-  ordinals[pos] = ordinalOf(separator, node.shared)
+  ordinals[pos] = keyBytesAsOrdinal(separator, node.shared)
   children[pos + 1] = child
   node.count = count + 1
 }

@@ -7,7 +7,7 @@
 // refused (api/grpc/txn-conflicts.ts), but logs of etcd may have them.
 
 import { concatBytes } from '../../../base/index.js'
-import { REVISION_KEY_BYTES, mainOf, revisionKey, subOf } from '../revision-key.js'
+import { REVISION_KEY_BYTES, readMainRevision, revisionKey, readSubRevision } from '../revision-key.js'
 
 /** Key in the bucket `meta` of the lost puts, as revision keys one after the other. */
 export const LOST_PUTS_KEY = Buffer.from('lostPuts')
@@ -80,6 +80,6 @@ export class LostPuts {
 
   load(value: Uint8Array | undefined): void {
     for (let at = 0; value !== undefined && at + REVISION_KEY_BYTES <= value.length; at += REVISION_KEY_BYTES)
-      this.#lost.add(mainOf(value, at), subOf(value, at))
+      this.#lost.add(readMainRevision(value, at), readSubRevision(value, at))
   }
 }

@@ -14,7 +14,7 @@
 // A page holds blocks of one size. Freed blocks are reused, and empty pages are given up.
 
 import { invariant } from '../../../base/index.js'
-import { PageTable, SlotSupply } from './slot-pages.js'
+import { PageTable, SlotAllocator } from './slot-pages.js'
 
 /** Numbers per page: 128 KiB. */
 const PAGE_BITS = 14
@@ -35,10 +35,10 @@ const PAGES_MAX = 2 ** (32 - PAGE_BITS)
 export const NO_CHAIN = 0
 
 /** Reports whether a read at `at` that sees the sub revisions below `subLimit` sees the revision (main, sub). */
-export const isBefore = (main: number, sub: number, at: number, subLimit: number): boolean =>
+export const isRevisionBefore = (main: number, sub: number, at: number, subLimit: number): boolean =>
   main < at || (main === at && sub < subLimit)
 
-/** Receives a revision with its sizes (see `sizesAt`), which are 0 for a tombstone. Returns whether to continue. */
+/** Receives a revision with its sizes (see `unpackSizes`), which are 0 for a tombstone. Returns whether to continue. */
 export type RevisionVisitor = (main: number, sub: number, sizes: number) => boolean
 
 /** Limits one revision to 2^28 changes; beyond that an assertion stops the member. No key index holds so many keys. */
@@ -48,10 +48,10 @@ const SUB_MASK = (1 << SUB_BITS) - 1
 export const LEASE_BYTES_END = 16
 
 /** Returns the sub revision of the two words at `pos`. */
-export const subAt = (words: Uint32Array, pos: number): number => words[pos]! & SUB_MASK
+export const unpackSubRevision = (words: Uint32Array, pos: number): number => words[pos]! & SUB_MASK
 
 /** Returns the packed sizes in the two words at `pos`: KeyValue size * `LEASE_BYTES_END` + size of the lease field. */
-export const sizesAt = (words: Uint32Array, pos: number): number =>
+export const unpackSizes = (words: Uint32Array, pos: number): number =>
   words[pos + 1]! * LEASE_BYTES_END + (words[pos]! >>> SUB_BITS)
 
 export function setSubAndSizes(words: Uint32Array, pos: number, sub: number, sizes: number): void {
@@ -87,7 +87,7 @@ export class RevisionChains {
   readonly #supplies = Array.from({ length: LARGEST + 1 }, (_, size) => {
     const numbersPerSlot = blockNumbers(size)
     const slotsPerPage = Math.floor(PAGE_NUMBERS / numbersPerSlot)
-    return new SlotSupply(this.#table, { slotsPerPage, numbersPerSlot, newPage: () => new Page(PAGE_NUMBERS, size) })
+    return new SlotAllocator(this.#table, { slotsPerPage, numbersPerSlot, newPage: () => new Page(PAGE_NUMBERS, size) })
   })
   #usedNumbers = 0
   // Result of `newestAt`.
@@ -142,8 +142,8 @@ export class RevisionChains {
       if (i < 0) continue
       const found = place(block) + HEAD_NUMBERS + 2 * i
       this.main = numbers[found]!
-      this.sub = subAt(words, 2 * found + SUB_WORD)
-      this.sizes = sizesAt(words, 2 * found + SUB_WORD)
+      this.sub = unpackSubRevision(words, 2 * found + SUB_WORD)
+      this.sizes = unpackSizes(words, 2 * found + SUB_WORD)
       return true
     }
     return false
@@ -155,9 +155,10 @@ export class RevisionChains {
       const page = this.#page(block)
       const { numbers, words } = page
       const first = place(block) + HEAD_NUMBERS
-      if (!isBefore(numbers[first]!, subAt(words, 2 * first + SUB_WORD), at, subLimit)) continue
+      if (!isRevisionBefore(numbers[first]!, unpackSubRevision(words, 2 * first + SUB_WORD), at, subLimit)) continue
       for (let pos = first + 2 * newestIn(page, place(block), at, subLimit); pos >= first; pos -= 2)
-        if (!visit(numbers[pos]!, subAt(words, 2 * pos + SUB_WORD), sizesAt(words, 2 * pos + SUB_WORD))) return false
+        if (!visit(numbers[pos]!, unpackSubRevision(words, 2 * pos + SUB_WORD), unpackSizes(words, 2 * pos + SUB_WORD)))
+          return false
     }
     return true
   }
@@ -222,7 +223,7 @@ const newestIn = ({ numbers, words }: Page, head: number, at: number, subLimit =
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
     const pos = head + HEAD_NUMBERS + 2 * mid
-    if (isBefore(numbers[pos]!, subAt(words, 2 * pos + SUB_WORD), at, subLimit)) lo = mid + 1
+    if (isRevisionBefore(numbers[pos]!, unpackSubRevision(words, 2 * pos + SUB_WORD), at, subLimit)) lo = mid + 1
     else hi = mid
   }
   return lo - 1

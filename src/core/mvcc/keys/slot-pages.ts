@@ -23,7 +23,7 @@ class Occupancy {
   }
 }
 
-/** Pages by number. Several `SlotSupply` may share them. */
+/** Pages by number. Several `SlotAllocator` may share them. */
 export class PageTable<Page extends SlotPage> {
   /** Pages by number. A freed page is replaced by the placeholder `#none`. */
   readonly pages: Page[] = []
@@ -53,17 +53,17 @@ export class PageTable<Page extends SlotPage> {
   }
 }
 
-export interface SlotShape<Page> {
+export interface SlotPageLayout<Page> {
   readonly slotsPerPage: number
   readonly numbersPerSlot: number
   readonly newPage: () => Page
 }
 
-export class SlotSupply<Page extends SlotPage> {
+export class SlotAllocator<Page extends SlotPage> {
   /** Page of the slot that `take` returned last. */
   pageNumber = 0
   readonly #table: PageTable<Page>
-  readonly #shape: SlotShape<Page>
+  readonly #shape: SlotPageLayout<Page>
   readonly #occupancies = new Map<number, Occupancy>()
   /**
    * The page being filled. It is not freed when empty, or taking and freeing one slot would allocate a page each time.
@@ -72,7 +72,7 @@ export class SlotSupply<Page extends SlotPage> {
   /** Other pages with free slots. */
   readonly #roomy = new Set<Occupancy>()
 
-  constructor(table: PageTable<Page>, shape: SlotShape<Page>) {
+  constructor(table: PageTable<Page>, shape: SlotPageLayout<Page>) {
     this.#table = table
     this.#shape = shape
   }

@@ -6,7 +6,7 @@
 // 4. A *fetch*: an asynchronous read of the whole row, in the thread pool.
 
 import { poison } from '../../../base/index.js'
-import { type Backend, type TakeBytes, fetchRow } from '../../../env/index.js'
+import { type Backend, type BufferAllocator, fetchRow } from '../../../env/index.js'
 import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.js'
 import { type Chunk, ChunkCache } from './chunk-directory.js'
 import { CorruptStore } from '../corrupt-store.js'
@@ -32,7 +32,7 @@ export class ChunkRows {
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
   blocking: ReadBackOff | undefined
   /** Lends memory for a value of a chunk until the next read. */
-  readonly takeScratch: TakeBytes = (sizeBytes) => {
+  readonly takeScratch: BufferAllocator = (sizeBytes) => {
     const bytes = this.#scratch.subarray(0, sizeBytes)
     if (poison !== undefined) this.#nextLoan(bytes)
     return bytes
@@ -117,7 +117,7 @@ export class ChunkRows {
    * the whole row: it is in memory, should enter the cache (`cached`), or the value cannot be read alone now. `take`
    * may have been called even then.
    */
-  tryValue(chunk: Chunk, main: number, sub: number, cached: boolean, take: TakeBytes): Uint8Array | undefined {
+  tryValue(chunk: Chunk, main: number, sub: number, cached: boolean, take: BufferAllocator): Uint8Array | undefined {
     if (poison !== undefined) this.#nextLoan(undefined)
     if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
     const tables = this.#tables
@@ -181,7 +181,7 @@ export class ChunkRows {
   async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {
     const { rowBytes } = chunk
     const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), mayShare)
-    if (row?.length !== rowBytes) throw missingRow(chunk)
+    if (row?.length !== rowBytes) throw missingChunkError(chunk)
     return new ChunkView(row)
   }
 
@@ -199,7 +199,7 @@ export class ChunkRows {
 
   #readRow(chunk: Chunk, scratch: Uint8Array | undefined): ChunkView {
     const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
-    if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
+    if (row?.length !== chunk.rowBytes) throw missingChunkError(chunk)
     return new ChunkView(row)
   }
 
@@ -238,5 +238,5 @@ export class ChunkRows {
   }
 }
 
-export const missingRow = ({ main, sub }: Chunk): CorruptStore =>
+export const missingChunkError = ({ main, sub }: Chunk): CorruptStore =>
   new CorruptStore(`row of chunk ${main}.${sub} is missing`)

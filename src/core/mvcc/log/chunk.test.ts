@@ -2,7 +2,7 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { ChunkBuilder, ChunkView, deadRowKey, isDead, isDeadRowKey, markDead } from './chunk.js'
 import { CorruptStore } from '../corrupt-store.js'
-import { isTombstoneKey, mainOf, revisionKey, subOf, writeRevisionKey } from '../revision-key.js'
+import { isTombstoneKey, readMainRevision, revisionKey, readSubRevision, writeRevisionKey } from '../revision-key.js'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 
@@ -14,9 +14,9 @@ t.test('revision keys have the layout of etcd', async (t) => {
   t.notOk(isTombstoneKey(revisionKey(10, 2)))
   for (const main of [0, 1, 0xffff_ffff, 0x1_0000_0000, Number.MAX_SAFE_INTEGER]) {
     const key = revisionKey(main, main)
-    t.same([mainOf(key, 0), subOf(key, 0)], [main, main])
+    t.same([readMainRevision(key, 0), readSubRevision(key, 0)], [main, main])
   }
-  t.throws(() => mainOf(Buffer.alloc(17, 0xff), 0), CorruptStore)
+  t.throws(() => readMainRevision(Buffer.alloc(17, 0xff), 0), CorruptStore)
   for (const bad of ['', '00'.repeat(16), '00'.repeat(17), hex(tombstone).slice(0, -2) + '64', hex(tombstone) + '00'])
     t.throws(() => isTombstoneKey(Buffer.from(bad, 'hex')), CorruptStore, bad)
 })

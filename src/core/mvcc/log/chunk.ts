@@ -19,10 +19,10 @@ import { CorruptStore } from '../corrupt-store.js'
 import {
   compareRevisions,
   isTombstoneKey,
-  mainOf,
+  readMainRevision,
   REVISION_KEY_BYTES,
   revisionKey,
-  subOf,
+  readSubRevision,
   TOMBSTONE_KEY_BYTES,
   writeRevisionKey,
 } from '../revision-key.js'
@@ -108,11 +108,11 @@ export class ChunkView {
   }
 
   main(i: number): number {
-    return mainOf(this.bytes, this.start(i))
+    return readMainRevision(this.bytes, this.start(i))
   }
 
   sub(i: number): number {
-    return subOf(this.bytes, this.start(i))
+    return readSubRevision(this.bytes, this.start(i))
   }
 
   /** Returns the position of the first revision at or after (main, sub); `count` when there is none. */
@@ -122,8 +122,8 @@ export class ChunkView {
     while (lo < hi) {
       const mid = (lo + hi) >>> 1
       const at = this.start(mid)
-      const midMain = mainOf(this.bytes, at)
-      if (midMain < main || (midMain === main && subOf(this.bytes, at) < sub)) lo = mid + 1
+      const midMain = readMainRevision(this.bytes, at)
+      if (midMain < main || (midMain === main && readSubRevision(this.bytes, at) < sub)) lo = mid + 1
       else hi = mid
     }
     return lo
@@ -142,10 +142,10 @@ export class ChunkView {
 const ownMemory = (sizeBytes: number): Uint8Array => Buffer.allocUnsafeSlow(sizeBytes)
 
 /** Bytes in front of the KeyValue, in a row that holds one put. */
-export const LONE_HEAD_BYTES = HEADER_BYTES + ENTRY_BYTES + REVISION_KEY_BYTES
+export const SINGLE_PUT_HEADER_BYTES = HEADER_BYTES + ENTRY_BYTES + REVISION_KEY_BYTES
 
-/** Writes the first `LONE_HEAD_BYTES` of a row whose single KeyValue is already in place. */
-export function completeLoneRow(row: Uint8Array, main: number, sub: number): void {
+/** Writes the first `SINGLE_PUT_HEADER_BYTES` of a row whose single KeyValue is already in place. */
+export function writeSinglePutHeader(row: Uint8Array, main: number, sub: number): void {
   row[0] = LAYOUT
   writeUint32(row, 1, 1)
   writeUint32(row, HEADER_BYTES, row.length - HEADER_BYTES - ENTRY_BYTES)

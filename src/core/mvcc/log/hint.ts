@@ -6,12 +6,20 @@
 //                      bytes of the key, key, create revision, version, and with LEASED the lease in 8 bytes
 //   a list of dead   2, main and sub of its chunk, the row's value
 
-import { EMPTY_BYTES, type Key, keyOfRange, type LeaseId, NO_LEASE, putVarint, poison } from '../../../base/index.js'
+import {
+  EMPTY_BYTES,
+  type Key,
+  keyFromByteRange,
+  type LeaseId,
+  NO_LEASE,
+  putVarint,
+  poison,
+} from '../../../base/index.js'
 import type { BackendSlice, RowSource } from '../../../env/index.js'
 import { KeyValueView, MalformedMessage, Reader } from '../../../proto/index.js'
 import { ChunkView, isDead, isDeadRowKey } from './chunk.js'
 import { CorruptStore } from '../corrupt-store.js'
-import { isTombstoneKey, mainOf, subOf } from '../revision-key.js'
+import { isTombstoneKey, readMainRevision, readSubRevision } from '../revision-key.js'
 
 const CHUNK = 1
 const DEAD = 2
@@ -31,13 +39,13 @@ const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
 export function hintOf({ key, value }: BackendSlice[number]): Uint8Array {
   if (isDeadRowKey(key)) {
     SCRATCH[0] = DEAD
-    const end = putVarint(SCRATCH, putVarint(SCRATCH, 1, mainOf(key, 0)), subOf(key, 0))
+    const end = putVarint(SCRATCH, putVarint(SCRATCH, 1, readMainRevision(key, 0)), readSubRevision(key, 0))
     return Buffer.concat([SCRATCH.subarray(0, end), value])
   }
   if (isTombstoneKey(key)) throw new CorruptStore('chunk named by a tombstone')
   const view = new ChunkView(value)
   view.check()
-  if (view.main(0) !== mainOf(key, 0) || view.sub(0) !== subOf(key, 0))
+  if (view.main(0) !== readMainRevision(key, 0) || view.sub(0) !== readSubRevision(key, 0))
     throw new CorruptStore('chunk under a foreign name')
   try {
     return hintOfChunk(view)
@@ -146,7 +154,7 @@ export class ChunkHint {
   }
 
   key(): Key {
-    return keyOfRange(this.#reader.bytes, this.#keyStart, this.#keyEnd)
+    return keyFromByteRange(this.#reader.bytes, this.#keyStart, this.#keyEnd)
   }
 }
 

@@ -16,7 +16,7 @@ const AHEAD_BYTES_MAX = 16 * 1024 * 1024
  * Largest average pair size for which reading ahead pays off. A row holds only a few larger pairs, so later pages
  * seldom need the same row again.
  */
-export const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 8
+export const READ_AHEAD_PAIR_BYTES_MAX = CHUNK_BYTES / 8
 /** Most values that `find` looks through for a match. It must skip those of keys that have changed since. */
 const SKIPPED_MAX = 16
 /** The values read ahead are dropped after more than this many consecutive misses. */
@@ -29,7 +29,7 @@ const NO_BATCH: Pairs = { mains: [], subs: [], offsets: [] }
 const NO_STARTS: Uint32Array = new Uint32Array(0)
 
 /** One list, with fetched values after its last page, in key order. */
-export class PageList {
+export class PagedListReadAhead {
   /** First key of the next page of this list. */
   next: Key | undefined
   /** Set when a page is read. It protects the list once from being replaced or aged out. */
@@ -57,7 +57,7 @@ export class PageList {
 
   /** Returns how many keys after the page's `limit` to fetch as well. Called before each page is read. */
   aheadOf(limit: number, bytesMax: number): number {
-    if (this.left >= limit || this.#pairBytes > SHARING_PAIR_BYTES_MAX) return 0
+    if (this.left >= limit || this.#pairBytes > READ_AHEAD_PAIR_BYTES_MAX) return 0
     const most = Math.max(0, Math.floor(bytesMax / this.#pairBytes) - limit)
     this.#aheadKeys = Math.min(Math.max(limit, 2 * this.#aheadKeys), most)
     return this.#aheadKeys - (this.#aheadKeys % limit)
@@ -104,9 +104,9 @@ export class PageList {
 }
 
 /** Remembers one list, so that memory is bounded for any number of clients: the others read page by page. */
-export class PageLists {
+export class PagedListCache {
   #bytesMax: number
-  #list: PageList | undefined
+  #list: PagedListReadAhead | undefined
 
   constructor(bytesMax = AHEAD_BYTES_MAX) {
     this.#bytesMax = bytesMax
@@ -135,12 +135,12 @@ export class PageLists {
   }
 
   /** Reports whether `list` is still cached. Once another has replaced it, it must not hold values. */
-  has(list: PageList): boolean {
+  has(list: PagedListReadAhead): boolean {
     return list === this.#list
   }
 
   /** Returns the list that continues at `key`; the caller owns it until it calls `keep` or `end`. */
-  take(key: Key): PageList | undefined {
+  take(key: Key): PagedListReadAhead | undefined {
     const list = this.#list
     if (list?.next !== key) return undefined
     list.next = undefined
@@ -149,7 +149,7 @@ export class PageLists {
   }
 
   /** Remembers a list for its next page. It replaces another list only if that one has been idle since the last try. */
-  keep(list: PageList): void {
+  keep(list: PagedListReadAhead): void {
     if (list === this.#list) return
     if (this.#list?.used === true) this.#list.used = false
     else {
@@ -161,7 +161,7 @@ export class PageLists {
   }
 
   /** Drops a list after its last page. */
-  end(list: PageList): void {
+  end(list: PagedListReadAhead): void {
     if (list === this.#list) this.#list = undefined
   }
 }

@@ -10,7 +10,7 @@ import { EMPTY_BYTES, keyOf, poison } from '../../../base/index.js'
 import type { Backend } from '../../../env/index.js'
 import { ChunkView } from './chunk.js'
 import type { Chunk } from './chunk-directory.js'
-import { missingRow } from './chunk-rows.js'
+import { missingChunkError } from './chunk-rows.js'
 import { revisionKey } from '../revision-key.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from '../slices.js'
@@ -137,6 +137,6 @@ export class ReadAhead {
       if (next > 0 && scannedBytes > 2 * WINDOW_BYTES) return
     }
     const missing = chunks[next]
-    if (missing !== undefined) throw missingRow(missing)
+    if (missing !== undefined) throw missingChunkError(missing)
   }
 }

@@ -2,7 +2,7 @@
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
 
 import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
-import type { Backend, BackendRow, Bucket, RowSink, TakeBytes } from '../../../env/index.js'
+import type { Backend, BackendRow, Bucket, RowSink, BufferAllocator } from '../../../env/index.js'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
@@ -10,8 +10,8 @@ import {
   ChunkBuilder,
   type ChunkView,
   deadRowKey,
-  completeLoneRow,
-  LONE_HEAD_BYTES,
+  writeSinglePutHeader,
+  SINGLE_PUT_HEADER_BYTES,
   SMALL_CHUNK_BYTES,
 } from './chunk.js'
 import { Chunk, ChunkDirectory } from './chunk-directory.js'
@@ -19,11 +19,11 @@ import { ChunkRows } from './chunk-rows.js'
 import { CorruptStore } from '../corrupt-store.js'
 import { digestNewRow, EMPTY_DIGEST } from './digest.js'
 import { FoundValue } from './found-value.js'
-import { PageLists } from './page-list.js'
+import { PagedListCache } from './page-list.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
 import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from '../slices.js'
-import { Tail, TailRevision } from './tail.js'
+import { RevisionLogTail, TailRevision } from './tail.js'
 
 /** Most bytes that a revision takes in a chunk besides its KeyValue. */
 const REVISION_BYTES = CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES
@@ -37,12 +37,12 @@ interface WrittenBatch {
 export class RevisionLog {
   readonly rows: ChunkRows
   /** Page-by-page lists in progress, with values of this log. */
-  readonly pageLists: PageLists
+  readonly pageLists: PagedListCache
   /** Memory for the responses of long lists. */
   readonly answerBlocks = new BlockPool()
   /** Allocates an owned row of the given size for `setRow`. */
   readonly takeRow = (sizeBytes: number): Uint8Array => this.rows.memory.take(sizeBytes)
-  readonly #tail = new Tail()
+  readonly #tail = new RevisionLogTail()
   readonly #directory = new ChunkDirectory()
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
@@ -60,10 +60,10 @@ export class RevisionLog {
   #rowBytes = 0
   #deadBytes = 0
 
-  /** `cacheBytes` as for `ChunkRows`, `aheadBytes` as for `PageLists`. */
+  /** `cacheBytes` as for `ChunkRows`, `aheadBytes` as for `PagedListCache`. */
   constructor(backend: Backend, cacheBytes: number, memory = new RowMemory(), aheadBytes?: number) {
     this.rows = new ChunkRows(backend, cacheBytes, memory)
-    this.pageLists = new PageLists(aheadBytes)
+    this.pageLists = new PagedListCache(aheadBytes)
   }
 
   /** Size of all rows, keys and values, including those not written yet. */
@@ -134,8 +134,8 @@ export class RevisionLog {
    */
   readonly takeKeyValue = (sizeBytes: number): Buffer => {
     if (sizeBytes <= CHUNK_BYTES) return Buffer.allocUnsafe(sizeBytes)
-    this.#loneRow = Buffer.allocUnsafeSlow(LONE_HEAD_BYTES + sizeBytes)
-    return this.#loneRow.subarray(LONE_HEAD_BYTES)
+    this.#loneRow = Buffer.allocUnsafeSlow(SINGLE_PUT_HEADER_BYTES + sizeBytes)
+    return this.#loneRow.subarray(SINGLE_PUT_HEADER_BYTES)
   }
 
   /** Adds a revision after all others; `kv` is its KeyValue in stored form, frozen. */
@@ -150,7 +150,7 @@ export class RevisionLog {
   #appendLone(main: number, sub: number, row: Buffer): void {
     this.#loneRow = undefined
     this.pack()
-    completeLoneRow(row, main, sub)
+    writeSinglePutHeader(row, main, sub)
     const chunk = new Chunk(main, sub)
     this.#directory.append(chunk)
     this.setRow(chunk, row)
@@ -416,7 +416,7 @@ export class RevisionLog {
   }
 }
 
-const ownValue: TakeBytes = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
+const ownValue: BufferAllocator = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
 
 const rowBytes = (row: BackendRow): number => row.key.length + (row.value?.length ?? 0)
 

@@ -6,7 +6,14 @@ import type { RowSink, RowSource } from '../../../env/index.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.js'
 import { LOST_PUTS_KEY, LostPuts } from '../keys/lost-puts.js'
 import { HintReader } from './hint.js'
-import { isTombstoneKey, mainOf, REVISION_KEY_BYTES, revisionKey, subOf, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
+import {
+  isTombstoneKey,
+  readMainRevision,
+  REVISION_KEY_BYTES,
+  revisionKey,
+  readSubRevision,
+  TOMBSTONE_KEY_BYTES,
+} from '../revision-key.js'
 
 export interface RevisionRow {
   /** 17 bytes, 18 for a tombstone. */
@@ -16,7 +23,7 @@ export interface RevisionRow {
 }
 
 /** Packs revision rows into chunk rows. */
-export class RevisionRows {
+export class RevisionRowPacker {
   readonly #builder = new ChunkBuilder()
   #main = 0
   #sub = 0
@@ -31,8 +38,8 @@ export class RevisionRows {
     if (this.#builder.count > 0 && this.#builder.rowBytes + bytes.length + CHUNK_ENTRY_BYTES > CHUNK_BYTES)
       this.finish(sink)
     if (this.#builder.count === 0) {
-      this.#main = mainOf(key, 0)
-      this.#sub = subOf(key, 0)
+      this.#main = readMainRevision(key, 0)
+      this.#sub = readSubRevision(key, 0)
     }
     this.#builder.add(bytes, 0, bytes.length, tombstone)
   }

@@ -17,7 +17,7 @@ export class TailRevision {
   }
 }
 
-export class Tail {
+export class RevisionLogTail {
   #revisions: TailRevision[] = []
   #bytes = 0
 

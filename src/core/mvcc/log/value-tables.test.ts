@@ -10,8 +10,8 @@ import { hintOf } from './hint.js'
 import { ReadAhead } from './read-ahead.js'
 import type { RevisionLog } from './revision-log.js'
 import { RangeQuery, SortOrder, SortTarget } from '../read/range.js'
-import { Restore } from '../restore.js'
-import { finish } from '../slices.js'
+import { IndexRebuilder } from '../restore.js'
+import { runStepsToEnd } from '../slices.js'
 import type { Store } from '../store.js'
 import { commit, key, openStore, rangeOf, sweep } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
@@ -77,7 +77,7 @@ class Rig {
 
   /** Returns a second log on the same files, which has read no row. */
   async coldLog(cacheBytes: number): Promise<RevisionLog> {
-    const restore = new Restore(this.backend, { logger: silentLogger, cacheBytes })
+    const restore = new IndexRebuilder(this.backend, { logger: silentLogger, cacheBytes })
     await restore.scan()
     return restore.log
   }
@@ -204,7 +204,7 @@ t.test('tables follow their rows through a compaction and a defragmentation, and
     t.ok(areValues(rig.read(100, 3), 3), `round ${round}`)
   }
   const txn = store.beginWrite()
-  finish(txn.deleteSteps(nameOf(0), nameOf(KEYS), () => undefined))
+  runStepsToEnd(txn.deleteSteps(nameOf(0), nameOf(KEYS), () => undefined))
   txn.end()
   rig.put(LARGE)
   await sweep(store, backend, store.compact(store.revision).swept)
@@ -216,8 +216,8 @@ function encode(store: Store, query: RangeQuery): void {
   const view = store.pin(store.revision, { canceled: false, onRevoked: () => undefined })
   try {
     const read = view.range(query)
-    finish(read.countSteps())
-    finish(view.encoder(read, 0x12).fillSteps(Infinity))
+    runStepsToEnd(read.countSteps())
+    runStepsToEnd(view.encoder(read, 0x12).fillSteps(Infinity))
   } finally {
     view.release()
   }
@@ -235,7 +235,7 @@ const PATHS: Record<string, (store: Store, name: Key, backend: Backend) => unkno
   'lease of a key': (store, name) => rangeOf(store, around(name, { keysOnly: true })),
   'sorting by value': (store, name) =>
     rangeOf(store, around(name, { target: SortTarget.value, order: SortOrder.descend, limit: 1 })),
-  compare: (store, name) => finish(store.view().everyValueSteps(name, key(`${name}\0`), () => true)),
+  compare: (store, name) => runStepsToEnd(store.view().everyValueSteps(name, key(`${name}\0`), () => true)),
   'previous value': (store, name) => store.tryPrevious({ key: name, main: store.revision + 1 }),
   'fetched previous value': (store, name) => store.fetchPrevious([{ key: name, main: store.revision + 1 }]),
   history: (store) => {

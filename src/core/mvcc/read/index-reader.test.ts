@@ -3,7 +3,7 @@ import { type Key, OPEN_END, keyOf, prefixEnd } from '../../../base/index.js'
 import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
 import type { quoratepb } from '../../../proto/index.js'
 import type { KeyInterval } from './index-reader.js'
-import { type Steps, finish } from '../slices.js'
+import { type Steps, runStepsToEnd } from '../slices.js'
 import { type PlainChange, RandomHistory } from '#support/core/mvcc/histories.js'
 import { commit } from '#support/core/mvcc.js'
 import { UsageReport } from './usage-report.js'
@@ -98,7 +98,7 @@ t.test('a compaction frees what usage predicts', async (t) => {
     const { store } = history
     await commit(store, history.backend)
     const report = new UsageReport('' as Key, 0, 1)
-    finish(store.index().usageSteps(ALL, report))
+    runStepsToEnd(store.index().usageSteps(ALL, report))
     const before = store.inUseBytes
     await history.compact(store.revision)
     const freed = before - store.inUseBytes
@@ -144,7 +144,7 @@ t.test('pages of keys equal a naive list', async (t) => {
       for (let from: Key | undefined = listing.prefix; from !== undefined;) {
         const start: Key = from
         const rest = intervals.map(({ lo, hi }) => ({ lo: lo < start ? start : lo, hi }))
-        const { entries, next } = finish(reader.keysSteps(rest, listing))
+        const { entries, next } = runStepsToEnd(reader.keysSteps(rest, listing))
         for (const { key, isPrefix, modRevision, deleted, sizeBytes } of entries)
           listed.push(JSON.stringify(isPrefix ? [keyOf(key)] : [keyOf(key), modRevision, deleted, sizeBytes]))
         from = next.length === 0 ? undefined : keyOf(next)

@@ -6,7 +6,7 @@ import { type KeyRecord, KeyState } from '../keys/key-record.js'
 import type { RangeQuery } from './range.js'
 
 /** Most index records that one step visits: well below a millisecond. */
-export const WALK_STEP = 512
+export const RECORDS_PER_WALK_STEP = 512
 
 /** Takes a match, whose arguments are borrowed. Returns false to leave it for the next step. */
 export type OnMatch = (record: KeyRecord, state: KeyState) => boolean
@@ -57,7 +57,7 @@ export class MatchWalk {
       this.keys++
     }
     // Begin with only as many records as matches are expected. If many do not match, the steps double in size.
-    const records = Math.min(WALK_STEP, Math.max(expects - this.matches, this.#visited))
+    const records = Math.min(RECORDS_PER_WALK_STEP, Math.max(expects - this.matches, this.#visited))
     this.#visited += records
     // A read within a transaction must see the keys that its later operations delete.
     const liveAt = subLimit === Infinity ? this.#at : undefined

@@ -7,7 +7,7 @@ import { varintSize } from '../../../base/index.js'
 import { CorruptStore } from '../corrupt-store.js'
 import type { ChunkView } from '../log/chunk.js'
 import { FoundValue } from '../log/found-value.js'
-import type { PageList } from '../log/page-list.js'
+import type { PagedListReadAhead } from '../log/page-list.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
@@ -18,7 +18,7 @@ export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) 
  * Returns the memory of pair `i` in the response, if that is contiguous. `OnPair` is not called for a pair that is read
  * directly into it.
  */
-export type PlaceOf = (i: number, sizeBytes: number) => Uint8Array | undefined
+export type PairDestination = (i: number, sizeBytes: number) => Uint8Array | undefined
 
 /** From this many values on, reading their whole row is cheaper than reading each. */
 export const ROW_VALUES_MIN = 6
@@ -43,13 +43,13 @@ const FETCH_BYTES = 1024 * 1024
 /** Returns the size of a KeyValue as a field of a response, with tag and length. */
 export const fieldBytes = (sizeBytes: number): number => 1 + varintSize(sizeBytes) + sizeBytes
 
-export interface ReadStyle {
+export interface PairReadOptions {
   /** Whether rows that are read from the backend may enter the cache. */
   readonly cached: boolean
   /** The pairs belong to a large read. Such reads queue to fetch, so that they never fill the disk's queue. */
   readonly isLong: boolean
   /** Values that were read ahead for a paginated list. They are searched first. */
-  readonly list?: PageList | undefined
+  readonly list?: PagedListReadAhead | undefined
 }
 
 export class PairBatch {
@@ -94,7 +94,7 @@ export class PairBatch {
   }
 
   /** Passes each stored KeyValue on once, in any order. The revisions must stay readable. */
-  *readSteps(log: RevisionLog, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
+  *readSteps(log: RevisionLog, style: PairReadOptions, onPair: OnPair, placeOf?: PairDestination): Steps<void> {
     const { mains, subs } = this
     const found = new FoundValue()
     const missing: number[] = []
@@ -119,7 +119,13 @@ export class PairBatch {
    * Reads the values that were not in memory, in log order. If a compaction moves revisions meanwhile, that order
    * becomes less efficient, but the result stays right.
    */
-  *#missingSteps(log: RevisionLog, missing: Missing, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
+  *#missingSteps(
+    log: RevisionLog,
+    missing: Missing,
+    style: PairReadOptions,
+    onPair: OnPair,
+    placeOf?: PairDestination,
+  ): Steps<void> {
     const { pairs, places } = missing
     const { rows } = log
     let n = 0
@@ -171,7 +177,7 @@ export class PairBatch {
   }
 
   /** Fetches the next rows from `pairs[from]` on; none when the first one has come into memory meanwhile. */
-  *#fetchSteps(log: RevisionLog, { pairs, places }: Missing, from: number, style: ReadStyle): Steps<ChunkView[]> {
+  *#fetchSteps(log: RevisionLog, { pairs, places }: Missing, from: number, style: PairReadOptions): Steps<ChunkView[]> {
     const place = style.isLong || pairs.length > FETCH_ROWS ? log.rows.longFetches.enter() : undefined
     try {
       if (place?.ready !== undefined) yield place.ready

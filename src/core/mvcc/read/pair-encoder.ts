@@ -1,8 +1,8 @@
 // Encodes the pairs of a range as a repeated field, one window of the response at a time.
 
-import { BLOCK_BYTES, type BlockPool, type LentBytes } from '../../../base/index.js'
+import { BLOCK_BYTES, type BlockPool, type PooledBytes } from '../../../base/index.js'
 import { CHUNK_BYTES } from '../log/chunk.js'
-import { SHARING_PAIR_BYTES_MAX } from '../log/page-list.js'
+import { READ_AHEAD_PAIR_BYTES_MAX } from '../log/page-list.js'
 import { fieldBytes } from './pair-batch.js'
 import type { RangeRead } from './range-read.js'
 import type { Steps } from '../slices.js'
@@ -31,7 +31,7 @@ export class PairEncoder {
   /** Size of the pairs that are not encoded yet. */
   #leftBytes: number
   /** Encoded blocks of the current window that were not taken yet. All but the last one have `BLOCK_BYTES`. */
-  #blocks: LentBytes[] = []
+  #blocks: PooledBytes[] = []
 
   /** `read` must have finished `countSteps` and `selectSteps`. */
   constructor(read: RangeRead, tag: number, pool: BlockPool) {
@@ -47,12 +47,12 @@ export class PairEncoder {
   }
 
   /** Returns the rest of the window, owned. */
-  takeAll(): LentBytes[] {
+  takeAll(): PooledBytes[] {
     return this.#blocks.splice(0)
   }
 
   /** Returns the next block, owned. */
-  take(): LentBytes | undefined {
+  take(): PooledBytes | undefined {
     return this.#blocks.shift()
   }
 
@@ -69,7 +69,7 @@ export class PairEncoder {
     const roomBytes = Math.min(this.#leftBytes + getBytes, Math.max(windowBytes, fieldBytes(read.largestBytes)))
     // A small response gets no pooled block: thousands may wait to be sent, and only their own sizes are accounted for.
     const isSmall = read.sizeBytes + getBytes <= BLOCK_BYTES / 2
-    const allocate = (offset: number): LentBytes => {
+    const allocate = (offset: number): PooledBytes => {
       const sizeBytes = Math.min(BLOCK_BYTES, Math.ceil(roomBytes) - offset)
       return isSmall || sizeBytes < POOLED_BYTES_MIN ? Buffer.allocUnsafe(sizeBytes) : this.#pool.lend(sizeBytes)
     }
@@ -81,7 +81,7 @@ export class PairEncoder {
     this.#blocks = blocks
     this.#leftBytes -= sizeBytes
     this.windowPairs = length
-    const wastesRows = stored.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < length * SHARING_PAIR_BYTES_MAX
+    const wastesRows = stored.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < length * READ_AHEAD_PAIR_BYTES_MAX
     if (wastesRows || (stored.valuesRead > 0 && this.read.sharesRows(WINDOW_BYTES_MAX)))
       this.wantedBytes = WINDOW_BYTES_MAX
     else if (stored.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
@@ -89,7 +89,7 @@ export class PairEncoder {
   }
 
   /** Gives each of `gets` its part of `block`. The last part releases it. */
-  static #divide(block: LentBytes, gets: readonly PairEncoder[]): void {
+  static #divide(block: PooledBytes, gets: readonly PairEncoder[]): void {
     const { buffer } = block
     let pos = block.byteOffset
     for (const get of gets) {
@@ -103,9 +103,9 @@ export class PairEncoder {
 /**
  * Takes over `block` and returns its first `sizeBytes`. A short result is copied, so that the block is freed at once.
  */
-function shortened(block: LentBytes, sizeBytes: number): LentBytes {
+function shortened(block: PooledBytes, sizeBytes: number): PooledBytes {
   if (sizeBytes === block.length) return block
-  const bytes: LentBytes = block.subarray(0, sizeBytes)
+  const bytes: PooledBytes = block.subarray(0, sizeBytes)
   bytes.release = () => block.release?.()
   if (sizeBytes >= POOLED_BYTES_MIN) return bytes
   const copy = Buffer.from(bytes)

@@ -5,11 +5,11 @@
 // Differs: etcd 3.7 omits the lease from a keys-only read, unless it is sorted by value. Earlier versions return it.
 // Rejected: the lease in the index. It would cost 8 bytes for every revision.
 
-import { EMPTY_BYTES, type Key, type LentBytes, NO_LEASE, putVarint } from '../../../base/index.js'
+import { EMPTY_BYTES, type Key, type PooledBytes, NO_LEASE, putVarint } from '../../../base/index.js'
 import { encodeKeyValue, keyValueBytes, leaseOf } from '../../../proto/index.js'
 import { CorruptStore } from '../corrupt-store.js'
 import type { KeyRecord, KeyState } from '../keys/key-record.js'
-import { fieldBytes, type OnPair, PairBatch, type PlaceOf, type ReadStyle } from './pair-batch.js'
+import { fieldBytes, type OnPair, PairBatch, type PairDestination, type PairReadOptions } from './pair-batch.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
@@ -20,12 +20,12 @@ const MOD_REVISION = 0x18
 const VERSION = 0x20
 const NO_KEY = '' as Key
 
-export type Named = Pick<KeyRecord, 'key'>
+export type HasKey = Pick<KeyRecord, 'key'>
 
 export const keyOnlyBytes = (key: Key, { create, mod, version, leaseBytes }: KeyState): number =>
   keyValueBytes(key, create, mod, version, 0, NO_LEASE) + leaseBytes
 
-export interface WindowShape {
+export interface PairWindowOptions {
   /** Tag of the response's field. */
   readonly tag: number
   /** Most bytes of pairs in a window. A first pair that is larger is accepted anyway. */
@@ -33,12 +33,12 @@ export interface WindowShape {
   /** Size of all blocks but the last one. */
   readonly blockBytes: number
   /** Returns memory for the block that begins at `offset`. */
-  readonly allocate: (offset: number) => LentBytes
+  readonly allocate: (offset: number) => PooledBytes
 }
 
 export class PairWindow {
   /** Memory of the encoded pairs. The last block may reach beyond `sizeBytes`. */
-  readonly blocks: LentBytes[] = []
+  readonly blocks: PooledBytes[] = []
   /** The revisions that `readSteps` must read to complete the pairs. */
   readonly stored = new PairBatch()
   length = 0
@@ -47,18 +47,18 @@ export class PairWindow {
   writtenBytes = 0
   /** Set once a pair has not fitted. */
   isFull = false
-  readonly #shape: WindowShape
+  readonly #shape: PairWindowOptions
   readonly #keysOnly: boolean
   /** Start and end of each gap for a lease. Whole pairs lie at the offsets of `stored`. */
   readonly #leaseGaps: number[] = []
 
-  constructor(shape: WindowShape, keysOnly: boolean) {
+  constructor(shape: PairWindowOptions, keysOnly: boolean) {
     this.#shape = shape
     this.#keysOnly = keysOnly
   }
 
   /** Returns false if the pair does not fit. */
-  add(record: Named, state: KeyState): boolean {
+  add(record: HasKey, state: KeyState): boolean {
     const { tag, bytesMax, blockBytes, allocate } = this.#shape
     const { blocks, stored, sizeBytes: start } = this
     const keysOnly = this.#keysOnly
@@ -89,13 +89,13 @@ export class PairWindow {
    * Fills the gaps. The revisions must stay readable.
    * @throws CorruptStore
    */
-  readSteps(log: RevisionLog, style: ReadStyle): Steps<void> {
+  readSteps(log: RevisionLog, style: PairReadOptions): Steps<void> {
     const { blocks, stored } = this
     if (this.#keysOnly) return stored.readSteps(log, style, this.#writeLease.bind(this))
     const { blockBytes } = this.#shape
     // Look up each block's buffer once. `subarray` would call into V8's runtime for it with every pair.
     const buffers = blocks.map(({ buffer }) => buffer)
-    const placeOf: PlaceOf = (i, sizeBytes) => {
+    const placeOf: PairDestination = (i, sizeBytes) => {
       const start = stored.startOf(i, sizeBytes)
       const n = Math.floor(start / blockBytes)
       const pos = start - n * blockBytes

@@ -27,11 +27,18 @@ import { etcdserverpb, pairTagOf } from '../../../proto/index.js'
 import { CHUNK_BYTES } from '../log/chunk.js'
 import type { KeyIndex } from '../keys/key-index.js'
 import { KeyRecord, KeyState } from '../keys/key-record.js'
-import { MatchWalk, WALK_STEP } from './match-walk.js'
-import { PageList } from '../log/page-list.js'
-import { BYTES_PER_PAIR, fieldBytes, type OnPair, PairBatch, type ReadStyle, ROW_VALUES_MIN } from './pair-batch.js'
-import { keyOnlyBytes, type Named, PairWindow, type WindowShape } from './pair-window.js'
-import { type RangeQuery, tryPair } from './range.js'
+import { MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.js'
+import { PagedListReadAhead } from '../log/page-list.js'
+import {
+  BYTES_PER_PAIR,
+  fieldBytes,
+  type OnPair,
+  PairBatch,
+  type PairReadOptions,
+  ROW_VALUES_MIN,
+} from './pair-batch.js'
+import { keyOnlyBytes, type HasKey, PairWindow, type PairWindowOptions } from './pair-window.js'
+import { type RangeQuery, tryReadKeyValue } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -79,7 +86,7 @@ export class RangeRead {
   #done = 0
   #from: Key
   /** Read-ahead state of the paginated list whose next page this read is. */
-  #list: PageList | undefined
+  #list: PagedListReadAhead | undefined
   #rowsRead = 0
 
   /** Reads at revision `at`, which must stay readable. */
@@ -157,7 +164,7 @@ export class RangeRead {
     for (let n = 0; n < ids.length; n++) {
       this.#load(ids[n]!, record, state)
       this.#addSize(this.#sizeOf(record, state))
-      if (n % WALK_STEP === WALK_STEP - 1) yield
+      if (n % RECORDS_PER_WALK_STEP === RECORDS_PER_WALK_STEP - 1) yield
     }
     if (!keepsRanking) this.#ids = undefined
   }
@@ -165,7 +172,7 @@ export class RangeRead {
   /** Returns all KeyValues at once, frozen. Small responses use this instead of `windowSteps`. */
   *pairSteps(): Steps<Uint8Array[]> {
     if (this.length === 0) return []
-    const kv = this.isGet ? tryPair(this.#log, this.#one!) : undefined
+    const kv = this.isGet ? tryReadKeyValue(this.#log, this.#one!) : undefined
     if (kv !== undefined) return [kv]
     const all = Buffer.allocUnsafe(this.sizeBytes)
     const shape = { tag: KVS_TAG, bytesMax: Infinity, blockBytes: all.length, allocate: () => all }
@@ -175,10 +182,10 @@ export class RangeRead {
 
   /**
    * Encodes the next window, with at least one pair. If this read is a get, the pairs of `gets` are appended, and must
-   * fit. For `isLong`, see `ReadStyle`.
+   * fit. For `isLong`, see `PairReadOptions`.
    * @throws CorruptStore
    */
-  *windowSteps(shape: WindowShape, isLong: boolean, gets: readonly RangeRead[] = []): Steps<PairWindow> {
+  *windowSteps(shape: PairWindowOptions, isLong: boolean, gets: readonly RangeRead[] = []): Steps<PairWindow> {
     invariant(this.#done < this.length, 'a pair is left')
     if (this.#done === 0 && this.#readsAhead()) yield* this.#continueListSteps()
     const window = new PairWindow(shape, this.#query.keysOnly)
@@ -216,7 +223,7 @@ export class RangeRead {
     const state = new KeyState()
     let pauseAt = STEP_BYTES
     for (let n = this.#done; n < ids.length && window.add(this.#load(ids[n]!, record, state), state); n++) {
-      if (window.length % WALK_STEP > 0 && window.writtenBytes < pauseAt) continue
+      if (window.length % RECORDS_PER_WALK_STEP > 0 && window.writtenBytes < pauseAt) continue
       pauseAt = window.writtenBytes + STEP_BYTES
       yield
     }
@@ -226,7 +233,7 @@ export class RangeRead {
     return new MatchWalk(this.#index, this.#query, this.#at, matchesMax, from)
   }
 
-  #sizeOf(record: Named, state: KeyState): number {
+  #sizeOf(record: HasKey, state: KeyState): number {
     return this.#query.keysOnly ? keyOnlyBytes(record.key, state) : state.sizeBytes
   }
 
@@ -245,7 +252,7 @@ export class RangeRead {
    * again; a larger one would only evict its own rows. A paginated list is judged by all its pages and may take only
    * half of the cache, because its rows also contain overwritten revisions.
    */
-  #style(isLong: boolean): ReadStyle {
+  #style(isLong: boolean): PairReadOptions {
     const { rowBytes, rows } = this.#log
     const list = this.#list
     const isSpread = this.#query.keysOnly || this.sizeBytes < this.length * SMALL_PAIR_BYTES
@@ -267,13 +274,13 @@ export class RangeRead {
   *#storedSteps(ids: Uint32Array, onPair: OnPair): Steps<void> {
     const record = new KeyRecord(this.#index.records)
     const state = new KeyState()
-    const style = this.#style(this.#matches > WALK_STEP)
+    const style = this.#style(this.#matches > RECORDS_PER_WALK_STEP)
     for (let from = 0; from < ids.length; from += SORTED_BATCH) {
       const batch = new PairBatch()
       for (const id of ids.subarray(from, from + SORTED_BATCH)) {
         this.#load(id, record, state)
         batch.add(state.mod, state.sub, state.sizeBytes)
-        if (batch.length % WALK_STEP === 0) yield
+        if (batch.length % RECORDS_PER_WALK_STEP === 0) yield
       }
       yield* batch.readSteps(this.#log, style, (i, bytes, start, end) => onPair(from + i, bytes, start, end))
     }
@@ -316,7 +323,7 @@ export class RangeRead {
     if (!this.more) {
       if (this.#list !== undefined) pageLists.end(this.#list)
     } else if (this.#list !== undefined || this.#rowsRead * KEYS_PER_ROW_READ > this.length) {
-      const list = this.#list ?? new PageList()
+      const list = this.#list ?? new PagedListReadAhead()
       list.pageRead(this.lastKey!, this.length, this.sizeBytes)
       pageLists.keep(list)
     }

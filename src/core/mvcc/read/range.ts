@@ -79,21 +79,21 @@ export interface RangeResult {
 
 /**
  * Fast path for the most frequent read: a single key at revision `at`. Returns undefined for other queries, and when
- * `tryPair` cannot return the value. The caller then uses a `RangeRead`.
+ * `tryReadKeyValue` cannot return the value. The caller then uses a `RangeRead`.
  */
 export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at: number): RangeResult | undefined {
   if (query.end !== undefined || query.keysOnly) return undefined
   const state = new KeyState()
   if (!index.lookup(query.key, at, state, query.subLimit)) return { count: 0, more: false, kvs: [] }
   if (query.countOnly || (query.filters && !query.admits(state))) return { count: 1, more: false, kvs: [] }
-  const kv = tryPair(log, state)
+  const kv = tryReadKeyValue(log, state)
   return kv && { count: 1, more: false, kvs: [kv] }
 }
 
 /**
  * Returns the KeyValue of `state`, frozen. Undefined if it needs an asynchronous read, or is large and not in memory.
  */
-export function tryPair(log: RevisionLog, { mod, sub, sizeBytes }: KeyState): Uint8Array | undefined {
+export function tryReadKeyValue(log: RevisionLog, { mod, sub, sizeBytes }: KeyState): Uint8Array | undefined {
   if (sizeBytes > BLOCK_BYTES && !log.isResident(mod, sub, new FoundValue(), false)) return undefined
   return log.tryRead(mod, sub)
 }

@@ -4,7 +4,7 @@
 import { copyBytes, EMPTY_BYTES } from '../../../base/index.js'
 import { valueOf } from '../../../proto/index.js'
 import type { KeyState } from '../keys/key-record.js'
-import { type MatchWalk, WALK_STEP } from './match-walk.js'
+import { type MatchWalk, RECORDS_PER_WALK_STEP } from './match-walk.js'
 import type { OnPair } from './pair-batch.js'
 import { type RangeQuery, SortOrder, SortTarget } from './range.js'
 import { sortSteps, type Steps } from '../slices.js'
@@ -59,7 +59,7 @@ function* lastKeySteps(walk: MatchWalk, matches: number, length: number): Steps<
   return ids
 }
 
-const capacityOf = (matches: number, length: number): number => Math.min(matches, 2 * length + WALK_STEP)
+const capacityOf = (matches: number, length: number): number => Math.min(matches, 2 * length + RECORDS_PER_WALK_STEP)
 
 /** Keeps the `length` lowest ranks: whenever the arrays are full, they are sorted and the rest is dropped. */
 function* bestSteps(

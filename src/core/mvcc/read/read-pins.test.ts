@@ -1,7 +1,7 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { HandClock } from '#support/env.js'
-import { GRACE_MS, type Pin, ReadPins } from './read-pins.js'
+import { PIN_GRACE_MS, type Pin, ReadPins } from './read-pins.js'
 
 t.test('a wait ends with the last pin below its revision, also one that came later', async (t) => {
   const random = seededRandom()
@@ -56,16 +56,16 @@ t.test('pins expire after the grace of a wait, moved or not, and those of reader
   const causes = (): unknown[] => [moving, pausing, reading, above].map(({ cause }) => cause)
   let sparesReaders = true
   const released = pins.releasedBelow(9, 'compaction', () => sparesReaders)
-  clock.tick(GRACE_MS.compaction - 1)
+  clock.tick(PIN_GRACE_MS.compaction - 1)
   moving.moveTo(8)
   t.equal(moving.cause, undefined)
   clock.tick(1)
   t.strictSame(causes(), ['compaction', undefined, undefined, undefined])
-  pausing.idleMs = GRACE_MS.compaction
-  clock.tick(GRACE_MS.compaction - 4000)
+  pausing.idleMs = PIN_GRACE_MS.compaction
+  clock.tick(PIN_GRACE_MS.compaction - 4000)
   t.strictSame(causes(), ['compaction', 'compaction', undefined, undefined])
   sparesReaders = false
-  clock.tick(GRACE_MS.compaction)
+  clock.tick(PIN_GRACE_MS.compaction)
   await released
   pins.close()
   t.strictSame([causes(), clock.timers], [['compaction', 'compaction', 'compaction', 'close'], 0])
@@ -77,7 +77,7 @@ t.test('a pin without a holder never expires', async (t) => {
   const pin = pins.pin(1)
   let isOver = false
   const released = pins.releasedBelow(Infinity, 'snapshot').then(() => (isOver = true))
-  await clock.advance(10 * GRACE_MS.snapshot)
+  await clock.advance(10 * PIN_GRACE_MS.snapshot)
   pins.close()
   await clock.settle()
   t.notOk(isOver)

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../../env/index.js'
 export type ExpiryCause = 'compaction' | 'snapshot' | 'close'
 
 /** Time for which pins hold back a compaction, and the end of a snapshot's installation. */
-export const GRACE_MS = { compaction: 10_000, snapshot: 5000 } as const
+export const PIN_GRACE_MS = { compaction: 10_000, snapshot: 5000 } as const
 
 export interface PinHolder {
   /** Time for which the client has taken nothing of a response that is being sent. Undefined without such a response. */
@@ -69,12 +69,16 @@ export class ReadPins {
    * Resolves once no pin below `revision` blocks `cause` any more. Such pins expire after `GRACE_MS[cause]`. While
    * `sparesReaders` returns true, the pin of a response expires only once its client has read nothing for that long.
    */
-  releasedBelow(revision: number, cause: keyof typeof GRACE_MS, sparesReaders = (): boolean => false): Promise<void> {
+  releasedBelow(
+    revision: number,
+    cause: keyof typeof PIN_GRACE_MS,
+    sparesReaders = (): boolean => false,
+  ): Promise<void> {
     const awaits = (pin: Pin): boolean =>
       pin.revision < revision && (cause !== 'compaction' || pin.holder?.postpones !== true)
     const pinCount = this.#all(awaits).length
     if (pinCount === 0) return Promise.resolve()
-    const graceMs = GRACE_MS[cause]
+    const graceMs = PIN_GRACE_MS[cause]
     return new Promise((resolve) => {
       const expire = (): void => {
         let nextMs = Infinity

@@ -8,7 +8,7 @@
 //   my-app:1, my-app:2          my-app: is a level, and my- is none
 //   ns-1/a, ns-2/a              ns-1/ and ns-2/ are levels, and ns- is none
 
-import { type Key, LEVEL_BYTES_MAX, TopList, bytesOfKey, nextLevelLength } from '../../../base/index.js'
+import { type Key, PREFIX_LEVEL_BYTES_MAX, TopList, bytesOfKey, nextLevelLength } from '../../../base/index.js'
 import { messageOf, quoratepb } from '../../../proto/index.js'
 
 /** Figures of one key or one prefix, as in `quoratepb.PrefixUsage`. */
@@ -143,7 +143,7 @@ export class UsageReport {
 /** Returns the length of the next level or group of `key` below `open`; 0 if there is none. */
 function nextPrefixLength(key: Key, open: Prefix): number {
   const levelLength = nextLevelLength(key, open.name.length)
-  const end = open.groups < GROUPS_MAX ? levelLength || Math.min(key.length, LEVEL_BYTES_MAX) : 0
+  const end = open.groups < GROUPS_MAX ? levelLength || Math.min(key.length, PREFIX_LEVEL_BYTES_MAX) : 0
   for (let i = Math.max(1, open.name.length); i < end; i++) if (SEPARATORS.has(key.charCodeAt(i))) return i + 1
   return levelLength
 }
@@ -165,6 +165,6 @@ const bySize = (a: Usage, b: Usage): number => bytesOf(b) - bytesOf(a) || a.name
 const bytesOf = ({ liveBytes, historyBytes }: Usage): number => liveBytes + historyBytes
 
 const rowOf = ({ name, keys, liveBytes, historyBytes, revisions, leasedKeys }: Usage): quoratepb.PrefixUsage => {
-  const prefix = bytesOfKey(name.slice(0, LEVEL_BYTES_MAX) as Key)
+  const prefix = bytesOfKey(name.slice(0, PREFIX_LEVEL_BYTES_MAX) as Key)
   return messageOf(quoratepb.PrefixUsage, { prefix, keys, liveBytes, historyBytes, revisions, leasedKeys })
 }

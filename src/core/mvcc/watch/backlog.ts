@@ -1,7 +1,7 @@
 // Limits the memory that waits for watch clients: unsent responses, collected events, and encoded large revisions.
 //
 // At `bytesMax`, no event is lost and no client waits for another. Instead, responses and stream buffers shrink to
-// `SMALL_BYTES`, and further events are read from the history later. A single event cannot shrink, so a large one
+// `THROTTLED_RESPONSE_BYTES`, and further events are read from the history later. A single event cannot shrink, so a large one
 // borrows memory. When none is left to borrow, streams queue for it, and those whose clients read nothing are ended.
 //
 // A stream whose client keeps up may bypass that queue, with one event at a time. All such events share a reservation
@@ -9,11 +9,11 @@
 // may stall at once.
 
 /** Size of a response, and of a stream's unsent responses, while the backlog is at its limit. */
-export const SMALL_BYTES = 32 * 1024
+export const THROTTLED_RESPONSE_BYTES = 32 * 1024
 
 /** Memory that watchers may use now. */
 export interface WatchMemory {
-  /** Lowest value that `outputBytesMax` can return. Needed only if that may be below `Backlog.bytesMax`. */
+  /** Lowest value that `outputBytesMax` can return. Needed only if that may be below `WatchOutputBacklog.bytesMax`. */
   readonly outputFloorBytes?: number
   /** Returns the current limit on bytes that wait for watch clients, including memory that can be borrowed. */
   outputBytesMax(): number
@@ -21,23 +21,23 @@ export interface WatchMemory {
 }
 
 /** A stream that may have to wait for memory before it sends a large event. */
-export interface Claimant {
+export interface WatchMemoryWaiter {
   /** Whether all its watchers are up to date. It then needs no memory: it may have bypassed the queue meanwhile. */
   readonly isSynced: boolean
-  /** Called when a stream that `Backlog.claim` has refused may try again. */
+  /** Called when a stream that `WatchOutputBacklog.claim` has refused may try again. */
   onTurn(): void
 }
 
-export class Backlog {
+export class WatchOutputBacklog {
   readonly bytesMax: number
   bytes = 0
   /** Bytes of the events that have bypassed the queue for memory. They count in `bytes` too. */
   passingBytes = 0
   readonly #memory: WatchMemory | undefined
   /** Streams that wait for memory, oldest first, with the size of their event. */
-  readonly #waiting = new Map<Claimant, number>()
+  readonly #waiting = new Map<WatchMemoryWaiter, number>()
   /** Streams that `callWaiting` has woken. Their next `claim` goes before the streams that still wait. */
-  readonly #called = new Set<Claimant>()
+  readonly #called = new Set<WatchMemoryWaiter>()
 
   constructor(bytesMax: number, memory?: WatchMemory) {
     this.bytesMax = bytesMax
@@ -67,15 +67,15 @@ export class Backlog {
   }
 
   /**
-   * Returns the size that a response may have now: `roomyBytes`, but at most `SMALL_BYTES` while the backlog is full.
+   * Returns the size that a response may have now: `roomyBytes`, but at most `THROTTLED_RESPONSE_BYTES` while the backlog is full.
    */
   allow(roomyBytes: number): number {
-    return this.isFull ? Math.min(roomyBytes, SMALL_BYTES) : roomyBytes
+    return this.isFull ? Math.min(roomyBytes, THROTTLED_RESPONSE_BYTES) : roomyBytes
   }
 
   /** Reports whether there is memory for an event of this size. If not, the stream's `onTurn` is called later. */
-  claim(stream: Claimant, sizeBytes: number): boolean {
-    if (sizeBytes <= SMALL_BYTES || !this.isFull) return true
+  claim(stream: WatchMemoryWaiter, sizeBytes: number): boolean {
+    if (sizeBytes <= THROTTLED_RESPONSE_BYTES || !this.isFull) return true
     if (this.#roomBytes() > 0 && (this.#called.delete(stream) || this.#waiting.size === 0)) return true
     this.#waiting.set(stream, sizeBytes)
     return false
@@ -94,7 +94,7 @@ export class Backlog {
     }
   }
 
-  forget(stream: Claimant): void {
+  forget(stream: WatchMemoryWaiter): void {
     this.#waiting.delete(stream)
     this.#called.delete(stream)
   }

@@ -33,12 +33,12 @@
 //   cancel, close    the watcher leaves, and its batch is dropped
 
 import type { Steps } from '../../../env/index.js'
-import { EventBatch, receives, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import { EventBatch, wantsChange, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 import { ResumingWatchers } from './resuming.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import type { SharedEvent } from './event.js'
 import { HistoryScan } from './history-scan.js'
-import type { Host } from './host.js'
+import type { WatchRegistryView } from './host.js'
 import type { Change } from './source.js'
 
 export interface CatchUpLimits {
@@ -83,7 +83,7 @@ export const DEFAULT_CATCH_UP_LIMITS: CatchUpLimits = {
   revisionBytes: 2 << 20,
 }
 
-export interface CatchUpHost extends Host {
+export interface CatchUpHost extends WatchRegistryView {
   readonly limits: CatchUpLimits
   /** Takes over a watcher whose next revision has too many events, or bytes, to be collected here. */
   readonly large: { add(watcher: Watcher): void }
@@ -162,7 +162,7 @@ class Pass {
     const units = watchers.size * UNITS_PER_EVENT
     let sizeBytes = 0
     for (const watcher of watchers) {
-      if (!receives(watcher, event.change)) continue
+      if (!wantsChange(watcher, event.change)) continue
       if (watcher.stream.full) this.#leave(watcher)
       else {
         const encoded = event.bytes(watcher.prevKv)

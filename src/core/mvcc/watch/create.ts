@@ -27,7 +27,7 @@ export type WatchRecheck = (user: string, range: WatchRange) => Status | undefin
 const ZERO_KEY = new Uint8Array([0])
 
 /** Returns the range to watch, or the reason for refusing the request. */
-export const checkCreate = (
+export const validateWatchCreate = (
   request: etcdserverpb.WatchCreateRequest,
   permission: WatchPermission | undefined,
 ): WatchRange | string => {

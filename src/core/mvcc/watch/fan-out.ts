@@ -17,10 +17,10 @@ import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { SharedEvent } from './event.js'
 import { HistoryScan } from './history-scan.js'
 import type { RegistryOptions, WatcherRegistry } from './registry.js'
-import type { Hold } from './retained-history.js'
+import type { HistoryHold } from './retained-history.js'
 import { SharedResponses } from './shared-responses.js'
 import type { Change } from './source.js'
-import { receives, type Watcher, WatcherState } from './watcher.js'
+import { wantsChange, type Watcher, WatcherState } from './watcher.js'
 
 /** Estimated memory of a collected event besides its bytes, and of its entry in a list. */
 const EVENT_BYTES = 256
@@ -97,7 +97,7 @@ export class FanOut {
   readonly #found: Set<Watcher>[] = []
   #isInRounds = false
   /** Keeps a compaction from removing the revisions that are not sent yet. */
-  #hold: Hold | undefined
+  #hold: HistoryHold | undefined
 
   constructor(registry: WatcherRegistry, { scheduler }: RegistryOptions) {
     this.#registry = registry
@@ -149,7 +149,7 @@ export class FanOut {
           cost = 0
         }
         cost++
-        if (!receives(watcher, change)) continue
+        if (!wantsChange(watcher, change)) continue
         if (watcher.stream.full) registry.fallBehind(watcher, revision)
         else if (watcher.prevKv && !event.loadPrevious(registry.history)) registry.delay(watcher, revision)
         else if (!watcher.stream.claim(watcher, event.bytes(watcher.prevKv).length)) registry.delay(watcher, revision)
@@ -247,7 +247,7 @@ export class FanOut {
     for (const event of collected) {
       const { main } = event.change
       if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
-      if (main > round.scan.to || !receives(watcher, event.change)) continue
+      if (main > round.scan.to || !wantsChange(watcher, event.change)) continue
       firstRevision ||= main
       if (watcher.prevKv && !event.loadPrevious(this.#registry.history))
         return { firstRevision, sizeBytes, events: undefined }

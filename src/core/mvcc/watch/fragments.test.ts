@@ -2,7 +2,7 @@ import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { clusterId, memberId } from '../../../base/index.js'
-import { frameSize, splitEvents } from './fragments.js'
+import { emptyWatchResponseSize, splitEvents } from './fragments.js'
 
 const encodedSize = (
   header: etcdserverpb.ResponseHeader,
@@ -29,7 +29,11 @@ t.test('computes the frame size that the codec produces', async (t) => {
     headerOf(2n ** 64n - 1n, 2n ** 63n, Number.MAX_SAFE_INTEGER, 300),
   ]) {
     for (const id of [0n, 1n, 128n, -1n, 2n ** 63n - 1n]) {
-      t.equal(frameSize(header, id), encodedSize(header, id, false, []), `revision ${header.revision}, id ${id}`)
+      t.equal(
+        emptyWatchResponseSize(header, id),
+        encodedSize(header, id, false, []),
+        `revision ${header.revision}, id ${id}`,
+      )
     }
   }
 })
@@ -42,7 +46,7 @@ t.test('fragments keep the order, stay below the threshold and are as few as pos
   for (let round = 0; round < 300; round++) {
     const threshold = 100 + random.below(400)
     const events = Array.from({ length: 1 + random.below(12) }, () => new Uint8Array(random.below(200)))
-    const pieces = splitEvents(events, frameSize(header, 3n), threshold)
+    const pieces = splitEvents(events, emptyWatchResponseSize(header, 3n), threshold)
     t.ok(
       pieces.flat().every((event, i) => event === events[i]) && pieces.flat().length === events.length,
       `seed ${seed}`,

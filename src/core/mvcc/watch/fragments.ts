@@ -10,7 +10,7 @@ import { etcdserverpb } from '../../../proto/index.js'
 export const FRAGMENT_FLAG_BYTES = 2
 
 /** Returns the encoded size of a WatchResponse without its events: header and watch id. */
-export const frameSize = (header: etcdserverpb.ResponseHeader, watchId: bigint): number => {
+export const emptyWatchResponseSize = (header: etcdserverpb.ResponseHeader, watchId: bigint): number => {
   const frame = new etcdserverpb.WatchResponse()
   frame.header = header
   frame.watchId = watchId

@@ -6,9 +6,9 @@ import type { Key } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { SharedEvent } from './event.js'
-import type { Host } from './host.js'
+import type { WatchRegistryView } from './host.js'
 import type { Change, HistoryReader } from './source.js'
-import { type Receiver, receives, type WatcherGroup } from './watcher.js'
+import { type WatchEventFilter, wantsChange, type WatcherGroup } from './watcher.js'
 
 /** Maximum number of changes that are read from the history at once. */
 const SLICE_CHANGES = 256
@@ -47,12 +47,12 @@ interface Collector<R> {
   readonly skipsUnwatched?: boolean
 }
 
-export class HistoryScan<R extends Receiver> {
+export class HistoryScan<R extends WatchEventFilter> {
   /** Revision that the scan has reached. All changes of earlier revisions were offered to the collector. */
   position: number
   /** Last revision to scan. The caller may lower it during a run, or raise it after a run has reached it. */
   to: number
-  readonly #host: Host
+  readonly #host: WatchRegistryView
   readonly #group: WatcherGroup<R>
   /** Main and sub revision of the next change to read from the store. */
   #main: number
@@ -63,7 +63,7 @@ export class HistoryScan<R extends Receiver> {
   #slice: SharedEvent[] = []
 
   /** Begins at change `sub` of revision `from`. */
-  constructor(host: Host, group: WatcherGroup<R>, from: number, to: number, sub = 0) {
+  constructor(host: WatchRegistryView, group: WatcherGroup<R>, from: number, to: number, sub = 0) {
     this.#host = host
     this.#group = group
     this.position = this.#main = from
@@ -104,7 +104,7 @@ export class HistoryScan<R extends Receiver> {
         if (cost.add(rangeUnits)) yield
         if (collector.take === undefined) continue
         for (const receiver of receivers) {
-          if (!receives(receiver, change)) continue
+          if (!wantsChange(receiver, change)) continue
           const encoded = event.bytes(receiver.prevKv)
           if (cost.add(collector.take(receiver, encoded, change) + encoded.length * UNITS_PER_BYTE)) yield
         }

@@ -2,19 +2,19 @@
 
 import type { TaskQueue } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
-import type { Backlog } from './backlog.js'
+import type { WatchOutputBacklog } from './backlog.js'
 import type { StepCost } from './cost.js'
 import type { RetainedHistory } from './retained-history.js'
 import type { Watcher } from './watcher.js'
 
-export interface Host {
+export interface WatchRegistryView {
   /** Newest published revision. */
   readonly revision: number
   /** Revision up to which the synced watchers have received their events. */
   readonly sentRevision: number
   readonly fragmentBytes: number
   readonly history: RetainedHistory
-  readonly backlog: Backlog
+  readonly backlog: WatchOutputBacklog
   /** Runs the work that grows with the number of watchers or events. */
   readonly tasks: TaskQueue
   readonly cost: StepCost

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import type { LentBytes } from '../../../base/index.js'
+import type { PooledBytes } from '../../../base/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import type { WatchMemory } from './backlog.js'
 import { LargeWatchResponse } from './large-response.js'
@@ -129,7 +129,7 @@ t.test('events that are read again are joined only if they are small, or if memo
     await meter.finish([])
     const { blocks } = (sink.responses[0] as LargeWatchResponse).source
     const next = blocks.next.bind(blocks)
-    let largest: LentBytes = new Uint8Array()
+    let largest: PooledBytes = new Uint8Array()
     blocks.next = () => {
       const result = next()
       if (result.value instanceof Uint8Array && result.value.length > largest.length) largest = result.value

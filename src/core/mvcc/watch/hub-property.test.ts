@@ -8,7 +8,7 @@
 import t from 'tap'
 import { hasFixedSeeds, type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
 import { Code } from '../../../env/index.js'
-import { SMALL_BYTES } from './backlog.js'
+import { THROTTLED_RESPONSE_BYTES } from './backlog.js'
 import { CANCEL_REASON } from './create.js'
 import { WatchHub } from './hub.js'
 import { etcdserverpb } from '../../../proto/index.js'
@@ -193,7 +193,7 @@ class Run {
 
   #largeValue(): Uint8Array {
     const { below, chance, pick } = this.random
-    const sizeBytes = (chance(3) ? BLOCK_BYTES : pick([40, 5000, SMALL_BYTES, 35_000, 35_000])) - below(40)
+    const sizeBytes = (chance(3) ? BLOCK_BYTES : pick([40, 5000, THROTTLED_RESPONSE_BYTES, 35_000, 35_000])) - below(40)
     this.#valueBytesLeft -= sizeBytes
     return NOISE.subarray(below(4096)).subarray(0, sizeBytes)
   }
@@ -474,7 +474,7 @@ class ModelClient {
   checkAtRest(): void {
     const { run, sink } = this
     sink.checkAtRest()
-    const isThrottled = sink.heldBytes > SMALL_BYTES && run.memory.isFull(run.hub.backlogBytes)
+    const isThrottled = sink.heldBytes > THROTTLED_RESPONSE_BYTES && run.memory.isFull(run.hub.backlogBytes)
     if (sink.full || isThrottled || run.memory.waiting.has(sink)) return
     check(!this.stream.isCatchingUp, 'a stream is behind without a reason')
     if (sink.responses.length > 0) return

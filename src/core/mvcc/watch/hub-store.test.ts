@@ -6,7 +6,7 @@ import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { MemoryBackend, commit, openStore, sweep } from '#support/core/mvcc.js'
 import { coldBackend } from '#support/core/mvcc/cold.js'
-import { finish } from '../slices.js'
+import { runStepsToEnd } from '../slices.js'
 import type { Store } from '../store.js'
 import { WatchHub } from './hub.js'
 import type { Change } from './source.js'
@@ -159,7 +159,7 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
   }
   hub.openStream(live, 0).create(createRequest({ on: 'k', end: 'l', prevKv: true }))
   const deleting = store.beginWrite()
-  finish(deleting.deleteSteps(key('k'), key('l'), () => undefined))
+  runStepsToEnd(deleting.deleteSteps(key('k'), key('l'), () => undefined))
   hub.openStream(behind, 0).create(createRequest({ on: 'k', end: 'l', startRevision: 2 }))
   t.ok((await eventsUntil(behind)) === names.map((name) => `put ${name}@2`).join())
   t.same([hub.behindCount, eventsOf(live), eventsOf(behind)], [0, [], []])

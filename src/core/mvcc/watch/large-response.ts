@@ -1,13 +1,21 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
-import type { LentBytes } from '../../../base/index.js'
-import { type Blocks, Code, type MessageSource, sourceOf, type Status, type Steps, Wakeup } from '../../../env/index.js'
+import type { PooledBytes } from '../../../base/index.js'
+import {
+  type BlockGenerator,
+  Code,
+  type MessageSource,
+  createMessageSource,
+  type Status,
+  type Steps,
+  Wakeup,
+} from '../../../env/index.js'
 import { etcdserverpb, eventPieces, frameEvents } from '../../../proto/index.js'
 import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.js'
 import { HistoryScan } from './history-scan.js'
-import type { Host } from './host.js'
-import type { Hold } from './retained-history.js'
-import { type Receiver, type Watcher, WatcherGroup } from './watcher.js'
+import type { WatchRegistryView } from './host.js'
+import type { HistoryHold } from './retained-history.js'
+import { type WatchEventFilter, type Watcher, WatcherGroup } from './watcher.js'
 
 /** A large response is produced in blocks of about this many bytes. */
 const BLOCK_BYTES = 128 * 1024
@@ -32,7 +40,7 @@ export class LargeWatchResponse extends etcdserverpb.WatchResponse {
 }
 
 /** The events of a large revision that go into one response: all of them, or one fragment. */
-export class Part {
+export class LargeRevisionFragment {
   /** Sub revision of the first event. */
   readonly sub: number
   count = 0
@@ -50,17 +58,17 @@ export class Part {
  * creator and all responses have called `release`.
  */
 export class LargeEvents {
-  readonly host: Host
-  readonly model: Receiver
+  readonly host: WatchRegistryView
+  readonly model: WatchEventFilter
   readonly revision: number
-  readonly parts: Part[] = []
+  readonly parts: LargeRevisionFragment[] = []
   readonly #partBytes: number
   readonly #hadPrevious: boolean
   /**
    * Set if the events do not fit into memory. Responses then read them from the history, which this protects from
    * compaction.
    */
-  #hold: Hold | undefined
+  #hold: HistoryHold | undefined
   #keptBytes = 0
   /** Encoded events that `end` has not yet joined into a block. */
   #loose: Uint8Array[] = []
@@ -68,7 +76,7 @@ export class LargeEvents {
   #users = 1
 
   /** `partBytes` limits the size of the events in one fragment. Only a single event may exceed it. */
-  constructor(host: Host, model: Receiver, partBytes: number) {
+  constructor(host: WatchRegistryView, model: WatchEventFilter, partBytes: number) {
     this.host = host
     this.model = model
     this.revision = model.nextRevision
@@ -94,7 +102,7 @@ export class LargeEvents {
     let part = this.parts.at(-1)
     if (part === undefined || FRAGMENT_FLAG_BYTES + part.sizeBytes + sizeBytes >= this.#partBytes) {
       this.end()
-      this.parts.push((part = new Part(sub)))
+      this.parts.push((part = new LargeRevisionFragment(sub)))
     }
     part.count++
     part.sizeBytes += sizeBytes
@@ -147,7 +155,7 @@ export function largeResponse(
   header: etcdserverpb.ResponseHeader,
   watcher: Watcher,
   events: LargeEvents,
-  part: Part,
+  part: LargeRevisionFragment,
 ): LargeWatchResponse {
   const fields = new etcdserverpb.WatchResponse()
   fields.header = header
@@ -161,14 +169,14 @@ export function largeResponse(
 class PartReader {
   readonly #watcher: Watcher
   readonly #events: LargeEvents
-  readonly #part: Part
+  readonly #part: LargeRevisionFragment
   #leftBytes = 0
   /** Sub revision at which the next block begins. */
   #sub: number
-  #scan: HistoryScan<Receiver> | undefined
+  #scan: HistoryScan<WatchEventFilter> | undefined
   #closed = false
 
-  constructor(watcher: Watcher, events: LargeEvents, part: Part) {
+  constructor(watcher: Watcher, events: LargeEvents, part: LargeRevisionFragment) {
     this.#watcher = watcher
     this.#events = events
     this.#part = part
@@ -182,7 +190,7 @@ class PartReader {
     this.#events.retain()
     stream.largeCount++
     stream.unpulledBytes += this.#leftBytes
-    return sourceOf(this.#leftBytes, this.#blocks(head), () => {
+    return createMessageSource(this.#leftBytes, this.#blocks(head), () => {
       this.#closed = true
       stream.largeCount--
       stream.unpulledBytes -= this.#leftBytes
@@ -191,7 +199,7 @@ class PartReader {
     })
   }
 
-  *#blocks(head: Uint8Array): Blocks {
+  *#blocks(head: Uint8Array): BlockGenerator {
     yield this.#counted(head)
     for (const block of this.#part.blocks) yield this.#counted(block)
     const wakeup = new Wakeup()
@@ -242,15 +250,15 @@ class PartReader {
     // Separate buffers wait here until they are pulled, so they need the `READER_BYTES` that an open scan has counted.
     // A joined block goes to the transport at once.
     if (readsAhead && sizeBytes > events.length * PIECE_BYTES_MIN) return done(eventPieces(events))
-    const block: LentBytes = frameEvents(events)
+    const block: PooledBytes = frameEvents(events)
     if (!readsAhead) block.countsWhole = true
     done([block])
   }
 
-  #open(): HistoryScan<Receiver> {
+  #open(): HistoryScan<WatchEventFilter> {
     const { host, model, revision } = this.#events
     host.backlog.bytes += READER_BYTES
-    const group = new WatcherGroup<Receiver>()
+    const group = new WatcherGroup<WatchEventFilter>()
     group.add(model)
     return new HistoryScan(host, group, revision, revision, this.#sub)
   }

@@ -9,17 +9,17 @@ import { TextMap } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { frameSize } from './fragments.js'
+import { emptyWatchResponseSize } from './fragments.js'
 import { HistoryScan } from './history-scan.js'
 import { LargeEvents, largeResponse } from './large-response.js'
-import type { Host } from './host.js'
+import type { WatchRegistryView } from './host.js'
 import type { Change } from './source.js'
-import { type Receiver, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import { type WatchEventFilter, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 
 /** Maximum number of large responses that are queued on a full stream. Further watchers wait until it drains. */
 const QUEUED_RESPONSES_MAX = 4096
 
-interface Cohort extends Receiver {
+interface Cohort extends WatchEventFilter {
   readonly watchers: Watcher[]
   readonly events: LargeEvents
 }
@@ -30,13 +30,13 @@ function measure({ events, prevKv }: Cohort, event: Uint8Array, { sub }: Change)
 }
 
 export class LargeRevisions {
-  readonly #host: Host
+  readonly #host: WatchRegistryView
   /** Watchers by their next revision, in the order of arrival. */
   readonly #waiting = new Map<number, Set<Watcher>>()
   #isRunning = false
   #size = 0
 
-  constructor(host: Host) {
+  constructor(host: WatchRegistryView) {
     this.#host = host
   }
 
@@ -100,7 +100,9 @@ export class LargeRevisions {
     for (const watcher of this.#waiting.get(revision)!) {
       const { range, prevKv, noPut, noDelete } = watcher
       const { lo, hi, single } = range
-      const partBytes = watcher.fragment ? this.#host.fragmentBytes - frameSize(header, watcher.id) : Infinity
+      const partBytes = watcher.fragment
+        ? this.#host.fragmentBytes - emptyWatchResponseSize(header, watcher.id)
+        : Infinity
       const name = `${watcher.eventOptions} ${partBytes} ${single} ${lo.length} ${lo}${hi ?? ''}`
       let cohort = byName.get(name)
       if (cohort === undefined) {

@@ -20,7 +20,7 @@
 
 import { invariant } from '../../../base/index.js'
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
-import { Backlog, type WatchMemory } from './backlog.js'
+import { WatchOutputBacklog, type WatchMemory } from './backlog.js'
 import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
 import { StepCost, UNITS_PER_EVENT } from './cost.js'
 import type { WatchRecheck } from './create.js'
@@ -67,7 +67,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly recheck: WatchRecheck | undefined
   readonly memory: WatchMemory | undefined
   readonly history: RetainedHistory
-  readonly backlog: Backlog
+  readonly backlog: WatchOutputBacklog
   readonly tasks: TaskQueue
   readonly cost: StepCost
   readonly catchUp: CatchUp
@@ -99,7 +99,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.memory = memory
     this.revision = this.sentRevision = source.revision
     this.history = new RetainedHistory(source)
-    this.backlog = new Backlog(limits.backlogBytes, memory)
+    this.backlog = new WatchOutputBacklog(limits.backlogBytes, memory)
     this.tasks = scheduler.queue('large')
     this.#catchUpTasks = scheduler.queue('large')
     this.cost = new StepCost(limits.stepUnits)
@@ -119,7 +119,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.catchUp.addNew(watcher)
     if (watcher.state !== WatcherState.queued) return
     // The watcher may have to wait for others (resuming.ts), so protect its history from compaction meanwhile. Using
-    // the compact revision lets all such watchers share one `Hold`, wherever they start.
+    // the compact revision lets all such watchers share one `HistoryHold`, wherever they start.
     if (this.catchUp.isGathering) watcher.hold = this.history.hold(Math.max(1, compactRevision))
     if (this.catchUp.hasWork) this.#continueCatchUp()
   }

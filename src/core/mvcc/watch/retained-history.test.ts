@@ -1,13 +1,13 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { MemorySource } from '#support/core/mvcc/watch.js'
-import { type Hold, HOLDS_MAX, RetainedHistory } from './retained-history.js'
+import { type HistoryHold, HOLDS_MAX, RetainedHistory } from './retained-history.js'
 
 t.test('very many holders share few holds, none above its revision, and release the pin', async (t) => {
   const random = seededRandom()
   const source = new MemorySource()
   const history = new RetainedHistory(source)
-  const held: { revision: number; hold: Hold }[] = []
+  const held: { revision: number; hold: HistoryHold }[] = []
   for (let step = 0; step < 8 * HOLDS_MAX; step++) {
     const revision = 1 + random.below(100_000) + 100 * (8 * HOLDS_MAX - step)
     held.push({ revision, hold: history.hold(revision, 'client') })

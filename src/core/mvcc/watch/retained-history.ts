@@ -1,4 +1,4 @@
-// Protects the history that lagging watchers still need from compaction. A reader takes a `Hold` on its revision. For
+// Protects the history that lagging watchers still need from compaction. A reader takes a `HistoryHold` on its revision. For
 // each `HoldCause`, the lowest held revision is pinned in the store. If a compaction has waited too long for that pin,
 // the holds in its way expire.
 
@@ -15,7 +15,7 @@ export type HoldCause = 'hub' | 'client'
 export const HOLDS_MAX = 1024
 
 /** Keeps the state at `revision` and all later changes readable while `count` is positive. */
-export class Hold {
+export class HistoryHold {
   readonly cause: HoldCause
   revision: number
   /** Number of holders; 0 once the hold has expired. */
@@ -50,19 +50,19 @@ export class RetainedHistory {
    * Reports whether a reader may continue at `revision`. Below the compact revision it needs an unexpired `hold` of its
    * own, even if the holds of others have preserved that history.
    */
-  has(revision: number, hold: Hold | undefined): boolean {
+  has(revision: number, hold: HistoryHold | undefined): boolean {
     return revision >= (hold !== undefined && hold.count > 0 ? this.floor : this.source.compactRevision)
   }
 
   /**
    * Protects the history from `revision` on against compaction, as far as it is still readable. Undo with `release`.
    */
-  hold(revision: number, cause: HoldCause = 'hub'): Hold {
+  hold(revision: number, cause: HoldCause = 'hub'): HistoryHold {
     const at = Math.max(revision, this.floor)
-    return this.#closed ? new Hold(cause, at) : this.#holds[cause].add(at)
+    return this.#closed ? new HistoryHold(cause, at) : this.#holds[cause].add(at)
   }
 
-  release(hold: Hold | undefined): void {
+  release(hold: HistoryHold | undefined): void {
     if (hold !== undefined && hold.count > 0 && --hold.count === 0) this.#holds[hold.cause].delete(hold)
   }
 
@@ -92,7 +92,7 @@ class Holds implements PinHolder {
   readonly #history: { readonly source: WatchSource }
   readonly #cause: HoldCause
   /** Ascending by revision. */
-  readonly #sorted: Hold[] = []
+  readonly #sorted: HistoryHold[] = []
   #unpin: (() => void) | undefined
 
   constructor(history: { readonly source: WatchSource }, cause: HoldCause) {
@@ -101,19 +101,19 @@ class Holds implements PinHolder {
     this.postpones = cause === 'client'
   }
 
-  add(revision: number): Hold {
+  add(revision: number): HistoryHold {
     const sorted = this.#sorted
     const pos = this.#countBelow(revision + 1)
     let hold = sorted[Math.max(0, pos - 1)]
     if (hold === undefined || (hold.revision !== revision && sorted.length < HOLDS_MAX))
-      sorted.splice(pos, 0, (hold = new Hold(this.#cause, revision)))
+      sorted.splice(pos, 0, (hold = new HistoryHold(this.#cause, revision)))
     hold.revision = Math.min(hold.revision, revision)
     hold.count++
     this.#pinLowest()
     return hold
   }
 
-  delete(hold: Hold): void {
+  delete(hold: HistoryHold): void {
     this.#sorted.splice(this.#countBelow(hold.revision), 1)
     this.#pinLowest()
   }

@@ -10,7 +10,7 @@ const PLACES = 64
 const PLACE_BITS = Math.log2(PLACES)
 
 /** Returns the cache slot for responses to this watch id. */
-export const placeOf = (watchId: bigint): number => Number(BigInt.asUintN(PLACE_BITS, watchId))
+export const responseCacheSlot = (watchId: bigint): number => Number(BigInt.asUintN(PLACE_BITS, watchId))
 
 /** Caches the responses for one header by watch id. If two ids map to the same slot, the later replaces the earlier. */
 export class SharedResponses {
@@ -23,7 +23,7 @@ export class SharedResponses {
 
   /**
    * Returns the response with `events` for a watcher. A cached one is reused only for the very same array, which must
-   * not be modified. `place` is `placeOf(id)`.
+   * not be modified. `place` is `responseCacheSlot(id)`.
    */
   get({ id, place }: { readonly id: bigint; readonly place: number }, events: Uint8Array[]): SharedWatchResponse {
     const known = this.#byPlace[place]

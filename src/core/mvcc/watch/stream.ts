@@ -3,12 +3,12 @@
 
 import { invariant } from '../../../base/index.js'
 import type { Caller, ServerCall, Steps } from '../../../env/index.js'
-import { type Claimant, SMALL_BYTES, type WatchMemory } from './backlog.js'
+import { type WatchMemoryWaiter, THROTTLED_RESPONSE_BYTES, type WatchMemory } from './backlog.js'
 import { UNITS_PER_EVENT } from './cost.js'
-import { CANCEL_REASON, checkCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
-import { frameSize, splitEvents } from './fragments.js'
+import { CANCEL_REASON, validateWatchCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
+import { emptyWatchResponseSize, splitEvents } from './fragments.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
-import type { Host } from './host.js'
+import type { WatchRegistryView } from './host.js'
 import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */
@@ -33,7 +33,7 @@ export interface WatchSink {
 }
 
 /** The hub, as a stream sees it. */
-export interface StreamHost extends Host {
+export interface StreamHost extends WatchRegistryView {
   readonly limits: { readonly watchersMax: number; readonly controlWhileFullMax: number }
   readonly watcherCount: number
   readonly memory: WatchMemory | undefined
@@ -74,7 +74,7 @@ const PASSING_BYTES_MAX = 250 * 1024
  */
 const PASSING_WATCHERS_MAX = 16
 
-export class HubStream implements Claimant, EventStream {
+export class HubStream implements WatchMemoryWaiter, EventStream {
   readonly sink: WatchSink
   readonly parked = new Set<Watcher>()
   syncedCount = 0
@@ -164,7 +164,7 @@ export class HubStream implements Claimant, EventStream {
    */
   create(request: etcdserverpb.WatchCreateRequest, user?: string, permission?: WatchPermission): void {
     if (this.#closed) return
-    const range = checkCreate(request, permission)
+    const range = validateWatchCreate(request, permission)
     if (typeof range === 'string') {
       this.#refuse(range)
       return
@@ -370,7 +370,7 @@ export class HubStream implements Claimant, EventStream {
       this.#sendPiece(watcher.id, header, events, false)
       return
     }
-    const pieces = splitEvents(events, frameSize(header, watcher.id), this.#host.fragmentBytes)
+    const pieces = splitEvents(events, emptyWatchResponseSize(header, watcher.id), this.#host.fragmentBytes)
     const last = pieces.length - 1
     // Send all fragments in one turn: nothing may come between them.
     for (let i = 0; i <= last; i++) this.#sendPiece(watcher.id, header, pieces[i]!, i < last)
@@ -465,7 +465,7 @@ export class HubStream implements Claimant, EventStream {
       backlog.passingBytes -= this.#passing.sizeBytes
       this.#passing = undefined
     }
-    return heldBytes > SMALL_BYTES && backlog.isFull
+    return heldBytes > THROTTLED_RESPONSE_BYTES && backlog.isFull
   }
 
   /** Reports whether a progress notice for the synced watchers may be sent now. */

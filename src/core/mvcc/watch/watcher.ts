@@ -3,8 +3,8 @@
 import { type Key, TextMap } from '../../../base/index.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
 import { IntervalSets, type RangeEnd } from './interval-sets.js'
-import type { Hold } from './retained-history.js'
-import { placeOf } from './shared-responses.js'
+import type { HistoryHold } from './retained-history.js'
+import { responseCacheSlot } from './shared-responses.js'
 import type { Change } from './source.js'
 
 /** Says how a watcher gets its next event, and so which collection it is in. registry.ts lists the transitions. */
@@ -100,7 +100,7 @@ export class Watcher {
   /** Set for a watcher that begins in the past, until its first pass (resuming.ts). */
   isNew = false
   /** Protects the revisions that this watcher still needs from compaction, while it is delayed or parked. */
-  hold: Hold | undefined = undefined
+  hold: HistoryHold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
   batch: EventBatch | undefined = undefined
   /** The user who created the watcher; undefined while authentication was off. */
@@ -117,7 +117,7 @@ export class Watcher {
   ) {
     this.stream = stream
     this.id = id
-    this.place = placeOf(id)
+    this.place = responseCacheSlot(id)
     this.range = range
     this.startRevision = request.startRevision
     this.prevKv = request.prevKv
@@ -135,16 +135,16 @@ export class Watcher {
 }
 
 /** The fields that decide which events are wanted, by one watcher or by a group of equal ones. */
-export type Receiver = Pick<Watcher, 'range' | 'prevKv' | 'noPut' | 'noDelete' | 'nextRevision'>
+export type WatchEventFilter = Pick<Watcher, 'range' | 'prevKv' | 'noPut' | 'noDelete' | 'nextRevision'>
 
 /** Reports whether a change within the range of `receiver` is an event for it. */
-export const receives = (receiver: Receiver, { main, kind }: Change): boolean =>
+export const wantsChange = (receiver: WatchEventFilter, { main, kind }: Change): boolean =>
   main >= receiver.nextRevision && !(kind === 'put' ? receiver.noPut : receiver.noDelete)
 
 /**
  * Watchers by key and range: finding those of a key costs a map lookup, and O(log ranges) per range that contains it.
  */
-export class WatcherGroup<R extends Receiver = Watcher> {
+export class WatcherGroup<R extends WatchEventFilter = Watcher> {
   readonly #keys = new TextMap<Key, Set<R>>()
   readonly #ranges = new IntervalSets<R>()
   #size = 0
@@ -192,7 +192,7 @@ export class WatcherGroup<R extends Receiver = Watcher> {
   needsPrevious(change: Change): boolean {
     if (this.#prevKvCount === 0) return false
     for (const watchers of this.matching(change.key))
-      for (const watcher of watchers) if (watcher.prevKv && receives(watcher, change)) return true
+      for (const watcher of watchers) if (watcher.prevKv && wantsChange(watcher, change)) return true
     return false
   }
 

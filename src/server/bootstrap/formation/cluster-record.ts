@@ -7,9 +7,9 @@
 
 import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'
-import { BOOTSTRAP_FILE, CLUSTER_FILE, writeWhole } from '../../../storage/index.js'
-import { readRecord } from '../replacement-record.js'
-import { type Bootstrap, clusterIdOf } from './decide.js'
+import { BOOTSTRAP_FILE, CLUSTER_FILE, writeTextAtomically } from '../../../storage/index.js'
+import { readReplacementRecord } from '../replacement-record.js'
+import { type BootstrapAgreement, clusterIdOf } from './decide.js'
 import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.js'
 
 /** Placeholder for the cluster ID if `cluster.json` is corrupt. Even a corrupt file shows that there was a cluster. */
@@ -17,7 +17,7 @@ const UNKNOWN_CLUSTER = 'unknown'
 
 /**
  * Returns the record of a cluster that this member has seen, if that forbids it to bootstrap with the token `flag` (see
- * `isBinding`). Changes nothing. `fs` must be the member's file system, because the files may be encrypted.
+ * `forbidsBootstrap`). Changes nothing. `fs` must be the member's file system, because the files may be encrypted.
  */
 export async function readSeenCluster(
   fs: FileSystem,
@@ -25,7 +25,7 @@ export async function readSeenCluster(
   flag: string,
 ): Promise<ClusterRecord | undefined> {
   const record = await readClusterRecord(fs, memberDir)
-  return record !== undefined && isBinding(record, flag) ? record : undefined
+  return record !== undefined && forbidsBootstrap(record, flag) ? record : undefined
 }
 
 /**
@@ -33,7 +33,7 @@ export async function readSeenCluster(
  * cluster by changing the token of a member that waits without data. Changing it while the member has data does not
  * count as such a request.
  */
-export const isBinding = (record: Omit<ClusterRecord, 'removals'>, flag: string): boolean =>
+export const forbidsBootstrap = (record: Omit<ClusterRecord, 'removals'>, flag: string): boolean =>
   record.hasData || flag === record.flag || flag === record.proven
 
 export async function readClusterRecord(fs: FileSystem, memberDir: string): Promise<ClusterRecord | undefined> {
@@ -42,7 +42,7 @@ export async function readClusterRecord(fs: FileSystem, memberDir: string): Prom
   if (text !== undefined) return decodeClusterRecord(text) ?? { ...bare, clusterId: UNKNOWN_CLUSTER }
   // Earlier releases wrote no `cluster.json`, so fall back to the cluster ID in the replacement record. Ignore the
   // record of a join that was only requested: that cluster may never have had a leader.
-  const rebuild = await readRecord(fs, memberDir)
+  const rebuild = await readReplacementRecord(fs, memberDir)
   if (rebuild === undefined || (rebuild.stage === 'replacing' && rebuild.reason === 'empty')) return undefined
   const clusterId = hexId(rebuild.clusterId)
   return { ...bare, clusterId, proven: await bootstrapToken(fs, memberDir, clusterId) }
@@ -56,9 +56,9 @@ export async function recordedClusterId(fs: FileSystem, memberDir: string): Prom
 
 /** Writes the record atomically and durably. */
 export const writeClusterRecord = (fs: FileSystem, memberDir: string, record: ClusterRecord): Promise<void> =>
-  writeWhole(fs, memberDir, CLUSTER_FILE, encodeClusterRecord(record))
+  writeTextAtomically(fs, memberDir, CLUSTER_FILE, encodeClusterRecord(record))
 
-export const readBootstrap = async (fs: FileSystem, memberDir: string): Promise<Bootstrap | undefined> =>
+export const readBootstrap = async (fs: FileSystem, memberDir: string): Promise<BootstrapAgreement | undefined> =>
   decodeBootstrap((await readText(fs, `${memberDir}/${BOOTSTRAP_FILE}`)) ?? '')
 
 /** Returns the token with which this member bootstrapped the cluster in the state `auto`; undefined if it did not. */

@@ -1,9 +1,9 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
-import { type KeptLog, asLogEnd } from '../../../member/index.js'
-import { isObject, objectOf } from '../replacement-record.js'
-import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
+import { type SurvivingLogExtent, asLogEnd } from '../../../member/index.js'
+import { isObject, parseJsonObject } from '../replacement-record.js'
+import type { ProbeResponse, BootstrapAgreement, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
 
 /** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */
@@ -14,7 +14,7 @@ export interface ClusterRecord extends TokenReport {
   /** Removed members by ID, oldest first. The value is true for an automatic removal, and false for an operator's. */
   readonly removals: ReadonlyMap<string, boolean>
   /** For each removed member, how much of its log the cluster is known to have. Earlier releases do not record this. */
-  readonly kept?: ReadonlyMap<string, KeptLog> | undefined
+  readonly kept?: ReadonlyMap<string, SurvivingLogExtent> | undefined
 }
 
 export const encodeProbeResponse = ({ name, slot, stage, remembers, onlyJoins }: ProbeResponse): string =>
@@ -26,7 +26,7 @@ function stageJson(stage: FormationStage): object {
   return { kind: stage.kind, beginning: bootstrapJson(stage.bootstrap) }
 }
 
-function bootstrapJson({ plan, initialMembers }: Bootstrap): object {
+function bootstrapJson({ plan, initialMembers }: BootstrapAgreement): object {
   const founders = initialMembers.map(({ name, slot, nonce }) => ({ name, place: slot, nonce }))
   return { plan: planJson(plan), founders }
 }
@@ -37,7 +37,7 @@ function planJson({ token, initialMembers, expected, from }: BootstrapPlan): obj
 
 /** Parses a response of `/quorate/place`. Returns undefined if this release does not understand it. */
 export function decodeProbeResponse(text: string): ProbeResponse | undefined {
-  const value = objectOf(text)
+  const value = parseJsonObject(text)
   const stage = stageOf(value?.['stage'])
   const [name, slot] = [value?.['name'], value?.['place']]
   if (stage === undefined || !isText(name) || !isText(slot)) return undefined
@@ -55,7 +55,7 @@ export const encodeClusterRecord = ({ clusterId, flag, proven, hasData, removals
   JSON.stringify({ clusterId, flag, proven, hasData, removals: [...removals], kept: kept && [...kept] })
 
 export function decodeClusterRecord(text: string): ClusterRecord | undefined {
-  const value = objectOf(text)
+  const value = parseJsonObject(text)
   const token = tokenOf(value)
   const [clusterId, hasData] = [value?.['clusterId'], value?.['hasData']]
   const removals = listOf(value?.['removals'], removalOf)
@@ -65,7 +65,7 @@ export function decodeClusterRecord(text: string): ClusterRecord | undefined {
   return { ...token, clusterId, hasData, removals: new Map(removals), ...(kept && { kept: new Map(kept) }) }
 }
 
-function keptOf(value: unknown): [string, KeptLog] | undefined {
+function keptOf(value: unknown): [string, SurvivingLogExtent] | undefined {
   const [id, part] = Array.isArray(value) ? (value as unknown[]) : []
   return isText(id) ? [id, part === 'all' ? part : (asLogEnd(part) ?? 'unknown')] : undefined
 }
@@ -82,9 +82,10 @@ function tokenOf(value: unknown): TokenReport | undefined {
   return isText(proven) ? { flag, proven } : { flag }
 }
 
-export const encodeBootstrap = (bootstrap: Bootstrap): string => JSON.stringify(bootstrapJson(bootstrap), undefined, 2)
+export const encodeBootstrap = (bootstrap: BootstrapAgreement): string =>
+  JSON.stringify(bootstrapJson(bootstrap), undefined, 2)
 
-export const decodeBootstrap = (text: string): Bootstrap | undefined => bootstrapOf(objectOf(text))
+export const decodeBootstrap = (text: string): BootstrapAgreement | undefined => bootstrapOf(parseJsonObject(text))
 
 function stageOf(value: unknown): FormationStage | undefined {
   if (!isObject(value)) return undefined
@@ -97,7 +98,7 @@ function stageOf(value: unknown): FormationStage | undefined {
   return { kind, clusterId, hasLeader, ...(token !== undefined && { token }) }
 }
 
-function bootstrapOf(value: unknown): Bootstrap | undefined {
+function bootstrapOf(value: unknown): BootstrapAgreement | undefined {
   if (!isObject(value)) return undefined
   const plan = planOf(value['plan'])
   const initialMembers = listOf(value['founders'], memberOf)

@@ -2,49 +2,49 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import {
   type ProbeResponse,
-  type Decision,
+  type FormationDecision,
   type BootstrapPlan,
-  type SlotUrls,
+  type PeerUrlsKey,
   type ProbeResult,
-  UNREAD,
+  ARCHIVE_UNREAD,
   clusterIdOf,
-  decide,
+  decideFormation,
 } from './decide.js'
-import { type TokenReport, otherToken } from './tokens.js'
+import { type TokenReport, conflictingToken } from './tokens.js'
 
 const SLOTS = ['http://a', 'http://b', 'http://c']
 
-const empty = (slot: SlotUrls, from: string): ProbeResponse => {
+const empty = (slot: PeerUrlsKey, from: string): ProbeResponse => {
   const plan: BootstrapPlan = { token: 't', initialMembers: SLOTS, expected: SLOTS.length, from }
   return { name: slot, slot, stage: { kind: 'empty', plan, nonce: `nonce of ${slot}` } }
 }
 
 /** Decision of the first initial member, when the initial members know these states of the archive. */
 const decided = (own: string, ...others: (string | ProbeResult)[]) => {
-  const seen = others.map((from, i): [SlotUrls, ProbeResult] => {
+  const seen = others.map((from, i): [PeerUrlsKey, ProbeResult] => {
     const slot = SLOTS[i + 1]!
     return [slot, typeof from === 'string' ? empty(slot, from) : from]
   })
-  return decide(empty(SLOTS[0]!, own), new Map(seen))
+  return decideFormation(empty(SLOTS[0]!, own), new Map(seen))
 }
 
 t.test('initial members bootstrap only with the same state of the archive', async (t) => {
   matches(t, decided('5', '5', '5'), { kind: 'agree', bootstrap: { plan: { from: '5' } } })
   matches(t, decided('5', '5', '6'), { kind: 'wait', why: /http:\/\/c has another plan: it restores 6/ })
   matches(t, decided('5', '5', ''), { kind: 'wait', why: /restores nothing, this member 5/ })
-  matches(t, decided('5', UNREAD, '5'), { kind: 'wait', why: /an archive that it has not read yet/ })
+  matches(t, decided('5', ARCHIVE_UNREAD, '5'), { kind: 'wait', why: /an archive that it has not read yet/ })
 })
 
 t.test('the archive is read once all other initial members are there, and never for a cluster that runs', async (t) => {
-  t.same(decided(UNREAD, UNREAD, UNREAD), { kind: 'read' })
-  t.same(decided(UNREAD, '5', UNREAD), { kind: 'read' })
-  matches(t, decided(UNREAD, UNREAD, { absent: 'refused' }), { kind: 'wait' })
-  matches(t, decided(UNREAD, UNREAD, { silent: 'i/o timeout' }), { kind: 'wait' })
+  t.same(decided(ARCHIVE_UNREAD, ARCHIVE_UNREAD, ARCHIVE_UNREAD), { kind: 'read' })
+  t.same(decided(ARCHIVE_UNREAD, '5', ARCHIVE_UNREAD), { kind: 'read' })
+  matches(t, decided(ARCHIVE_UNREAD, ARCHIVE_UNREAD, { absent: 'refused' }), { kind: 'wait' })
+  matches(t, decided(ARCHIVE_UNREAD, ARCHIVE_UNREAD, { silent: 'i/o timeout' }), { kind: 'wait' })
   const led: ProbeResponse = { name: 'c', slot: SLOTS[2]!, stage: { kind: 'led', clusterId: '1', hasLeader: true } }
-  matches(t, decided(UNREAD, UNREAD, led), { kind: 'remember' })
+  matches(t, decided(ARCHIVE_UNREAD, ARCHIVE_UNREAD, led), { kind: 'remember' })
 })
 
-const ledAt = (slot: SlotUrls, token: TokenReport | undefined, more: object = {}): ProbeResponse => ({
+const ledAt = (slot: PeerUrlsKey, token: TokenReport | undefined, more: object = {}): ProbeResponse => ({
   name: slot,
   slot,
   stage: { kind: 'led', clusterId: '1', hasLeader: true, token, ...more },
@@ -53,7 +53,10 @@ const ledAt = (slot: SlotUrls, token: TokenReport | undefined, more: object = {}
 /** Decision of the first initial member beside two empty ones, with these responses from other addresses. */
 const beside = (own: Partial<ProbeResponse>, ...others: ProbeResponse[]) => {
   const responses = [...SLOTS.slice(1).map((slot) => empty(slot, '')), ...others]
-  return decide({ ...empty(SLOTS[0]!, ''), ...own }, new Map(responses.map((response) => [response.slot, response])))
+  return decideFormation(
+    { ...empty(SLOTS[0]!, ''), ...own },
+    new Map(responses.map((response) => [response.slot, response])),
+  )
 }
 
 const OURS = { flag: 't', proven: 't' }
@@ -80,8 +83,8 @@ t.test('nobody bootstraps beside a member that remembers a cluster, or an initia
 })
 
 t.test('a bootstrap in progress stops when a cluster shows up', async (t) => {
-  const { bootstrap } = beside({}) as Decision & { kind: 'agree' }
-  const at = (slot: SlotUrls, kind: 'agreed' | 'begun'): ProbeResponse => ({
+  const { bootstrap } = beside({}) as FormationDecision & { kind: 'agree' }
+  const at = (slot: PeerUrlsKey, kind: 'agreed' | 'begun'): ProbeResponse => ({
     name: slot,
     slot,
     stage: { kind, bootstrap },
@@ -107,11 +110,11 @@ t.test('a cluster with another token is neither joined nor remembered', async (t
 
 t.test('without proof, the flags of most members give the token', async (t) => {
   const other = (token: string, ...flags: (string | undefined)[]) =>
-    otherToken(
+    conflictingToken(
       token,
       flags.map((flag) => (flag === undefined ? undefined : { flag })),
     )
-  t.equal(otherToken('a', [{ flag: 'a' }, { flag: 'a' }, { flag: 'a', proven: 'b' }]), 'b')
+  t.equal(conflictingToken('a', [{ flag: 'a' }, { flag: 'a' }, { flag: 'a', proven: 'b' }]), 'b')
   t.equal(other('a', 'b', 'a', 'a'), undefined)
   t.equal(other('b', 'b', 'a', 'a'), 'a')
   t.equal(other('b', 'a', 'b'), undefined, 'a tie')
@@ -125,11 +128,11 @@ t.test('without proof, the flags of most members give the token', async (t) => {
 
 t.test('a member that reaches nobody names its list as a cause', async (t) => {
   const why = /No listed member responds \(http:..b http:..c\): if they were replaced/
-  const seen = new Map<SlotUrls, ProbeResult>([
+  const seen = new Map<PeerUrlsKey, ProbeResult>([
     [SLOTS[2]!, { silent: 'i/o timeout' }],
     [SLOTS[1]!, { absent: 'refused' }],
   ])
   for (const more of [{}, { onlyJoins: true }, { remembers: '1' }])
-    matches(t, decide({ ...empty(SLOTS[0]!, ''), ...more }, seen), { kind: 'wait', why })
+    matches(t, decideFormation({ ...empty(SLOTS[0]!, ''), ...more }, seen), { kind: 'wait', why })
   t.notMatch(decided('', '', { absent: 'refused' }), { why: /No listed/ })
 })

@@ -22,16 +22,16 @@ import { createHash } from 'node:crypto'
 import { hexId } from '../../../base/index.js'
 import { type FirstStart, initialMembers as initialRecords, quorumOf } from '../../../member/index.js'
 import { computeClusterId } from '../../../proto/index.js'
-import { type TokenReport, otherToken, provenIn, tokenMismatch } from './tokens.js'
+import { type TokenReport, conflictingToken, provenClusterToken, tokenMismatch } from './tokens.js'
 
 /** Identifies a slot, which is a member's address in the cluster: its peer URLs, sorted and joined by commas. */
-export type SlotUrls = string
+export type PeerUrlsKey = string
 
 /** Cluster that a member would bootstrap. The initial members bootstrap only if all of them have the same plan. */
 export interface BootstrapPlan {
   readonly token: string
   /** Peer URLs of each initial member that this member knows of; sorted. */
-  readonly initialMembers: readonly SlotUrls[]
+  readonly initialMembers: readonly PeerUrlsKey[]
   /** Number of initial members that the operator expects. SRV records may show fewer. */
   readonly expected: number
   /** Describes the backup to restore the cluster from. Empty if there is none, and `UNREAD` until it has been read. */
@@ -42,16 +42,16 @@ export interface BootstrapPlan {
  * Value of `BootstrapPlan.from` until the backup archive is read. Reading is put off, because a member that finds a
  * running cluster does not need the archive. Other members receive this text, so it must not change.
  */
-export const UNREAD = 'an archive that it has not read yet'
+export const ARCHIVE_UNREAD = 'an archive that it has not read yet'
 
 export interface AgreedMember {
   readonly name: string
-  readonly slot: SlotUrls
+  readonly slot: PeerUrlsKey
   readonly nonce: string
 }
 
 /** Agreement of all initial members to bootstrap one cluster. Its nonces distinguish it from all others. */
-export interface Bootstrap {
+export interface BootstrapAgreement {
   readonly plan: BootstrapPlan
   /** Initial members, in the order of the plan. */
   readonly initialMembers: readonly AgreedMember[]
@@ -59,7 +59,7 @@ export interface Bootstrap {
 
 export type FormationStage =
   | { readonly kind: 'empty'; readonly plan: BootstrapPlan; readonly nonce: string }
-  | { readonly kind: 'agreed' | 'begun'; readonly bootstrap: Bootstrap }
+  | { readonly kind: 'agreed' | 'begun'; readonly bootstrap: BootstrapAgreement }
   | {
       readonly kind: 'led'
       readonly clusterId: string
@@ -73,7 +73,7 @@ export type FormationStage =
 /** Description that a member gives of itself when it is probed. */
 export interface ProbeResponse {
   readonly name: string
-  readonly slot: SlotUrls
+  readonly slot: PeerUrlsKey
   readonly stage: FormationStage
   /** ID of a cluster that the member has seen or belonged to. If it is set, the member never bootstraps a new one. */
   readonly remembers?: string | undefined
@@ -88,25 +88,25 @@ export type ProbeResult =
   /** The probe failed, but a member may be there. */
   | { readonly silent: string }
 
-export type Decision =
+export type FormationDecision =
   | { readonly kind: 'wait'; readonly why: string }
   /** Record this cluster on disk, then decide again. `proven` is its token, if a member is sure of it (tokens.ts). */
   | { readonly kind: 'remember'; readonly clusterId: string; readonly proven: string | undefined }
   /** Read the archive that the cluster is restored from. */
   | { readonly kind: 'read' }
-  | { readonly kind: 'agree'; readonly bootstrap: Bootstrap }
+  | { readonly kind: 'agree'; readonly bootstrap: BootstrapAgreement }
   /** Create the log of the bootstrap; when that is done, start consensus. */
-  | { readonly kind: 'begin'; readonly bootstrap: Bootstrap }
+  | { readonly kind: 'begin'; readonly bootstrap: BootstrapAgreement }
   /** Forget the bootstrap and be empty again, with a new nonce. */
   | { readonly kind: 'leave'; readonly why: string }
-  | { readonly kind: 'join'; readonly clusterId: string; readonly slots: readonly SlotUrls[] }
+  | { readonly kind: 'join'; readonly clusterId: string; readonly slots: readonly PeerUrlsKey[] }
 
 /** Chooses the next action of this member, which `own` describes. `seen` has the latest probe result of each peer. */
-export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
+export function decideFormation(own: ProbeResponse, seen: ReadonlyMap<PeerUrlsKey, ProbeResult>): FormationDecision {
   const { stage } = own
   if (stage.kind === 'led') return wait('this member belongs to a cluster')
   const { token } = stage.kind === 'empty' ? stage.plan : stage.bootstrap.plan
-  const clusters = clustersIn(seen).map((cluster) => ({ ...cluster, other: otherToken(token, cluster.reports) }))
+  const clusters = clustersIn(seen).map((cluster) => ({ ...cluster, other: conflictingToken(token, cluster.reports) }))
   // A cluster is related if it has this member's token, or if any of its members has that token in its flags. Such
   // members belong to the same deployment as this one.
   const related = clusters.filter(({ other, reports }) => other === undefined || reports.some((r) => r?.flag === token))
@@ -115,7 +115,7 @@ export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResu
     return {
       kind: 'remember',
       clusterId: used.id,
-      proven: used.other === undefined ? provenIn(used.reports) : undefined,
+      proven: used.other === undefined ? provenClusterToken(used.reports) : undefined,
     }
   if (stage.kind === 'begun') return whenBegun(own, stage.bootstrap, seen)
   if (stage.kind === 'agreed' && own.remembers !== undefined)
@@ -128,7 +128,7 @@ export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResu
   const initialMembers = stage.kind === 'empty' ? stage.plan.initialMembers : []
   for (const cluster of clusters) {
     const { id, slots, reports, other = '' } = cluster
-    const isForeign = provenIn(reports) !== undefined && !related.includes(cluster)
+    const isForeign = provenClusterToken(reports) !== undefined && !related.includes(cluster)
     if (isForeign && !slots.some((slot) => initialMembers.includes(slot))) continue
     return wait(
       `cluster ${id} at ${slots.join(' and ')} ${tokenMismatch(other, token)}; ` +
@@ -142,7 +142,7 @@ export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResu
   return decision.kind === 'wait' && isAlone ? wait(`${decision.why}. ${outdatedList([...seen.keys()])}`) : decision
 }
 
-const outdatedList = (slots: readonly SlotUrls[]): string =>
+const outdatedList = (slots: readonly PeerUrlsKey[]): string =>
   `No listed member responds (${[...slots].sort().join(' ')}): if they were replaced, restart this member with the ` +
   'current ones in --initial-cluster (docs/operating/cluster.md#replace-a-machine)'
 
@@ -172,7 +172,7 @@ export function whyNoBootstrap(
  */
 function whyOthersRefuse(
   { token, initialMembers }: BootstrapPlan,
-  seen: ReadonlyMap<SlotUrls, ProbeResult>,
+  seen: ReadonlyMap<PeerUrlsKey, ProbeResult>,
 ): string | undefined {
   for (const [slot, response] of seen) {
     if (!('stage' in response) || response.stage.kind !== 'empty' || response.stage.plan.token !== token) continue
@@ -186,8 +186,8 @@ function whyOthersRefuse(
 function whenEmpty(
   own: ProbeResponse,
   { plan, nonce }: FormationStage & { kind: 'empty' },
-  seen: ReadonlyMap<SlotUrls, ProbeResult>,
-): Decision {
+  seen: ReadonlyMap<PeerUrlsKey, ProbeResult>,
+): FormationDecision {
   if (plan.initialMembers.length !== plan.expected) {
     return wait(`${plan.initialMembers.length} initial members are known, and ${plan.expected} are expected`)
   }
@@ -204,7 +204,7 @@ function whenEmpty(
   const missing = plan.initialMembers.find((slot) => !initialMembers.some((member) => member.slot === slot))
   if (missing !== undefined) return wait(`${missing} was not probed`)
 
-  const isRead = plan.from !== UNREAD
+  const isRead = plan.from !== ARCHIVE_UNREAD
   const members: AgreedMember[] = []
   let busy: string | undefined
   for (const { name, slot, stage } of initialMembers) {
@@ -225,7 +225,11 @@ function whenEmpty(
   return { kind: 'agree', bootstrap: { plan, initialMembers: members } }
 }
 
-function whenAgreed(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
+function whenAgreed(
+  own: ProbeResponse,
+  bootstrap: BootstrapAgreement,
+  seen: ReadonlyMap<PeerUrlsKey, ProbeResult>,
+): FormationDecision {
   const others = bootstrap.initialMembers.filter(({ slot }) => slot !== own.slot)
   const responses = others.map((member) => ({ member, response: seen.get(member.slot) }))
   const hasBegun = responses.some(({ member, response }) => participationOf(member, bootstrap, response) === 'begun')
@@ -243,10 +247,14 @@ function whenAgreed(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<
   return waits === undefined ? { kind: 'begin', bootstrap } : wait(`${waits} has not agreed yet`)
 }
 
-function whenBegun(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
+function whenBegun(
+  own: ProbeResponse,
+  bootstrap: BootstrapAgreement,
+  seen: ReadonlyMap<PeerUrlsKey, ProbeResult>,
+): FormationDecision {
   const { initialMembers } = bootstrap
   const quorum = quorumOf(initialMembers.length)
-  const slotsWith = (part: Participation): SlotUrls[] =>
+  const slotsWith = (part: Participation): PeerUrlsKey[] =>
     initialMembers.flatMap((member) => {
       const found = member.slot === own.slot ? 'begun' : participationOf(member, bootstrap, seen.get(member.slot))
       return found === part ? [member.slot] : []
@@ -269,7 +277,7 @@ type Participation = 'unknown' | 'not yet' | 'agreed' | 'begun' | 'never'
 /** Tells whether an initial member takes part in the bootstrap. `never` is final, however old the probe result is. */
 function participationOf(
   { nonce }: AgreedMember,
-  bootstrap: Bootstrap,
+  bootstrap: BootstrapAgreement,
   response: ProbeResult | undefined,
 ): Participation {
   if (response === undefined || !('stage' in response)) return 'unknown'
@@ -281,13 +289,13 @@ function participationOf(
 
 interface ProbedCluster {
   readonly id: string
-  readonly slots: SlotUrls[]
+  readonly slots: PeerUrlsKey[]
   readonly reports: (TokenReport | undefined)[]
   hasLeader: boolean
   isUsed: boolean
 }
 
-function clustersIn(seen: ReadonlyMap<SlotUrls, ProbeResult>): ProbedCluster[] {
+function clustersIn(seen: ReadonlyMap<PeerUrlsKey, ProbeResult>): ProbedCluster[] {
   const clusters = new Map<string, ProbedCluster>()
   for (const [slot, response] of seen) {
     if (!('stage' in response) || response.stage.kind !== 'led') continue
@@ -306,7 +314,7 @@ function clustersIn(seen: ReadonlyMap<SlotUrls, ProbeResult>): ProbedCluster[] {
  * Chooses the cluster to join: the only one with a leader. Members of a lost cluster may come back and respond beside
  * those of the live one, so a cluster without a leader does not count.
  */
-function whichCluster(clusters: readonly ProbedCluster[]): Decision {
+function whichCluster(clusters: readonly ProbedCluster[]): FormationDecision {
   const living = clusters.filter(({ hasLeader }) => hasLeader)
   const [first] = living
   if (living.length === 1 && first !== undefined) return { kind: 'join', clusterId: first.id, slots: first.slots }
@@ -318,7 +326,7 @@ function whichCluster(clusters: readonly ProbedCluster[]): Decision {
   )
 }
 
-const wait = (why: string): Decision => ({ kind: 'wait', why })
+const wait = (why: string): FormationDecision => ({ kind: 'wait', why })
 
 /** Describes the first difference; empty if the plans are the same. */
 function difference(theirs: BootstrapPlan, ours: BootstrapPlan): string {
@@ -336,19 +344,22 @@ function difference(theirs: BootstrapPlan, ours: BootstrapPlan): string {
  * Returns the parameters for creating the log of the initial member `ownName`. Their token includes a hash of the
  * nonces, so the cluster ID and the member IDs are unique to this bootstrap.
  */
-export const startOf = (bootstrap: Bootstrap, ownName: string): FirstStart & { readonly kind: 'new' } => ({
+export const firstStartFromBootstrap = (
+  bootstrap: BootstrapAgreement,
+  ownName: string,
+): FirstStart & { readonly kind: 'new' } => ({
   kind: 'new',
   initial: bootstrap.initialMembers.map(({ name, slot }) => ({ name, peerUrls: slot.split(',') })),
   ownName,
   token: `${bootstrap.plan.token}/${digestOf(noncesOf(bootstrap))}`,
 })
 
-const noncesOf = ({ initialMembers }: Bootstrap): string => initialMembers.map(({ nonce }) => nonce).join()
+const noncesOf = ({ initialMembers }: BootstrapAgreement): string => initialMembers.map(({ nonce }) => nonce).join()
 
 const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32)
 
 /** Returns the ID of the cluster that `bootstrap` creates, in hex. */
-export function clusterIdOf(bootstrap: Bootstrap): string {
-  const { initial, token } = startOf(bootstrap, '')
+export function clusterIdOf(bootstrap: BootstrapAgreement): string {
+  const { initial, token } = firstStartFromBootstrap(bootstrap, '')
   return hexId(computeClusterId(initialRecords(initial, token).map(({ id }) => id)))
 }

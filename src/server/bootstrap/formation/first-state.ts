@@ -17,10 +17,10 @@ import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
 import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
-import { FIRST_STATE_FILE, withSource, writeWhole } from '../../../storage/index.js'
+import { FIRST_STATE_FILE, withSource, writeTextAtomically } from '../../../storage/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { UNREAD } from './decide.js'
+import { ARCHIVE_UNREAD } from './decide.js'
 
 /** Pause between two checks of an archive that may still grow, and after a failed one. */
 const CHECK_EVERY_MS = 10_000
@@ -38,24 +38,24 @@ class ArchiveRefused extends Error {
   override readonly name = 'ArchiveRefused'
 }
 
-export interface FirstStateParts {
+export interface InitialRestoreParts {
   readonly eventHistory: EventHistory
   readonly stores: BackendDirectories
   readonly onProgress: () => void
 }
 
-export class FirstState {
+export class InitialRestore {
   readonly #config: ServerConfig
   readonly #env: ServerEnvironment
-  readonly #parts: FirstStateParts
+  readonly #parts: InitialRestoreParts
   readonly #path: string
   /** Fingerprint of the archive's files at the time of the last read, to detect later changes. */
   #content: string | undefined
-  #state = UNREAD
+  #state = ARCHIVE_UNREAD
   #checkedMs = 0
   #hasFailed = false
 
-  constructor(config: ServerConfig, env: ServerEnvironment, parts: FirstStateParts) {
+  constructor(config: ServerConfig, env: ServerEnvironment, parts: InitialRestoreParts) {
     this.#config = config
     this.#env = env
     this.#parts = parts
@@ -67,11 +67,11 @@ export class FirstState {
    */
   async describe(): Promise<string> {
     const { clock } = this.#env
-    if (this.#state === UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
+    if (this.#state === ARCHIVE_UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
     this.#checkedMs = clock.monotonicMs()
     // If the archive cannot be read now, assume that it has not changed.
     const content = await this.#contentOf().catch(() => this.#content)
-    if (content !== this.#content) this.#state = UNREAD
+    if (content !== this.#content) this.#state = ARCHIVE_UNREAD
     return this.#state
   }
 
@@ -185,7 +185,7 @@ export class FirstState {
     const { clock, fs, logger } = this.#env
     const { memberDir, flags } = this.#config
     const restoreId = flags['quorate-restore-id']
-    if (restoreId !== '') await writeWhole(fs, memberDir, UNRECORDED_ORDER + restoreId, '')
+    if (restoreId !== '') await writeTextAtomically(fs, memberDir, UNRECORDED_ORDER + restoreId, '')
     await restoreMember(this.#path, start, this.#config, {
       clock,
       fs,
@@ -218,7 +218,7 @@ export class FirstState {
 
   /** Deletes the local copy of the archive's state, which is not needed once the member has data. */
   async forget(): Promise<void> {
-    this.#state = UNREAD
+    this.#state = ARCHIVE_UNREAD
     for (const path of [this.#path, `${this.#path}.part`]) await this.#env.fs.remove(path)
   }
 }

@@ -4,29 +4,29 @@
 import { errorText, hexId, untilAborted } from '../../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
 import { type EventHistory, retry, sleep, pause } from '../../../env/index.js'
-import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
-import type { FirstStart, Member, Started } from '../../../member/index.js'
+import { type HttpHandler, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
+import type { FirstStart, Member, OpenedMemberLog } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { type ExistingCluster, type FetchPage, clusterWithId } from '../existing-cluster.js'
+import { type ExistingCluster, type PeerHttpGet, fetchClusterWithId } from '../existing-cluster.js'
 import { type MembersFromDns, membersFromDns } from '../found-members.js'
-import { BOOTSTRAP_FILE, writeWhole } from '../../../storage/index.js'
-import { probe } from './probe.js'
-import type { FirstState } from './first-state.js'
+import { BOOTSTRAP_FILE, writeTextAtomically } from '../../../storage/index.js'
+import { probePeer } from './probe.js'
+import type { InitialRestore } from './first-state.js'
 import {
   type ProbeResponse,
-  type Bootstrap,
-  type Decision,
-  type SlotUrls,
+  type BootstrapAgreement,
+  type FormationDecision,
+  type PeerUrlsKey,
   type BootstrapPlan,
   type ProbeResult,
   type FormationStage,
   clusterIdOf,
-  decide,
-  startOf,
+  decideFormation,
+  firstStartFromBootstrap,
 } from './decide.js'
 import { readBootstrap } from './cluster-record.js'
 import type { KnownCluster } from './known-cluster.js'
-import { type SlotListing, SlotLister, slotOf } from './listing.js'
+import { type PeerListing, PeerLister, peerUrlsKey } from './listing.js'
 import { encodeProbeResponse, encodeBootstrap } from './codec.js'
 
 const TASK = 'bootstrap or join a cluster'
@@ -41,11 +41,11 @@ const WATCH_MS = 2_000
 const LATE_MS = 5_000
 
 export interface FormationParts {
-  readonly fetch: FetchPage
+  readonly fetch: PeerHttpGet
   readonly eventHistory: EventHistory
   readonly known: KnownCluster
   /** Archive that a new cluster is restored from; undefined for an empty cluster. */
-  readonly firstState: FirstState | undefined
+  readonly firstState: InitialRestore | undefined
   /**
    * Called for each round of probes, to report that the start is waiting for other members, which may take any time.
    */
@@ -77,33 +77,33 @@ type FormationEnvironment = Pick<
   'clock' | 'fs' | 'logger' | 'lookup' | 'random' | 'resolver' | 'signal'
 >
 
-export class Formation {
+export class ClusterFormation {
   readonly #config: ServerConfig
   readonly #env: FormationEnvironment
   readonly #parts: FormationParts
-  readonly #lister: SlotLister
-  #urls: SlotUrls
+  readonly #lister: PeerLister
+  #urls: PeerUrlsKey
   /** Stage that this member reports when it is probed; undefined until the log is read. */
   #stage: FormationStage | undefined
   /** The bootstrap recorded in `place.json`. It applies to the current log only if the cluster IDs match. */
-  #recalled: Bootstrap | undefined
+  #recalled: BootstrapAgreement | undefined
   #member: Member | undefined
 
   constructor(config: ServerConfig, env: FormationEnvironment, parts: FormationParts) {
     this.#config = config
     this.#env = env
     this.#parts = parts
-    this.#lister = new SlotLister(config, env)
-    this.#urls = slotOf(config.advertisePeerUrls)
+    this.#lister = new PeerLister(config, env)
+    this.#urls = peerUrlsKey(config.advertisePeerUrls)
   }
 
   /** Parameters for creating the log of the agreed bootstrap, or for completing that log after a crash. */
   get start(): FirstStart | undefined {
-    return this.#recalled && startOf(this.#recalled, this.#config.name)
+    return this.#recalled && firstStartFromBootstrap(this.#recalled, this.#config.name)
   }
 
   /** Endpoint that the other members probe. */
-  readonly page: Respond = onlyGet((_request, response) => {
+  readonly page: HttpHandler = onlyGet((_request, response) => {
     const own = this.#describe()
     if (own === undefined) sendError(response, 503, 'the member is starting')
     else sendJson(response, encodeProbeResponse(own))
@@ -162,7 +162,7 @@ export class Formation {
    * leader. In that case it waits until a majority of the initial members have created their logs.
    * @throws BootstrapLost if that can no longer happen
    */
-  async settle(started: Started): Promise<void> {
+  async settle(started: OpenedMemberLog): Promise<void> {
     const { clusterId, recovered } = started
     const { known } = this.#parts
     await known.adopt(started)
@@ -214,7 +214,7 @@ export class Formation {
     }
   }
 
-  #bootstrap(): Bootstrap | undefined {
+  #bootstrap(): BootstrapAgreement | undefined {
     return this.#stage !== undefined && 'bootstrap' in this.#stage ? this.#stage.bootstrap : undefined
   }
 
@@ -231,9 +231,9 @@ export class Formation {
   }
 
   /** Probes the other members and decides what to do. If they reveal a cluster, that is recorded on disk first. */
-  async #decide(): Promise<Decision> {
-    const others = new Set<SlotUrls>()
-    let names: SlotListing['names']
+  async #decide(): Promise<FormationDecision> {
+    const others = new Set<PeerUrlsKey>()
+    let names: PeerListing['names']
     // Once the log exists, only the initial members of its bootstrap are probed, whatever the flags list now.
     if (this.#stage?.kind !== 'begun') {
       const listing = await this.#lister.read()
@@ -245,19 +245,22 @@ export class Formation {
     for (const { slot } of this.#bootstrap()?.initialMembers ?? []) others.add(slot)
     others.delete(this.#urls)
     const seen = await this.#probeAll(others, names)
-    const decision = decide(this.#describe()!, seen)
+    const decision = decideFormation(this.#describe()!, seen)
     if (decision.kind !== 'remember') return decision
     await this.#parts.known.remember(decision.clusterId, decision.proven)
-    return decide(this.#describe()!, seen)
+    return decideFormation(this.#describe()!, seen)
   }
 
   /** Waits for all probes, also where the lookup of a name is slow. Only the signal ends the wait earlier. */
-  async #probeAll(slots: ReadonlySet<SlotUrls>, names: SlotListing['names']): Promise<Map<SlotUrls, ProbeResult>> {
+  async #probeAll(
+    slots: ReadonlySet<PeerUrlsKey>,
+    names: PeerListing['names'],
+  ): Promise<Map<PeerUrlsKey, ProbeResult>> {
     const { fetch, eventHistory } = this.#parts
     const { clock, signal } = this.#env
     const late = new Set(slots)
     const responses = [...slots].map(async (slot) => {
-      const seen = await probe(slot, fetch, names?.get(slot))
+      const seen = await probePeer(slot, fetch, names?.get(slot))
       late.delete(slot)
       return [slot, seen] as const
     })
@@ -270,7 +273,7 @@ export class Formation {
   }
 
   /** Updates the plan that probes see. A changed plan gets a new nonce, so that a nonce always stands for one plan. */
-  async #plan({ own, initialMembers, expected }: SlotListing): Promise<void> {
+  async #plan({ own, initialMembers, expected }: PeerListing): Promise<void> {
     this.#urls = own
     const from = (await this.#parts.firstState?.describe()) ?? ''
     const plan: BootstrapPlan = { token: this.#parts.known.token, initialMembers, expected, from }
@@ -284,9 +287,9 @@ export class Formation {
     return [random.uint64(), random.uint64()].map((part) => part.toString(16).padStart(16, '0')).join('')
   }
 
-  async #begin(bootstrap: Bootstrap): Promise<void> {
+  async #begin(bootstrap: BootstrapAgreement): Promise<void> {
     const { memberDir } = this.#config
-    await writeWhole(this.#env.fs, memberDir, BOOTSTRAP_FILE, encodeBootstrap(bootstrap))
+    await writeTextAtomically(this.#env.fs, memberDir, BOOTSTRAP_FILE, encodeBootstrap(bootstrap))
     this.#recalled = bootstrap
     this.#parts.eventHistory.did('bootstrapping a new cluster', {
       'cluster-id': clusterIdOf(bootstrap),
@@ -295,12 +298,12 @@ export class Formation {
   }
 
   async #join(
-    { clusterId, slots }: Decision & { kind: 'join' },
+    { clusterId, slots }: FormationDecision & { kind: 'join' },
     join: (existing: ExistingCluster) => Promise<boolean>,
   ): Promise<boolean> {
     const { eventHistory, fetch, known } = this.#parts
     const urls = slots.flatMap((slot) => slot.split(','))
-    const existing = await clusterWithId(clusterId, urls, CLUSTER_LIMIT_MS, fetch)
+    const existing = await fetchClusterWithId(clusterId, urls, CLUSTER_LIMIT_MS, fetch)
     if (existing === undefined) {
       eventHistory.waits(TASK, `the members of cluster ${clusterId} do not return their member list`)
       return false

@@ -1,7 +1,7 @@
 // Texts that earlier releases write to their data directories and send to each other. They must never change.
 import t from 'tap'
-import { decodeRecord, encodeRecord } from '../replacement-record.js'
-import { UNREAD, clusterIdOf } from './decide.js'
+import { decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.js'
+import { ARCHIVE_UNREAD, clusterIdOf } from './decide.js'
 import {
   decodeProbeResponse,
   decodeBootstrap,
@@ -39,7 +39,7 @@ t.test('responses of /quorate/place', async (t) => {
     encodeProbeResponse({ ...decodeProbeResponse(`${empty}}`)!, onlyJoins: false }),
     `${empty},"onlyJoins":false}`,
   )
-  t.equal(UNREAD, 'an archive that it has not read yet')
+  t.equal(ARCHIVE_UNREAD, 'an archive that it has not read yet')
 })
 
 t.test('member/cluster.json and /quorate/cluster', async (t) => {
@@ -52,5 +52,5 @@ t.test('member/rebuild.json', async (t) => {
     '{"stage":"replacing","reason":"damaged","beganMs":5,"clusterId":"1f","oldId":"a1","newId":"b2",' +
       '"peerUrls":["http://a:1"],"isVoter":true,"others":[{"id":"c3","urls":["http://c:1"]}]}',
   )
-  t.equal(encodeRecord(decodeRecord(text)!), text)
+  t.equal(encodeReplacementRecord(decodeReplacementRecord(text)!), text)
 })

@@ -10,16 +10,22 @@
 import { type MemberId, SerialQueue, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
 import { type Timer, pause } from '../../../env/index.js'
-import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
-import type { ClusterFacts, Member, RemovalCause, Started } from '../../../member/index.js'
+import { type HttpHandler, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
+import type { LocalClusterRecords, Member, RemovalCause, OpenedMemberLog } from '../../../member/index.js'
 import { computeClusterId, computeMemberId } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import type { FetchPage } from '../existing-cluster.js'
-import { findsCluster } from '../plan.js'
+import type { PeerHttpGet } from '../existing-cluster.js'
+import { findsClusterAutomatically } from '../plan.js'
 import { CLUSTER_PATH, fetchClusterRecord } from './probe.js'
-import { bootstrapToken, isBinding, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
+import {
+  bootstrapToken,
+  forbidsBootstrap,
+  readClusterRecord,
+  readSeenCluster,
+  writeClusterRecord,
+} from './cluster-record.js'
 import { type ClusterRecord, encodeClusterRecord } from './codec.js'
-import { type TokenReport, otherToken, tokenMismatch } from './tokens.js'
+import { type TokenReport, conflictingToken, tokenMismatch } from './tokens.js'
 
 /** Interval of asking the other members while the cluster's token, or the cause of a removal, is unknown. */
 const LEARN_EVERY_MS = 60_000
@@ -30,15 +36,15 @@ const CAUSE_PAUSE_MS = 250
 export const REMOVALS_MAX = 1024
 
 type KnownClusterEnvironment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers' | 'signal'>
-type Identity = Pick<Started, 'memberId' | 'clusterId'>
+type Identity = Pick<OpenedMemberLog, 'memberId' | 'clusterId'>
 type RunningMember = Pick<Member, 'id'> & {
   readonly state: { readonly membership: Pick<Member['state']['membership'], 'members' | 'removedIds'> }
 }
 
-export class KnownCluster implements ClusterFacts {
+export class KnownCluster implements LocalClusterRecords {
   readonly #config: ServerConfig
   readonly #env: KnownClusterEnvironment
-  readonly #fetch: FetchPage
+  readonly #fetch: PeerHttpGet
   /** False for an in-memory member, which neither reads nor writes `cluster.json`. */
   readonly #isOnDisk: boolean
   /** A cluster that this member has seen. While it is set, the member does not bootstrap a new one. */
@@ -56,7 +62,7 @@ export class KnownCluster implements ClusterFacts {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(config: ServerConfig, env: KnownClusterEnvironment, fetch: FetchPage, isOnDisk = true) {
+  constructor(config: ServerConfig, env: KnownClusterEnvironment, fetch: PeerHttpGet, isOnDisk = true) {
     this.#config = config
     this.#env = env
     this.#fetch = fetch
@@ -81,7 +87,7 @@ export class KnownCluster implements ClusterFacts {
   }
 
   /** Path and handler for the peer port. */
-  readonly page: readonly [string, Respond] = [
+  readonly page: readonly [string, HttpHandler] = [
     CLUSTER_PATH,
     onlyGet((_request, response) => {
       if (this.#own === undefined) sendError(response, 503, 'the member is starting')
@@ -133,7 +139,7 @@ export class KnownCluster implements ClusterFacts {
       (this.#isOnDisk ? await bootstrapToken(fs, memberDir, clusterId) : undefined) ??
       (isDerivedFromFlags(identity, this.#config) ? flag : undefined)
     this.#written = found === undefined ? undefined : encodeClusterRecord(found)
-    if (found !== undefined && isBinding(found, flag)) this.#seen = found
+    if (found !== undefined && forbidsBootstrap(found, flag)) this.#seen = found
     this.#own = { clusterId, flag, proven, hasData: true, removals: stored?.removals ?? new Map(), kept: stored?.kept }
     this.#warnOfFlag()
   }
@@ -161,7 +167,7 @@ export class KnownCluster implements ClusterFacts {
   async whyNotToken(token: string, others: readonly (readonly string[])[]): Promise<string | undefined> {
     const responses = this.#own?.proven === undefined ? await Promise.all(others.map((urls) => this.#learn(urls))) : []
     const reports = responses.flatMap((response) => (response === 'silent' ? [] : [response]))
-    const other = otherToken(token, [this.tokenReport, ...reports])
+    const other = conflictingToken(token, [this.tokenReport, ...reports])
     return other === undefined ? undefined : `the cluster ${tokenMismatch(other, token)}`
   }
 
@@ -252,7 +258,7 @@ export class KnownCluster implements ClusterFacts {
 
   #warnOfFlag(): void {
     const { flag, proven = flag } = this.tokenReport
-    if (proven === flag || !findsCluster(this.#config)) return
+    if (proven === flag || !findsClusterAutomatically(this.#config)) return
     this.#env.logger.warn(
       "--initial-cluster-token is not the cluster's; this member cannot rejoin if it loses its disk",
       {

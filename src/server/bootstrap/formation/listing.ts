@@ -17,33 +17,33 @@ import { silentLogger } from '../../../env/index.js'
 import type { DiscoveryView } from '../../discovery/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { membersFromDns, openDiscovery } from '../found-members.js'
-import { patientLookup } from '../new-member.js'
-import type { SlotUrls } from './decide.js'
+import { retryingLookup } from '../new-member.js'
+import type { PeerUrlsKey } from './decide.js'
 
 /** Time for which a response or an error of the discovery service is cached. */
 const DISCOVERY_PAUSE_MS = 1_000
 
-export interface SlotListing {
+export interface PeerListing {
   /** Peer URLs of this member. */
-  readonly own: SlotUrls
-  readonly slots: readonly SlotUrls[]
+  readonly own: PeerUrlsKey
+  readonly slots: readonly PeerUrlsKey[]
   /** Member names by peer URLs. Filled only from --initial-cluster: the names of other sources are not reliable. */
-  readonly names?: ReadonlyMap<SlotUrls, string>
+  readonly names?: ReadonlyMap<PeerUrlsKey, string>
   /** Peer URLs of each initial member, as far as they are known; sorted. */
-  readonly initialMembers: readonly SlotUrls[]
+  readonly initialMembers: readonly PeerUrlsKey[]
   /** Number of initial members. */
   readonly expected: number
 }
 
-export type ListingOutcome = SlotListing | { readonly unknown: string }
+export type PeerListingOutcome = PeerListing | { readonly unknown: string }
 
 type ListingEnvironment = Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver' | 'signal'>
 
-export class SlotLister {
+export class PeerLister {
   readonly #config: ServerConfig
   readonly #env: ListingEnvironment
   #discovery: DiscoveryView | undefined
-  #registered: { readonly atMs: number; readonly outcome: ListingOutcome } | undefined
+  #registered: { readonly atMs: number; readonly outcome: PeerListingOutcome } | undefined
 
   constructor(config: ServerConfig, env: ListingEnvironment) {
     this.#config = config
@@ -51,7 +51,7 @@ export class SlotLister {
   }
 
   /** @throws Error with etcd's message if the flags contradict each other */
-  async read(): Promise<ListingOutcome> {
+  async read(): Promise<PeerListingOutcome> {
     const { discovery, initialCluster } = this.#config
     if (discovery.endpoints.length > 0) return this.#fromDiscovery()
     if (discovery.srvDomain === '') return this.#checked(initialCluster)
@@ -67,24 +67,26 @@ export class SlotLister {
     this.#discovery = this.#registered = undefined
   }
 
-  async #checked(cluster: ServerConfig['initialCluster']): Promise<SlotListing> {
+  async #checked(cluster: ServerConfig['initialCluster']): Promise<PeerListing> {
     const { name, advertisePeerUrls, flags, discovery } = this.#config
     const own = cluster.get(name)
     const problem =
       own === undefined
         ? duplicateUrl(cluster)
-        : await newClusterProblem({ ...this.#config, initialCluster: cluster }, patientLookup(this.#env))
+        : await newClusterProblem({ ...this.#config, initialCluster: cluster }, retryingLookup(this.#env))
     if (problem !== undefined) throw new Error(problem)
-    const slots = [...cluster.values()].map(slotOf)
+    const slots = [...cluster.values()].map(peerUrlsKey)
     const expected = flags['quorate-expect'] || slots.length
     // The first `expected` entries of --initial-cluster are the initial members. SRV records have no order on which all
     // members agree, so all of them count.
     const initialMembers = discovery.srvDomain === '' ? slots.slice(0, expected) : [...slots]
-    const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [slotOf(urls), name]) : [])
-    return { own: slotOf(own ?? advertisePeerUrls), slots, names, initialMembers: initialMembers.sort(), expected }
+    const names = new Map(
+      discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [peerUrlsKey(urls), name]) : [],
+    )
+    return { own: peerUrlsKey(own ?? advertisePeerUrls), slots, names, initialMembers: initialMembers.sort(), expected }
   }
 
-  async #fromDiscovery(): Promise<ListingOutcome> {
+  async #fromDiscovery(): Promise<PeerListingOutcome> {
     const { clock } = this.#env
     this.#discovery ??= await openDiscovery(this.#config, this.#env)
     const last = this.#registered
@@ -100,16 +102,16 @@ export class SlotLister {
   /**
    * Parses the records of the discovery service. Names and URLs may repeat, because a member that moved has several.
    */
-  #fromRecords(size: number, records: readonly string[]): ListingOutcome {
-    const slots: SlotUrls[] = []
+  #fromRecords(size: number, records: readonly string[]): PeerListingOutcome {
+    const slots: PeerUrlsKey[] = []
     for (const record of records) {
       const parsed = parseCluster(record)
       if (!parsed.ok) return { unknown: `the discovery service has an invalid record: ${quote(record)}` }
-      slots.push(slotOf([...parsed.value.values()].flat()))
+      slots.push(peerUrlsKey([...parsed.value.values()].flat()))
     }
     const initialMembers = slots.slice(0, size).sort()
-    return { own: slotOf(this.#config.advertisePeerUrls), slots, initialMembers, expected: size }
+    return { own: peerUrlsKey(this.#config.advertisePeerUrls), slots, initialMembers, expected: size }
   }
 }
 
-export const slotOf = (urls: ServerConfig['advertisePeerUrls']): SlotUrls => urlTexts(urls).sort().join()
+export const peerUrlsKey = (urls: ServerConfig['advertisePeerUrls']): PeerUrlsKey => urlTexts(urls).sort().join()

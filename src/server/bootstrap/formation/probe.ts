@@ -1,8 +1,8 @@
 // Probes a peer during automatic bootstrap: asks whether it is empty, is bootstrapping, or belongs to a cluster.
 
 import { errorCode, errorText, hexId } from '../../../base/index.js'
-import { type FetchPage, clusterFrom } from '../existing-cluster.js'
-import type { ProbeResponse, SlotUrls, ProbeResult } from './decide.js'
+import { type PeerHttpGet, fetchCluster } from '../existing-cluster.js'
+import type { ProbeResponse, PeerUrlsKey, ProbeResult } from './decide.js'
 import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './codec.js'
 
 export const PROBE_PATH = '/quorate/place'
@@ -15,7 +15,7 @@ const PROBE_TIMEOUT_MS = 2_000
 const ABSENT: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
 
 /** Probes each URL of a peer until one responds. `listedName` is its name in --initial-cluster. Never rejects. */
-export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: string): Promise<ProbeResult> {
+export async function probePeer(slot: PeerUrlsKey, fetch: PeerHttpGet, listedName?: string): Promise<ProbeResult> {
   let seen: ProbeResult = { absent: 'it has no address' }
   for (const url of slot.split(',')) {
     try {
@@ -38,13 +38,13 @@ export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: strin
 }
 
 /** @throws Error if the member does not respond, or is still starting */
-async function probeUrl(url: string, slot: SlotUrls, fetch: FetchPage): Promise<ProbeResponse> {
+async function probeUrl(url: string, slot: PeerUrlsKey, fetch: PeerHttpGet): Promise<ProbeResponse> {
   const { status, body } = await fetch(url, PROBE_PATH, PROBE_TIMEOUT_MS)
   if (status === 404) {
     // The peer runs etcd or an earlier release, or has the state `new` or `existing`. Such a member responds only once
     // it belongs to a cluster, so ask for its member list.
     const [cluster, token] = await Promise.all([
-      clusterFrom([url], PROBE_TIMEOUT_MS, fetch, undefined),
+      fetchCluster([url], PROBE_TIMEOUT_MS, fetch, undefined),
       fetchClusterRecord(url, fetch),
     ])
     const clusterId = hexId(cluster.clusterId)
@@ -64,7 +64,7 @@ async function probeUrl(url: string, slot: SlotUrls, fetch: FetchPage): Promise<
  * Returns a member's record of its cluster; undefined for an etcd member or a release that serves none.
  * @throws Error if the member does not respond, or has no cluster yet
  */
-export async function fetchClusterRecord(url: string, fetch: FetchPage): Promise<ClusterRecord | undefined> {
+export async function fetchClusterRecord(url: string, fetch: PeerHttpGet): Promise<ClusterRecord | undefined> {
   const { status, body } = await fetch(url, CLUSTER_PATH, PROBE_TIMEOUT_MS)
   if (status === 404) return undefined
   const record = status === 200 ? decodeClusterRecord(body) : undefined

@@ -21,7 +21,7 @@ export interface TokenReport {
 /** Reports of the members of one cluster; undefined for an etcd member or a release that reports nothing. */
 export type TokenReports = readonly (TokenReport | undefined)[]
 
-export const provenIn = (reports: TokenReports): string | undefined =>
+export const provenClusterToken = (reports: TokenReports): string | undefined =>
   reports.find((report) => report?.proven !== undefined)?.proven
 
 /**
@@ -29,8 +29,8 @@ export const provenIn = (reports: TokenReports): string | undefined =>
  * Otherwise the most common --initial-cluster-token among the members does, where the default counts only if no member
  * has another. If the members that report nothing outnumber those with that token, any token is accepted.
  */
-export function otherToken(token: string, reports: TokenReports): string | undefined {
-  const proven = provenIn(reports)
+export function conflictingToken(token: string, reports: TokenReports): string | undefined {
+  const proven = provenClusterToken(reports)
   if (proven !== undefined) return proven === token ? undefined : proven
   const given = reports.flatMap((report) =>
     report === undefined || report.flag === DEFAULT_TOKEN ? [] : [report.flag],

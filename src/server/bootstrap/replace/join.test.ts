@@ -6,10 +6,10 @@ import { HandClock } from '#support/env.js'
 import { matches } from '#support/match.js'
 import { queryStatus } from '../../../member/index.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, quoratepeer } from '../../../proto/index.js'
-import type { FetchPage } from '../existing-cluster.js'
+import type { PeerHttpGet } from '../existing-cluster.js'
 import { make } from '#support/server.js'
 import { type JoinParts, joinCluster } from './join.js'
-import { type ReplacementRecord, decodeRecord, encodeRecord } from '../replacement-record.js'
+import { type ReplacementRecord, decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.js'
 import type { AskPeer } from './replace.js'
 
 const urlOf = (id: bigint): string => `http://m${id}:2380`
@@ -67,7 +67,7 @@ const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecor
     )
     return response as never
   }
-  const fetch: FetchPage = async () => ({
+  const fetch: PeerHttpGet = async () => ({
     status: 200,
     headers: { 'x-etcd-cluster-id': '9' },
     body: `[${members.map((member) => encodeMemberJson(member)).join()}]`,
@@ -105,7 +105,7 @@ t.test('requests to join under a durable id until the leader accepts', async (t)
     [1n, 2n],
   )
   t.same(waits, ['the cluster has no leader', busy.message, undefined])
-  t.same(decodeRecord(encodeRecord(records[1]!)), records[1])
+  t.same(decodeReplacementRecord(encodeReplacementRecord(records[1]!)), records[1])
 })
 
 t.test('an interrupted join continues under its id; another lost disk needs another id', async (t) => {

@@ -7,9 +7,9 @@ import { Code, type EventHistory, type PeerEndpoint, PeerUnavailable, type Rando
 import { readQueryStatus } from '../../../member/index.js'
 import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
-import { type ExistingCluster, clusterWithId } from '../existing-cluster.js'
+import { type ExistingCluster, fetchClusterWithId } from '../existing-cluster.js'
 import type { ReplacementRecord } from '../replacement-record.js'
-import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'
+import { type AskPeer, MEMBER_LIST_TIMEOUT_MS, type ReplaceParts, otherPeerUrls } from './replace.js'
 
 const PAUSE_MS = 1_000
 /** If no member responds for this long, the join is given up, since the cluster may be gone. */
@@ -64,8 +64,8 @@ export async function joinCluster(
     await sleep(clock, PAUSE_MS, signal)
     // Members may have come, gone or moved meanwhile.
     const known = others.flatMap((peer) => peer.urls)
-    const urls = urlsBeside(known, config)
-    const now = await clusterWithId(hexId(record.clusterId), urls, MEMBERS_LIMIT_MS, parts.fetch)
+    const urls = otherPeerUrls(known, config)
+    const now = await fetchClusterWithId(hexId(record.clusterId), urls, MEMBER_LIST_TIMEOUT_MS, parts.fetch)
     if (now !== undefined) others = othersIn(now, config)
   }
 }

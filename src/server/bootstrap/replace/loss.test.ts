@@ -1,13 +1,13 @@
 import t from 'tap'
 import { matches } from '#support/match.js'
 import { memberId } from '../../../base/index.js'
-import { type LossEvidence, whyLoss } from './loss.js'
+import { type DataLossEvidence, dataLossRisk } from './loss.js'
 
 const [A, B, C] = [memberId(1n), memberId(2n), memberId(3n)]
 const end = (index: number, term: number, commit: number) => ({ index, term, commit })
-const REMOVED: LossEvidence = { end: end(20, 3, 18), known: [A, B], present: [A], reports: [] }
+const REMOVED: DataLossEvidence = { end: end(20, 3, 18), known: [A, B], present: [A], reports: [] }
 
-const ROWS: readonly [string, Partial<LossEvidence>, RegExp | undefined][] = [
+const ROWS: readonly [string, Partial<DataLossEvidence>, RegExp | undefined][] = [
   ['a quorum committed the removal', { reports: ['all'] }, undefined],
   ['nothing was ever committed here', { end: end(3, 1, 0), reports: ['unknown'] }, undefined],
   ['two known members are left', { present: [A, B] }, undefined],
@@ -24,7 +24,7 @@ const ROWS: readonly [string, Partial<LossEvidence>, RegExp | undefined][] = [
 ]
 
 for (const [name, evidence, reason] of ROWS) {
-  const why = whyLoss({ ...REMOVED, ...evidence })
+  const why = dataLossRisk({ ...REMOVED, ...evidence })
   if (reason === undefined) t.equal(why, undefined, name)
   else matches(t, why, reason, name)
 }

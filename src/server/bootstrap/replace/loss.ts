@@ -2,9 +2,9 @@
 // That needs proof that the cluster has all its committed entries: --force-new-cluster may have run on older data.
 
 import { type MemberId, hexId } from '../../../base/index.js'
-import { type KeptLog, type LogEnd, covers } from '../../../member/index.js'
+import { type SurvivingLogExtent, type LogEnd, hasAllAcknowledgedBy } from '../../../member/index.js'
 
-export interface LossEvidence {
+export interface DataLossEvidence {
   /** End of the removed member's log; undefined if the log is corrupt. */
   readonly end: LogEnd | undefined
   /** IDs of all past and present members that appear in the removed member's log. */
@@ -12,13 +12,13 @@ export interface LossEvidence {
   /** Current members of the cluster that has removed this member. */
   readonly present: readonly MemberId[]
   /** How much of this member's log the cluster has, according to each peer that has recorded the removal. */
-  readonly reports: readonly KeptLog[]
+  readonly reports: readonly SurvivingLogExtent[]
   /** This member's own records of the removals of other members, by hex ID. */
-  readonly removals?: ReadonlyMap<string, KeptLog> | undefined
+  readonly removals?: ReadonlyMap<string, SurvivingLogExtent> | undefined
 }
 
 /** Returns why the cluster may lack a committed entry of the member; undefined if it provably has all. */
-export function whyLoss({ end, known, present, reports, removals }: LossEvidence): string | undefined {
+export function dataLossRisk({ end, known, present, reports, removals }: DataLossEvidence): string | undefined {
   if (end?.commit === 0) return undefined
   // --force-new-cluster on this side has removed a member of that cluster. Both sides may have taken writes since, so
   // no quorum or index of that cluster proves anything about this log.
@@ -31,7 +31,7 @@ export function whyLoss({ end, known, present, reports, removals }: LossEvidence
     return isProven ? undefined : 'no member knows whether --force-new-cluster removed it'
   }
   if (forced === 'unknown') return 'a member that was forced into a new cluster removed it'
-  if (end !== undefined && covers(forced, end)) return undefined
+  if (end !== undefined && hasAllAcknowledgedBy(forced, end)) return undefined
   return (
     `a member whose log ended at ${endText(forced)} was forced into a new cluster, and the log here ` +
     (end === undefined ? 'is corrupt' : `ends at ${endText(end)}`)
@@ -40,7 +40,7 @@ export function whyLoss({ end, known, present, reports, removals }: LossEvidence
 
 const endText = ({ index, term }: LogEnd): string => `index ${index} of term ${term}`
 
-export const lossRefusal = (id: MemberId, why: string): Error =>
+export const dataLossError = (id: MemberId, why: string): Error =>
   new Error(
     `member ${hexId(id)} was removed, but keeps its data, because the cluster may lack acknowledged writes: ${why}. ` +
       'To continue with this data, stop the members of that cluster and move their data directories away. ' +

@@ -11,8 +11,8 @@ import { type FileSystem, LOG_RESERVE_FILE, type Logger, STORE_DIRECTORIES } fro
 import type { Directories } from '../../../host/index.js'
 import {
   SETTING_ASIDE_FILE,
-  damagedPlaces,
-  hasUsualLog,
+  damagedDataDirs,
+  usesDefaultWalDir,
   isOwnPath,
   listFiles,
   removeOwnFiles,
@@ -44,10 +44,10 @@ export async function setOldDataAside(
   const { memberDir, snapDir, walDir } = config
   const { fs } = parts
   for (const name of STORE_DIRECTORIES) await moveStore(`${memberDir}/${name}`, parts)
-  const [snap, wal] = [damagedPlaces(snapDir, 'snap'), damagedPlaces(walDir, 'wal')]
+  const [snap, wal] = [damagedDataDirs(snapDir, 'snap'), damagedDataDirs(walDir, 'wal')]
   const all: OldFiles[] = [
     { dir: snapDir, kind: 'snap', places: [snap.beside, snap.inside] },
-    { dir: walDir, kind: 'wal', places: hasUsualLog(config) ? [wal.beside, wal.inside] : [wal.inside] },
+    { dir: walDir, kind: 'wal', places: usesDefaultWalDir(config) ? [wal.beside, wal.inside] : [wal.inside] },
   ]
   // This marker file says that the copy of an earlier replacement is already deleted. Without it, a retry after a crash
   // would mistake the files that were just moved for that copy, and delete them.

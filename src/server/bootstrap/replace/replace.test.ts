@@ -4,9 +4,9 @@ import type { ClusterId, MemberId } from '../../../base/index.js'
 import { type Clock, Code, PeerUnavailable } from '../../../env/index.js'
 import { queryStatus } from '../../../member/index.js'
 import { encodeMemberJson, errors, quoratepeer } from '../../../proto/index.js'
-import type { FetchPage } from '../existing-cluster.js'
-import { decodeRecord, encodeRecord } from '../replacement-record.js'
-import { type AskPeer, NotReplaced, isRemoved, isReplaced, recordOf, replaceMember } from './replace.js'
+import type { PeerHttpGet } from '../existing-cluster.js'
+import { decodeReplacementRecord, encodeReplacementRecord } from '../replacement-record.js'
+import { type AskPeer, NotReplaced, isRemoved, isReplaced, newReplacementRecord, replaceMember } from './replace.js'
 
 const MEMBERS = [1n, 2n, 3n].map((id) => ({
   id: id as MemberId,
@@ -14,7 +14,7 @@ const MEMBERS = [1n, 2n, 3n].map((id) => ({
   peerUrls: [`http://m${id}:2380`],
   isLearner: false,
 }))
-const RECORD = recordOf('damaged', 3n as MemberId, 9n as ClusterId, MEMBERS, 1_000)
+const RECORD = newReplacementRecord('damaged', 3n as MemberId, 9n as ClusterId, MEMBERS, 1_000)
 
 /** Clock whose timers fire at once. */
 const clockOf = (): Pick<Clock, 'monotonicMs' | 'after'> => {
@@ -103,7 +103,7 @@ t.test('a member asks whether it was removed until a member responds in time', a
 t.test('another cluster at the address of a member neither reports nor hides a removal', async (t) => {
   /** Another cluster responds at m1; the own one at m2, with these members, or nobody. */
   const fetchOf =
-    (own: readonly (typeof MEMBERS)[number][] | undefined): FetchPage =>
+    (own: readonly (typeof MEMBERS)[number][] | undefined): PeerHttpGet =>
     async (url) => {
       const [id, members] = url === 'http://m1:2380' ? ['bad', MEMBERS.slice(0, 1)] : ['9', own]
       if (members === undefined) throw Object.assign(new Error(), { code: 'ECONNREFUSED' })
@@ -124,12 +124,13 @@ t.test('another cluster at the address of a member neither reports nor hides a r
 })
 
 t.test('reads records as they were written and rejects everything else', async (t) => {
-  const text = encodeRecord(RECORD)
-  t.same(decodeRecord(text), RECORD)
-  for (let length = 0; length < text.length; length++) t.equal(decodeRecord(text.slice(0, length)), undefined)
+  const text = encodeReplacementRecord(RECORD)
+  t.same(decodeReplacementRecord(text), RECORD)
+  for (let length = 0; length < text.length; length++)
+    t.equal(decodeReplacementRecord(text.slice(0, length)), undefined)
   for (const name of Object.keys(RECORD)) {
     for (const value of [null, 7.5, '', {}, [7]]) {
-      const changed = decodeRecord(JSON.stringify({ ...(JSON.parse(text) as object), [name]: value }))
+      const changed = decodeReplacementRecord(JSON.stringify({ ...(JSON.parse(text) as object), [name]: value }))
       t.equal(changed, undefined, `${name}: ${JSON.stringify(value)}`)
     }
   }

@@ -11,20 +11,20 @@ import {
   type QueryMethod,
   sleep,
 } from '../../../env/index.js'
-import { type KeptLog, quorumOf, readQueryStatus } from '../../../member/index.js'
+import { type SurvivingLogExtent, quorumOf, readQueryStatus } from '../../../member/index.js'
 import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
-import { surveyLog } from '../../../storage/index.js'
+import { salvageLogIdentity } from '../../../storage/index.js'
 import { isRemovalReport } from '../../../net/index.js'
-import { copyRefusal, statedCluster } from '../copied-disk.js'
-import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
+import { copiedDiskError, configuredCluster } from '../copied-disk.js'
+import { type PeerHttpGet, fetchCluster, fetchClusterWithId } from '../existing-cluster.js'
 import { readClusterRecord, recordedClusterId } from '../formation/cluster-record.js'
 import { fetchClusterRecord } from '../formation/probe.js'
-import type { FoundLog } from '../log-survey.js'
-import { lossRefusal, whyLoss } from './loss.js'
+import type { WalInspection } from '../log-survey.js'
+import { dataLossError, dataLossRisk } from './loss.js'
 import type { RebuildReason, ReplacementRecord } from '../replacement-record.js'
 
 /** Timeout of asking one address for the members. */
-export const MEMBERS_LIMIT_MS = 2_000
+export const MEMBER_LIST_TIMEOUT_MS = 2_000
 /**
  * Time for which `replaceMember` keeps asking. The other members may be starting too. They then need an election, and
  * must be connected for five seconds before the leader allows a membership change.
@@ -49,7 +49,7 @@ export type AskPeer = <Req, Res>(
 export interface ReplaceParts {
   readonly fs: FileSystem
   readonly clock: Clock
-  readonly fetch: FetchPage
+  readonly fetch: PeerHttpGet
   readonly ask: AskPeer
   readonly signal?: AbortSignal | undefined
 }
@@ -69,25 +69,25 @@ export async function planReplacement(
   config: ServerConfig,
   { fs, clock, fetch }: Omit<ReplaceParts, 'ask'>,
 ): Promise<ReplacementRecord> {
-  const { identity, peerUrls } = await surveyLog(fs, config.walDir, config.snapDir)
+  const { identity, peerUrls } = await salvageLogIdentity(fs, config.walDir, config.snapDir)
   const own = urlTexts(config.advertisePeerUrls)
-  const urls = urlsBeside(peerUrls, config)
+  const urls = otherPeerUrls(peerUrls, config)
   // The cluster ID is unknown only if the log has lost its first record, and an earlier release wrote no
   // `cluster.json`.
   const id = identity === undefined ? await recordedClusterId(fs, config.memberDir) : hexId(identity.clusterId)
   const cluster = await (id === undefined
-    ? clusterFrom(urls, MEMBERS_LIMIT_MS, fetch, undefined).catch(() => undefined)
-    : clusterWithId(id, urls, MEMBERS_LIMIT_MS, fetch))
+    ? fetchCluster(urls, MEMBER_LIST_TIMEOUT_MS, fetch, undefined).catch(() => undefined)
+    : fetchClusterWithId(id, urls, MEMBER_LIST_TIMEOUT_MS, fetch))
   if (cluster === undefined) throw new NotReplaced('no other member answers')
   const { clusterId, members } = cluster
   const old = members.find(({ id, peerUrls }) =>
     identity === undefined ? peerUrls.some((url) => own.includes(url)) : id === identity.memberId,
   )
   if (old === undefined) throw new NotReplaced('the others do not know this member')
-  const record = recordOf(reason, old.id, clusterId, members, clock.wallMs())
+  const record = newReplacementRecord(reason, old.id, clusterId, members, clock.wallMs())
   const isOfOther = old.name !== '' && old.name !== config.name && !old.peerUrls.some((url) => own.includes(url))
   // Do not throw for a copied disk that runs under another name. Its record must be written, to block later starts.
-  if (isOfOther && copyRefusal(statedCluster(config), record) === undefined) {
+  if (isOfOther && copiedDiskError(configuredCluster(config), record) === undefined) {
     throw new NotReplaced(`the log in ${config.walDir} is that of the member ${old.name}`)
   }
   const voters = members.filter(({ isLearner }) => !isLearner)
@@ -114,7 +114,7 @@ export async function ownMembership(
     return { id: record.newId, clusterId: record.clusterId, urls: record.others.flatMap((peer) => peer.urls) }
   }
   if (!(await fs.exists(config.walDir)) || !(await fs.exists(config.snapDir))) return undefined
-  const { identity, peerUrls } = await surveyLog(fs, config.walDir, config.snapDir)
+  const { identity, peerUrls } = await salvageLogIdentity(fs, config.walDir, config.snapDir)
   return identity === undefined ? undefined : { id: identity.memberId, clusterId: identity.clusterId, urls: peerUrls }
 }
 
@@ -146,13 +146,13 @@ async function askIfRemoved(
   { fetch, ask }: Pick<ReplaceParts, 'fetch' | 'ask'>,
 ): Promise<boolean | undefined> {
   let isSlow = false
-  const fetchOrNote: FetchPage = (...request) =>
+  const fetchOrNote: PeerHttpGet = (...request) =>
     fetch(...request).catch((error: unknown) => {
       isSlow ||= errorCode(error) === undefined
       throw error
     })
-  const others = urlsBeside(urls, config)
-  const cluster = await clusterWithId(hexId(clusterId), others, MEMBERS_LIMIT_MS, fetchOrNote)
+  const others = otherPeerUrls(urls, config)
+  const cluster = await fetchClusterWithId(hexId(clusterId), others, MEMBER_LIST_TIMEOUT_MS, fetchOrNote)
   if (cluster === undefined) return isSlow ? undefined : false
   const asked = cluster.members.filter((peer) => peer.id !== id)
   const verdicts = await Promise.all(
@@ -160,7 +160,7 @@ async function askIfRemoved(
       const { version } = quoratepeer.QueryService.methods
       const to = { id: peer.id, urls: peer.peerUrls }
       try {
-        await ask({ memberId: id, clusterId }, to, version, new quoratepeer.VersionRequest(), MEMBERS_LIMIT_MS)
+        await ask({ memberId: id, clusterId }, to, version, new quoratepeer.VersionRequest(), MEMBER_LIST_TIMEOUT_MS)
         return false
       } catch (error) {
         if (!(error instanceof PeerUnavailable)) throw error
@@ -175,40 +175,42 @@ async function askIfRemoved(
 }
 
 /** Returns an error if a removed member must keep its data, because the cluster may lack some of it (see loss.ts). */
-export async function refusalToLose(
+export async function checkDataLoss(
   { id, clusterId, urls }: OwnMembership,
-  log: FoundLog | undefined,
+  log: WalInspection | undefined,
   config: ServerConfig,
   { fs, fetch }: Pick<ReplaceParts, 'fs' | 'fetch'>,
 ): Promise<Error | undefined> {
   if (log === undefined || config.flags['quorate-accept-loss'].includes(hexId(id))) return undefined
-  const others = urlsBeside(urls, config)
+  const others = otherPeerUrls(urls, config)
   const [ofCluster, ofMember] = [hexId(clusterId), hexId(id)]
-  const lists = await Promise.all(others.map((url) => clusterWithId(ofCluster, [url], MEMBERS_LIMIT_MS, fetch)))
+  const lists = await Promise.all(
+    others.map((url) => fetchClusterWithId(ofCluster, [url], MEMBER_LIST_TIMEOUT_MS, fetch)),
+  )
   // Use only the lists that lack this member. After --force-new-cluster on one peer, others may still have the old
   // list.
   const removers = lists.flatMap((list) => (list?.members.every((member) => member.id !== id) ? [list.members] : []))
   const members = removers.sort((a, b) => a.length - b.length)[0] ?? []
-  const asked = urlsBeside([...others, ...members.flatMap(({ peerUrls }) => peerUrls)], config)
+  const asked = otherPeerUrls([...others, ...members.flatMap(({ peerUrls }) => peerUrls)], config)
   const records = await Promise.all(asked.map((url) => fetchClusterRecord(url, fetch).catch(() => undefined)))
-  const reports = records.flatMap((record): KeptLog[] => {
+  const reports = records.flatMap((record): SurvivingLogExtent[] => {
     if (record?.clusterId !== ofCluster) return []
     const kept = record.kept?.get(ofMember) ?? (record.removals.get(ofMember) === true ? 'all' : undefined)
     return kept === undefined ? [] : [kept]
   })
   const own = await readClusterRecord(fs, config.memberDir)
-  const why = whyLoss({
+  const why = dataLossRisk({
     end: log.kind === 'read' ? log.end : undefined,
-    known: (await surveyLog(fs, config.walDir, config.snapDir)).memberIds,
+    known: (await salvageLogIdentity(fs, config.walDir, config.snapDir)).memberIds,
     present: members.map((member) => member.id),
     reports,
     removals: own?.clusterId === ofCluster ? own.kept : undefined,
   })
-  return why === undefined ? undefined : lossRefusal(id, why)
+  return why === undefined ? undefined : dataLossError(id, why)
 }
 
 /** Returns the given URLs and those of `--initial-cluster`, without this member's own. */
-export function urlsBeside(
+export function otherPeerUrls(
   known: readonly string[],
   { advertisePeerUrls, initialCluster }: Pick<ServerConfig, 'advertisePeerUrls' | 'initialCluster'>,
 ): string[] {
@@ -218,13 +220,16 @@ export function urlsBeside(
 }
 
 /** Tells whether the other members report that the old member was removed. Returns false if none responds. */
-export async function isReplaced({ oldId, clusterId, others }: ReplacementRecord, fetch: FetchPage): Promise<boolean> {
+export async function isReplaced(
+  { oldId, clusterId, others }: ReplacementRecord,
+  fetch: PeerHttpGet,
+): Promise<boolean> {
   const urls = others.flatMap((peer) => peer.urls)
-  const cluster = await clusterWithId(hexId(clusterId), urls, MEMBERS_LIMIT_MS, fetch)
+  const cluster = await fetchClusterWithId(hexId(clusterId), urls, MEMBER_LIST_TIMEOUT_MS, fetch)
   return cluster !== undefined && cluster.members.every(({ id }) => id !== oldId)
 }
 
-export function recordOf(
+export function newReplacementRecord(
   reason: RebuildReason,
   oldId: MemberId,
   clusterId: ClusterId,

@@ -9,21 +9,21 @@ import type { ServerConfig } from '../../config/index.js'
 import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { copyRefusal, statedCluster } from '../copied-disk.js'
+import { copiedDiskError, configuredCluster } from '../copied-disk.js'
 import type { ExistingCluster } from '../existing-cluster.js'
-import type { FoundLog } from '../log-survey.js'
-import { type Learnt, isRepeat } from '../plan.js'
+import type { WalInspection } from '../log-survey.js'
+import { type StepResults, wasReplacedRecently } from '../plan.js'
 import { type JoinParts, joinCluster } from './join.js'
 import { setOldDataAside } from './old-data.js'
-import { type ReplacementRecord, readRecord, writeRecord } from '../replacement-record.js'
+import { type ReplacementRecord, readReplacementRecord, writeReplacementRecord } from '../replacement-record.js'
 import {
   NotReplaced,
   isRemoved,
   isReplaced,
   ownMembership,
   planReplacement,
-  recordOf,
-  refusalToLose,
+  newReplacementRecord,
+  checkDataLoss,
   replaceMember,
 } from './replace.js'
 
@@ -59,11 +59,11 @@ export class SelfReplacement {
    * Asks the cluster whether it has removed this member. If so, records that and returns true, or returns an error if
    * the member must keep its data because the cluster may lack some of it.
    */
-  async checkRemoved(log: FoundLog | undefined): Promise<boolean | Error> {
+  async checkRemoved(log: WalInspection | undefined): Promise<boolean | Error> {
     const { clock, fs, signal } = this.#env
     const own = await ownMembership(await this.#read(), this.#config, fs)
     if (own === undefined || !(await untilAborted(signal, isRemoved(own, this.#config, this.#parts)))) return false
-    const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
+    const refusal = await untilAborted(signal, checkDataLoss(own, log, this.#config, this.#parts))
     if (refusal !== undefined) return refusal
     await this.#write({
       stage: 'replaced',
@@ -89,20 +89,20 @@ export class SelfReplacement {
   }
 
   /** Has the cluster replace this member, whose data could not be opened. */
-  async begin(corruption: Error): Promise<Learnt['replacement']> {
+  async begin(corruption: Error): Promise<StepResults['replacement']> {
     this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
     const record = await this.#plan('damaged')
     return record !== undefined && (await this.#replace(record)) === undefined ? undefined : 'refused'
   }
 
   /** Continues a replacement that an earlier process has planned. */
-  async resume(record: ReplacementRecord, log: FoundLog | undefined): Promise<Learnt['replacement'] | Error> {
+  async resume(record: ReplacementRecord, log: WalInspection | undefined): Promise<StepResults['replacement'] | Error> {
     const { fs, signal } = this.#env
     if (await untilAborted(signal, isReplaced(record, this.#parts.fetch))) {
       // The old ID is gone, but --force-new-cluster on a peer may have removed it. That cluster can lack some of our
       // data.
       const own = { id: record.oldId, clusterId: record.clusterId, urls: record.others.flatMap(({ urls }) => urls) }
-      const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
+      const refusal = await untilAborted(signal, checkDataLoss(own, log, this.#config, this.#parts))
       if (refusal !== undefined) return refusal
     } else if (record.reason === 'damaged') {
       // The old ID is still a member, and the operator may have repaired the data. So try to open it again first.
@@ -138,13 +138,13 @@ export class SelfReplacement {
     if (!this.#config.selfHealing) return false
     const nowMs = this.#env.clock.wallMs()
     const last = await this.#read()
-    if (last !== undefined && isRepeat(last, nowMs)) {
+    if (last !== undefined && wasReplacedRecently(last, nowMs)) {
       this.reportRepeat(last)
       return false
     }
     const members = state.membership.members()
     if (!members.some((member) => member.id === id)) return false
-    await this.#writeNext(recordOf('different', id, clusterId, members, nowMs))
+    await this.#writeNext(newReplacementRecord('different', id, clusterId, members, nowMs))
     return true
   }
 
@@ -231,17 +231,17 @@ export class SelfReplacement {
     // If this member is a learner only because an earlier replacement has not promoted it yet, it must end as a voter.
     const record = { ...next, isVoter: next.isVoter || (last?.stage === 'joining' && last.isVoter) }
     await this.#write(record)
-    const error = copyRefusal(statedCluster(this.#config), record)
+    const error = copiedDiskError(configuredCluster(this.#config), record)
     if (error === undefined) return record
     this.#env.logger.error('this member is not rebuilt from the others', { error })
     return undefined
   }
 
   #read(): Promise<ReplacementRecord | undefined> {
-    return readRecord(this.#env.fs, this.#config.memberDir)
+    return readReplacementRecord(this.#env.fs, this.#config.memberDir)
   }
 
   #write(record: ReplacementRecord): Promise<void> {
-    return writeRecord(this.#env.fs, this.#config.memberDir, record)
+    return writeReplacementRecord(this.#env.fs, this.#config.memberDir, record)
   }
 }

@@ -11,10 +11,17 @@ import { HttpsProxyAgent } from 'https-proxy-agent'
 import { proxyFor } from '../../../client/index.js'
 import { withTcpProbes } from '../../../host/index.js'
 import { plainAgent, secureAgent } from '../../../net/index.js'
-import { type ServerChecks, serverRefusal, systemCas, trustingOptions } from '../../../trust/index.js'
+import {
+  type ServerVerifyOptions,
+  serverCertificateError,
+  systemCas,
+  deferredVerifyOptions,
+} from '../../../trust/index.js'
 
 /** Returns the agents for HTTP and HTTPS. If `ca` is given, they trust it instead of the system's CAs. */
-export const storeAgents = (ca: Uint8Array | undefined): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
+export const s3HttpAgents = (
+  ca: Uint8Array | undefined,
+): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
   httpAgent: new RoutedAgent(false, undefined),
   httpsAgent: new RoutedAgent(true, ca && Buffer.from(ca)),
 })
@@ -78,10 +85,12 @@ class TunnelAgent extends HttpsProxyAgent<string> {
     })
     const problem = (text: string, cause?: unknown): Error =>
       new Error(`the proxy ${this.proxy.host} opens no way to ${request.getHeader('host')}: ${text}`, { cause })
-    const checks = { ...options, ca: this.#ca } as ServerChecks
-    const socket = await super.connect(request, trustingOptions(checks) as AgentConnectOpts).catch((error: Error) => {
-      throw problem(error.message, error)
-    })
+    const checks = { ...options, ca: this.#ca } as ServerVerifyOptions
+    const socket = await super
+      .connect(request, deferredVerifyOptions(checks) as AgentConnectOpts)
+      .catch((error: Error) => {
+        throw problem(error.message, error)
+      })
     if (refusal !== undefined) throw problem(refusal)
     // Wait for the TLS handshake. If Node.js 24 gets the socket earlier, it mistakes the response for unsolicited data,
     // and closes the connection.
@@ -89,7 +98,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       await once(socket, 'secureConnect').catch((error: Error) => {
         throw problem(error.message, error)
       })
-      const distrust = serverRefusal(socket, checks)
+      const distrust = serverCertificateError(socket, checks)
       if (distrust !== undefined) {
         socket.destroy()
         throw problem(distrust.message, distrust)

@@ -3,17 +3,17 @@
 import type { Archive } from '../../../backup/archive/index.js'
 
 /** Exceeds the number of revisions that clients can have seen after the archive's end. etcd's manual has this value. */
-export const BUMP = 1_000_000_000
+export const REVISION_BUMP = 1_000_000_000
 
 /**
  * Returns the multiple of `BUMP` that raises `revision` at least half a `BUMP` above every revision in the archive,
  * including those after earlier restores. It is rounded so that members which read a growing archive at different times
  * get the same result. The revisions in file names are exact enough for that, and need no decryption.
  */
-export const bumpBeyond = ({ timelines }: Archive, revision: number): number => {
+export const revisionBumpPastArchive = ({ timelines }: Archive, revision: number): number => {
   const highest = timelines.reduce(
     (highest, { fulls, logs }) => Math.max(highest, fulls.at(-1)?.revision ?? 0, logs.at(-1)?.after ?? 0),
     revision,
   )
-  return BUMP * (1 + Math.round((highest - revision) / BUMP))
+  return REVISION_BUMP * (1 + Math.round((highest - revision) / REVISION_BUMP))
 }

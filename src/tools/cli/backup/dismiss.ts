@@ -4,16 +4,16 @@
 import {
   type BackupState,
   REPORT_HEADER,
-  RUNNING_MS,
+  ARCHIVER_ALIVE_MS,
   dismissalText,
   durationText,
   isDismissed,
   parseDismissal,
 } from '../../../api/status/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import { CLUSTER_FLAGS, connectionOf, reach, timeoutOf } from '../common/connection.js'
+import { CLUSTER_FLAGS, connectionFromFlags, openEndpoints, commandTimeoutMs } from '../common/connection.js'
 import { eventHistoryAt } from '../common/journal-page.js'
-import { reasonOf } from '../common/members.js'
+import { errorLineOf } from '../common/members.js'
 import { chosenServers } from '../common/own-server.js'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
 
@@ -31,9 +31,9 @@ export const dismiss: Subcommand = {
     const text = dismissalText(args.join(' '))
     const id = parseDismissal(text)
     if (id === undefined) throw badArguments('name one archive by the eight hexadecimal digits in its warning')
-    const { endpoints: urls, options } = chosenServers(await connectionOf(flags), flags)
-    const timeoutMs = timeoutOf(flags)
-    const endpoints = reach(urls, options, timeoutMs)
+    const { endpoints: urls, options } = chosenServers(await connectionFromFlags(flags), flags)
+    const timeoutMs = commandTimeoutMs(flags)
+    const endpoints = openEndpoints(urls, options, timeoutMs)
     const outcomes = await endpoints.each(async (member) => {
       const headers = { [REPORT_HEADER]: text }
       await member.unary(ClusterService, ClusterService.methods.memberList, new MemberListRequest(), { headers })
@@ -41,7 +41,7 @@ export const dismiss: Subcommand = {
     })
     endpoints.close()
     // One member is enough: it tells the others.
-    const failures = outcomes.flatMap((one) => (one.kind === 'ok' ? [] : `${one.url}: ${reasonOf(one.error)}`))
+    const failures = outcomes.flatMap((one) => (one.kind === 'ok' ? [] : `${one.url}: ${errorLineOf(one.error)}`))
     if (failures.length === outcomes.length) throw new CommandFailed(failures.join('\n'))
     process.stdout.write(`Archive ${id} is dismissed\n`)
   },
@@ -56,7 +56,7 @@ function checkDismissed(id: string, backup: BackupState | undefined): void {
   if (isDismissed(archive)) return
   const ageMs = archive.reportAgeSeconds * 1000
   throw new Error(
-    ageMs <= RUNNING_MS
+    ageMs <= ARCHIVER_ALIVE_MS
       ? `the archiver of ${id} has reported ${durationText(ageMs)} ago; stop it, and try again after a minute`
       : 'the member ignores the request: it needs a user with the role root, and quorate 0.10.0 or later',
   )

@@ -3,14 +3,14 @@ import {
   isoTime,
   listPauses,
   listTimelines,
-  type Pause,
+  type ArchiverPause,
   type TimelineRange,
 } from '../../../backup/archive/index.js'
 import { humanBytes } from '../../../server/config/index.js'
-import { KEYS_FLAG } from '../common/encryption-keys.js'
-import { checkFormat, type Field, FORMAT_FLAG, formatRows } from '../common/format.js'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
+import { checkFormat, type OutputField, FORMAT_FLAG, formatRows } from '../common/format.js'
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
-import { FROM_FLAG, openSource } from './place.js'
+import { FROM_FLAG, openArchiveToRead } from './place.js'
 
 /** Number of a span's latest pauses (times without an archiver) that the table shows. */
 const SHOWN_MAX = 2
@@ -19,18 +19,18 @@ export const list: Subcommand = {
   usage: '--from {archive} [flags]',
   summary: 'Lists the revisions and times to which an archive can be restored',
   details: 'It works with etcd too: it reads only the archive.',
-  flags: [FROM_FLAG, KEYS_FLAG, FORMAT_FLAG],
+  flags: [FROM_FLAG, ENCRYPTION_KEYS_FLAG, FORMAT_FLAG],
   run: async (flags, args) => {
     refuseArguments('backup list', args)
     const format = process.stdout.isTTY && !flags.isGiven(FORMAT_FLAG.name) ? 'table' : flags.text(FORMAT_FLAG.name)
     checkFormat(format)
-    const store = await openSource(flags)
+    const store = await openArchiveToRead(flags)
     const archive = await Archive.open(store)
     const ranges = await listTimelines(archive, (span, { message }) => {
       process.stderr.write(`Warning: span ${span} is left out: ${message}\n`)
     })
     if (ranges.length === 0) throw new CommandFailed(`${store.location}: nothing that can be restored`)
-    const rows: Field[][] = []
+    const rows: OutputField[][] = []
     for (const range of ranges) {
       const timeline = archive.timelines.find(({ id }) => id === range.timeline)!
       rows.push([...fieldsOf(range), pausesField(await listPauses(archive, timeline))])
@@ -39,7 +39,7 @@ export const list: Subcommand = {
   },
 }
 
-const fieldsOf = (range: TimelineRange): Field[] => [
+const fieldsOf = (range: TimelineRange): OutputField[] => [
   { json: 'span', field: 'Span', title: 'SPAN', value: range.timeline },
   { json: 'firstRevision', field: 'FirstRevision', title: 'FROM REVISION', value: range.firstRevision },
   { json: 'lastRevision', field: 'LastRevision', title: 'TO REVISION', value: range.lastRevision },
@@ -49,7 +49,7 @@ const fieldsOf = (range: TimelineRange): Field[] => [
   { json: 'size', field: 'Size', title: 'SIZE', value: range.sizeBytes, text: humanBytes(range.sizeBytes) },
 ]
 
-const pausesField = (pauses: readonly Pause[]): Field => {
+const pausesField = (pauses: readonly ArchiverPause[]): OutputField => {
   const data = pauses.map(({ fromMs, toMs }) => ({ from: isoTime(fromMs), to: isoTime(toMs) }))
   const intervals = data.map(({ from, to }) => `${from}/${to}`)
   const earlier = pauses.length > SHOWN_MAX ? `${pauses.length - SHOWN_MAX} earlier and ` : ''

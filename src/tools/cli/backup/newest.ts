@@ -6,18 +6,18 @@ import {
   Archive,
   type ArchiveStore,
   archiveNameIn,
-  findLostEnd,
+  findCorruptTail,
   openPointInTime,
   type RecoveryTarget,
   SealedStore,
   warnIfInexact,
 } from '../../../backup/archive/index.js'
-import { bumpedState, partsOfFile, saveSnapshot } from '../../../backup/snapshot/index.js'
+import { withBumpedRevision, asSnapshotStream, saveSnapshot } from '../../../backup/snapshot/index.js'
 import type { Archives } from '../../../server/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
-import { keysIn } from '../common/encryption-keys.js'
+import { readEncryptionKeys } from '../common/encryption-keys.js'
 import { fileError } from '../common/file-error.js'
-import { BUMP, bumpBeyond } from './bump.js'
+import { REVISION_BUMP, revisionBumpPastArchive } from './bump.js'
 import { openArchive, withoutSlash } from './place.js'
 import { warnIfEmpty, warnOfCorruption } from './restore-warnings.js'
 
@@ -29,7 +29,7 @@ const ORDER = 'order.restore.'
 
 type Store = ArchiveStore & { listOthers(): Promise<string[]> }
 
-export const newestStates: Archives = {
+export const archivesForBootstrap: Archives = {
   contentOf: (from) =>
     withStore(from, async (store) => {
       const texts = (await store.list()).map(({ name, sizeBytes }) => `${name} ${sizeBytes}\n`)
@@ -44,14 +44,14 @@ export const newestStates: Archives = {
   ) =>
     withStore(from, async (store) => {
       await checkNames(store)
-      const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
+      const archive = await Archive.open(new SealedStore(store, await readEncryptionKeys(keyFile)))
       if (timeMs === undefined) await checkLastLog(archive)
       const target: RecoveryTarget = timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs }
       const corruptions: Error[] = []
       const point = await openPointInTime({
         archive,
         target,
-        bumpRevision: BUMP,
+        bumpRevision: REVISION_BUMP,
         onCorruption: (error) => void corruptions.push(error),
       })
       try {
@@ -68,8 +68,8 @@ export const newestStates: Archives = {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
-        const { buckets } = bumpedState(point.state, bumpBeyond(archive, point.revision))
-        await saveSnapshot(fs, path, partsOfFile(await planSnapshotFile(buckets)))
+        const { buckets } = withBumpedRevision(point.state, revisionBumpPastArchive(archive, point.revision))
+        await saveSnapshot(fs, path, asSnapshotStream(await planSnapshotFile(buckets)))
         const authentication = point.state.isAuthEnabled ? 'on' : 'off'
         logger.info('read the state of the archive', {
           span: point.timeline.id,
@@ -111,7 +111,7 @@ const loginMayBeLost = (cause: Error): Error =>
   )
 
 const checkLastLog = async (archive: Archive): Promise<void> => {
-  const lostEnd = await findLostEnd(archive)
+  const lostEnd = await findCorruptTail(archive)
   if (lostEnd !== undefined) {
     throw new Error(`${lostEnd}; replace the file, or truncate it at that byte to restore without them`)
   }

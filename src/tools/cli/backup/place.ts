@@ -7,11 +7,11 @@ import { type ArchiveStore, DirectoryStore, SealedStore } from '../../../backup/
 import type { S3Store } from '../../../backup/archive/s3/index.js'
 import type { Logger } from '../../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
-import { keysOf } from '../common/encryption-keys.js'
+import { encryptionKeysFromFlags } from '../common/encryption-keys.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { type Flag, type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { readCas } from '../common/tls-files.js'
+import { readCaBundle } from '../common/tls-files.js'
 
 const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
 export const FROM_FLAG: Flag = textFlag('from', '', HELP)
@@ -20,8 +20,8 @@ export const TO_FLAG: Flag = textFlag('to', '', HELP)
 const S3 = 's3://'
 
 /** Opens the archive for writing. Creates a missing directory, but not a missing bucket. */
-export const openTarget = async (flags: FlagValues, writer: string, logger: Logger): Promise<SealedStore> => {
-  const keys = await keysOf(flags)
+export const openArchiveToWrite = async (flags: FlagValues, writer: string, logger: Logger): Promise<SealedStore> => {
+  const keys = await encryptionKeysFromFlags(flags)
   return new SealedStore(await prepareTarget(flags, writer, logger), keys)
 }
 
@@ -57,8 +57,11 @@ const refuseUrl = (url: string): void => {
 }
 
 /** Opens the archive for reading. */
-export const openSource = async (flags: FlagValues): Promise<SealedStore> =>
-  new SealedStore(await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)), await keysOf(flags))
+export const openArchiveToRead = async (flags: FlagValues): Promise<SealedStore> =>
+  new SealedStore(
+    await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)),
+    await encryptionKeysFromFlags(flags),
+  )
 
 /** Opens an archive for reading, without decryption. `flag` is the flag that gave `path`, for error messages. */
 export const openArchive = async (flag: string, path: string): Promise<DirectoryStore | S3Store> => {
@@ -91,7 +94,7 @@ const openS3 = async (flag: string, url: string, writer: string | undefined, log
   const { AWS_CA_BUNDLE: caFile, AWS_REGION, AWS_DEFAULT_REGION } = process.env
   // Silence the SDK's warning about the Node.js version, which is meant for developers and not for operators.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
-  const [{ connectS3, S3Bucket, S3Store }, { storeAgents }] = await Promise.all([
+  const [{ connectS3, S3Bucket, S3Store }, { s3HttpAgents }] = await Promise.all([
     import('../../../backup/archive/s3/index.js'),
     import('./agents.js'),
   ])
@@ -100,7 +103,7 @@ const openS3 = async (flag: string, url: string, writer: string | undefined, log
     wallMs: () => systemClock.wallMs(),
     bucket,
     region: AWS_REGION || AWS_DEFAULT_REGION || undefined,
-    agents: storeAgents(caFile ? readCas(caFile) : undefined),
+    agents: s3HttpAgents(caFile ? readCaBundle(caFile) : undefined),
   })
   return new S3Store({
     bucket: new S3Bucket({ client, bucket, prefix: prefix.join('/') }),

@@ -6,7 +6,7 @@ import type { FlagValues } from '../common/flags.js'
 import { badArguments } from '../common/run.js'
 
 /** @throws CommandFailed */
-export const targetOf = (flags: FlagValues): RecoveryTarget => {
+export const parseRecoveryTarget = (flags: FlagValues): RecoveryTarget => {
   const revision = flags.count('to-revision')
   const time = flags.text('to-time')
   if (revision > 0 && time !== '') {

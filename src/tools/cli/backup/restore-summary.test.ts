@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { OpenPointInTime, TimelineRange } from '../../../backup/archive/index.js'
-import { summaryOf } from './restore-summary.js'
+import { restoreSummaryText } from './restore-summary.js'
 
 const START_MS = Date.UTC(2026, 0, 31)
 const MINUTE_MS = 60_000
@@ -32,7 +32,7 @@ const pointOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTime
 t.test('describes what was restored and what is missing', async (t) => {
   const timelines = [rangeOf('a', [1, 20], [0, 10])]
   t.equal(
-    summaryOf(pointOf(), { kind: 'newest' }, timelines, 'x.db'),
+    restoreSummaryText(pointOf(), { kind: 'newest' }, timelines, 'x.db'),
     [
       'Restored revision 20, archived at 2026-01-31T00:10:00.000Z, to x.db',
       '3 keys, 2 leases, from full.db and 5 revisions after it, span a',
@@ -48,13 +48,13 @@ t.test('describes what was restored and what is missing', async (t) => {
     isAuthEnabled: true,
   })
   t.match(
-    summaryOf(kubernetes, { kind: 'newest' }, timelines, 'x.db'),
+    restoreSummaryText(kubernetes, { kind: 'newest' }, timelines, 'x.db'),
     /\n1 leases ended .*\nRevision increased by 1000000000 .* \(a store of Kubernetes\)\nAuthentication is on\n$/,
   )
   const at = (minute: number) => ({ kind: 'time', timeMs: START_MS + minute * MINUTE_MS }) as const
-  t.notMatch(summaryOf(pointOf(), at(10.1), timelines, 'x.db'), /Nothing is known/)
+  t.notMatch(restoreSummaryText(pointOf(), at(10.1), timelines, 'x.db'), /Nothing is known/)
   t.match(
-    summaryOf(pointOf(), at(11), timelines, 'x.db'),
+    restoreSummaryText(pointOf(), at(11), timelines, 'x.db'),
     /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/,
   )
 })
@@ -66,8 +66,8 @@ t.test('names other histories with the same point in time', async (t) => {
     rangeOf('c', [21, 25], [9, 30]),
     rangeOf('d', [21, 25], [20, 30]),
   ]
-  const othersOf = (target: Parameters<typeof summaryOf>[1]): string[] =>
-    [...summaryOf(pointOf(), target, timelines, 'x.db').matchAll(/--span (\w)/g)].map(([, id]) => id!)
+  const othersOf = (target: Parameters<typeof restoreSummaryText>[1]): string[] =>
+    [...restoreSummaryText(pointOf(), target, timelines, 'x.db').matchAll(/--span (\w)/g)].map(([, id]) => id!)
   t.same(othersOf({ kind: 'revision', revision: 20 }), ['b', 'c'])
   t.same(othersOf({ kind: 'time', timeMs: START_MS + 10 * MINUTE_MS }), ['c'])
 })

@@ -2,14 +2,14 @@
 
 import {
   isoTime,
-  MARKS_APART_MAX_MS,
+  RECORD_INTERVAL_MAX_MS,
   type OpenPointInTime,
   type TimelineRange,
   type RecoveryTarget,
 } from '../../../backup/archive/index.js'
 
 /** Returns the text that is printed after a restore. `timelines` are all timelines of the archive. */
-export const summaryOf = (
+export const restoreSummaryText = (
   point: OpenPointInTime,
   target: RecoveryTarget,
   timelines: readonly TimelineRange[],
@@ -31,18 +31,18 @@ export const summaryOf = (
   } else if (isCompacted) lines.push('History before that revision is not included')
   else lines.push('History is included')
   lines.push(state.isAuthEnabled ? 'Authentication is on' : 'Authentication is off: clients need no login')
-  return [...lines, ...caveatsOf(point, target, timelines)].map((line) => `${line}\n`).join('')
+  return [...lines, ...restoreCaveats(point, target, timelines)].map((line) => `${line}\n`).join('')
 }
 
 /** Lines that say where the timeline ends before the target, and which other timelines have the target too. */
-export const caveatsOf = (
+export const restoreCaveats = (
   { timeline, seenMs }: OpenPointInTime,
   target: RecoveryTarget,
   timelines: readonly TimelineRange[],
 ): string[] => {
   const lines: string[] = []
   const lastMs = timelines.find((range) => range.timeline === timeline.id)?.lastMs ?? Infinity
-  if (target.kind === 'time' && target.timeMs > lastMs + MARKS_APART_MAX_MS) {
+  if (target.kind === 'time' && target.timeMs > lastMs + RECORD_INTERVAL_MAX_MS) {
     lines.push(`Nothing is known of the time from ${isoTime(lastMs)} on: changes after it are missing`)
   }
   const targetMs = target.kind === 'time' ? target.timeMs : seenMs

@@ -2,34 +2,34 @@
 
 import {
   type Archive,
-  findLostEnd,
+  findCorruptTail,
   type OpenPointInTime,
   type RecoveryTarget,
   warnIfInexact,
 } from '../../../backup/archive/index.js'
 import type { Logger } from '../../../env/index.js'
-import { BUMP, bumpBeyond } from './bump.js'
+import { REVISION_BUMP, revisionBumpPastArchive } from './bump.js'
 
-export type Warnings = Pick<Logger, 'warn'>
+export type WarningLogger = Pick<Logger, 'warn'>
 
 /** Revision of a cluster that never had a key. */
 const UNUSED_REVISION = 1
 
 export const warnOfCorruption =
-  (logger: Warnings) =>
+  (logger: WarningLogger) =>
   (error: Error): void =>
     logger.warn('corrupt snapshot, using an older one', { error })
 
-export const warnAbout = async (
+export const warnAboutRestoredState = async (
   archive: Archive,
   point: OpenPointInTime,
   target: RecoveryTarget,
-  logger: Warnings,
+  logger: WarningLogger,
 ): Promise<void> => {
   await warnIfEmpty(archive, point, logger)
   await warnIfInexact(archive, point.timeline, target, logger)
   const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.timeline)).revision
-  const lostEnd = isEnd ? await findLostEnd(archive) : undefined
+  const lostEnd = isEnd ? await findCorruptTail(archive) : undefined
   if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
 }
 
@@ -40,7 +40,7 @@ export const warnAbout = async (
 export const warnIfEmpty = async (
   archive: Archive,
   { state, timeline }: OpenPointInTime,
-  logger: Warnings,
+  logger: WarningLogger,
 ): Promise<void> => {
   if (state.keys > 0) return
   for (const earlier of archive.timelines.slice(0, archive.timelines.indexOf(timeline)).reverse()) {
@@ -57,9 +57,13 @@ export const warnIfEmpty = async (
  * automatically: the command may run once for each member, and must give all of them the same state, even if the
  * archive has a span of the new cluster by the last run.
  */
-export const warnIfReused = (archive: Archive, { state, revision }: OpenPointInTime, logger: Warnings): void => {
-  const needed = bumpBeyond(archive, revision)
-  if (state.bumpRevision === 0 || needed <= Math.max(BUMP, state.bumpRevision)) return
+export const warnIfRevisionsReused = (
+  archive: Archive,
+  { state, revision }: OpenPointInTime,
+  logger: WarningLogger,
+): void => {
+  const needed = revisionBumpPastArchive(archive, revision)
+  if (state.bumpRevision === 0 || needed <= Math.max(REVISION_BUMP, state.bumpRevision)) return
   logger.warn(
     'the archive has higher revisions, as from an earlier restore, so watchers may miss events; unless other members ' +
       `already run with this state, restore again with --bump-revision=${needed} --mark-compacted`,

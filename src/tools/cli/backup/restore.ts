@@ -9,8 +9,8 @@ import {
 } from '../../../backup/archive/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
 import {
-  bumpedState,
-  partsOfFile,
+  withBumpedRevision,
+  asSnapshotStream,
   restoreState,
   outputSnapshot,
   type StoredState,
@@ -22,10 +22,10 @@ import { interruptible } from '../common/interruption.js'
 import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
 import { ProgressLine } from '../common/progress.js'
 import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
-import { FROM_FLAG, openSource } from './place.js'
-import { targetOf } from './recovery-target.js'
-import { summaryOf } from './restore-summary.js'
-import { warnAbout, warnIfReused, warnOfCorruption } from './restore-warnings.js'
+import { FROM_FLAG, openArchiveToRead } from './place.js'
+import { parseRecoveryTarget } from './recovery-target.js'
+import { restoreSummaryText } from './restore-summary.js'
+import { warnAboutRestoredState, warnIfRevisionsReused, warnOfCorruption } from './restore-warnings.js'
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
@@ -55,7 +55,7 @@ export const restore: Subcommand = {
     if ((output !== '') === (flags.text('data-dir') !== '')) {
       throw badArguments('one of --output and --data-dir is required')
     }
-    const target = targetOf(flags)
+    const target = parseRecoveryTarget(flags)
     const bumpRevision = bumpOf(flags)
     const member = output === '' ? await newMemberOf(flags) : await checkOutput(output)
     await interruptible((signal) => restorePointInTime(flags, { target, bumpRevision, output, member, signal }))
@@ -77,7 +77,7 @@ const restorePointInTime = async (
   { target, bumpRevision, output, member, signal }: RestoreRequest,
 ): Promise<void> => {
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
-  const archive = await Archive.open(stoppableSource(await openSource(flags), signal))
+  const archive = await Archive.open(stoppableSource(await openArchiveToRead(flags), signal))
   const onCorruption = warnOfCorruption(logger)
   const timeline = flags.text('span') || undefined
   const fs = nodeFileSystem()
@@ -86,14 +86,14 @@ const restorePointInTime = async (
   let point: OpenPointInTime | undefined
   const open = async (): Promise<StoredState> => {
     point = await openPointInTime({ archive, target, timeline, bumpRevision, onCorruption })
-    await warnAbout(archive, point, target, logger)
-    warnIfReused(archive, point, logger)
-    return bumpedState(point.state, point.state.bumpRevision)
+    await warnAboutRestoredState(archive, point, target, logger)
+    warnIfRevisionsReused(archive, point, logger)
+    return withBumpedRevision(point.state, point.state.bumpRevision)
   }
   try {
     if (member === undefined) {
       const file = await planSnapshotFile((await open()).buckets)
-      await outputSnapshot(fs, output, partsOfFile(file), show)
+      await outputSnapshot(fs, output, asSnapshotStream(file), show)
     } else {
       const onProgress = (_step: string, share: number): void => show(share)
       await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, open)
@@ -101,7 +101,7 @@ const restorePointInTime = async (
     progress.end()
     // Only the summary needs the other spans, so an error in reading them must not fail the finished restore.
     const timelines = await listTimelines(archive).catch(() => [])
-    process.stdout.write(summaryOf(point!, target, timelines, output || member!.dataDir))
+    process.stdout.write(restoreSummaryText(point!, target, timelines, output || member!.dataDir))
   } catch (error) {
     throw fileError(error, output || member!.dataDir)
   } finally {

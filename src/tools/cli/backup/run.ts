@@ -16,13 +16,13 @@ import {
   systemClock,
   withTcpProbes,
 } from '../../../host/index.js'
-import { metricsPage, type Respond } from '../../../api/http/index.js'
+import { metricsPage, type HttpHandler } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
-import { CONNECTION_FLAGS, connectionOf, reach, tlsOf } from '../common/connection.js'
-import { KEYS_FLAG } from '../common/encryption-keys.js'
+import { CONNECTION_FLAGS, connectionFromFlags, openEndpoints, tlsFromFlags } from '../common/connection.js'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
 import { type FlagValues, TIMER_MAX_MS, durationFlag, textFlag } from '../common/flags.js'
 import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
-import { openTarget, TO_FLAG } from './place.js'
+import { openArchiveToWrite, TO_FLAG } from './place.js'
 
 const KEYS_VARIABLE = 'QUORATE_ENCRYPTION_KEYS'
 
@@ -35,7 +35,7 @@ export const run: Subcommand = {
   flags: [
     textFlag('endpoints', '127.0.0.1:2379', 'comma-separated members, preferably several; others are discovered'),
     TO_FLAG,
-    KEYS_FLAG,
+    ENCRYPTION_KEYS_FLAG,
     ...CONNECTION_FLAGS,
     durationFlag('keepalive-time', '10s', 'interval of keepalive pings'),
     durationFlag('full-every', '24h', 'interval of full snapshots'),
@@ -52,20 +52,20 @@ export const run: Subcommand = {
     if (keepMs < 0) throw badArguments('--keep must not be negative; 0 keeps everything')
     const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
     logRuntimeWarnings(logger)
-    const connection = await connectionOf(flags)
+    const connection = await connectionFromFlags(flags)
     // Certificates are renewed, so each connection reads the files again.
-    const again = async (): Promise<ClientTls> => tlsOf(flags, (text) => logger.warn(text)) ?? {}
+    const again = async (): Promise<ClientTls> => tlsFromFlags(flags, (text) => logger.warn(text)) ?? {}
     const user = connection.user && { ...connection.user, logsInAfterTimeout: true }
     const open = (): Endpoints =>
-      reach(urls, { ...connection, user, tls: connection.tls && { ...connection.tls, again } }, Infinity)
+      openEndpoints(urls, { ...connection, user, tls: connection.tls && { ...connection.tls, again } }, Infinity)
     const endpoints = { watch: open(), fulls: open() }
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
-    const store = await openTarget(flags, writer, logger)
-    const keyFile = flags.text(KEYS_FLAG.name)
+    const store = await openArchiveToWrite(flags, writer, logger)
+    const keyFile = flags.text(ENCRYPTION_KEYS_FLAG.name)
     if (keyFile === '' && mentionsKeys(flags)) {
       logger.warn(
-        `backup: the archive is not encrypted; to encrypt it, name a key file in --${KEYS_FLAG.name} or ETCDCTL_${KEYS_VARIABLE}`,
+        `backup: the archive is not encrypted; to encrypt it, name a key file in --${ENCRYPTION_KEYS_FLAG.name} or ETCDCTL_${KEYS_VARIABLE}`,
       )
     }
     const archiver = new Archiver({
@@ -117,7 +117,7 @@ export const run: Subcommand = {
  * server's variable is set, which this command does not read.
  */
 const mentionsKeys = (flags: FlagValues): boolean =>
-  flags.isGiven(KEYS_FLAG.name) ||
+  flags.isGiven(ENCRYPTION_KEYS_FLAG.name) ||
   `ETCDCTL_${KEYS_VARIABLE}` in process.env ||
   Boolean(process.env[`ETCD_${KEYS_VARIABLE}`])
 
@@ -146,7 +146,7 @@ const serveMetrics = async (
     throw badArguments(`--metrics-listen: address ${address}: invalid port`)
   }
   const respond = metricsPage(metrics)
-  const pages: Respond = (request, response) => {
+  const pages: HttpHandler = (request, response) => {
     const path = request.url?.split('?')[0]
     if (path === '/metrics') respond(request, response)
     else if (path === '/readyz') {

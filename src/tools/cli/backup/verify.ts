@@ -7,14 +7,14 @@ import {
   verifyArchive,
 } from '../../../backup/archive/index.js'
 import { processMemory } from '../../../host/index.js'
-import { KEYS_FLAG } from '../common/encryption-keys.js'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
 import { findingJson, findingLine } from '../common/findings.js'
 import { boolFlag } from '../common/flags.js'
 import { JSON_FLAG, wantsJson } from '../common/format.js'
 import { ProgressLine } from '../common/progress.js'
 import { ReadProgress } from '../common/read-progress.js'
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
-import { FROM_FLAG, openSource } from './place.js'
+import { FROM_FLAG, openArchiveToRead } from './place.js'
 
 /** Limit on uncollected buffers. Each replay builds a table of keys, and V8 by itself would free the old ones late. */
 const DEAD_BYTES_MAX = 16 * 1024 * 1024
@@ -26,7 +26,7 @@ export const verify: Subcommand = {
   flags: [
     FROM_FLAG,
     boolFlag('replay', 'also try the restores: of the newest state, and of each snapshot from the one before'),
-    KEYS_FLAG,
+    ENCRYPTION_KEYS_FLAG,
     JSON_FLAG,
   ],
   run: async (flags, args) => {
@@ -35,7 +35,7 @@ export const verify: Subcommand = {
     const findings: ArchiveFinding[] = []
     const progress = new ProgressLine()
     try {
-      for await (const finding of findingsOf(await openSource(flags), flags.isOn('replay'), progress)) {
+      for await (const finding of findingsOf(await openArchiveToRead(flags), flags.isOn('replay'), progress)) {
         findings.push(finding)
         if (isJson) continue
         progress.end()

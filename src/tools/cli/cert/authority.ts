@@ -2,11 +2,11 @@
 
 import { type KeyObject, type X509Certificate, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { isIp } from '../../../base/index.js'
-import { type Profile, issueCertificate } from '../../../net/index.js'
+import { type CertificateProfile, issueCertificate } from '../../../net/index.js'
 import { TrustedCas, Usage, forbiddenHost } from '../../../trust/index.js'
 import { type FlagValues, uintFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { type Pair, chainOf, commonNameIn } from './directory.js'
+import { type CertKeyPair, chainOf, commonNameIn } from './directory.js'
 import { LOCAL_HOSTS, hostsOf } from './names.js'
 
 const DAY_MS = 24 * 60 * 60_000
@@ -18,7 +18,7 @@ const BACKDATE_MS = 60 * 60_000
 export const DAYS_FLAG = uintFlag('days', '365', 'validity of the certificates of members and clients')
 
 /** @throws CommandFailed */
-export function daysOf(flags: FlagValues): number {
+export function validityDaysOf(flags: FlagValues): number {
   const days = flags.count(DAYS_FLAG.name)
   if (days < 1 || days > DAYS_MAX) throw badArguments(`--days must be between 1 and ${DAYS_MAX}`)
   return days
@@ -33,17 +33,17 @@ export function validityText({ validTo }: X509Certificate, nowMs: number): strin
 }
 
 /** Returns the text of a pair's `.crt` file. */
-export const certificatesText = ({ all }: Pair): string => all.join('')
+export const certificatesText = ({ all }: CertKeyPair): string => all.join('')
 
 export class Authority {
-  readonly ca: Pair
+  readonly ca: CertKeyPair
   readonly #nowMs: number
   readonly #days: number
   /** Loopback names and addresses that were left out of certificates because the CA's name constraints forbid them. */
   readonly #leftOut = new Set<string>()
 
   /** @throws CommandFailed unless `ca` is valid now */
-  constructor(ca: Pair, nowMs: number, days: number) {
+  constructor(ca: CertKeyPair, nowMs: number, days: number) {
     const { validFrom, validTo } = ca.certificate
     if (Date.parse(validTo) <= nowMs) {
       throw new CommandFailed(`${ca.stem}.crt ${validityText(ca.certificate, nowMs)}. ${remedyFor(ca)}`)
@@ -62,7 +62,13 @@ export class Authority {
     const key = newKey()
     // A random suffix makes the name unique. During a rotation two CAs share a file, and must not be confused.
     const subject = { commonName: `quorate CA ${randomBytes(4).toString('hex')}` }
-    const profile: Profile = { subject, hosts: [], keyUsages: ['keyCertSign', 'cRLSign'], sides: [], isCa: true }
+    const profile: CertificateProfile = {
+      subject,
+      hosts: [],
+      keyUsages: ['keyCertSign', 'cRLSign'],
+      sides: [],
+      isCa: true,
+    }
     const certificate = await signRoot(profile, key, nowMs, days)
     return new Authority({ stem, key, certificate, all: [certificate] }, nowMs, days)
   }
@@ -71,7 +77,7 @@ export class Authority {
    * Renews a CA's certificate with the same key and name, so that the old and the new verify the same certificates.
    * @throws CommandFailed unless it is a root
    */
-  static async renew(ca: Pair, nowMs: number, days: number): Promise<Authority> {
+  static async renew(ca: CertKeyPair, nowMs: number, days: number): Promise<Authority> {
     if (!isRoot(ca)) throw new CommandFailed(`${ca.stem}.crt is not a root CA. ${remedyFor(ca)}`)
     return new Authority(withCertificate(ca, await signRoot(ca.certificate, ca.key, nowMs, days)), nowMs, days)
   }
@@ -105,7 +111,7 @@ export class Authority {
    * Makes a key and its certificate.
    * @throws CommandFailed if the certificate does not verify
    */
-  async issue(stem: string, holder: Pick<Profile, 'subject' | 'sides' | 'hosts'>): Promise<Pair> {
+  async issue(stem: string, holder: Pick<CertificateProfile, 'subject' | 'sides' | 'hosts'>): Promise<CertKeyPair> {
     const key = newKey()
     const certificate = await this.#sign(stem, { ...holder, keyUsages: ['digitalSignature'], isCa: false }, key)
     return { stem, key, certificate, all: [certificate, ...this.#intermediates([])] }
@@ -116,7 +122,7 @@ export class Authority {
    * hosts that the CA forbids.
    * @throws CommandFailed if the certificate does not verify
    */
-  async reissue(pair: Pair, key: KeyObject, hosts?: readonly string[]): Promise<Pair> {
+  async reissue(pair: CertKeyPair, key: KeyObject, hosts?: readonly string[]): Promise<CertKeyPair> {
     const earlier = hostsOf(pair.certificate)
     const allowed = [...earlier.slice(0, 1), ...this.#withoutForbiddenLocals(earlier.slice(1))]
     const changed = hosts ?? (allowed.length < earlier.length ? allowed : undefined)
@@ -140,7 +146,7 @@ export class Authority {
     return Math.min(this.#nowMs + this.#days * DAY_MS, Date.parse(this.ca.certificate.validTo))
   }
 
-  async #sign(stem: string, holder: Profile | X509Certificate, key: KeyObject, hosts?: readonly string[]) {
+  async #sign(stem: string, holder: CertificateProfile | X509Certificate, key: KeyObject, hosts?: readonly string[]) {
     const validity = { notBefore: new Date(this.#nowMs - BACKDATE_MS), notAfter: new Date(this.#endMs()) }
     const certificate = await issueCertificate({ holder, hosts, publicKey: createPublicKey(key), ...validity }, this.ca)
     const refusal = this.#refusalOf(certificate)
@@ -183,19 +189,19 @@ export class Authority {
 }
 
 /** Self-signs a root CA, which is valid at least a day longer than the `days` of the certificates that it issues. */
-function signRoot(holder: Profile | X509Certificate, key: KeyObject, nowMs: number, days: number) {
+function signRoot(holder: CertificateProfile | X509Certificate, key: KeyObject, nowMs: number, days: number) {
   const notAfter = new Date(nowMs + Math.max(CA_DAYS, days + 1) * DAY_MS)
   const notBefore = new Date(nowMs - BACKDATE_MS)
   return issueCertificate({ holder, publicKey: createPublicKey(key), notBefore, notAfter }, { key })
 }
 
-const withCertificate = (pair: Pair, certificate: X509Certificate): Pair => ({
+const withCertificate = (pair: CertKeyPair, certificate: X509Certificate): CertKeyPair => ({
   ...pair,
   certificate,
   all: pair.all.map((each) => (each === pair.certificate ? certificate : each)),
 })
 
-const isRoot = ({ certificate }: Pick<Pair, 'certificate'>): boolean => certificate.verify(certificate.publicKey)
+const isRoot = ({ certificate }: Pick<CertKeyPair, 'certificate'>): boolean => certificate.verify(certificate.publicKey)
 
-const remedyFor = (ca: Pair): string =>
+const remedyFor = (ca: CertKeyPair): string =>
   isRoot(ca) ? 'Extend it with "quorate cert renew --ca"' : 'Get a new certificate for its key from its issuer'

@@ -10,7 +10,7 @@ import { nodeFileSystem } from '../../../host/index.js'
 import { fileError } from '../common/file-error.js'
 import { CommandFailed } from '../common/run.js'
 import { certificatesText } from './authority.js'
-import type { Pair } from './directory.js'
+import type { CertKeyPair } from './directory.js'
 
 type Action = 'create' | 'replace'
 
@@ -21,7 +21,7 @@ interface File {
   readonly mode: number
 }
 
-export class Changes {
+export class PendingFileChanges {
   /** Directories to create: their permission bits, by path. */
   readonly #directories = new Map<string, number>()
   readonly #files: File[] = []
@@ -37,19 +37,19 @@ export class Changes {
     this.#files.push({ action, path, text, mode: 0o644 })
   }
 
-  certificate(action: Action, pair: Pair): void {
+  certificate(action: Action, pair: CertKeyPair): void {
     this.file(action, `${pair.stem}.crt`, certificatesText(pair))
   }
 
   /** Adds a key and its certificate. A replaced key keeps its mode, which may let a container's user read it. */
-  pair(action: Action, pair: Pair): void {
+  pair(action: Action, pair: CertKeyPair): void {
     const [path, text] = [`${pair.stem}.key`, pair.key.export({ type: 'pkcs8', format: 'pem' }).toString()]
     this.#files.push({ action, path, text, mode: action === 'create' ? 0o600 : statSync(path).mode & 0o777 })
     this.certificate(action, pair)
   }
 
   /** Schedules the removal of a certificate and its key, after all writes. Their directory goes too if it is empty. */
-  remove({ stem }: Pair): void {
+  remove({ stem }: CertKeyPair): void {
     this.#removed.push(stem)
   }
 

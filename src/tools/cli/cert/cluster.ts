@@ -13,11 +13,18 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { isIp, joinHostPort } from '../../../base/index.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import type { Changes } from './changes.js'
-import { type Holder, readText } from './directory.js'
+import type { PendingFileChanges } from './changes.js'
+import { type CertOwner, readText } from './directory.js'
 import type { MemberArgument } from './names.js'
-import type { Report } from './report.js'
-import { SETTINGS_FILE, Settings, peerUrlOf, peersText, settingsText, urlVariables } from './settings.js'
+import type { CertCommandOutput } from './report.js'
+import {
+  SETTINGS_FILE,
+  MemberEnvFile,
+  peerUrlOf,
+  formatInitialCluster,
+  settingsText,
+  urlVariables,
+} from './settings.js'
 
 const TOKEN_FILE = 'cluster.env'
 const TOKEN = 'INITIAL_CLUSTER_TOKEN'
@@ -29,15 +36,15 @@ const PEER_URL = 'INITIAL_ADVERTISE_PEER_URLS'
 /** Peer URLs by the name of their member. */
 type Peers = ReadonlyMap<string, string>
 
-export class Cluster {
+export class ClusterEnvFiles {
   readonly #path: string
-  readonly #changes: Changes
-  readonly #report: Report
+  readonly #changes: PendingFileChanges
+  readonly #report: CertCommandOutput
   /** Settings of the members that the directory had before this run. */
-  readonly #known = new Map<string, Settings>()
+  readonly #known = new Map<string, MemberEnvFile>()
   readonly #moved: string[] = []
 
-  constructor(path: string, holders: readonly Holder[], changes: Changes, report: Report) {
+  constructor(path: string, holders: readonly CertOwner[], changes: PendingFileChanges, report: CertCommandOutput) {
     this.#path = path
     this.#changes = changes
     this.#report = report
@@ -98,7 +105,10 @@ export class Cluster {
         ? { peers: listed, state: 'auto' as const }
         : { peers, state: 'join' as const }
       this.#changes.directory(join(this.#path, member.name), 0o755)
-      return new Settings(join(this.#path, member.name, SETTINGS_FILE), settingsText(member, { ...cluster, token }))
+      return new MemberEnvFile(
+        join(this.#path, member.name, SETTINGS_FILE),
+        settingsText(member, { ...cluster, token }),
+      )
     })
     this.#completeLists([...known, ...created], peers, listed)
     for (const { path, text } of created) this.#changes.file('create', path, text)
@@ -106,13 +116,15 @@ export class Cluster {
   }
 
   /** Writes all `peers` into every member's ETCD_INITIAL_CLUSTER, once a member was added to the `initial` ones. */
-  #completeLists(all: readonly Settings[], peers: Peers, initial: Peers): void {
+  #completeLists(all: readonly MemberEnvFile[], peers: Peers, initial: Peers): void {
     const hasLater = [...peers.keys()].some((name) => !initial.has(name))
     if (!hasLater && all.every((settings) => settings.get(EXPECT) === undefined)) return
     const gone = hasLater ? [...initial.keys()].filter((name) => !peers.has(name)) : []
     const kept = gone.length === 0 ? [...initial] : []
     const list = [...new Map([...kept, ...[...peers].sort(([a], [b]) => (a < b ? -1 : 1))])]
-    const replicas = new Set<Settings | undefined>([...this.#known].filter(isReplica).map(([, settings]) => settings))
+    const replicas = new Set<MemberEnvFile | undefined>(
+      [...this.#known].filter(isReplica).map(([, settings]) => settings),
+    )
     for (const settings of all) {
       // Skip etcd's states `new` and `existing`. There the list must match the cluster at the member's first start.
       if (!['auto', 'join'].includes(settings.get(STATE) ?? '')) continue
@@ -123,7 +135,7 @@ export class Cluster {
       const isListed = ([name]: [string, string]): boolean =>
         !(replicas.has(settings) && replicas.has(this.#known.get(name)))
       if (!list.some(isListed)) continue
-      settings.set(LIST, peersText(list.filter(isListed)))
+      settings.set(LIST, formatInitialCluster(list.filter(isListed)))
       const expected = kept.filter(isListed).length
       if (expected > 0 || settings.get(EXPECT) !== undefined) settings.set(EXPECT, String(expected))
       if (gone.length > 0) settings.set(STATE, 'join')
@@ -188,7 +200,7 @@ export class Cluster {
     return new Map(all)
   }
 
-  #warnOfUnserved(settings: Settings, hosts: readonly string[]): void {
+  #warnOfUnserved(settings: MemberEnvFile, hosts: readonly string[]): void {
     const urls = settings.get('LISTEN_CLIENT_URLS') ?? ''
     const isServed = (host: string): boolean => urls.includes(`//${joinHostPort(host, 0).slice(0, -1)}`)
     const unserved = isServed('0.0.0.0') || isServed('::') ? [] : hosts.filter((host) => isIp(host) && !isServed(host))
@@ -203,25 +215,25 @@ export class Cluster {
  * Tells whether a member is a read replica. Its flag may be set outside etcd.env, so a member also counts if its own
  * ETCD_INITIAL_CLUSTER does not name it.
  */
-const isReplica = ([name, settings]: readonly [string, Settings]): boolean =>
+const isReplica = ([name, settings]: readonly [string, MemberEnvFile]): boolean =>
   /^(?:1|t|true)$/i.test(settings.get('QUORATE_LEARNER_READS') ?? '') ||
   (settings.get(LIST) !== undefined && settings.peers.every(([listed]) => listed !== name))
 
-function readSettings(path: string): Settings | undefined {
+function readSettings(path: string): MemberEnvFile | undefined {
   const text = readText(path)
-  return text === undefined ? undefined : new Settings(path, text)
+  return text === undefined ? undefined : new MemberEnvFile(path, text)
 }
 
 /**
  * Updates the URLs of the `changed` members in one ETCD_INITIAL_CLUSTER. Any other entry with one of these URLs is of a
  * member that is gone, and is dropped.
  */
-function relist(settings: Settings, peers: Peers, changed: ReadonlySet<string>): void {
+function relist(settings: MemberEnvFile, peers: Peers, changed: ReadonlySet<string>): void {
   const urls = settings.peers.flatMap(([name]) => (changed.has(name) ? peers.get(name)! : []))
   if (urls.length === 0) return
   const entries = settings.peers.flatMap(([name, url]): [string, string][] => {
     if (changed.has(name)) return [[name, peers.get(name)!]]
     return urls.includes(url) ? [] : [[name, url]]
   })
-  settings.set(LIST, peersText(entries))
+  settings.set(LIST, formatInitialCluster(entries))
 }

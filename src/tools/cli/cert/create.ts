@@ -4,14 +4,21 @@
 import { join } from 'node:path'
 import { boolFlag, textFlag } from '../common/flags.js'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, daysOf } from './authority.js'
-import { Changes } from './changes.js'
-import { Cluster } from './cluster.js'
-import { DIRECTORY_FLAG, type Holder, type Pair, commonNameIn, directoryOf, readDirectory } from './directory.js'
+import { Authority, DAYS_FLAG, validityDaysOf } from './authority.js'
+import { PendingFileChanges } from './changes.js'
+import { ClusterEnvFiles } from './cluster.js'
+import {
+  DIRECTORY_FLAG,
+  type CertOwner,
+  type CertKeyPair,
+  commonNameIn,
+  pkiPathOf,
+  readPkiDirectory,
+} from './directory.js'
 import { CA, LOCAL_HOSTS, type MemberArgument, hostsOf, parseMember, parseName } from './names.js'
-import { Report } from './report.js'
-import { PEER_NAME, SETTINGS_FILE } from './settings.js'
-import { trustedText } from './trusted.js'
+import { CertCommandOutput } from './report.js'
+import { PEER_COMMON_NAME, SETTINGS_FILE } from './settings.js'
+import { memberCaBundle } from './trusted.js'
 
 interface ClientArgument {
   readonly name: string
@@ -22,8 +29,8 @@ interface ClientArgument {
 interface Run {
   readonly path: string
   readonly authority: Authority
-  readonly changes: Changes
-  readonly report: Report
+  readonly changes: PendingFileChanges
+  readonly report: CertCommandOutput
 }
 
 export const create: Subcommand = {
@@ -47,12 +54,12 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     boolFlag('no-settings', 'give the first members no etcd.env, and their own names in their peer certificates'),
   ],
   run: async (flags, args) => {
-    const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
+    const [path, days, nowMs] = [pkiPathOf(flags), validityDaysOf(flags), Date.now()]
     const members = args.map(parseMember)
     const [users, nameless] = [flags.list('client').map(parseName), flags.list('nameless-client').map(parseName)]
     if (members.length + users.length + nameless.length === 0)
       throw badArguments('cert create needs a member, such as m1=10.0.0.1, or --client')
-    const directory = readDirectory(path)
+    const directory = readPkiDirectory(path)
     const holders = directory?.holders ?? []
     const clients = [
       ...(users.length + holders.length === 0 ? ['root'] : users).map((name) => ({ name, isUser: true })),
@@ -63,7 +70,7 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
       directory === undefined
         ? await Authority.create(join(path, CA), nowMs, days)
         : new Authority(directory.signer, nowMs, days)
-    const [changes, report] = [new Changes(), new Report(nowMs)]
+    const [changes, report] = [new PendingFileChanges(), new CertCommandOutput(nowMs)]
     const run = { path, authority, changes, report }
     if (directory === undefined) {
       changes.directory(path, 0o700)
@@ -71,8 +78,8 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
       report.pair(`Created the CA in ${authority.ca.stem}.crt`, authority.ca)
     }
 
-    const holderOf = (name: string): Holder | undefined => holders.find((holder) => holder.name === name)
-    const cluster = new Cluster(path, holders, changes, report)
+    const holderOf = (name: string): CertOwner | undefined => holders.find((holder) => holder.name === name)
+    const cluster = new ClusterEnvFiles(path, holders, changes, report)
     const stale = new Set<string>()
     for (const [i, member] of members.entries()) {
       const holder = holderOf(member.name)
@@ -84,7 +91,7 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     const hasSettings = hasMembers ? cluster.hasSettings : !flags.isOn('no-settings')
     // Write the settings before the keys, so that an interrupted run is not mistaken for one with --no-settings.
     const resettled = hasSettings ? cluster.settle(added, directory === undefined, members.length > 0) : []
-    const trusted = trustedText({ path, holders, report }, directory?.ca ?? authority.ca, directory?.next)
+    const trusted = memberCaBundle({ path, holders, report }, directory?.ca ?? authority.ca, directory?.next)
     for (const member of added) await addMember(run, member, trusted, hasSettings)
     for (const client of clients) await maybeAddClient(run, client, holderOf(client.name))
     await changes.write()
@@ -117,13 +124,13 @@ async function addMember(
   const directory = join(run.path, name)
   // The server certificate allows client authentication too, because etcd dials its own client port with it.
   const profile = { sides: ['server', 'client'], hosts: authority.withLocalHosts(hosts) } as const
-  const issue = (role: string, commonName: string): Promise<Pair> =>
+  const issue = (role: string, commonName: string): Promise<CertKeyPair> =>
     authority.issue(join(directory, role), { ...profile, subject: { commonName } })
   const server = await issue('server', name)
   changes.directory(directory, 0o755)
   changes.file('create', join(directory, `${CA}.crt`), trusted)
   changes.pair('create', server)
-  changes.pair('create', await issue('peer', hasSettings ? PEER_NAME : name))
+  changes.pair('create', await issue('peer', hasSettings ? PEER_COMMON_NAME : name))
   report.pair(`Created member ${name} in ${directory}`, server)
 }
 
@@ -134,9 +141,9 @@ async function addMember(
  */
 async function maybeChangeHosts(
   { path, authority, changes, report }: Run,
-  cluster: Cluster,
+  cluster: ClusterEnvFiles,
   member: MemberArgument,
-  { pairs }: Holder,
+  { pairs }: CertOwner,
   hasHosts: boolean,
 ): Promise<boolean> {
   const { name, hosts } = member
@@ -165,7 +172,11 @@ async function maybeChangeHosts(
 const ownText = (hosts: readonly string[]): string =>
   hosts.filter((host, i) => i === 0 || !LOCAL_HOSTS.includes(host)).join()
 
-async function maybeAddClient(run: Run, { name, isUser }: ClientArgument, holder: Holder | undefined): Promise<void> {
+async function maybeAddClient(
+  run: Run,
+  { name, isUser }: ClientArgument,
+  holder: CertOwner | undefined,
+): Promise<void> {
   const stem = join(run.path, name)
   if (holder === undefined) {
     const subject = isUser ? { commonName: name } : { organization: name }
@@ -187,7 +198,7 @@ async function maybeAddClient(run: Run, { name, isUser }: ClientArgument, holder
 function refuseTwins(
   members: readonly MemberArgument[],
   clients: readonly ClientArgument[],
-  holders: readonly Holder[],
+  holders: readonly CertOwner[],
 ): void {
   const wanted = [
     ...members.map(({ name }) => ({ kind: 'member', name })),

@@ -10,8 +10,8 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileText, keyBlockOf, pemCause, pemText, readPem } from '../../../base/index.js'
-import { readOperatorFileNow } from '../../../files/index.js'
+import { decodeTextFile, firstPrivateKeyBlock, pemFailureHint, encodePem, readPem } from '../../../base/index.js'
+import { readOperatorFileSync } from '../../../files/index.js'
 import { canIssue } from '../../../net/index.js'
 import { type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
@@ -21,13 +21,13 @@ import { SETTINGS_FILE } from './settings.js'
 export const DIRECTORY_FLAG = textFlag('dir', 'pki', 'directory of the CA and the certificates')
 
 /** @throws CommandFailed for an empty value, which must not put keys into the working directory */
-export function directoryOf(flags: FlagValues): string {
+export function pkiPathOf(flags: FlagValues): string {
   const path = flags.text(DIRECTORY_FLAG.name)
   if (path === '') throw badArguments('--dir is empty')
   return path
 }
 
-export interface Pair {
+export interface CertKeyPair {
   /** Path of both files, without `.crt` and `.key`. */
   readonly stem: string
   readonly certificate: X509Certificate
@@ -36,25 +36,25 @@ export interface Pair {
   readonly all: readonly X509Certificate[]
 }
 
-export interface Holder {
+export interface CertOwner {
   readonly kind: 'member' | 'client'
   readonly name: string
   /** A client's only pair; a member's in the order of `MEMBER_PAIRS`. */
-  readonly pairs: readonly [Pair, ...Pair[]]
+  readonly pairs: readonly [CertKeyPair, ...CertKeyPair[]]
 }
 
-export interface Directory {
-  /** The current CA. `trustedText` chooses which certificates of its file the members trust. */
-  readonly ca: Pair
+export interface PkiDirectory {
+  /** The current CA. `memberCaBundle` chooses which certificates of its file the members trust. */
+  readonly ca: CertKeyPair
   /** The new CA, while a rotation is in progress. */
-  readonly next: Pair | undefined
+  readonly next: CertKeyPair | undefined
   /** Signs certificates: `next` from the second round of a rotation on, else `ca`. */
-  readonly signer: Pair
-  readonly holders: readonly Holder[]
+  readonly signer: CertKeyPair
+  readonly holders: readonly CertOwner[]
 }
 
 /** Directory of the next CA. No member can have this name. */
-export const NEXT = `${CA}.new`
+export const NEXT_CA_DIRECTORY = `${CA}.new`
 
 const MEMBER_PAIRS = ['server', 'peer'] as const
 const PAIR_FILE = /\.(crt|key)$/
@@ -63,56 +63,58 @@ const PAIR_FILE = /\.(crt|key)$/
  * Reads the CA and all members and clients. Returns undefined if the directory has none of them.
  * @throws CommandFailed if a file is missing, or a certificate is from another CA; expired certificates pass
  */
-export function readDirectory(path: string): Directory | undefined {
+export function readPkiDirectory(path: string): PkiDirectory | undefined {
   const entries = existsSync(path) ? readdirSync(path).sort() : []
   const stems = new Set(entries.filter((name) => PAIR_FILE.test(name)).map((name) => name.replace(PAIR_FILE, '')))
   const members = entries.filter((name) => isMember(join(path, name)))
   if (stems.size === 0 && members.length === 0) return undefined
   const ca = readCa(path, 'Restore it, or begin a new CA in an empty directory')
-  const hasNext = [`${CA}.crt`, `${CA}.key`].some((name) => existsSync(join(path, NEXT, name)))
-  const next = hasNext ? readCa(join(path, NEXT), `Restore it, or remove ${join(path, NEXT)}`) : undefined
+  const hasNext = [`${CA}.crt`, `${CA}.key`].some((name) => existsSync(join(path, NEXT_CA_DIRECTORY, name)))
+  const next = hasNext
+    ? readCa(join(path, NEXT_CA_DIRECTORY), `Restore it, or remove ${join(path, NEXT_CA_DIRECTORY)}`)
+    : undefined
   stems.delete(CA)
-  const issued = (stem: string, owned: string): Pair => {
+  const issued = (stem: string, owned: string): CertKeyPair => {
     const remedy = remedyFor(owned)
     const pair = readPair(stem, remedy)
-    if (isFrom(pair, ca) || (next !== undefined && isFrom(pair, next))) return pair
+    if (isSignedByCa(pair, ca) || (next !== undefined && isSignedByCa(pair, next))) return pair
     throw new CommandFailed(`${stem}.crt comes from another CA than ${ca.stem}.crt. ${remedy}`)
   }
   const hasSettings = members.some((name) => existsSync(join(path, name, SETTINGS_FILE)))
-  const member = (name: string): Holder => {
+  const member = (name: string): CertOwner => {
     for (const file of [`${CA}.crt`, ...(hasSettings ? [SETTINGS_FILE] : [])].map((each) => join(path, name, each))) {
       if (!existsSync(file)) throw new CommandFailed(`${file} is missing. ${remedyFor(join(path, name))}`)
     }
-    const pairOf = (role: string): Pair => issued(join(path, name, role), join(path, name))
+    const pairOf = (role: string): CertKeyPair => issued(join(path, name, role), join(path, name))
     return { kind: 'member', name, pairs: [pairOf(MEMBER_PAIRS[0]), pairOf(MEMBER_PAIRS[1])] }
   }
-  const client = (name: string): Holder => {
+  const client = (name: string): CertOwner => {
     const stem = join(path, name)
     return { kind: 'client', name, pairs: [issued(stem, `${stem}.crt and its key`)] }
   }
   const holders = [...members.map(member), ...[...stems].map(client)]
-  const hasSigned = next !== undefined && holders.some(({ pairs }) => pairs.some((pair) => isFrom(pair, next)))
+  const hasSigned = next !== undefined && holders.some(({ pairs }) => pairs.some((pair) => isSignedByCa(pair, next)))
   return { ca, next, signer: hasSigned ? next : ca, holders }
 }
 
-/** Like `readDirectory`, for the commands that make no CA. */
-export function readExisting(path: string): Directory {
-  const directory = readDirectory(path)
+/** Like `readPkiDirectory`, for the commands that make no CA. */
+export function mustReadPkiDirectory(path: string): PkiDirectory {
+  const directory = readPkiDirectory(path)
   if (directory === undefined) throw new CommandFailed(`${path} has no CA. Give the --dir of "quorate cert create"`)
   return directory
 }
 
 /** Returns undefined for a missing file. */
 export const readText = (path: string): string | undefined =>
-  existsSync(path) ? fileText(readOperatorFileNow(path)) : undefined
+  existsSync(path) ? decodeTextFile(readOperatorFileSync(path)) : undefined
 
-export const isFrom = (pair: Pair, ca: Pair): boolean => hasIssued(ca.certificate, pair.certificate)
+export const isSignedByCa = (pair: CertKeyPair, ca: CertKeyPair): boolean => hasIssued(ca.certificate, pair.certificate)
 
 const hasIssued = (issuer: X509Certificate, subject: X509Certificate): boolean =>
   subject.checkIssued(issuer) && subject.verify(issuer.publicKey)
 
 /** Returns a CA's certificate, and those of its file that lead from it to a root. */
-export function chainOf({ certificate, all }: Pair): X509Certificate[] {
+export function chainOf({ certificate, all }: CertKeyPair): X509Certificate[] {
   const chain = new Set([certificate])
   // Iterating a Set also visits the elements that are added meanwhile, so this follows the whole chain.
   for (const subject of chain) for (const issuer of all) if (hasIssued(issuer, subject)) chain.add(issuer)
@@ -130,7 +132,7 @@ function isMember(path: string): boolean {
   return names.some((name) => existsSync(join(path, name)))
 }
 
-function readCa(directory: string, remedy: string): Pair {
+function readCa(directory: string, remedy: string): CertKeyPair {
   const ca = readPair(join(directory, CA), remedy)
   if (!ca.certificate.ca) throw new CommandFailed(`${ca.stem}.crt may not sign certificates. ${remedy}`)
   if (!canIssue(ca.key))
@@ -138,11 +140,11 @@ function readCa(directory: string, remedy: string): Pair {
   return ca
 }
 
-function readPair(stem: string, remedy: string): Pair {
+function readPair(stem: string, remedy: string): CertKeyPair {
   const refuse = (problem: string) => new CommandFailed(`${problem}. ${remedy}`)
   const [certificates, keys] = [`${stem}.crt`, `${stem}.key`].map((path) => {
     if (!existsSync(path)) throw refuse(`${path} is missing`)
-    return readPem(readOperatorFileNow(path))
+    return readPem(readOperatorFileSync(path))
   })
   const decoded = <T>(path: string, decode: () => T): T => {
     try {
@@ -152,11 +154,11 @@ function readPair(stem: string, remedy: string): Pair {
     }
   }
   const blocks = certificates!.blocks.filter(({ type }) => type === 'CERTIFICATE')
-  if (blocks.length === 0) throw refuse(`${stem}.crt has no certificate${pemCause(certificates!)}`)
+  if (blocks.length === 0) throw refuse(`${stem}.crt has no certificate${pemFailureHint(certificates!)}`)
   const all = decoded(`${stem}.crt`, () => blocks.map(({ der }) => new X509Certificate(der)))
-  const block = keyBlockOf(keys!)
-  if (block === undefined || block.isEncrypted) throw refuse(`${stem}.key has no usable key${pemCause(keys!)}`)
-  const key = decoded(`${stem}.key`, () => createPrivateKey(pemText([block])))
+  const block = firstPrivateKeyBlock(keys!)
+  if (block === undefined || block.isEncrypted) throw refuse(`${stem}.key has no usable key${pemFailureHint(keys!)}`)
+  const key = decoded(`${stem}.key`, () => createPrivateKey(encodePem([block])))
   const certificate = all.find((each) => each.checkPrivateKey(key))
   if (certificate === undefined) throw refuse(`${stem}.key is not the key of ${stem}.crt`)
   return { stem, certificate, key, all }

@@ -4,7 +4,7 @@ import { isIp } from '../../../base/index.js'
 import { parseCluster, parseUrlList } from '../../../server/config/index.js'
 import { CommandFailed } from '../common/run.js'
 import { parseMember, parseName } from './names.js'
-import { PEER_NAME, Settings, peerUrlOf, settingsText } from './settings.js'
+import { PEER_COMMON_NAME, MemberEnvFile, peerUrlOf, settingsText } from './settings.js'
 
 t.test('a member has a name and canonical hosts', async (t) => {
   for (const [word, name, ...hosts] of [
@@ -19,7 +19,20 @@ t.test('a member has a name and canonical hosts', async (t) => {
 })
 
 t.test('refuses names and hosts that are none', async (t) => {
-  for (const name of ['', '..', '../a', 'a/b', '-a', 'a b', 'a\n', 'é', 'a'.repeat(65), 'CA', 'root.key', PEER_NAME]) {
+  for (const name of [
+    '',
+    '..',
+    '../a',
+    'a/b',
+    '-a',
+    'a b',
+    'a\n',
+    'é',
+    'a'.repeat(65),
+    'CA',
+    'root.key',
+    PEER_COMMON_NAME,
+  ]) {
     t.throws(() => parseName(name), /^invalid name /, name)
   }
   const addresses = ['10.0.0.256', '10.0.1', '010.0.0.1', '0x7f', '0.0.0.0', '[::]', '::ffff:10.0.0.1', 'fe80::1%eth0']
@@ -63,7 +76,7 @@ t.test('any word is refused, or gives settings that a member and a later run can
       return variable === 'INITIAL_CLUSTER' ? parseCluster(value).ok : variable !== ''
     }
     const lines = settings.trim().split('\n').slice(1)
-    const read = new Settings('file', settings)
+    const read = new MemberEnvFile('file', settings)
     const isRead = read.mustGet('INITIAL_ADVERTISE_PEER_URLS') === peerUrl && read.peers[0]?.[1] === peerUrl
     if (!lines.every(isSound) || !isRead) t.fail(JSON.stringify(word))
     kinds.add(!isIp(member.hosts[0]) ? 'name' : member.hosts[0].includes(':') ? 'IPv6' : 'IPv4')
@@ -74,8 +87,8 @@ t.test('any word is refused, or gives settings that a member and a later run can
 t.test('reads edited settings, and names a line that it cannot use', async (t) => {
   const url = 'ETCD_INITIAL_ADVERTISE_PEER_URLS'
   const text = `${url}="https://a:1"\r\nETCD_INITIAL_CLUSTER_TOKEN=a\nETCD_INITIAL_CLUSTER_TOKEN=b \n`
-  const peerUrlIn = (content: string): string => new Settings('f', content).mustGet('INITIAL_ADVERTISE_PEER_URLS')
-  const settings = new Settings('f', text)
+  const peerUrlIn = (content: string): string => new MemberEnvFile('f', content).mustGet('INITIAL_ADVERTISE_PEER_URLS')
+  const settings = new MemberEnvFile('f', text)
   t.same([peerUrlIn(text), settings.get('INITIAL_CLUSTER_TOKEN')], ['https://a:1', 'b'])
   settings.set('INITIAL_ADVERTISE_PEER_URLS', 'https://a:1')
   settings.set('INITIAL_CLUSTER_TOKEN', 'c')

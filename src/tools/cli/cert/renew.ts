@@ -3,12 +3,12 @@
 import { join } from 'node:path'
 import { boolFlag } from '../common/flags.js'
 import { CommandFailed, type Subcommand } from '../common/run.js'
-import { Authority, DAYS_FLAG, daysOf, newKey } from './authority.js'
-import { Changes } from './changes.js'
-import { DIRECTORY_FLAG, directoryOf, readExisting } from './directory.js'
+import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.js'
+import { PendingFileChanges } from './changes.js'
+import { DIRECTORY_FLAG, pkiPathOf, mustReadPkiDirectory } from './directory.js'
 import { CA } from './names.js'
-import { Report } from './report.js'
-import { trustedText } from './trusted.js'
+import { CertCommandOutput } from './report.js'
+import { memberCaBundle } from './trusted.js'
 
 export const renew: Subcommand = {
   usage: '[NAME]... [flags]',
@@ -21,17 +21,17 @@ export const renew: Subcommand = {
     boolFlag('ca', 'extend the CA too, to ten years from now; it keeps its key'),
   ],
   run: async (flags, names) => {
-    const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
-    const { ca, next, signer, holders } = readExisting(path)
+    const [path, days, nowMs] = [pkiPathOf(flags), validityDaysOf(flags), Date.now()]
+    const { ca, next, signer, holders } = mustReadPkiDirectory(path)
     if (flags.isOn('ca') && next !== undefined)
       throw new CommandFailed(`${next.stem}.crt is about to replace the CA. Finish "quorate cert rotate" first`)
     const unknown = names.find((name) => !holders.some((holder) => holder.name === name))
     if (unknown !== undefined) throw new CommandFailed(`${path} has no member or client ${JSON.stringify(unknown)}`)
     const authority = flags.isOn('ca') ? await Authority.renew(ca, nowMs, days) : new Authority(signer, nowMs, days)
 
-    const changes = new Changes()
-    const report = new Report(nowMs)
-    const trusted = trustedText({ path, holders, report }, flags.isOn('ca') ? authority.ca : ca, next)
+    const changes = new PendingFileChanges()
+    const report = new CertCommandOutput(nowMs)
+    const trusted = memberCaBundle({ path, holders, report }, flags.isOn('ca') ? authority.ca : ca, next)
     if (flags.isOn('ca')) {
       changes.certificate('replace', authority.ca)
       report.pair('Renewed the CA', authority.ca)

@@ -1,9 +1,9 @@
 // Collects the output of a run, which is printed only once its files are written.
 
 import { validityText } from './authority.js'
-import type { Pair } from './directory.js'
+import type { CertKeyPair } from './directory.js'
 
-export class Report {
+export class CertCommandOutput {
   readonly #nowMs: number
   readonly #lines: string[] = []
   readonly #warnings: string[] = []
@@ -17,7 +17,7 @@ export class Report {
   }
 
   /** Adds a line that ends with the validity of a certificate. */
-  pair(text: string, { certificate }: Pair): void {
+  pair(text: string, { certificate }: CertKeyPair): void {
     this.line(`${text}, ${validityText(certificate, this.#nowMs)}`)
   }
 

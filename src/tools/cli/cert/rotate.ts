@@ -12,28 +12,28 @@ import type { X509Certificate } from 'node:crypto'
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, daysOf, newKey } from './authority.js'
-import { Changes } from './changes.js'
+import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.js'
+import { PendingFileChanges } from './changes.js'
 import {
   DIRECTORY_FLAG,
-  type Directory,
-  NEXT,
-  type Pair,
+  type PkiDirectory,
+  NEXT_CA_DIRECTORY,
+  type CertKeyPair,
   chainOf,
-  directoryOf,
-  isFrom,
-  readExisting,
+  pkiPathOf,
+  isSignedByCa,
+  mustReadPkiDirectory,
 } from './directory.js'
 import { CA } from './names.js'
-import { Report } from './report.js'
-import { finalTrustedText, trustedText } from './trusted.js'
+import { CertCommandOutput } from './report.js'
+import { caBundleAfterRotation, memberCaBundle } from './trusted.js'
 
-interface Run extends Directory {
+interface Run extends PkiDirectory {
   readonly path: string
   readonly days: number
   readonly nowMs: number
-  readonly changes: Changes
-  readonly report: Report
+  readonly changes: PendingFileChanges
+  readonly report: CertCommandOutput
 }
 
 export const rotate: Subcommand = {
@@ -41,14 +41,14 @@ export const rotate: Subcommand = {
   summary: 'Replaces the CA and all keys in three rounds, while the cluster runs',
   details: `Round 1 makes a new CA, and adds it to ca.crt. Round 2 replaces all keys and certificates. Round 3 removes the
 old CA from ca.crt. Give all members, clients and archivers the files of a round before you begin the next.
-To change to a CA of your own, put its ca.crt and ca.key into pki/${NEXT} before round 1.`,
+To change to a CA of your own, put its ca.crt and ca.key into pki/${NEXT_CA_DIRECTORY} before round 1.`,
   flags: [DIRECTORY_FLAG, DAYS_FLAG],
   run: async (flags, args) => {
     const round = ROUNDS.get(args.join(' '))
     if (round === undefined) throw badArguments('cert rotate needs the round: 1, 2 or 3')
-    const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
-    const [changes, report] = [new Changes(), new Report(nowMs)]
-    await round({ ...readExisting(path), path, days, nowMs, changes, report })
+    const [path, days, nowMs] = [pkiPathOf(flags), validityDaysOf(flags), Date.now()]
+    const [changes, report] = [new PendingFileChanges(), new CertCommandOutput(nowMs)]
+    await round({ ...mustReadPkiDirectory(path), path, days, nowMs, changes, report })
     await changes.write()
     report.print()
   },
@@ -62,12 +62,14 @@ async function trustBoth(run: Run): Promise<void> {
     )
   }
   // Other files in ca.new may be the operator's own CA under wrong names. Do not silently create another.
-  const directory = join(path, NEXT)
+  const directory = join(path, NEXT_CA_DIRECTORY)
   if (next === undefined && existsSync(directory) && readdirSync(directory).length > 0) {
     throw new CommandFailed(`${join(directory, CA)}.crt is missing. Put your CA there, or move ${directory} away`)
   }
   const authority =
-    next === undefined ? await Authority.create(join(path, NEXT, CA), nowMs, days) : new Authority(next, nowMs, days)
+    next === undefined
+      ? await Authority.create(join(path, NEXT_CA_DIRECTORY, CA), nowMs, days)
+      : new Authority(next, nowMs, days)
   // Trial run: a CA that cannot sign every certificate is refused now, and not in the middle of the rotation.
   for (const pair of holders.flatMap(({ pairs }) => pairs)) await authority.reissue(pair, pair.key)
   // Unrelated CAs that the operator has added to ca.crt stay trusted after the rotation.
@@ -78,7 +80,7 @@ async function trustBoth(run: Run): Promise<void> {
   if (next === undefined) changes.pair('create', last)
   else changes.certificate('replace', last)
   const both = { ...ca, all: distinct([...ca.all, ...last.all]) }
-  giveToMembers(run, trustedText(run, both, last))
+  giveToMembers(run, memberCaBundle(run, both, last))
   changes.certificate('replace', both)
   report.pair(`${next === undefined ? 'Created' : 'Kept'} the new CA in ${last.stem}.crt`, last)
   report.line(`${ca.stem}.crt now trusts both CAs`)
@@ -91,7 +93,7 @@ async function replacePairs(run: Run): Promise<void> {
   const next = trustedNext(run)
   const authority = new Authority(next, nowMs, days)
   for (const { kind, name, pairs } of holders) {
-    const old = pairs.filter((pair) => !isFrom(pair, next))
+    const old = pairs.filter((pair) => !isSignedByCa(pair, next))
     // Drop the other certificates in each file: they are intermediates of the old CA.
     const replaced = await Promise.all(
       old.map((pair) => authority.reissue({ ...pair, all: [pair.certificate] }, newKey())),
@@ -108,9 +110,9 @@ async function replacePairs(run: Run): Promise<void> {
 function dropOld(run: Run): void {
   const { ca, holders, changes, report } = run
   const next = trustedNext(run)
-  const old = holders.flatMap(({ pairs }) => pairs).find((pair) => !isFrom(pair, next))
+  const old = holders.flatMap(({ pairs }) => pairs).find((pair) => !isSignedByCa(pair, next))
   if (old !== undefined) throw new CommandFailed(`${old.stem}.crt comes from the old CA. Run round 2 first`)
-  giveToMembers(run, finalTrustedText(run, next))
+  giveToMembers(run, caBundleAfterRotation(run, next))
   // ca.key is replaced before ca.crt. The old ca.crt already contains the new key's certificate, so a run that is
   // interrupted between the two can be repeated.
   changes.pair('replace', { ...next, stem: ca.stem })
@@ -126,7 +128,7 @@ const ROUNDS = new Map<string, (run: Run) => Promise<void> | void>([
 ])
 
 /** @throws CommandFailed before round 1 */
-function trustedNext({ path, ca, next }: Run): Pair {
+function trustedNext({ path, ca, next }: Run): CertKeyPair {
   if (next !== undefined && ca.all.some(({ raw }) => raw.equals(next.certificate.raw))) return next
   throw new CommandFailed(`${path} is not in a rotation. Begin one with round 1`)
 }

@@ -11,7 +11,7 @@ export const SETTINGS_FILE = 'etcd.env'
  * which no client or member can have (`parseName`). Listing the members' names instead would need a restart for each
  * new member.
  */
-export const PEER_NAME = 'quorate:peer'
+export const PEER_COMMON_NAME = 'quorate:peer'
 
 /** Directory of a member's files on its machine. */
 const HOME = '/etc/quorate'
@@ -29,7 +29,7 @@ const urlOf = (host: string, port: number): string => `https://${joinHostPort(ho
 
 export const peerUrlOf = ({ hosts: [host] }: MemberArgument): string => urlOf(host, PEER_PORT)
 
-export const peersText = (peers: Iterable<readonly [name: string, url: string]>): string =>
+export const formatInitialCluster = (peers: Iterable<readonly [name: string, url: string]>): string =>
   [...peers].map(([name, url]) => `${name}=${url}`).join()
 
 /** Returns the variables that depend on a member's hosts, without their prefix. */
@@ -49,7 +49,7 @@ export function urlVariables(hosts: MemberArgument['hosts']) {
 export function settingsText({ name, hosts }: MemberArgument, { peers, token, state }: ClusterSettings): string {
   const variables = {
     NAME: name,
-    INITIAL_CLUSTER: peersText(peers),
+    INITIAL_CLUSTER: formatInitialCluster(peers),
     INITIAL_CLUSTER_STATE: state,
     INITIAL_CLUSTER_TOKEN: token,
     ...urlVariables(hosts),
@@ -61,7 +61,7 @@ export function settingsText({ name, hosts }: MemberArgument, { peers, token, st
     PEER_KEY_FILE: `${HOME}/peer.key`,
     PEER_TRUSTED_CA_FILE: `${HOME}/ca.crt`,
     PEER_CLIENT_CERT_AUTH: 'true',
-    PEER_CERT_ALLOWED_CN: PEER_NAME,
+    PEER_CERT_ALLOWED_CN: PEER_COMMON_NAME,
   }
   const lines = Object.entries(variables).map(([variable, value]) => `ETCD_${variable}=${value}\n`)
   return `# Copy the files of this directory to ${HOME} on ${name}. Override settings in /etc/default/etcd.\n${lines.join('')}`
@@ -71,7 +71,7 @@ export function settingsText({ name, hosts }: MemberArgument, { peers, token, st
  * A member's etcd.env, which the operator may have edited. As in systemd, the last assignment of a variable wins.
  * Methods take the names of variables without `ETCD_`.
  */
-export class Settings {
+export class MemberEnvFile {
   readonly path: string
   /** The file's text: lines at even positions, and their line endings at odd ones. */
   readonly #parts: string[]

@@ -4,22 +4,22 @@
 import type { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import { readPem } from '../../../base/index.js'
-import { readOperatorFileNow } from '../../../files/index.js'
-import { type Holder, type Pair, chainOf } from './directory.js'
+import { readOperatorFileSync } from '../../../files/index.js'
+import { type CertOwner, type CertKeyPair, chainOf } from './directory.js'
 import { CA } from './names.js'
-import type { Report } from './report.js'
+import type { CertCommandOutput } from './report.js'
 
 interface Run {
   readonly path: string
-  readonly holders: readonly Holder[]
-  readonly report: Report
+  readonly holders: readonly CertOwner[]
+  readonly report: CertCommandOutput
 }
 
 /**
  * Returns the text of a member's ca.crt: the file of `ca`, without the parent CAs of `ca` and `next`. A parent that a
  * member already trusts stays, with a warning, because clients may depend on it.
  */
-export function trustedText(run: Run, ca: Pair, next: Pair | undefined): string {
+export function memberCaBundle(run: Run, ca: CertKeyPair, next: CertKeyPair | undefined): string {
   const above = ancestorsOf(ca, next)
   const kept = above.filter((certificate) => isTrusted(run, certificate))
   if (kept.length > 0) {
@@ -33,9 +33,9 @@ export function trustedText(run: Run, ca: Pair, next: Pair | undefined): string 
 }
 
 /**
- * Like `trustedText`, for the end of a rotation. Drops all parents of `next`, which may also have signed the old CA.
+ * Like `memberCaBundle`, for the end of a rotation. Drops all parents of `next`, which may also have signed the old CA.
  */
-export function finalTrustedText(run: Run, next: Pair): string {
+export function caBundleAfterRotation(run: Run, next: CertKeyPair): string {
   const above = ancestorsOf(next, undefined)
   const dropped = above.filter((certificate) => isTrusted(run, certificate))
   if (dropped.length > 0) {
@@ -49,7 +49,7 @@ export function finalTrustedText(run: Run, next: Pair): string {
 }
 
 /** Returns the certificates in the file of `ca` that are parent CAs of `ca` or `next`, direct or indirect. */
-function ancestorsOf(ca: Pair, next: Pair | undefined): X509Certificate[] {
+function ancestorsOf(ca: CertKeyPair, next: CertKeyPair | undefined): X509Certificate[] {
   const nextKey = next && keyOf(next.certificate)
   const issuing = ca.all.filter((each) => keyOf(each).equals(keyOf(ca.certificate)) || nextKey?.equals(keyOf(each)))
   const chains = issuing.flatMap((certificate) => chainOf({ ...ca, certificate }))
@@ -63,7 +63,7 @@ function ancestorsOf(ca: Pair, next: Pair | undefined): X509Certificate[] {
 const isTrusted = ({ path, holders }: Run, certificate: X509Certificate): boolean =>
   holders
     .filter(({ kind }) => kind === 'member')
-    .flatMap(({ name }) => readPem(readOperatorFileNow(join(path, name, `${CA}.crt`))).blocks)
+    .flatMap(({ name }) => readPem(readOperatorFileSync(join(path, name, `${CA}.crt`))).blocks)
     .some(({ der }) => Buffer.from(der).includes(keyOf(certificate)))
 
 const keyOf = ({ publicKey }: X509Certificate): Buffer => publicKey.export({ type: 'spki', format: 'der' })

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { questionOf } from './candidates.js'
+import { completionMarkerFor } from './candidates.js'
 import { boolFlag, textFlag } from './flags.js'
 import { FORMAT_FLAG } from './format.js'
 import { type Subcommand, runGroup } from './run.js'
@@ -18,7 +18,7 @@ const commands = { add: command('Adds', '<name>'), alter: command('Alters', '{up
 async function ask(words: readonly string[], name = '__completeNoDesc'): Promise<string> {
   let text = ''
   const write = (part: string): void => void (text += part)
-  await runGroup('quorate thing', commands, [questionOf(name)!, ...words], { out: write, err: write })
+  await runGroup('quorate thing', commands, [completionMarkerFor(name)!, ...words], { out: write, err: write })
   return text
 }
 

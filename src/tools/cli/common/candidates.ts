@@ -16,10 +16,10 @@ const MARK = '\0'
 const PLAIN = '__completeNoDesc'
 
 /** Returns the word that marks a completion request, if `name` is one of cobra's hidden completion commands. */
-export const questionOf = (name: string | undefined): string | undefined =>
+export const completionMarkerFor = (name: string | undefined): string | undefined =>
   name === '__complete' || name === PLAIN ? MARK + name : undefined
 
-export const isQuestion = (words: readonly string[]): boolean => words[0]?.startsWith(MARK) === true
+export const isCompletionRequest = (words: readonly string[]): boolean => words[0]?.startsWith(MARK) === true
 
 /** Offers those of `candidates` that start with the incomplete word. Without any, it allows file names. */
 function answer(words: readonly string[], candidates: readonly Candidate[], start = words.at(-1)!): string {
@@ -33,7 +33,7 @@ function answer(words: readonly string[], candidates: readonly Candidate[], star
  * Returns the completions for a command without subcommands. Values come from the help texts: a flag's help that ends
  * with `(a, b)` lists its values, and a `usage` that starts with `{a | b}` lists those of the first argument.
  */
-export function answerOfFlags(words: readonly string[], flags: readonly Flag[], usage = ''): string {
+export function completeFlags(words: readonly string[], flags: readonly Flag[], usage = ''): string {
   const [last = '', before = ''] = words.slice(1).reverse()
   const listIn = (pattern: RegExp, text: string): Candidate[] =>
     [...(pattern.exec(text)?.[1] ?? '').matchAll(/\w+/g)].map(([word]) => [word])
@@ -57,21 +57,21 @@ export function answerOfFlags(words: readonly string[], flags: readonly Flag[], 
 }
 
 /** Splits a completion request into the subcommand that is already typed, and the request to pass on to it. */
-export function splitQuestion(words: readonly string[]): { name: string | undefined; rest: string[] } {
+export function splitCompletionRequest(words: readonly string[]): { name: string | undefined; rest: string[] } {
   const typed = words.slice(1, -1)
   const { name, rest } = splitCommand(typed[0] === 'help' ? typed.slice(1) : typed)
   return { name, rest: [words[0]!, ...rest, words.length > 1 ? words.at(-1)! : ''] }
 }
 
 /** Returns the completions for a command with subcommands: the names of `commands`, or `flags`. */
-export function answerOfGroup(
+export function completeSubcommands(
   words: readonly string[],
   commands: readonly Candidate[],
   flags: readonly Flag[],
 ): string {
-  const { name, rest } = splitQuestion(words)
+  const { name, rest } = splitCompletionRequest(words)
   const isName = name === undefined && splitCommand([...rest.slice(1, -1), 'x']).name !== undefined
-  return isName && !rest.at(-1)!.startsWith('-') ? answer(rest, commands) : answerOfFlags(rest, flags)
+  return isName && !rest.at(-1)!.startsWith('-') ? answer(rest, commands) : completeFlags(rest, flags)
 }
 
 /** Returns the flags that all of `commands` take, which may therefore precede the name. */

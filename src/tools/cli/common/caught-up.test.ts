@@ -1,6 +1,6 @@
 import t from 'tap'
 import { CATCH_UP_MS } from '../../../api/progress/index.js'
-import { type Standing, standingsOf } from './caught-up.js'
+import { type CatchUpStatus, pollCatchUpStatus } from './caught-up.js'
 
 /** An index as a function of the time. */
 type Course = (ms: number) => number
@@ -15,7 +15,7 @@ interface Scene {
   readonly third?: 'unreachable' | 'down' | 'falls silent'
   readonly leaderErrors?: string[]
   readonly responseMs?: number
-  readonly isEnough?: (standings: readonly Standing[]) => boolean
+  readonly isEnough?: (standings: readonly CatchUpStatus[]) => boolean
 }
 
 async function play(scene: Scene): Promise<{ verdicts: string; tookMs: number }> {
@@ -44,7 +44,7 @@ async function play(scene: Scene): Promise<{ verdicts: string; tookMs: number }>
     askStatus: () => respond(statusOf(id)),
     askMatched: () => respond(new Map(courses.map((course, i) => [BigInt(i + 1), course(nowMs)]))),
   }))
-  const standings = await standingsOf(members, scene.isEnough, {
+  const standings = await pollCatchUpStatus(members, scene.isEnough, {
     nowMs: () => nowMs,
     pause: async (ms) => void (nowMs += ms),
   })

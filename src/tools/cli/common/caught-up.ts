@@ -1,8 +1,15 @@
 // Polls the members of a cluster until each has caught up with the Raft log, or `CATCH_UP_MS` has passed.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { CATCH_UP_MS, type Progress, lackOf, lackText, markOf, stallIn } from '../../../api/progress/index.js'
-import { plainText } from './format.js'
+import {
+  CATCH_UP_MS,
+  type Progress,
+  missingEntryCount,
+  missingEntriesText,
+  newestClusterIndex,
+  findDiskStall,
+} from '../../../api/progress/index.js'
+import { sanitizeForTerminal } from './format.js'
 
 /** First pause between two polls. It doubles each time, since each request may cost a login. */
 const FIRST_PAUSE_MS = 50
@@ -16,7 +23,7 @@ interface Status {
   readonly errors: readonly string[]
 }
 
-export interface FollowedMember {
+export interface PolledMember {
   readonly id: bigint
   /** Status that the member has just given. */
   readonly status: Status | undefined
@@ -27,7 +34,7 @@ export interface FollowedMember {
   readonly askMatched: () => Promise<ReadonlyMap<bigint, number>>
 }
 
-export interface Standing {
+export interface CatchUpStatus {
   /** Undefined if neither the member nor the leader reports the member's progress. */
   readonly hasCaughtUp: boolean | undefined
   /** Reason why the member has not caught up; otherwise empty. */
@@ -37,25 +44,25 @@ export interface Standing {
 const REAL_TIME = { nowMs: () => performance.now(), pause: (ms: number): Promise<void> => delay(ms) }
 
 /** Reports for each member whether it has caught up. Stops waiting once `isEnough` accepts the results so far. */
-export async function standingsOf(
-  members: readonly FollowedMember[],
-  isEnough: (standings: readonly Standing[]) => boolean = () => false,
+export async function pollCatchUpStatus(
+  members: readonly PolledMember[],
+  isEnough: (standings: readonly CatchUpStatus[]) => boolean = () => false,
   { nowMs, pause } = REAL_TIME,
-): Promise<Standing[]> {
+): Promise<CatchUpStatus[]> {
   const statuses = members.map(({ status }) => status)
   let readings = await readingsOf(members, statuses)
-  const mark = markOf(readings)
+  const mark = newestClusterIndex(readings)
   const endMs = nowMs() + CATCH_UP_MS
-  let standings: Standing[] = []
+  let standings: CatchUpStatus[] = []
   for (let pauseMs = FIRST_PAUSE_MS, isLast = false; ; pauseMs *= 2) {
-    const stalls = statuses.map((status) => stallIn(status?.errors ?? []))
-    standings = members.map(({ isLinked }, i): Standing => {
-      if (stalls[i] !== undefined) return { hasCaughtUp: false, problem: plainText(stalls[i]) }
+    const stalls = statuses.map((status) => findDiskStall(status?.errors ?? []))
+    standings = members.map(({ isLinked }, i): CatchUpStatus => {
+      if (stalls[i] !== undefined) return { hasCaughtUp: false, problem: sanitizeForTerminal(stalls[i]) }
       if (standings[i]?.hasCaughtUp === true) return standings[i]
-      const lack = isLinked || statuses[i] !== undefined ? lackOf(readings[i]!, mark, readings) : undefined
+      const lack = isLinked || statuses[i] !== undefined ? missingEntryCount(readings[i]!, mark, readings) : undefined
       // Without a new reading, keep the last result: a lost response must not hide that the member lagged.
       if (lack === undefined) return standings[i] ?? { hasCaughtUp: undefined, problem: '' }
-      return { hasCaughtUp: lack === 0, problem: lack === 0 ? '' : lackText(lack) }
+      return { hasCaughtUp: lack === 0, problem: lack === 0 ? '' : missingEntriesText(lack) }
     })
     const awaited = [...members.keys()].filter((i) => standings[i]!.hasCaughtUp === false && stalls[i] === undefined)
     if (isLast || awaited.length === 0 || isEnough(standings)) return standings
@@ -70,7 +77,7 @@ export async function standingsOf(
 }
 
 async function readingsOf(
-  members: readonly FollowedMember[],
+  members: readonly PolledMember[],
   statuses: readonly (Status | undefined)[],
 ): Promise<Progress[]> {
   const led = statuses.flatMap((status) => (status === undefined || status.leader === 0n ? [] : [status]))

@@ -2,7 +2,7 @@ import t from 'tap'
 import { throws } from '#support/match.js'
 import { humanBytes } from '../../../server/config/index.js'
 import { CommandFailed, type Subcommand, runGroup, runSubcommand } from './run.js'
-import { type Field, formatRow } from './format.js'
+import { type OutputField, formatRow } from './format.js'
 import { ProgressLine } from './progress.js'
 
 t.test('prints sizes as etcd does', async (t) => {
@@ -23,7 +23,7 @@ t.test('prints sizes as etcd does', async (t) => {
 })
 
 t.test('prints a row in all formats', async (t) => {
-  const row: Field[] = [
+  const row: OutputField[] = [
     { json: 'hash', field: 'Hash', title: 'HASH', value: 255, text: 'ff' },
     { json: 'version', field: 'Version', title: 'VERSION', value: '3.7.0' },
   ]

@@ -5,7 +5,7 @@ import { errorText } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
 import { badArguments } from './run.js'
-import { type Warn, readCas, readPair } from './tls-files.js'
+import { type Warn, readCaBundle, readCertAndKey } from './tls-files.js'
 
 /** All connection flags except the endpoints and the keepalive interval. */
 export const CONNECTION_FLAGS: readonly Flag[] = [
@@ -24,15 +24,15 @@ export const CONNECTION_FLAGS: readonly Flag[] = [
  * Returns the TLS settings, or undefined without TLS. Each call reads the files again, as certificates get renewed.
  * @throws CommandFailed
  */
-export const tlsOf = (flags: FlagValues, warn?: Warn): ClientTls | undefined => {
+export const tlsFromFlags = (flags: FlagValues, warn?: Warn): ClientTls | undefined => {
   const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
   if (caFile + certFile + keyFile === '' && !skipVerify && flags.isOn('insecure-transport')) return undefined
   if ((certFile === '') !== (keyFile === ''))
     throw badArguments('KeyFile and CertFile must both be present: give --cert and --key')
   try {
-    const ca = caFile === '' ? undefined : readCas(caFile, warn)
-    return { ca, ...(certFile !== '' && readPair(certFile, keyFile, warn)), skipVerify }
+    const ca = caFile === '' ? undefined : readCaBundle(caFile, warn)
+    return { ca, ...(certFile !== '' && readCertAndKey(certFile, keyFile, warn)), skipVerify }
   } catch (error) {
     throw badArguments(errorText(error))
   }

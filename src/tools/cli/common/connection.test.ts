@@ -5,9 +5,9 @@ const urlOf = (name: string): string => JSON.stringify(new URL(name, import.meta
 
 /** Reads the flags in a process of its own, with `input` as its standard input. */
 const userOf = (user: string, input: string) => {
-  const program = `import { connectionOf } from ${urlOf('connection.js')}
+  const program = `import { connectionFromFlags } from ${urlOf('connection.js')}
     const flags = { text: (name) => (name === 'user' ? process.argv[1] : ''), isOn: () => true, durationMs: () => 0 }
-    console.log(JSON.stringify((await connectionOf(flags)).user))`
+    console.log(JSON.stringify((await connectionFromFlags(flags)).user))`
   const args = ['--input-type=module', '-e', program, user]
   const { stdout, stderr } = spawnSync(process.execPath, args, { input, encoding: 'utf8' })
   return { user: JSON.parse(stdout) as unknown, stderr }

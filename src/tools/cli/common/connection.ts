@@ -1,17 +1,23 @@
 // Connects commands to a server by etcdctl's flags.
 
-import { errorText, losesTls } from '../../../base/index.js'
-import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions, resolverOf } from '../../../client/index.js'
+import { errorText, isTlsDowngrade } from '../../../base/index.js'
+import {
+  Endpoints,
+  type EndpointsOptions,
+  GrpcLink,
+  type GrpcLinkOptions,
+  createTargetResolver,
+} from '../../../client/index.js'
 import { stayAwake, systemClock, systemResolver } from '../../../host/index.js'
-import { CONNECTION_FLAGS, tlsOf } from './connection-flags.js'
+import { CONNECTION_FLAGS, tlsFromFlags } from './connection-flags.js'
 import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
-import { Input } from './input.js'
-import { explainDial } from './tls-mistakes.js'
+import { StdinReader } from './input.js'
+import { explainDialError } from './tls-mistakes.js'
 
-export { CONNECTION_FLAGS, tlsOf }
+export { CONNECTION_FLAGS, tlsFromFlags }
 
 /** Settings for reaching members, without their endpoints. */
-export interface Connection
+export interface CliConnectionOptions
   extends
     Pick<
       GrpcLinkOptions,
@@ -32,12 +38,12 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
  * must declare `--keepalive-time`, which `CONNECTION_FLAGS` lacks.
  * @throws CommandFailed
  */
-export const connectionOf = async (
+export const connectionFromFlags = async (
   flags: FlagValues,
-  { input = new Input(), isAnonymous = false } = {},
-): Promise<Connection> => ({
+  { input = new StdinReader(), isAnonymous = false } = {},
+): Promise<CliConnectionOptions> => ({
   clock: systemClock,
-  tls: tlsOf(flags),
+  tls: tlsFromFlags(flags),
   user: isAnonymous ? undefined : await userOf(flags.text('user'), flags.text('password'), input),
   dialTimeoutMs: flags.durationMs('dial-timeout'),
   keepaliveTimeMs: flags.durationMs('keepalive-time'),
@@ -49,7 +55,11 @@ export const connectionOf = async (
  * come from the member list, `connection.given` must hold the endpoints that the user gave.
  * @throws Error without a URL, and for TLS files that cannot be used
  */
-export const reach = (urls: readonly string[], connection: Connection, timeoutMs: number): Endpoints =>
+export const openEndpoints = (
+  urls: readonly string[],
+  connection: CliConnectionOptions,
+  timeoutMs: number,
+): Endpoints =>
   new Endpoints(urls, {
     ...connection,
     stayAwake,
@@ -59,14 +69,17 @@ export const reach = (urls: readonly string[], connection: Connection, timeoutMs
   })
 
 /** Tells whether the password or token may be sent to none of a member's `urls`, because each would drop TLS. */
-export const isWithheld = (urls: readonly string[], { given = [], tls, user, headers }: Connection): boolean =>
+export const withholdsCredentials = (
+  urls: readonly string[],
+  { given = [], tls, user, headers }: CliConnectionOptions,
+): boolean =>
   (user ?? headers?.token) !== undefined &&
   urls.length > 0 &&
-  urls.every((url) => losesTls(url, given, tls !== undefined))
+  urls.every((url) => isTlsDowngrade(url, given, tls !== undefined))
 
-export function linkTo(endpoint: string, connection: Connection): GrpcLink {
-  const explain = (reason: string): string => explainDial(reason, endpoint, connection.tls)
-  const resolver = resolverOf({ addresses: (host) => systemResolver.addresses(host), clock: systemClock })
+export function linkTo(endpoint: string, connection: CliConnectionOptions): GrpcLink {
+  const explain = (reason: string): string => explainDialError(reason, endpoint, connection.tls)
+  const resolver = createTargetResolver({ addresses: (host) => systemResolver.addresses(host), clock: systemClock })
   try {
     return new GrpcLink({ ...connection, endpoint, resolver, defaultCas: 'system', explain })
   } catch (cause) {
@@ -75,9 +88,9 @@ export function linkTo(endpoint: string, connection: Connection): GrpcLink {
 }
 
 /** Reads `--command-timeout`, where 0 means none. */
-export const timeoutOf = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
+export const commandTimeoutMs = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
 
-const userOf = async (user: string, password: string, input: Input): Promise<Connection['user']> => {
+const userOf = async (user: string, password: string, input: StdinReader): Promise<CliConnectionOptions['user']> => {
   if (user === '') return undefined
   if (password !== '') return { name: user, password }
   const colon = user.indexOf(':')

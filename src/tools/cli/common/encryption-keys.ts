@@ -4,7 +4,7 @@ import { type SecretKey, readKeyFile } from '../../../storage/encryption/index.j
 import { nodeFileSystem } from '../../../host/index.js'
 import { type Flag, type FlagValues, textFlag } from './flags.js'
 
-export const KEYS_FLAG: Flag = textFlag(
+export const ENCRYPTION_KEYS_FLAG: Flag = textFlag(
   'quorate-encryption-keys',
   '',
   'file with the keys of encrypted archives and data directories',
@@ -14,7 +14,8 @@ export const KEYS_FLAG: Flag = textFlag(
  * Returns no keys for an empty path.
  * @throws KeyRefused
  */
-export const keysIn = async (path: string): Promise<readonly SecretKey[]> =>
+export const readEncryptionKeys = async (path: string): Promise<readonly SecretKey[]> =>
   path === '' ? [] : readKeyFile(nodeFileSystem(), path)
 
-export const keysOf = (flags: FlagValues): Promise<readonly SecretKey[]> => keysIn(flags.text(KEYS_FLAG.name))
+export const encryptionKeysFromFlags = (flags: FlagValues): Promise<readonly SecretKey[]> =>
+  readEncryptionKeys(flags.text(ENCRYPTION_KEYS_FLAG.name))

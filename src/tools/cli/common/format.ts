@@ -4,7 +4,7 @@ import { type Flag, type FlagValues, boolFlag, durationFlag } from './flags.js'
 import { CommandFailed, Exit } from './run.js'
 
 /** One output value, with its name and representation in each output format. */
-export interface Field {
+export interface OutputField {
   /** Name in JSON and `fields`, and heading of the column. */
   readonly json: string
   readonly field: string
@@ -43,14 +43,14 @@ export const IGNORED_FLAGS: readonly Flag[] = [durationFlag('timeout', '10s', 'n
  * Formats a single result. `format` is the value of `--write-out`.
  * @throws CommandFailed
  */
-export const formatRow = (format: string, fields: readonly Field[]): string =>
+export const formatRow = (format: string, fields: readonly OutputField[]): string =>
   format === 'json' ? `${JSON.stringify(jsonOf(fields))}\n` : formatRows(format, [fields])
 
 /**
  * Formats several results, which must all have the same fields. In JSON they become an array.
  * @throws CommandFailed
  */
-export const formatRows = (format: string, rows: readonly (readonly Field[])[]): string => {
+export const formatRows = (format: string, rows: readonly (readonly OutputField[])[]): string => {
   switch (format) {
     case 'simple':
       return rows.map((fields) => `${fields.map(shown).join(', ')}\n`).join('')
@@ -81,9 +81,9 @@ export const checkFormat = (format: string): void => {
   throw new CommandFailed(message, Exit.badFormat)
 }
 
-const shown = ({ value, text }: Field): string => text ?? String(value)
+const shown = ({ value, text }: OutputField): string => text ?? String(value)
 
-const jsonOf = (fields: readonly Field[]): object =>
+const jsonOf = (fields: readonly OutputField[]): object =>
   Object.fromEntries(fields.map(({ json, value, data }) => [json, data ?? value]))
 
 /** Characters that take two columns of a terminal, and those that take none. */
@@ -109,4 +109,4 @@ export function tableText(titles: readonly string[], rows: readonly (readonly st
 }
 
 /** Makes untrusted text safe for one line of a terminal: replaces control characters and direction marks. */
-export const plainText = (text: string): string => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, '\uFFFD')
+export const sanitizeForTerminal = (text: string): string => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, '\uFFFD')

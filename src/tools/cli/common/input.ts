@@ -5,7 +5,7 @@ import { fstatSync, readSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { errorCode, errorText } from '../../../base/index.js'
-import { hideEcho, isReady } from '../../../host/index.js'
+import { hideEcho, isDescriptorReady } from '../../../host/index.js'
 import { IS_ETCDCTL } from './program.js'
 import { CommandFailed, Exit } from './run.js'
 
@@ -23,7 +23,7 @@ type Read = () => Promise<Buffer>
 
 const lineEnd = (chunk: Buffer): number => chunk.indexOf(LINE_FEED)
 
-export class Input {
+export class StdinReader {
   #chunks: AsyncIterator<Buffer, undefined> | undefined
   #unread: Buffer = Buffer.alloc(0)
 
@@ -117,7 +117,7 @@ export class Input {
   async #readAside(sizeBytes: number): Promise<Buffer> {
     if (fstatSync(STDIN).isFile()) return readBlocking(sizeBytes)
     for (;;) {
-      const hasInput = isReady(STDIN, 'read')
+      const hasInput = isDescriptorReady(STDIN, 'read')
       if (hasInput === undefined) return this.#readStream()
       if (hasInput) return readBlocking(sizeBytes)
       await pause(POLL_MS)

@@ -1,32 +1,32 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 // Also reads the other pages that need no login: /health and /metrics.
 
-import { type Findings, findingsIn } from '../../../api/status/index.js'
+import { type ProblemsAndBackup, parseProblemsAndBackup } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
 import { getFromMember } from '../../../net/index.js'
-import { plainText } from './format.js'
+import { sanitizeForTerminal } from './format.js'
 
 export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
 export type ReportedMember = NonNullable<LinksBody['members']>[number]
 /** Response of /quorate/journal. Older releases omit `build`, `members`, `hasLeader` and `peerUrls`. */
-export type MemberPage = EventHistoryBody &
+export type JournalResponse = EventHistoryBody &
   LinksBody &
   CertificatesBody &
-  Findings & { readonly build?: Build; readonly peerUrls?: readonly string[] }
+  ProblemsAndBackup & { readonly build?: Build; readonly peerUrls?: readonly string[] }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
   endpoint: string,
   tls: ClientTls | undefined,
   timeoutMs: number,
-): Promise<MemberPage | undefined> => {
+): Promise<JournalResponse | undefined> => {
   const response = await getAt(endpoint, '/quorate/journal', tls, timeoutMs)
   const value = response?.status === 200 ? jsonOf(response.body) : undefined
-  return value === undefined ? undefined : pageOf(value)
+  return value === undefined ? undefined : parseJournalResponse(value)
 }
 
 /** Reports whether the member has a leader and serves reads. Needs no user, ignores alarms, and never rejects. */
@@ -41,7 +41,7 @@ export async function healthAt(
 }
 
 /** Returns the match index of each member, if the leader with this ID reports them at one of `urls`. Never rejects. */
-export async function matchedAt(
+export async function fetchMatchIndexes(
   urls: readonly string[],
   id: bigint,
   tls: ClientTls | undefined,
@@ -79,7 +79,7 @@ const jsonOf = (text: string): unknown => {
 }
 
 /** Keeps only well-formed fields, since the response may come from another release. */
-export const pageOf = (value: unknown): MemberPage => {
+export const parseJournalResponse = (value: unknown): JournalResponse => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
   const { certificates, unreadableCrls, leaderPriority, originMismatches, peerUrls } = recordOf(value)
@@ -117,7 +117,7 @@ export const pageOf = (value: unknown): MemberPage => {
         error: stringIn(error),
       })),
     }),
-    ...findingsIn(value, plainText),
+    ...parseProblemsAndBackup(value, sanitizeForTerminal),
     ...(Array.isArray(peerUrls) && { peerUrls: stringsIn(peerUrls) }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),
@@ -130,7 +130,7 @@ export const pageOf = (value: unknown): MemberPage => {
  * Returns the members that a /quorate/journal response names. For older releases they are derived from its peer
  * connections (`links`), which do not tell learners from voters.
  */
-export const membersIn = ({ id, name, links, members }: MemberPage): readonly ReportedMember[] => {
+export const membersInJournal = ({ id, name, links, members }: JournalResponse): readonly ReportedMember[] => {
   const linked = links === undefined ? [] : [{ id, name, urls: [] }, ...links]
   const all = members ?? linked.map(({ id, name, urls }) => memberOf({ id, name, peerUrls: urls }))
   return all.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
@@ -170,4 +170,4 @@ const recordOf = (value: unknown): Readonly<Record<string, unknown>> =>
 const listOf = (value: unknown): Readonly<Record<string, unknown>>[] =>
   Array.isArray(value) ? value.map(recordOf) : []
 const stringsIn = (value: unknown): string[] => (Array.isArray(value) ? value.map(stringIn) : [])
-const stringIn = (value: unknown): string => (typeof value === 'string' ? plainText(value) : '')
+const stringIn = (value: unknown): string => (typeof value === 'string' ? sanitizeForTerminal(value) : '')

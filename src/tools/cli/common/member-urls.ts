@@ -6,7 +6,7 @@
 
 import { hexId } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
-import { type MemberPage, eventHistoryAt } from './journal-page.js'
+import { type JournalResponse, eventHistoryAt } from './journal-page.js'
 
 const LOCAL = /^(?:localhost|127\.[\d.]+|\[::1?\]|0\.0\.0\.0)$/
 
@@ -17,8 +17,10 @@ interface Listed {
 }
 
 /** Tells whether any of these /quorate/journal responses reports a working peer connection to the member. */
-export const isLinkedIn = (pages: readonly (MemberPage | undefined)[], { id }: Pick<Listed, 'id'>): boolean =>
-  pages.some((page) => page?.links?.some((link) => link.id === hexId(id) && link.works))
+export const isReachedByPeers = (
+  pages: readonly (JournalResponse | undefined)[],
+  { id }: Pick<Listed, 'id'>,
+): boolean => pages.some((page) => page?.links?.some((link) => link.id === hexId(id) && link.works))
 
 /**
  * Returns the member's advertised client URLs, or a guessed URL if only that works. `known` are endpoints of other

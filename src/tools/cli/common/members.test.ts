@@ -4,10 +4,10 @@ import t from 'tap'
 import { FAR_MS } from '#support/env.js'
 import { lacks } from '#support/host/platform.js'
 import { systemClock } from '../../../host/index.js'
-import { ANOTHER_MEMBER, askAt, isWrongAddress, statusOf } from './members.js'
+import { WRONG_MEMBER_MESSAGE, callMemberAt, isWrongAddress, statusOf } from './members.js'
 
 const isWrong = async (urls: string, timeoutMs = FAR_MS): Promise<boolean | undefined> => {
-  const response = await askAt(
+  const response = await callMemberAt(
     urls.split(','),
     { clock: systemClock, dialTimeoutMs: timeoutMs, redials: false },
     timeoutMs,
@@ -26,7 +26,7 @@ t.test('tells an address that does not lead to a member from a silent member', a
   const unknown = `${'a'.repeat(64)}:2379`
   t.equal(await isWrong(unknown), true)
   for (const urls of [`${frozen},${unknown}`, `${unknown},${frozen}`]) t.equal(await isWrong(urls, 500), false, urls)
-  t.ok(isWrongAddress(ANOTHER_MEMBER))
+  t.ok(isWrongAddress(WRONG_MEMBER_MESSAGE))
 })
 
 t.test('a forwarder that drops its connections leads to no member', async (t) => {

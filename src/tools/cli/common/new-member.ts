@@ -1,10 +1,16 @@
 // Member of a new cluster whose data directory is created from a backup, with the flags of `etcdutl snapshot restore`.
 
 import { resolve } from 'node:path'
-import { type Parsed, newClusterProblem, parseCluster, parseUrlList, urlTexts } from '../../../server/config/index.js'
+import {
+  type ParseResult,
+  newClusterProblem,
+  parseCluster,
+  parseUrlList,
+  urlTexts,
+} from '../../../server/config/index.js'
 import { lookupHost } from '../../../host/index.js'
 import type { RestoreTarget } from '../../../backup/snapshot/index.js'
-import { KEYS_FLAG, keysOf } from './encryption-keys.js'
+import { ENCRYPTION_KEYS_FLAG, encryptionKeysFromFlags } from './encryption-keys.js'
 import { type Flag, type FlagValues, textFlag } from './flags.js'
 import { CommandFailed, badArguments } from './run.js'
 
@@ -15,7 +21,7 @@ export const NEW_MEMBER_FLAGS: readonly Flag[] = [
   textFlag('initial-cluster', 'default=http://localhost:2380', 'members of the new cluster, each with its peer URLs'),
   textFlag('initial-cluster-token', 'etcd-cluster', 'token of the new cluster'),
   textFlag('initial-advertise-peer-urls', 'http://localhost:2380', 'peer URLs of the restored member'),
-  KEYS_FLAG,
+  ENCRYPTION_KEYS_FLAG,
 ]
 
 export type NewMember = Pick<RestoreTarget, 'name' | 'dataDir' | 'walDir' | 'initial' | 'token' | 'keys'>
@@ -35,7 +41,7 @@ export const newMemberOf = async (flags: FlagValues): Promise<NewMember> => {
     dataDir,
     walDir: isUsual ? undefined : walDir,
     initial: [...initialCluster].map(([member, urls]) => ({ name: member, peerUrls: urlTexts(urls) })),
-    keys: await keysOf(flags),
+    keys: await encryptionKeysFromFlags(flags),
     token: flags.text('initial-cluster-token'),
   }
 }
@@ -47,7 +53,7 @@ export const revisionBumpOf = (flags: FlagValues): number => {
   return by
 }
 
-const must = <T>(parsed: Parsed<T>): T => {
+const must = <T>(parsed: ParseResult<T>): T => {
   if (!parsed.ok) throw new CommandFailed(parsed.error)
   return parsed.value
 }

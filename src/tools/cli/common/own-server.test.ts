@@ -2,19 +2,19 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import t from 'tap'
-import { pemText, readPem } from '../../../base/index.js'
+import { encodePem, readPem } from '../../../base/index.js'
 import { HandClock } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
 import { CONNECTION_FLAGS } from './connection.js'
 import { parseFlags } from './flags.js'
-import { ownServer } from './own-server.js'
+import { localServerTarget } from './own-server.js'
 
 const directory = temporaryDirectory(t)
-const certificate = (i: number): Buffer => Buffer.from(pemText(readPem(Buffer.from(rootCertificates[i]!)).blocks))
+const certificate = (i: number): Buffer => Buffer.from(encodePem(readPem(Buffer.from(rootCertificates[i]!)).blocks))
 const FILES = {
   cert: certificate(0),
   ca: certificate(1),
-  key: Buffer.from(pemText([{ type: 'PRIVATE KEY', der: Buffer.from('key') }])),
+  key: Buffer.from(encodePem([{ type: 'PRIVATE KEY', der: Buffer.from('key') }])),
 }
 const fileOf = (name: keyof typeof FILES): string => {
   writeFileSync(join(directory, name), FILES[name])
@@ -40,7 +40,7 @@ const given = {
 function serverOf(env: Record<string, string>, ...args: string[]) {
   const parsed = parseFlags(CONNECTION_FLAGS, args)
   if (!('flags' in parsed)) throw new Error('wrong flags')
-  return ownServer(given, parsed.flags, env)
+  return localServerTarget(given, parsed.flags, env)
 }
 
 t.test("presents the server's certificate, and verifies the other members with its CA", async (t) => {

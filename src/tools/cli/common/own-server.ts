@@ -1,18 +1,18 @@
 // Finds the local server from its ETCD_ environment variables, for commands that are given no endpoint.
 
 import type { Endpoints } from '../../../client/index.js'
-import { ownPair, ownUrl } from '../health.js'
-import { type Connection, connectionOf, reach, timeoutOf } from './connection.js'
+import { localServerCertAndKey, localServerUrl } from '../health.js'
+import { type CliConnectionOptions, connectionFromFlags, openEndpoints, commandTimeoutMs } from './connection.js'
 import type { FlagValues } from './flags.js'
-import { readCas } from './tls-files.js'
+import { readCaBundle } from './tls-files.js'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
 const TLS_FLAGS = ['cacert', 'cert', 'insecure-skip-tls-verify']
 
-type LearnedConnection = Connection & { readonly given: readonly string[] }
+type LearnedConnection = CliConnectionOptions & { readonly given: readonly string[] }
 
-export interface OwnServer {
-  readonly own: Connection & { readonly endpoint: string }
+export interface LocalServerTarget {
+  readonly own: CliConnectionOptions & { readonly endpoint: string }
   /** Connection to the other members. */
   readonly others: LearnedConnection
   /** True if the other members get no credentials, since no CA verifies them. Only their HTTP pages can be read. */
@@ -24,24 +24,24 @@ export interface OwnServer {
  * verified, since it need not name the loopback address. Other members are verified with the server's CA; without a
  * CA, they get no password or token.
  */
-export const ownServer = (
-  connection: Connection,
+export const localServerTarget = (
+  connection: CliConnectionOptions,
   flags: FlagValues,
   env: NodeJS.ProcessEnv = process.env,
-): OwnServer => {
-  const endpoint = ownUrl(env, LISTENERS)
+): LocalServerTarget => {
+  const endpoint = localServerUrl(env, LISTENERS)
   const others = { ...connection, given: [endpoint] }
   const isSecure = /^(?:http|unix)s:/.test(endpoint)
   if (!isSecure || TLS_FLAGS.some((name) => flags.isGiven(name))) {
     return { own: { ...connection, endpoint }, others }
   }
-  const pair = ownPair(env)
+  const pair = localServerCertAndKey(env)
   const unchecked = { ...pair, skipVerify: true }
   const { ETCD_TRUSTED_CA_FILE: caFile } = env
   return {
     own: { ...connection, endpoint, tls: unchecked },
     others: caFile
-      ? { ...others, tls: { ...pair, ca: readCas(caFile) } }
+      ? { ...others, tls: { ...pair, ca: readCaBundle(caFile) } }
       : { ...others, tls: unchecked, user: undefined, headers: undefined },
     isAnonymous: !caFile && connection.user !== undefined,
   }
@@ -50,14 +50,14 @@ export const ownServer = (
 export interface ChosenServers {
   readonly endpoints: readonly string[]
   /** Connection to the endpoints. */
-  readonly options: Connection
+  readonly options: CliConnectionOptions
   /** Connection to the members that are not among the endpoints. */
   readonly others: LearnedConnection
-  /** True if the other members get no credentials; see `OwnServer.isAnonymous`. */
+  /** True if the other members get no credentials; see `LocalServerTarget.isAnonymous`. */
   readonly isAnonymous: boolean
 }
 
-export const givenServers = (endpoints: readonly string[], options: Connection): ChosenServers => ({
+export const givenServers = (endpoints: readonly string[], options: CliConnectionOptions): ChosenServers => ({
   endpoints,
   options,
   others: { ...options, given: endpoints },
@@ -65,10 +65,10 @@ export const givenServers = (endpoints: readonly string[], options: Connection):
 })
 
 /** Returns the servers of `--endpoints`, or without that flag the local server. */
-export function chosenServers(connection: Connection, flags: FlagValues): ChosenServers {
+export function chosenServers(connection: CliConnectionOptions, flags: FlagValues): ChosenServers {
   const endpoints = [...new Set(flags.list('endpoints'))]
   if (endpoints.length > 0) return givenServers(endpoints, connection)
-  const { own, others, isAnonymous = false } = ownServer(connection, flags)
+  const { own, others, isAnonymous = false } = localServerTarget(connection, flags)
   return { endpoints: [own.endpoint], options: own, others, isAnonymous }
 }
 
@@ -76,7 +76,7 @@ export function chosenServers(connection: Connection, flags: FlagValues): Chosen
  * Reads the flags of `CLUSTER_FLAGS`, and returns the endpoints of `chosenServers`.
  * @throws CommandFailed
  */
-export async function reachChosen(flags: FlagValues): Promise<Endpoints> {
-  const { endpoints, options } = chosenServers(await connectionOf(flags), flags)
-  return reach(endpoints, options, timeoutOf(flags))
+export async function endpointsFromFlags(flags: FlagValues): Promise<Endpoints> {
+  const { endpoints, options } = chosenServers(await connectionFromFlags(flags), flags)
+  return openEndpoints(endpoints, options, commandTimeoutMs(flags))
 }

@@ -1,6 +1,6 @@
 // Shows progress in one line of a terminal; prints nothing elsewhere.
 
-import { TOOL } from './program.js'
+import { EMULATED_TOOL } from './program.js'
 
 const PERIOD_MS = 200
 
@@ -22,7 +22,7 @@ export class ProgressLine {
   show(what: string, share?: number): void {
     const nowMs = this.#nowMs()
     // Show nothing as etcdctl or etcdutl: scripts parse their output, which is a terminal under `docker exec -t`.
-    if (TOOL !== undefined) return
+    if (EMULATED_TOOL !== undefined) return
     if (this.#stream.isTTY !== true || (this.#isOpen && nowMs - this.#shownMs < PERIOD_MS)) return
     this.#shownMs = nowMs
     this.#isOpen = true

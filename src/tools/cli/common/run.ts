@@ -2,10 +2,16 @@
 
 import { errorText } from '../../../base/index.js'
 import { exitAtOnce } from '../../../host/index.js'
-import { answerOfFlags, answerOfGroup, isQuestion, sharedFlags, splitQuestion } from './candidates.js'
+import {
+  completeFlags,
+  completeSubcommands,
+  isCompletionRequest,
+  sharedFlags,
+  splitCompletionRequest,
+} from './candidates.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
-import { IS_ETCDCTL, TOOL, asTyped } from './program.js'
+import { IS_ETCDCTL, EMULATED_TOOL, withProgramName } from './program.js'
 import { commandNamed, expandHelp, splitCommand } from './split-command.js'
 import { unknownCommand } from './unknown-command.js'
 
@@ -68,8 +74,8 @@ const standard: CommandOutput = {
 }
 
 export const usageText = (name: string, { usage, flags, globalFlags }: CommandHelp): string =>
-  `Usage:\n  ${asTyped(name)} ${usage}\n\nFlags:\n${flagHelp(flags)}` +
-  (globalFlags === undefined ? '' : `\nIt also takes the flags that "${asTyped('quorate')} options" lists.\n`)
+  `Usage:\n  ${withProgramName(name)} ${usage}\n\nFlags:\n${flagHelp(flags)}` +
+  (globalFlags === undefined ? '' : `\nIt also takes the flags that "${withProgramName('quorate')} options" lists.\n`)
 
 export function helpText(name: string, command: CommandHelp): string {
   const { summary, details, environment: prefix } = command
@@ -103,8 +109,8 @@ export const runSubcommand = async (
     prefix === undefined ? undefined : { prefix, variables: process.env, names, isExclusive: IS_ETCDCTL }
   const { flags: own, globalFlags = [] } = command
   const further = globalFlags.filter((flag) => !own.some(({ name }) => name === flag.name))
-  if (isQuestion(words)) {
-    out(answerOfFlags(words, [...own, ...further], command.usage))
+  if (isCompletionRequest(words)) {
+    out(completeFlags(words, [...own, ...further], command.usage))
     return Exit.ok
   }
   const parsed = parseFlags([...own, ...further], words, environment)
@@ -113,7 +119,7 @@ export const runSubcommand = async (
     return Exit.ok
   }
   if (parsed.kind === 'wrong') {
-    err(wrongFlagText(parsed, asTyped(name), usageText(name, command)))
+    err(wrongFlagText(parsed, withProgramName(name), usageText(name, command)))
     return Exit.failed
   }
   for (const warning of parsed.warnings) err(`Warning: ${warning}\n`)
@@ -148,19 +154,21 @@ export const runGroup = async (
   output: CommandOutput = standard,
   { hasShortForms = false } = {},
 ): Promise<number> => {
-  const { name: word = '', rest } = isQuestion(words) ? splitQuestion(words) : splitCommand(expandHelp(words))
+  const { name: word = '', rest } = isCompletionRequest(words)
+    ? splitCompletionRequest(words)
+    : splitCommand(expandHelp(words))
   const names = Object.keys(commands)
   const first = hasShortForms ? commandNamed(word, names) : names.find((one) => one === word)
   if (first !== undefined) return runSubcommand(`${name} ${first}`, commands[first]!, rest, output)
-  if (isQuestion(words)) {
+  if (isCompletionRequest(words)) {
     const rows = names.map((one) => [one, commands[one]!.summary] as const)
-    output.out(answerOfGroup(words, rows, sharedFlags(Object.values(commands))))
+    output.out(completeSubcommands(words, rows, sharedFlags(Object.values(commands))))
     return Exit.ok
   }
   if (word !== '' && word !== 'help') {
-    output.err(unknownCommand(asTyped(name), word, names))
+    output.err(unknownCommand(withProgramName(name), word, names))
     // For an unknown subcommand, etcdctl and etcdutl print the help and exit with 0.
-    if (TOOL === undefined) return Exit.failed
+    if (EMULATED_TOOL === undefined) return Exit.failed
   }
   output.out(
     groupHelp(
@@ -175,7 +183,7 @@ export function groupHelp(name: string, rows: readonly (readonly [command: strin
   const width = Math.max(...rows.map(([command]) => command.length))
   const lines = rows.map(([command, summary]) => `  ${command.padEnd(width)}   ${summary}\n`)
   return (
-    `Usage:\n  ${asTyped(name)} [command]\n\nAvailable Commands:\n${lines.join('')}` +
-    `\nUse "${asTyped(name)} [command] --help" for more information about a command.\n`
+    `Usage:\n  ${withProgramName(name)} [command]\n\nAvailable Commands:\n${lines.join('')}` +
+    `\nUse "${withProgramName(name)} [command] --help" for more information about a command.\n`
   )
 }

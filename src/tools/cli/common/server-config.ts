@@ -1,10 +1,10 @@
-import { readOperatorFileNow } from '../../../files/index.js'
+import { readOperatorFileSync } from '../../../files/index.js'
 import { type ConfigOutcome, loadConfig } from '../../../server/config/index.js'
 import { defaultHost, goArch, goOs } from '../../../host/index.js'
 
 /** Reads a server's configuration from its flags, the environment of this process, and the file that they name. */
 export const loadServerConfig = (args: readonly string[]): ConfigOutcome =>
-  loadConfig(args, process.env, readOperatorFileNow, {
+  loadConfig(args, process.env, readOperatorFileSync, {
     nodeVersion: process.version,
     os: goOs(),
     arch: goArch(),

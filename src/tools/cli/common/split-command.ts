@@ -15,7 +15,7 @@ export function commandNamed<Name extends string>(word: string, names: readonly 
 export const expandHelp = (words: readonly string[]): readonly string[] =>
   words[0] === 'help' ? [...words.filter((word) => word !== 'help' && !word.startsWith('-')), '--help'] : words
 
-export interface SplitWords {
+export interface CommandAndArgs {
   /** Name of the subcommand; undefined if there is none. */
   readonly name: string | undefined
   readonly rest: readonly string[]
@@ -25,7 +25,7 @@ export interface SplitWords {
  * Splits off the name of the subcommand, which may follow flags: `gateway --endpoints a:1 start`. Like cobra, takes the
  * word after a flag without `=` as its value, because only etcdctl's global flags are known yet.
  */
-export const splitCommand = (words: readonly string[]): SplitWords => {
+export const splitCommand = (words: readonly string[]): CommandAndArgs => {
   let at = 0
   for (let word = words[at]; word?.startsWith('-') === true; word = words[at]) {
     if (word === '--') return { name: undefined, rest: words }

@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { FAR_MS } from '#support/env.js'
 import { matches } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
-import { reasonToStay } from './stateful-set.js'
+import { reasonToStayInCluster } from './stateful-set.js'
 
 /** Serves `answer` as the API of Kubernetes; the result asks as the pod `name` does. */
 const kubernetes = async (t: Test, answer: RequestListener) => {
@@ -29,7 +29,7 @@ const kubernetes = async (t: Test, answer: RequestListener) => {
   return {
     lab,
     ask: (name: string, more = {}, timeoutMs = FAR_MS) =>
-      reasonToStay({ env: { ...env, HOSTNAME: name, ...more }, serviceAccount: lab.directory, timeoutMs }),
+      reasonToStayInCluster({ env: { ...env, HOSTNAME: name, ...more }, serviceAccount: lab.directory, timeoutMs }),
   }
 }
 

@@ -1,17 +1,17 @@
 // Asks Kubernetes how many pods the StatefulSet of this pod is meant to have, with the pod's service account.
 
 import { isIPv6 } from 'node:net'
-import { errorText, fileText } from '../../../base/index.js'
+import { errorText, decodeTextFile } from '../../../base/index.js'
 import { readOperatorFile } from '../../../files/index.js'
 import { httpGet } from '../../../net/http-client.js'
-import { readCas } from './tls-files.js'
+import { readCaBundle } from './tls-files.js'
 
 /** Directory that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 
 const ANSWER_BYTES_MAX = 4 << 20
 
-export interface Pod {
+export interface PodEnvironment {
   readonly env: Readonly<Record<string, string | undefined>>
   /** Directory with `token`, `ca.crt` and `namespace`. */
   readonly serviceAccount: string
@@ -27,7 +27,7 @@ interface StatefulSet {
  * Returns why this pod's member must stay in the cluster, or undefined if a scale-down of the StatefulSet removes the
  * pod. If that cannot be determined, the member stays. Never rejects.
  */
-export const reasonToStay = async (pod: Pod): Promise<string | undefined> => {
+export const reasonToStayInCluster = async (pod: PodEnvironment): Promise<string | undefined> => {
   const { POD_NAME, HOSTNAME, KUBERNETES_SERVICE_HOST: host } = pod.env
   const name = POD_NAME || HOSTNAME || ''
   const [, set, digits] = /^([a-z0-9][a-z0-9.-]*)-(\d{1,9})$/.exec(name) ?? []
@@ -51,10 +51,14 @@ const verdictOn = ({ metadata, spec }: StatefulSet, set: string, ordinal: number
 
 const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0
 
-const read = async ({ env, serviceAccount, timeoutMs }: Pod, host: string, set: string): Promise<StatefulSet> => {
-  const ca = readCas(`${serviceAccount}/ca.crt`)
+const read = async (
+  { env, serviceAccount, timeoutMs }: PodEnvironment,
+  host: string,
+  set: string,
+): Promise<StatefulSet> => {
+  const ca = readCaBundle(`${serviceAccount}/ca.crt`)
   const [token, namespace] = await Promise.all(
-    ['token', 'namespace'].map((name) => readOperatorFile(`${serviceAccount}/${name}`).then(fileText)),
+    ['token', 'namespace'].map((name) => readOperatorFile(`${serviceAccount}/${name}`).then(decodeTextFile)),
   )
   const port = env['KUBERNETES_SERVICE_PORT_HTTPS'] || env['KUBERNETES_SERVICE_PORT'] || '443'
   const path = `apis/apps/v1/namespaces/${encodeURIComponent(namespace!.trim())}/statefulsets/${set}`

@@ -1,19 +1,19 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { matches } from '#support/match.js'
-import { type ReportedLink, membersIn, pageOf } from './journal-page.js'
-import { LinkMap, type LinkedMember } from './status-links.js'
-import { replacingObstacles } from './status-replacing.js'
+import { type ReportedLink, membersInJournal, parseJournalResponse } from './journal-page.js'
+import { ConnectivityGraph, type MemberConnectivity } from './status-links.js'
+import { reasonsNotToReplace } from './status-replacing.js'
 
 interface Scene {
   /** One letter a member; the first leads. */
   readonly names: string
   /** Pairs such as `bc`, between which nothing travels. */
   readonly cut?: readonly string[]
-  readonly changes?: Readonly<Record<string, Partial<LinkedMember>>>
+  readonly changes?: Readonly<Record<string, Partial<MemberConnectivity>>>
 }
 
-function membersOf({ names, cut = [], changes = {} }: Scene): LinkedMember[] {
+function membersOf({ names, cut = [], changes = {} }: Scene): MemberConnectivity[] {
   const linkOf = (from: string, id: string): ReportedLink => {
     const works = !cut.includes(from + id) && !cut.includes(id + from)
     return {
@@ -43,7 +43,7 @@ function membersOf({ names, cut = [], changes = {} }: Scene): LinkedMember[] {
 
 const verdictsOf = (scene: Scene): string => {
   const members = membersOf(scene)
-  return members.map((member) => new LinkMap(members).verdictOf(member).canStop).join(' ')
+  return members.map((member) => new ConnectivityGraph(members).verdictOf(member).canStop).join(' ')
 }
 
 const SILENT = { answers: false, links: undefined }
@@ -88,7 +88,7 @@ t.test('withholding reports never turns a no into a yes, or a yes into a no', as
 
 t.test('names broken and unknown links', async (t) => {
   const members = membersOf({ names: 'abcd', cut: ['bc'], changes: { a: ETCD, c: ETCD, d: ETCD } })
-  const map = new LinkMap(members)
+  const map = new ConnectivityGraph(members)
   matches(t, map.broken, [
     { from: 'b', to: 'c', urls: ['c'], error: 'refused', works: false },
     { from: 'c', to: 'b', urls: ['b'], error: /does not report/, works: false },
@@ -115,16 +115,16 @@ t.test('a member may be replaced only if nothing relies on it', async (t) => {
     ['x', { names: 'abc' }, /^no member has this name/],
   ]
   for (const [name, scene, expected] of cases)
-    matches(t, replacingObstacles(membersOf(scene), name).join('\n'), expected)
+    matches(t, reasonsNotToReplace(membersOf(scene), name).join('\n'), expected)
 })
 
 t.test('the links of an older release give the members', async (t) => {
   const links = [{ id: 'b', name: 'm2', urls: ['http://m2:2380'] }, { id: 'not hex' }]
-  t.same(membersIn(pageOf({ id: 'a', name: 'm1', links })), [
+  t.same(membersInJournal(parseJournalResponse({ id: 'a', name: 'm1', links })), [
     { id: 'a', name: 'm1', peerUrls: [], clientUrls: [], isLearner: false },
     { id: 'b', name: 'm2', peerUrls: ['http://m2:2380'], clientUrls: [], isLearner: false },
   ])
-  t.same(membersIn(pageOf({ id: 'a', name: 'm1' })), [])
+  t.same(membersInJournal(parseJournalResponse({ id: 'a', name: 'm1' })), [])
 })
 
 t.test('any response gives links without control characters', async (t) => {
@@ -136,7 +136,7 @@ t.test('any response gives links without control characters', async (t) => {
     if (kind < 6) return [any(depth - 1), any(depth - 1)]
     return Object.fromEntries(keys.map((key) => [key, any(depth - 1)]))
   }
-  const pages = Array.from({ length: 60 }, () => pageOf({ links: [any(2), any(2)], heldVersion: any(1) }))
+  const pages = Array.from({ length: 60 }, () => parseJournalResponse({ links: [any(2), any(2)], heldVersion: any(1) }))
   t.notMatch(JSON.stringify(pages), '\\u001b')
   t.ok(pages.every(({ links = [] }) => links.every(({ urls }) => urls.every((url) => typeof url === 'string'))))
 })

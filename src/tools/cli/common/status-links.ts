@@ -5,7 +5,7 @@
 
 import type { ReportedLink } from './journal-page.js'
 
-export interface LinkedMember {
+export interface MemberConnectivity {
   /** Member ID in hex. */
   readonly id: string
   readonly name: string
@@ -34,7 +34,7 @@ export interface BrokenLink {
   readonly detour: string
 }
 
-export interface StopVerdict {
+export interface CanStopResult {
   /** Whether the other voters have a quorum without the member. */
   readonly canStop: 'yes' | 'no' | 'unknown'
   /** Reason for the verdict; empty for `yes`. */
@@ -56,10 +56,10 @@ type LinkState = 'works' | 'broken' | 'unknown'
 const RUNBOOK = 'docs/operating/lost-majority.md'
 const NOT_REPORTED = 'it does not report why; see its log'
 
-export class LinkMap {
-  readonly #members: readonly LinkedMember[]
+export class ConnectivityGraph {
+  readonly #members: readonly MemberConnectivity[]
 
-  constructor(members: readonly LinkedMember[]) {
+  constructor(members: readonly MemberConnectivity[]) {
     this.#members = members
   }
 
@@ -91,7 +91,7 @@ export class LinkMap {
     return { voters: voters.length, needed, missing, runbook: RUNBOOK }
   }
 
-  verdictOf(member: LinkedMember): StopVerdict {
+  verdictOf(member: MemberConnectivity): CanStopResult {
     if (!member.isVoter) return { canStop: 'yes', canStopReason: '' }
     const voters = this.#members.filter(({ isVoter }) => isVoter)
     const quorum = quorumOf(voters)
@@ -100,7 +100,7 @@ export class LinkMap {
       const left = rest.length === 0 ? 'none' : `only ${namesOf(rest)}`
       return { canStop: 'no', canStopReason: `a quorum needs ${quorum} of ${voters.length}, and ${left} would run` }
     }
-    const leads = (leader: LinkedMember, among: readonly LinkedMember[], ...states: LinkState[]): boolean =>
+    const leads = (leader: MemberConnectivity, among: readonly MemberConnectivity[], ...states: LinkState[]): boolean =>
       among.filter((other) => other === leader || states.includes(this.#state(leader, other))).length >= quorum
     const linksText = (state: LinkState): string =>
       this.#pairs(rest, state)
@@ -127,7 +127,7 @@ export class LinkMap {
     return { canStop: 'unknown', canStopReason: reasons.filter((reason) => reason !== '').join('; ') }
   }
 
-  #hasClique(among: readonly LinkedMember[], size: number): boolean {
+  #hasClique(among: readonly MemberConnectivity[], size: number): boolean {
     if (size === 0 || among.length < size) return size === 0
     return among.some((first, i) => {
       const linked = among.slice(i + 1).filter((other) => this.#state(first, other) === 'works')
@@ -136,17 +136,20 @@ export class LinkMap {
   }
 
   /** A member counts as running if this command or any other member reaches it. */
-  #isUp(member: LinkedMember): boolean {
+  #isUp(member: MemberConnectivity): boolean {
     return member.answers || this.#members.some((other) => reportOf(other, member)?.works === true)
   }
 
-  #state(a: LinkedMember, b: LinkedMember): LinkState {
+  #state(a: MemberConnectivity, b: MemberConnectivity): LinkState {
     const reports = [reportOf(a, b), reportOf(b, a)].flatMap((report) => report ?? [])
     if (reports.length > 0) return reports.every(({ works }) => works) ? 'works' : 'broken'
     return (a.isLeader && b.reachesLeader) || (b.isLeader && a.reachesLeader) ? 'works' : 'unknown'
   }
 
-  #pairs(among: readonly LinkedMember[], state: LinkState): (readonly [LinkedMember, LinkedMember])[] {
+  #pairs(
+    among: readonly MemberConnectivity[],
+    state: LinkState,
+  ): (readonly [MemberConnectivity, MemberConnectivity])[] {
     const all = among.flatMap((a, i) => among.slice(i + 1).map((b) => [a, b] as const))
     return all.filter(([a, b]) => this.#state(a, b) === state)
   }
@@ -154,7 +157,7 @@ export class LinkMap {
 
 export const quorumOf = (voters: readonly unknown[]): number => Math.floor(voters.length / 2) + 1
 
-const reportOf = (from: LinkedMember, to: LinkedMember): ReportedLink | undefined =>
+const reportOf = (from: MemberConnectivity, to: MemberConnectivity): ReportedLink | undefined =>
   from.links?.find(({ id }) => id === to.id)
 
-const namesOf = (members: readonly LinkedMember[]): string => members.map(({ name }) => name).join(', ')
+const namesOf = (members: readonly MemberConnectivity[]): string => members.map(({ name }) => name).join(', ')

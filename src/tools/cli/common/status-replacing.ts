@@ -4,13 +4,13 @@
 // others have a quorum without it, and no link depends on connections that it opens. A link that only one side can dial
 // is healthy, but fails this check: members that are replaced later, with the same settings, will fail alike.
 
-import { LinkMap, type LinkedMember } from './status-links.js'
+import { ConnectivityGraph, type MemberConnectivity } from './status-links.js'
 
 /** Returns the reasons against replacing the member with this name or ID, each with its remedy. */
-export function replacingObstacles(members: readonly LinkedMember[], nameOrId: string): string[] {
+export function reasonsNotToReplace(members: readonly MemberConnectivity[], nameOrId: string): string[] {
   const member = members.find(({ name, id }) => name === nameOrId || id === nameOrId)
   if (member === undefined) return [`no member has this name or ID; name one that the status lists`]
-  const map = new LinkMap(members)
+  const map = new ConnectivityGraph(members)
   const undialed = map.broken.map(
     ({ from, to, urls, error }) => `${from} cannot dial ${to} at ${urls.join(', ')}: ${error}${remedyOf(from, error)}`,
   )

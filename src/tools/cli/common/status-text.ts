@@ -1,7 +1,7 @@
 // Text of `quorate status` for a terminal of any width.
 
 import {
-  type Findings,
+  type ProblemsAndBackup,
   backupLines,
   bytesText,
   clusterProblems,
@@ -9,12 +9,12 @@ import {
   versionText,
 } from '../../../api/status/index.js'
 import type { Build } from '../../../base/index.js'
-import type { CertificateEnd, CertificatesBody } from '../../../server/index.js'
+import type { CertificateExpiryInfo, CertificatesBody } from '../../../server/index.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
-import type { BrokenLink, LostQuorum, StopVerdict } from './status-links.js'
+import type { BrokenLink, LostQuorum, CanStopResult } from './status-links.js'
 
 /** State of a member, also as printed by `-w json`. Fields that the member does not report are left out. */
-export interface MemberState extends Partial<StopVerdict>, Findings {
+export interface MemberState extends Partial<CanStopResult>, ProblemsAndBackup {
   /** Member ID in hex; empty for a server that belongs to no cluster yet. */
   readonly id: string
   readonly name: string
@@ -41,7 +41,7 @@ export interface MemberState extends Partial<StopVerdict>, Findings {
   readonly usedBytes?: number
   readonly quotaBytes?: number
   /** Certificates and CAs in use. */
-  readonly certificates?: readonly CertificateEnd[]
+  readonly certificates?: readonly CertificateExpiryInfo[]
   readonly unreadableCrls?: CertificatesBody['unreadableCrls']
   readonly waits: readonly HistoryWait[]
   readonly steps: readonly HistoryStep[]
@@ -75,12 +75,14 @@ const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
 const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED, unknown: YELLOW }
 
 /** Prefix of `ClusterState.problem` when the health could not be determined, as opposed to a known failure. */
-export const UNCHECKED = 'cannot check'
+export const HEALTH_UNKNOWN_PREFIX = 'cannot check'
 
 export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const paint = (code: string, text: string): string => (terminal.colours ? `\x1b[${code}m${text}\x1b[0m` : text)
   const { members, alarms } = state
-  const verdict = state.problem.startsWith(UNCHECKED) ? paint(YELLOW, 'health unknown') : paint(RED, 'not healthy')
+  const verdict = state.problem.startsWith(HEALTH_UNKNOWN_PREFIX)
+    ? paint(YELLOW, 'health unknown')
+    : paint(RED, 'not healthy')
   const problems = clusterProblems(members.map((member) => ({ ...member, name: titleOf(member) })))
   const title = state.healthy ? paint(problems.length === 0 ? GREEN : YELLOW, 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]

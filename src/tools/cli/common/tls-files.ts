@@ -1,6 +1,6 @@
 // Reads the CAs, certificates and keys of commands.
 
-import { readOperatorFileNow } from '../../../files/index.js'
+import { readOperatorFileSync } from '../../../files/index.js'
 import { type TlsInput, tlsInput } from '../../../trust/index.js'
 
 export type Warn = (text: string) => void
@@ -11,7 +11,7 @@ const printWarning: Warn = (text) => void process.stderr.write(`Warning: ${text}
  * Reads a CA bundle. A file without a usable CA causes only a warning, since the connection may not need one.
  * @throws Error if it cannot be read
  */
-export function readCas(path: string, warn = printWarning): Buffer {
+export function readCaBundle(path: string, warn = printWarning): Buffer {
   const { pem, problem } = readInput('ca', path, warn)
   if (problem !== undefined) warn(problem)
   return pem
@@ -21,13 +21,13 @@ export function readCas(path: string, warn = printWarning): Buffer {
  * Reads a certificate and its key. Invalid content is returned as `problem`, since it matters only if TLS is used.
  * @throws Error if a file cannot be read
  */
-export function readPair(certFile: string, keyFile: string, warn = printWarning) {
+export function readCertAndKey(certFile: string, keyFile: string, warn = printWarning) {
   const [cert, key] = [readInput('cert', certFile, warn), readInput('key', keyFile, warn)]
   return { cert: cert.pem, key: key.pem, problem: cert.problem ?? key.problem }
 }
 
 function readInput(kind: 'ca' | 'cert' | 'key', path: string, warn: Warn): TlsInput {
-  const input = tlsInput(kind, readOperatorFileNow(path))
+  const input = tlsInput(kind, readOperatorFileSync(path))
   for (const cause of input.skipped) warn(`${path}: skipped the PEM block at ${cause}`)
   return { ...input, problem: input.problem && `${path}: ${input.problem}` }
 }

@@ -3,7 +3,7 @@
 
 import { parseEndpoint } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
-import { certificatesIn, invalidityOf } from '../../../trust/index.js'
+import { certificatesIn, certificateValidityProblem } from '../../../trust/index.js'
 
 /** The other side has closed the connection, or sent bytes of another protocol, without a reason. */
 const CLOSED =
@@ -14,18 +14,18 @@ const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decr
 const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
 const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
 const OUT_OF_DATE = /certificate has expired or is not yet valid: (it|its CA) (.*)/
-/** Matches the messages of `explainDial` that are about a certificate, which only a responding server can cause. */
+/** Matches the messages of `explainDialError` that are about a certificate, which only a responding server can cause. */
 const ANSWERED =
   /^(?:the (?:server's|client) certificate |the CA of the server |the server (?:refuses|requires) )|\bx509: /
 
-/** Reports whether a text of `explainDial` blames a certificate. Such a failure proves that the server is up. */
+/** Reports whether a text of `explainDialError` blames a certificate. Such a failure proves that the server is up. */
 export const blamesCertificate = (text: string): boolean => ANSWERED.test(text)
 
-/** Reports whether a text of `explainDial` suspects that the server expects TLS. */
+/** Reports whether a text of `explainDialError` suspects that the server expects TLS. */
 export const suspectsTls = (text: string): boolean => text.includes('if it expects TLS')
 
 /** Adds a remedy to the `reason` of a failed connection. A reason unrelated to TLS is returned unchanged. */
-export function explainDial(reason: string, url: string, tls: ClientTls | undefined): string {
+export function explainDialError(reason: string, url: string, tls: ClientTls | undefined): string {
   const { target, fileName, secure } = parseEndpoint(url)
   const withScheme = (s: string): string =>
     fileName === undefined ? `http${s}://${target}` : target.replace(/^unix/, `unix${s}`)
@@ -66,6 +66,6 @@ export function explainDial(reason: string, url: string, tls: ClientTls | undefi
 
 function clientInvalidity(tls: ClientTls | undefined): string[] {
   const [leaf] = certificatesIn(Buffer.from(tls?.cert ?? '').toString('latin1'))
-  const why = leaf && invalidityOf(leaf, Date.now())
+  const why = leaf && certificateValidityProblem(leaf, Date.now())
   return why === undefined ? [] : [`the client certificate ${why}`]
 }

@@ -3,7 +3,7 @@
 import { SERVER_VERSION } from '../../../server/config/index.js'
 import type { Command } from '../command.js'
 import { FORMAT_FLAG, IGNORED_FLAGS } from '../common/format.js'
-import { TOOL } from '../common/program.js'
+import { EMULATED_TOOL } from '../common/program.js'
 import { type Subcommand, groupHelp, helpText, runSubcommand } from '../common/run.js'
 import { GLOBAL_FLAGS } from './global-flags.js'
 
@@ -11,13 +11,15 @@ import { GLOBAL_FLAGS } from './global-flags.js'
 const telling = (summary: string, text: () => string): Subcommand => ({
   usage: '[flags]',
   summary,
-  ...(TOOL === 'etcdutl' ? { flags: [FORMAT_FLAG, ...IGNORED_FLAGS] } : { flags: [], globalFlags: GLOBAL_FLAGS }),
+  ...(EMULATED_TOOL === 'etcdutl'
+    ? { flags: [FORMAT_FLAG, ...IGNORED_FLAGS] }
+    : { flags: [], globalFlags: GLOBAL_FLAGS }),
   run: async () => void process.stdout.write(text()),
 })
 
 const VERSION = telling(
   'Prints the version of etcd that this program matches; "quorate version" prints its own',
-  () => `${TOOL} version: ${SERVER_VERSION}\nAPI version: ${SERVER_VERSION.replace(/\.\d+$/, '')}\n`,
+  () => `${EMULATED_TOOL} version: ${SERVER_VERSION}\nAPI version: ${SERVER_VERSION.replace(/\.\d+$/, '')}\n`,
 )
 
 export const version: Command = (words) => runSubcommand('quorate version', VERSION, words)

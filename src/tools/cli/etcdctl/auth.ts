@@ -1,12 +1,12 @@
 // `auth`, `user` and `role`.
 
 import { EMPTY_BYTES, prefixEndBytes } from '../../../base/index.js'
-import { EtcdError, type MethodOf } from '../../../client/index.js'
+import { EtcdError, type TypedMethod } from '../../../client/index.js'
 import { authpb, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
 import { type Flag, type FlagValues, boolFlag, textFlag } from '../common/flags.js'
 import { badArguments } from '../common/run.js'
-import { type Context, group } from './context.js'
-import type { Headed } from './print/result.js'
+import { type CommandContext, defineCommandGroup } from './context.js'
+import type { HasResponseHeader } from './print/result.js'
 import { rangeText } from './print/simple.js'
 import { FROM_KEY_FLAG, PREFIX_FLAG } from './requests.js'
 
@@ -24,17 +24,17 @@ const INTERACTIVE_FLAG: Flag = {
 }
 
 /** Makes a call of the Auth service, and prints `line` as its confirmation. */
-const change = async <Req, Res extends Headed>(
-  context: Context,
-  method: MethodOf<Req, Res, 'unary'>,
+const change = async <Req, Res extends HasResponseHeader>(
+  context: CommandContext,
+  method: TypedMethod<Req, Res, 'unary'>,
   fields: NoInfer<Partial<Req>>,
   line: string,
 ): Promise<void> => context.show('change', { ...(await context.call(AuthService, method, fields)), lines: [line] })
 
-const showRole = async (context: Context, name: string): Promise<void> =>
+const showRole = async (context: CommandContext, name: string): Promise<void> =>
   context.show('role', { ...(await context.call(AuthService, methods.roleGet, { role: name })), name })
 
-export const auth = group('auth', {
+export const auth = defineCommandGroup('auth', {
   disable: {
     count: [0, 0],
     summary: 'Turns authentication off',
@@ -73,7 +73,7 @@ function warnOfEmptyPassword(name: string): void {
   process.stderr.write(`Warning: the password of ${name} is empty, so anybody can log in as that user\n`)
 }
 
-async function askPassword({ flags, input }: Context, name: string): Promise<string> {
+async function askPassword({ flags, input }: CommandContext, name: string): Promise<string> {
   if (!flags.isOn(INTERACTIVE_FLAG.name)) {
     // Differs: the whole line is consumed. etcdctl leaves its rest, such as the LF of CR LF, in the input, where the
     // next command reads it as its password.
@@ -88,7 +88,7 @@ async function askPassword({ flags, input }: Context, name: string): Promise<str
   return password
 }
 
-async function newUserOf(context: Context, text: string): Promise<{ name: string; password: string }> {
+async function newUserOf(context: CommandContext, text: string): Promise<{ name: string; password: string }> {
   const given = context.flags.text('new-user-password')
   if (context.flags.isOn('no-password')) return { name: text, password: '' }
   if (given !== '') return { name: text, password: given }
@@ -100,7 +100,7 @@ async function newUserOf(context: Context, text: string): Promise<{ name: string
   return { name, password }
 }
 
-export const user = group('user', {
+export const user = defineCommandGroup('user', {
   add: {
     args: '<user>[:password]',
     count: [1, 1],
@@ -180,7 +180,7 @@ function permittedRange(flags: FlagValues, text: string, end?: string): { key: U
   return { key, rangeEnd: isPrefix ? prefixEndBytes(key) : ZERO }
 }
 
-export const role = group('role', {
+export const role = defineCommandGroup('role', {
   add: {
     ...ONE_ROLE,
     summary: 'Adds a role',

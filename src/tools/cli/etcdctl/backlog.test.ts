@@ -1,10 +1,10 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
 import { rejects } from '#support/match.js'
-import { Backlog } from './backlog.js'
+import { BoundedJobQueue } from './backlog.js'
 
 t.test('the producer waits at the limit, and goes on as soon as there is room', async (t) => {
-  const backlog = new Backlog(25)
+  const backlog = new BoundedJobQueue(25)
   const ends: (() => void)[] = []
   let added = 0
   const producing = (async () => {
@@ -20,7 +20,7 @@ t.test('the producer waits at the limit, and goes on as soon as there is room', 
 })
 
 t.test('a failed job is the last one, and wakes the producer', async (t) => {
-  const backlog = new Backlog(10)
+  const backlog = new BoundedJobQueue(10)
   const error = new Error('refused')
   let hasRun = false
   await backlog.add(10, () => turn().then(() => Promise.reject(error)))

@@ -1,7 +1,7 @@
 /**
  * Runs jobs in order, and makes their one producer wait while they hold too many bytes. No job runs after a failure.
  */
-export class Backlog {
+export class BoundedJobQueue {
   readonly #bytesMax: number
   readonly #failure = new AbortController()
   #bytes = 0

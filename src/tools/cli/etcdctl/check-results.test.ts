@@ -1,9 +1,9 @@
 import t from 'tap'
-import { Pace, Results } from './check-results.js'
+import { RequestRateLimiter, PerfCheckStats } from './check-results.js'
 
 t.test('a minute has the requests of the rate, and a stall costs all but a burst', async (t) => {
   const countWith = (stallMs: number): number => {
-    const pace = new Pace(1000, 200, 0)
+    const pace = new RequestRateLimiter(1000, 200, 0)
     let count = 0
     for (let nowMs = 0; (nowMs = Math.max(nowMs, pace.next(nowMs))) < 60_000;) if (++count === 100) nowMs += stallMs
     return count
@@ -12,7 +12,7 @@ t.test('a minute has the requests of the rate, and a stall costs all but a burst
 })
 
 function verdictOf(seconds: readonly number[], errors: readonly string[] = []): [boolean, ...string[]] {
-  const results = new Results()
+  const results = new PerfCheckStats()
   for (const one of seconds) results.add(one)
   for (const error of errors) results.addError(error)
   const { isPassed, lines } = results.verdict(10, 1)

@@ -6,7 +6,7 @@ const SLOWEST_SECONDS_MAX = 0.5
 const DEVIATION_SECONDS_MAX = 0.1
 
 /** Spaces requests evenly. After a stall, up to `burst` missed requests go out at once, as etcdctl queues that many. */
-export class Pace {
+export class RequestRateLimiter {
   readonly #intervalMs: number
   readonly #burstMs: number
   #nextMs: number
@@ -26,7 +26,7 @@ export class Pace {
 }
 
 /** Collects the latency statistics and errors of requests, without storing each sample. */
-export class Results {
+export class PerfCheckStats {
   readonly #errors = new Map<string, number>()
   #count = 0
   #slowest = 0

@@ -3,16 +3,16 @@
 import { randomFillSync } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { quote } from '../../../base/index.js'
-import { type Endpoint, type Endpoints, hasCode, shared } from '../../../client/index.js'
+import { type Endpoint, type Endpoints, hasCode, withoutListenerLimit } from '../../../client/index.js'
 import { getFromMember } from '../../../net/http-client.js'
-import { bytesOfText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { reach, timeoutOf } from '../common/connection.js'
+import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
+import { openEndpoints, commandTimeoutMs } from '../common/connection.js'
 import { type Flag, boolFlag, textFlag } from '../common/flags.js'
 import { interruptible } from '../common/interruption.js'
-import { reasonOf } from '../common/members.js'
+import { errorLineOf } from '../common/members.js'
 import { CommandFailed, Exit, exitWith } from '../common/run.js'
-import { Pace, Results } from './check-results.js'
-import { type Context, group, requestOf } from './context.js'
+import { RequestRateLimiter, PerfCheckStats } from './check-results.js'
+import { type CommandContext, defineCommandGroup, requestOf } from './context.js'
 import { rangeOf } from './requests.js'
 
 const { KVService, MaintenanceService } = pb
@@ -46,7 +46,7 @@ const flagsOf = (name: string): Flag[] => [
   boolFlag('auto-defrag', 'afterwards defragment the endpoints'),
 ]
 
-export const check = group('check', {
+export const check = defineCommandGroup('check', {
   datascale: {
     summary: 'Writes many keys, and prints the memory that the first endpoint takes for them',
     flags: flagsOf('datascale'),
@@ -66,20 +66,21 @@ export const check = group('check', {
 })
 
 /** Returns whether the check has passed. As in etcdctl, SIGINT shortens it. */
-async function perf(context: Context, run: Run, signal: AbortSignal): Promise<boolean> {
+async function perf(context: CommandContext, run: Run, signal: AbortSignal): Promise<boolean> {
   const { clients, perSecond } = run.load
   const shortened = new AbortController()
   process.once('SIGINT', () => shortened.abort())
   const [startMs, loopAtStart] = [performance.now(), performance.eventLoopUtilization()]
   const endMs = startMs + PERF_SECONDS * 1000
-  const pace = new Pace(perSecond, clients, startMs)
+  const pace = new RequestRateLimiter(perSecond, clients, startMs)
   await run.write(
     { keyBytes: 256, valueBytes: 1024, signal },
     async () => {
       const nowMs = performance.now()
       const atMs = pace.next(nowMs)
       if (Math.max(atMs, nowMs) >= endMs) return false
-      if (atMs > nowMs) await delay(atMs - nowMs, undefined, { signal: shared(signal) }).catch(() => undefined)
+      if (atMs > nowMs)
+        await delay(atMs - nowMs, undefined, { signal: withoutListenerLimit(signal) }).catch(() => undefined)
       return true
     },
     () => `${Math.floor((performance.now() - startMs) / 1000)} / ${PERF_SECONDS} s`,
@@ -87,7 +88,7 @@ async function perf(context: Context, run: Run, signal: AbortSignal): Promise<bo
   const { lines, isPassed } = run.results.verdict(perSecond, (performance.now() - startMs) / 1000)
   const isBusy = performance.eventLoopUtilization(loopAtStart).utilization > BUSY_SHARE
   const revision = await run.deleteKeys(STEP_MS).catch(async (error: unknown) => {
-    await context.say([`FAIL: Cleanup failed during key deletion: ERROR(${reasonOf(error)})`])
+    await context.say([`FAIL: Cleanup failed during key deletion: ERROR(${errorLineOf(error)})`])
     return undefined
   })
   if (!shortened.signal.aborted) signal.throwIfAborted()
@@ -99,7 +100,7 @@ async function perf(context: Context, run: Run, signal: AbortSignal): Promise<bo
 }
 
 /** Returns whether the check has passed. */
-async function datascale(context: Context, run: Run, signal: AbortSignal): Promise<boolean> {
+async function datascale(context: CommandContext, run: Run, signal: AbortSignal): Promise<boolean> {
   const { clients, keys } = run.load
   const bytesBefore = await residentBytes(context, 'before')
   if (bytesBefore === undefined) return false
@@ -123,7 +124,7 @@ async function datascale(context: Context, run: Run, signal: AbortSignal): Promi
 }
 
 /** Reads the metric of the first endpoint. Prints why if it cannot, and returns undefined. */
-async function residentBytes(context: Context, when: 'before' | 'after'): Promise<number | undefined> {
+async function residentBytes(context: CommandContext, when: 'before' | 'after'): Promise<number | undefined> {
   const {
     endpoints: [endpoint = ''],
     options: { tls },
@@ -136,7 +137,7 @@ async function residentBytes(context: Context, when: 'before' | 'after'): Promis
     const bytes = Number(new RegExp(`^${MEMORY_METRIC} (.+)`, 'm').exec(body)?.[1])
     if (bytes > 0) return bytes
   } catch (error) {
-    problem = `fetch error: ${reasonOf(error)}`
+    problem = `fetch error: ${errorLineOf(error)}`
   }
   await context.say([problem, `FAIL: Could not read ${MEMORY_METRIC} ${when} the put operations.`])
   return undefined
@@ -153,19 +154,19 @@ interface Writes {
 /** The clients of one check, each with a connection of its own. */
 class Run {
   readonly load: Load
-  readonly results = new Results()
-  readonly #context: Context
+  readonly results = new PerfCheckStats()
+  readonly #context: CommandContext
   readonly #prefix: string
   readonly #clients: Endpoints[] = []
 
-  private constructor(context: Context, load: Load) {
+  private constructor(context: CommandContext, load: Load) {
     this.load = load
     this.#context = context
     this.#prefix = context.flags.text('prefix')
   }
 
   /** Connects the clients, spread over the endpoints. Fails if the prefix has keys, since it will be deleted. */
-  static async begin(context: Context): Promise<Run> {
+  static async begin(context: CommandContext): Promise<Run> {
     const name = context.flags.text('load')
     const load = LOADS.find(({ names }) => names.some((one) => one === name))
     if (load === undefined) throw new CommandFailed(`unknown load option ${name}`, Exit.badFormat)
@@ -174,7 +175,11 @@ class Run {
     const connect = async (): Promise<void> => {
       while (run.#clients.length < load.clients) {
         const first = run.#clients.length % urls.length
-        const client = reach([...urls.slice(first), ...urls.slice(0, first)], options, timeoutOf(context.flags))
+        const client = openEndpoints(
+          [...urls.slice(first), ...urls.slice(0, first)],
+          options,
+          commandTimeoutMs(context.flags),
+        )
         run.#clients.push(client)
         await run.#refuseKeys(client)
       }
@@ -189,7 +194,7 @@ class Run {
     mayWrite: () => boolean | Promise<boolean>,
     progress: () => string,
   ): Promise<void> {
-    const [prefix, value] = [bytesOfText(this.#prefix), new Uint8Array(valueBytes)]
+    const [prefix, value] = [encodeLosslessText(this.#prefix), new Uint8Array(valueBytes)]
     const writeAt = async (endpoint: Endpoint): Promise<void> => {
       while ((await mayWrite()) && !signal.aborted) {
         const key = randomFillSync(Buffer.concat([prefix], prefix.length + keyBytes), prefix.length, RANDOM_BYTES)
@@ -201,16 +206,16 @@ class Run {
           this.results.add((performance.now() - startMs) / 1000)
         } catch (error) {
           if (hasCode(error, 'UNAVAILABLE')) throw error
-          this.results.addError(reasonOf(error))
+          this.results.addError(errorLineOf(error))
         }
       }
     }
     // A client that loses its connection continues at the next member, and stops if no member is reachable.
     const onLost = (error: unknown, url: string | undefined): void => {
       if (url === undefined) throw error
-      this.results.addError(reasonOf(error))
+      this.results.addError(errorLineOf(error))
     }
-    const onEnd = (error: unknown): void => this.results.addError(reasonOf(error))
+    const onEnd = (error: unknown): void => this.results.addError(errorLineOf(error))
     const show = (text: string): void => void (process.stderr.isTTY && process.stderr.write(`\r\x1b[K${text}`))
     const timer = setInterval(() => show(progress()), PROGRESS_MS)
     await Promise.all(this.#clients.map((client) => client.follow(writeAt, { onLost }).catch(onEnd)))
@@ -237,7 +242,11 @@ class Run {
     for (const url of context.flags.isOn('auto-defrag') ? urls : []) {
       await context.say([`Defragmenting ${quote(url)}`])
       const request = new pb.DefragmentRequest()
-      await reach([url], connection, STEP_MS).any(MaintenanceService, MaintenanceService.methods.defragment, request)
+      await openEndpoints([url], connection, STEP_MS).any(
+        MaintenanceService,
+        MaintenanceService.methods.defragment,
+        request,
+      )
       await context.say([`Defragmented ${quote(url)}`])
     }
   }

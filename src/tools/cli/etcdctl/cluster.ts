@@ -5,9 +5,9 @@ import { etcdserverpb as pb } from '../../../proto/index.js'
 import { parseListenUrl } from '../../../server/config/index.js'
 import { type FlagValues, boolFlag, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { type Context, type Definition, group, requestOf, single } from './context.js'
-import { parse64 } from './go-text.js'
-import type { Headed, Reply } from './print/result.js'
+import { type CommandContext, type CommandDefinition, defineCommandGroup, requestOf, defineCommand } from './context.js'
+import { parseGoInt64 } from './go-text.js'
+import type { HasResponseHeader, Reply } from './print/result.js'
 import { CONSISTENCY_FLAG, isSerializable } from './requests.js'
 
 const { ClusterService, MaintenanceService, DowngradeAction } = pb
@@ -17,7 +17,7 @@ const PEER_URLS_FLAG = textFlag('peer-urls', '', 'comma-separated URLs at which 
 const ONE_MEMBER = { args: '<member ID>', count: [1, 1] } as const
 
 function memberIdOf(text = ''): MemberId {
-  const id = parse64(text, 16, 'Uint')
+  const id = parseGoInt64(text, 16, 'Uint')
   if (typeof id === 'string') throw badArguments(`bad member ID arg (${id}), expecting ID in Hex`)
   return id as MemberId
 }
@@ -35,13 +35,17 @@ function peerUrlsOf(flags: FlagValues): string[] {
 
 const padded = (id = 0n): string => hexId(id).padStart(16)
 
-const memberLine = (id: bigint, what: string, { header }: Headed): string =>
+const memberLine = (id: bigint, what: string, { header }: HasResponseHeader): string =>
   `Member ${padded(id)} ${what} cluster ${padded(header?.clusterId)}`
 
-const showChange = (context: Context, id: MemberId, what: string, reply: Reply<Headed>): Promise<void> =>
-  context.show('notice', { ...reply, lines: [memberLine(id, what, reply.response)] })
+const showChange = (
+  context: CommandContext,
+  id: MemberId,
+  what: string,
+  reply: Reply<HasResponseHeader>,
+): Promise<void> => context.show('notice', { ...reply, lines: [memberLine(id, what, reply.response)] })
 
-export const member = group('member', {
+export const member = defineCommandGroup('member', {
   add: {
     args: '<name>',
     count: [1, 1],
@@ -103,7 +107,7 @@ export const member = group('member', {
   },
 })
 
-export const moveLeader = single('move-leader', {
+export const moveLeader = defineCommand('move-leader', {
   ...ONE_MEMBER,
   summary: 'Makes another member the leader',
   details: 'The current leader must be among the endpoints.',
@@ -129,7 +133,7 @@ export const moveLeader = single('move-leader', {
   },
 })
 
-const downgradeStep = (step: string, action: number, summary: string): Definition => ({
+const downgradeStep = (step: string, action: number, summary: string): CommandDefinition => ({
   summary,
   ...(action !== DowngradeAction.CANCEL && { args: '<version>', count: [1, 1] }),
   run: async (context, args) => {
@@ -141,7 +145,7 @@ const downgradeStep = (step: string, action: number, summary: string): Definitio
   },
 })
 
-export const downgrade = group('downgrade', {
+export const downgrade = defineCommandGroup('downgrade', {
   cancel: downgradeStep('cancel', DowngradeAction.CANCEL, 'Ends a downgrade, so that the version can rise again'),
   enable: downgradeStep('enable', DowngradeAction.ENABLE, 'Lowers the version of the cluster'),
   validate: downgradeStep('validate', DowngradeAction.VALIDATE, 'Checks whether the version can be lowered'),

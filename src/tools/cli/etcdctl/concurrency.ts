@@ -4,10 +4,10 @@ import { type LeaseId, errorText } from '../../../base/index.js'
 import { type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.js'
 import { stayAwake } from '../../../host/index.js'
 import { etcdserverpb as pb, messageOf, mvccpb } from '../../../proto/index.js'
-import { linkTo, timeoutOf } from '../common/connection.js'
+import { linkTo, commandTimeoutMs } from '../common/connection.js'
 import { boolFlag, intFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { type Context, single } from './context.js'
+import { type CommandContext, defineCommand } from './context.js'
 import type { Reply } from './print/result.js'
 import { programRunner } from './run-program.js'
 
@@ -20,7 +20,7 @@ type Turn = Pick<Awaited<ReturnType<EtcdClient['lock']>>, 'key' | 'signal' | 'en
 
 /** Runs `work` with a client, and a signal that SIGINT and SIGTERM abort. Revokes the client's leases afterwards. */
 async function withClient(
-  context: Context,
+  context: CommandContext,
   work: (client: EtcdClient, stop: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const { endpoints, options } = await context.servers()
@@ -28,7 +28,7 @@ async function withClient(
     clock: options.clock,
     stayAwake,
     links: endpoints.map((endpoint) => linkTo(endpoint, options)),
-    timeoutMs: timeoutOf(context.flags),
+    timeoutMs: commandTimeoutMs(context.flags),
     onCall: ({ headers }, run) => {
       Object.assign(headers, options.headers)
       return run()
@@ -47,14 +47,14 @@ async function withClient(
   await client.close({ revokeLeases: true })
 }
 
-const read = (context: Context, key: string): Promise<Reply<pb.RangeResponse>> =>
+const read = (context: CommandContext, key: string): Promise<Reply<pb.RangeResponse>> =>
   context.call(KVService, KVService.methods.range, { key: Buffer.from(key) })
 
 /**
  * Reads the key of a lock or leadership, and fails if it is gone. The read's revision becomes ETCD_LOCK_REV, and
  * without the key it could belong to the next holder.
  */
-async function readHeld(context: Context, { key, signal }: Turn): Promise<Reply<pb.RangeResponse>> {
+async function readHeld(context: CommandContext, { key, signal }: Turn): Promise<Reply<pb.RangeResponse>> {
   const reply = await read(context, key)
   if (reply.response.kvs.length === 0) throw new CommandFailed(`session expired: the key ${key} is gone`)
   if (signal.aborted) throw new CommandFailed(`session expired: ${errorText(signal.reason)}`)
@@ -62,13 +62,13 @@ async function readHeld(context: Context, { key, signal }: Turn): Promise<Reply<
 }
 
 /** Prints the key of the lock or leadership, and holds it until `stop` aborts. Fails if it is lost before that. */
-async function hold(context: Context, turn: Turn, stop: AbortSignal): Promise<void> {
+async function hold(context: CommandContext, turn: Turn, stop: AbortSignal): Promise<void> {
   await context.show('get', await readHeld(context, turn))
   if (!stop.aborted) await Promise.race([turn.ended(), new Promise((resolve) => (stop.onabort = resolve))])
   if (!stop.aborted) throw new CommandFailed(`session expired: ${errorText(turn.signal.reason)}`)
 }
 
-export const lock = single('lock', {
+export const lock = defineCommand('lock', {
   args: '<name> [program [argument...]]',
   count: [1, Infinity],
   summary: 'Holds a lock while a program runs, or until the command is stopped',
@@ -93,7 +93,7 @@ export const lock = single('lock', {
   },
 })
 
-async function observe(context: Context, client: EtcdClient, name: string, signal: AbortSignal): Promise<void> {
+async function observe(context: CommandContext, client: EtcdClient, name: string, signal: AbortSignal): Promise<void> {
   const { codec } = await read(context, `${name}/`)
   for await (const leader of client.observe(name, { signal })) {
     const { keyBytes: key, valueBytes: value, createRevision, modRevision, version, lease } = leader
@@ -105,7 +105,7 @@ async function observe(context: Context, client: EtcdClient, name: string, signa
   }
 }
 
-export const elect = single('elect', {
+export const elect = defineCommand('elect', {
   args: '<name> [value]',
   count: [1, 2],
   summary: 'Leads an election until the command is stopped, or prints its leaders',

@@ -1,24 +1,31 @@
 // Code that all etcdctl commands share: global flags, calls, output and exit codes.
 
 import { EMPTY_BYTES } from '../../../base/index.js'
-import { type Endpoints, EtcdError, type MethodOf, type ServiceName, WITHHELD, hasCode } from '../../../client/index.js'
+import {
+  type Endpoints,
+  EtcdError,
+  type TypedMethod,
+  type ServiceName,
+  CREDENTIALS_WITHHELD_MESSAGE,
+  hasCode,
+} from '../../../client/index.js'
 import { keepIgnoredSignals } from '../../../host/index.js'
 import { etcdserverpb as pb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
-import { isWithheld, reach, timeoutOf } from '../common/connection.js'
+import { withholdsCredentials, openEndpoints, commandTimeoutMs } from '../common/connection.js'
 import { type Flag, type FlagValues, TIMER_MAX_MS } from '../common/flags.js'
-import { Input } from '../common/input.js'
-import { reasonOf } from '../common/members.js'
-import { print, printing } from '../common/output.js'
+import { StdinReader } from '../common/input.js'
+import { errorLineOf } from '../common/members.js'
+import { print, withPipeHandling } from '../common/output.js'
 import type { ChosenServers } from '../common/own-server.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runGroup, runSubcommand } from '../common/run.js'
-import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversOf } from './global-flags.js'
+import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversFromFlags } from './global-flags.js'
 import { FORMATS, chunksOf, printerOf } from './print/index.js'
-import type { PrintOptions, Printed, Reply, Results } from './print/result.js'
+import type { PrintOptions, PrinterOutput, Reply, PrintableResults } from './print/result.js'
 
 /** Declares one etcdctl command: its help, arguments, flags and implementation. */
-export interface Definition {
+export interface CommandDefinition {
   readonly summary: string
   readonly details?: string
   /** Arguments as the help shows them. */
@@ -32,11 +39,11 @@ export interface Definition {
   readonly failure?: number
   /** Skips `keepIgnoredSignals`, whose 8 ms are not worth it for a command that ends at once. */
   readonly isBrief?: boolean
-  run(context: Context, args: readonly string[]): Promise<void>
+  run(context: CommandContext, args: readonly string[]): Promise<void>
 }
 
 /** Returns a request with the given fields. */
-export const requestOf = <Req>(method: MethodOf<Req, unknown>, fields: NoInfer<Partial<Req>> = {}): Req =>
+export const requestOf = <Req>(method: TypedMethod<Req, unknown>, fields: NoInfer<Partial<Req>> = {}): Req =>
   Object.assign(method.request.decode(EMPTY_BYTES, 0, 0) as Req & object, fields)
 
 export const deadlineIn = (ms: number): AbortSignal =>
@@ -46,14 +53,14 @@ export const deadlineIn = (ms: number): AbortSignal =>
  * Rethrows RESOURCE_EXHAUSTED, so that `Endpoints.follow` stops retrying. The user must learn of the server's limit,
  * and each retry would only count against it again.
  */
-export function endAtLimit(error: unknown): void {
+export function throwIfResourceExhausted(error: unknown): void {
   if (hasCode(error, 'RESOURCE_EXHAUSTED')) throw error
 }
 
-export class Context {
+export class CommandContext {
   readonly flags: FlagValues
   readonly format: string
-  readonly input = new Input()
+  readonly input = new StdinReader()
   #servers: Promise<ChosenServers> | undefined
   #endpoints: Endpoints | undefined
 
@@ -69,12 +76,12 @@ export class Context {
 
   /** Returns the endpoints and their connection settings. The first call prompts for a missing password. */
   servers(): Promise<ChosenServers> {
-    return (this.#servers ??= serversOf(this.flags, this.input))
+    return (this.#servers ??= serversFromFlags(this.flags, this.input))
   }
 
   async endpoints(): Promise<Endpoints> {
     const { endpoints, options } = await this.servers()
-    return (this.#endpoints ??= reach(endpoints, options, timeoutOf(this.flags)))
+    return (this.#endpoints ??= openEndpoints(endpoints, options, commandTimeoutMs(this.flags)))
   }
 
   /** Returns the endpoints, or with `--cluster` the client URLs of all members. */
@@ -86,15 +93,17 @@ export class Context {
     const { others } = await this.servers()
     // Skip URLs that would get credentials without TLS. If a member has no others, keep them so that it shows an error.
     const urls = response.members.flatMap(({ clientUrls }) =>
-      isWithheld(clientUrls, others) ? clientUrls : clientUrls.filter((url) => !isWithheld([url], others)),
+      withholdsCredentials(clientUrls, others)
+        ? clientUrls
+        : clientUrls.filter((url) => !withholdsCredentials([url], others)),
     )
-    return reach(urls, others, timeoutOf(this.flags))
+    return openEndpoints(urls, others, commandTimeoutMs(this.flags))
   }
 
   /** Makes one call at any member. */
   async call<Req, Res>(
     service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     fields?: NoInfer<Partial<Req>>,
   ): Promise<Reply<Res>> {
     const response = await (await this.endpoints()).any(service, method, requestOf(method, fields))
@@ -102,27 +111,27 @@ export class Context {
   }
 
   /** Prints a result in the format of `--write-out`. */
-  show<Kind extends keyof Results>(kind: Kind, result: Results[Kind]): Promise<void> {
+  show<Kind extends keyof PrintableResults>(kind: Kind, result: PrintableResults[Kind]): Promise<void> {
     return this.say(printerOf(this.format, kind)(result, this.printOptions))
   }
 
   /** Prints output that does not depend on `--write-out`. */
-  async say(printed: Printed): Promise<void> {
+  async say(printed: PrinterOutput): Promise<void> {
     for (const chunk of chunksOf(printed)) await print(chunk)
   }
 
   /** Tells whether etcdctl would have met this error while logging in, which has a separate exit code. */
   isFailedLogin(error: unknown): boolean {
     if (!IS_ETCDCTL || this.flags.text('user') === '' || !(error instanceof EtcdError)) return false
-    if (error.message.endsWith(WITHHELD)) return false
+    if (error.message.endsWith(CREDENTIALS_WITHHELD_MESSAGE)) return false
     if (error.message.startsWith('etcdserver: ')) return error.message.includes('authentication failed')
     return error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'
   }
 }
 
-function subcommandOf(name: string, definition: Definition): Subcommand {
+function subcommandOf(name: string, definition: CommandDefinition): Subcommand {
   const { args: names, count: [least, most] = [0, Infinity], flags = [], formats = [], failure } = definition
-  return printing({
+  return withPipeHandling({
     ...definition,
     usage: names === undefined ? '[flags]' : `${names} [flags]`,
     flags,
@@ -131,24 +140,24 @@ function subcommandOf(name: string, definition: Definition): Subcommand {
     run: async (values, args) => {
       if (args.length < least || args.length > most) throw badArguments(`${name} takes ${names ?? 'no arguments'}`)
       if (definition.isBrief !== true) keepIgnoredSignals(IS_ETCDCTL)
-      const context = new Context(values)
+      const context = new CommandContext(values)
       if (![...FORMATS, ...formats].includes(context.format))
         throw new CommandFailed('unsupported output format', Exit.badFormat)
       await definition.run(context, args).catch((error: unknown) => {
         if (!(error instanceof EtcdError)) throw error
-        throw new CommandFailed(reasonOf(error), context.isFailedLogin(error) ? Exit.noConnection : failure)
+        throw new CommandFailed(errorLineOf(error), context.isFailedLogin(error) ? Exit.noConnection : failure)
       })
     },
   })
 }
 
-export const single =
-  (name: string, definition: Definition): Command =>
+export const defineCommand =
+  (name: string, definition: CommandDefinition): Command =>
   (words) =>
     runSubcommand(`quorate ${name}`, subcommandOf(name, definition), words).then(exitWith)
 
-export const group =
-  (name: string, definitions: Readonly<Record<string, Definition>>): Command =>
+export const defineCommandGroup =
+  (name: string, definitions: Readonly<Record<string, CommandDefinition>>): Command =>
   (words) => {
     const commands = Object.entries(definitions).map(
       ([word, one]) => [word, subcommandOf(`${name} ${word}`, one)] as const,

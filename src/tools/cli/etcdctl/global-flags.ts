@@ -3,11 +3,16 @@
 import { quote } from '../../../base/index.js'
 import type { Logger } from '../../../env/index.js'
 import { systemResolver } from '../../../host/index.js'
-import { CLUSTER_FLAGS, type Connection, connectionOf, timeoutOf } from '../common/connection.js'
+import {
+  CLUSTER_FLAGS,
+  type CliConnectionOptions,
+  connectionFromFlags,
+  commandTimeoutMs,
+} from '../common/connection.js'
 import { csvFields } from '../common/csv.js'
 import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
 import { FORMAT_FLAG } from '../common/format.js'
-import type { Input } from '../common/input.js'
+import type { StdinReader } from '../common/input.js'
 import { type ChosenServers, chosenServers, givenServers } from '../common/own-server.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
@@ -41,18 +46,18 @@ export const GLOBAL_FLAGS: readonly Flag[] = [
  * Reads `GLOBAL_FLAGS`, and asks for a missing password.
  * @throws CommandFailed
  */
-export async function serversOf(flags: FlagValues, input?: Input): Promise<ChosenServers> {
+export async function serversFromFlags(flags: FlagValues, input?: StdinReader): Promise<ChosenServers> {
   const empty = ['cert', 'key', 'cacert'].find((name) => flags.isGiven(name) && flags.text(name) === '')
   if (IS_ETCDCTL && empty !== undefined) throw badArguments(`empty string is passed to --${empty} option`)
   const token = flags.text('auth-jwt-token')
-  const basic = await connectionOf(flags, { input, isAnonymous: token !== '' })
+  const basic = await connectionFromFlags(flags, { input, isAnonymous: token !== '' })
   const [sendBytes, receiveBytes] = [flags.count('max-request-bytes'), flags.count('max-recv-bytes')]
   if (IS_ETCDCTL && receiveBytes > 0 && sendBytes > receiveBytes) {
     const message = `gRPC message recv limit (${receiveBytes} bytes) must be greater than send limit (${sendBytes} bytes)`
     throw new CommandFailed(message, Exit.noConnection)
   }
-  const timeoutMs = timeoutOf(flags)
-  const options: Connection = {
+  const timeoutMs = commandTimeoutMs(flags)
+  const options: CliConnectionOptions = {
     ...basic,
     ...(token !== '' && { headers: { token } }),
     ...(IS_ETCDCTL && { sendBytesMax: REQUEST_BYTES }),

@@ -1,8 +1,8 @@
 // Parses and prints strings and numbers in Go's syntax, as etcdctl does. In these strings, a byte that is not valid
-// UTF-8 is represented by a lone surrogate (see `textOf`).
+// UTF-8 is represented by a lone surrogate (see `decodeLosslessText`).
 
 import { quote } from '../../../base/index.js'
-import { textOf } from '../../../proto/index.js'
+import { decodeLosslessText } from '../../../proto/index.js'
 
 const STRAY_BYTES = 0xdc00
 const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
@@ -18,13 +18,13 @@ const SIMPLE_ESCAPES: Readonly<Record<string, string>> = {
 }
 const ESCAPE = /\\(?:x([\da-fA-F]{2})|([0-3][0-7]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8})|(.))/gsu
 /** Source of a pattern for a string in double quotes. */
-export const QUOTED = String.raw`"[^"\\]*(?:\\.[^"\\]*)*"`
+export const QUOTED_STRING_PATTERN = String.raw`"[^"\\]*(?:\\.[^"\\]*)*"`
 /** Matches one word, quoted or bare. An unclosed quote is dropped, and a quote inside a bare word is part of it. */
-const WORD = new RegExp(String.raw`${QUOTED}|'[^']*'|[^'" \t\n\f\r][^ \t\n\f\r]*`, 'gs')
+const WORD = new RegExp(String.raw`${QUOTED_STRING_PATTERN}|'[^']*'|[^'" \t\n\f\r][^ \t\n\f\r]*`, 'gs')
 
 /** Go's `%q`, which shows a byte that is no part of a character as `\xff`. */
 export function quoteBytes(value: Uint8Array | string): string {
-  const parts = (typeof value === 'string' ? value : textOf(value)).split(/([\udc80-\udcff])/u)
+  const parts = (typeof value === 'string' ? value : decodeLosslessText(value)).split(/([\udc80-\udcff])/u)
   const shown = (part: string, i: number): string =>
     i % 2 === 0 ? quote(part).slice(1, -1) : `\\x${(part.charCodeAt(0) - STRAY_BYTES).toString(16)}`
   return `"${parts.map(shown).join('')}"`
@@ -53,7 +53,7 @@ function unescaped([, hex, octal, short, long, letter]: readonly (string | undef
 }
 
 /** Splits a line of `txn` or `watch -i` into words. Returns undefined if one has an invalid escape. */
-export function wordsOf(line: string): string[] | undefined {
+export function splitQuotedWords(line: string): string[] | undefined {
   const words = (line.match(WORD) ?? []).map((word) =>
     word.startsWith('"') ? unquote(word) : word.startsWith("'") ? word.slice(1, -1) : word,
   )
@@ -61,7 +61,7 @@ export function wordsOf(line: string): string[] | undefined {
 }
 
 /** Go's `ParseInt` and `ParseUint` for 64 bits. Returns the number, or Go's error. */
-export function parse64(text: string, base: 10 | 16, type: 'Int' | 'Uint'): bigint | string {
+export function parseGoInt64(text: string, base: 10 | 16, type: 'Int' | 'Uint'): bigint | string {
   const error = (reason: string): string => `strconv.Parse${type}: parsing ${quote(text)}: ${reason}`
   const [, sign = '', digits] = (base === 10 ? /^([+-]?)(\d+)$/ : /^([+-]?)([\da-f]+)$/i).exec(text) ?? []
   if (digits === undefined || (sign !== '' && type === 'Uint')) return error('invalid syntax')
@@ -72,5 +72,5 @@ export function parse64(text: string, base: 10 | 16, type: 'Int' | 'Uint'): bigi
 }
 
 /** Clamps a revision or TTL to the safe integers. A value beyond them can only mean "more than any real one". */
-export const counterOf = (value: bigint | number): number =>
+export const clampToSafeInteger = (value: bigint | number): number =>
   Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(value), Number.MAX_SAFE_INTEGER))

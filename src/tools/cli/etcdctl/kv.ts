@@ -1,15 +1,15 @@
 // `get`, `put`, `del`, `txn` and `compaction`.
 
-import { decodeKeyValue, etcdserverpb as pb, textOf } from '../../../proto/index.js'
-import { CLUSTER_FLAGS, timeoutOf } from '../common/connection.js'
+import { decodeKeyValue, etcdserverpb as pb, decodeLosslessText } from '../../../proto/index.js'
+import { CLUSTER_FLAGS, commandTimeoutMs } from '../common/connection.js'
 import { type Flag, boolFlag } from '../common/flags.js'
 import { SECRETS_FLAG } from '../common/format.js'
 import { print } from '../common/output.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, deadlineIn, endAtLimit, single } from './context.js'
+import { type CommandContext, deadlineIn, throwIfResourceExhausted, defineCommand } from './context.js'
 import { WRITE_OUT_FLAG } from './global-flags.js'
-import { counterOf, parse64 } from './go-text.js'
+import { clampToSafeInteger, parseGoInt64 } from './go-text.js'
 import { printerOf } from './print/index.js'
 import * as requests from './requests.js'
 import { parseComparison, parseRequest } from './txn-input.js'
@@ -21,7 +21,7 @@ const { methods } = KVService
 const LISTED: readonly Flag[] = [...CLUSTER_FLAGS, { ...WRITE_OUT_FLAG, help: formatHelp() }]
 
 /** Flags and the format for Kubernetes' objects. */
-export const FOR_OBJECTS = {
+export const KUBERNETES_OUTPUT_OPTIONS = {
   formats: ['yaml'],
   flags: [...CLUSTER_FLAGS, { ...WRITE_OUT_FLAG, help: formatHelp(', yaml') }, SECRETS_FLAG],
 }
@@ -30,13 +30,13 @@ function formatHelp(more = ''): string {
   return `set the output format (fields, json, protobuf, simple${more})`
 }
 
-export const get = single('get', {
+export const get = defineCommand('get', {
   args: '<key> [range_end]',
   isBrief: true,
   summary: 'Gets a key or a range of keys',
   details: 'With -w yaml, it prints Kubernetes objects as kubectl does.',
-  formats: FOR_OBJECTS.formats,
-  flags: [...requests.GET_FLAGS, ...FOR_OBJECTS.flags],
+  formats: KUBERNETES_OUTPUT_OPTIONS.formats,
+  flags: [...requests.GET_FLAGS, ...KUBERNETES_OUTPUT_OPTIONS.flags],
   run: async (context, args) => {
     const { flags, format } = context
     const request = requests.getRequest(flags, args)
@@ -55,8 +55,8 @@ export const get = single('get', {
 })
 
 /** Joins the parts of a RangeStream. Only the last one has the header and the count. */
-async function streamed(context: Context, request: pb.RangeRequest): Promise<pb.RangeResponse> {
-  const signal = deadlineIn(timeoutOf(context.flags))
+async function streamed(context: CommandContext, request: pb.RangeRequest): Promise<pb.RangeResponse> {
+  const signal = deadlineIn(commandTimeoutMs(context.flags))
   return (await context.endpoints()).follow(
     async (endpoint) => {
       const parts: pb.RangeResponse[] = []
@@ -64,23 +64,27 @@ async function streamed(context: Context, request: pb.RangeRequest): Promise<pb.
         if (rangeResponse !== undefined) parts.push(rangeResponse)
       return Object.assign(parts.at(-1) ?? new pb.RangeResponse(), { kvs: parts.flatMap(({ kvs }) => kvs) })
     },
-    { signal, onLost: endAtLimit },
+    { signal, onLost: throwIfResourceExhausted },
   )
 }
 
-async function printObjects({ flags }: Context, request: pb.RangeRequest, { kvs }: pb.RangeResponse): Promise<void> {
-  const [{ yamlHead, yamlText }, { keyText }] = await Promise.all([
+async function printObjects(
+  { flags }: CommandContext,
+  request: pb.RangeRequest,
+  { kvs }: pb.RangeResponse,
+): Promise<void> {
+  const [{ yamlHead, yamlText }, { printableKey }] = await Promise.all([
     import('../keys/values.js'),
     import('../keys/text.js'),
   ])
   const isAlone = request.rangeEnd.length === 0 && !request.keysOnly
   for (const kv of kvs.map(decodeKeyValue)) {
-    const head = isAlone ? '' : yamlHead(flags.isOn('print-value-only') ? [] : [keyText(kv.key)])
+    const head = isAlone ? '' : yamlHead(flags.isOn('print-value-only') ? [] : [printableKey(kv.key)])
     await print(head + (request.keysOnly ? '' : await yamlText(kv, flags.isOn('show-secrets'))))
   }
 }
 
-export const put = single('put', {
+export const put = defineCommand('put', {
   args: '<key> [value]',
   isBrief: true,
   summary: 'Puts a key into the store',
@@ -100,7 +104,7 @@ export const put = single('put', {
   },
 })
 
-export const del = single('del', {
+export const del = defineCommand('del', {
   args: '<key> [range_end]',
   isBrief: true,
   summary: 'Deletes a key or a range of keys',
@@ -113,7 +117,7 @@ export const del = single('del', {
   },
 })
 
-export const txn = single('txn', {
+export const txn = defineCommand('txn', {
   count: [0, 0],
   isBrief: true,
   summary: 'Runs a transaction from standard input',
@@ -131,7 +135,7 @@ export const txn = single('txn', {
         const bytes = await context.input.line()
         if (bytes === undefined)
           throw new CommandFailed('EOF: each of the three parts ends with an empty line', Exit.badInput)
-        const line = textOf(bytes).trim()
+        const line = decodeLosslessText(bytes).trim()
         if (line === '') return items
         items.push(await parse(line))
       }
@@ -148,16 +152,16 @@ export const txn = single('txn', {
   },
 })
 
-export const compaction = single('compaction', {
+export const compaction = defineCommand('compaction', {
   args: '<revision>',
   count: [1, 1],
   summary: 'Discards the history before a revision',
   flags: [boolFlag('physical', 'wait until the old revisions are removed from the store')],
   run: async (context, [text = '']) => {
-    const revision = parse64(text, 10, 'Int')
+    const revision = parseGoInt64(text, 10, 'Int')
     if (typeof revision === 'string') throw new CommandFailed(revision)
     const physical = context.flags.isOn('physical')
-    await context.call(KVService, methods.compact, { revision: counterOf(revision), physical })
+    await context.call(KVService, methods.compact, { revision: clampToSafeInteger(revision), physical })
     await context.say([`compacted revision ${revision}`])
   },
 })

@@ -3,12 +3,12 @@
 import type { LeaseId } from '../../../base/index.js'
 import { type Endpoints, EtcdError } from '../../../client/index.js'
 import { etcdserverpb as pb, messageOf } from '../../../proto/index.js'
-import { timeoutOf } from '../common/connection.js'
+import { commandTimeoutMs } from '../common/connection.js'
 import { TIMER_MAX_MS, boolFlag } from '../common/flags.js'
-import { reasonOf } from '../common/members.js'
+import { errorLineOf } from '../common/members.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, deadlineIn, group } from './context.js'
-import { counterOf, parse64 } from './go-text.js'
+import { type CommandContext, deadlineIn, defineCommandGroup } from './context.js'
+import { clampToSafeInteger, parseGoInt64 } from './go-text.js'
 import { leaseText } from './print/result.js'
 import { leaseIdOf } from './requests.js'
 
@@ -20,9 +20,9 @@ const ONE_LEASE = { args: '<lease ID>', count: [1, 1] } as const
 const ATTEMPT_MS_MIN = 1000
 
 /** Returns an error handler with etcdctl's wording for a failed grant or revoke. */
-const failedTo = (what: string, context: Context) => (error: unknown) => {
+const failedTo = (what: string, context: CommandContext) => (error: unknown) => {
   if (!(error instanceof EtcdError) || context.isFailedLogin(error)) throw error
-  throw new CommandFailed(`failed to ${what} lease (${reasonOf(error)})`)
+  throw new CommandFailed(`failed to ${what} lease (${errorLineOf(error)})`)
 }
 
 /** Renews at any member within `timeoutMs`. A member that hangs may use up only a part of that time. */
@@ -46,10 +46,10 @@ async function renew(endpoints: Endpoints, id: LeaseId, timeoutMs: number): Prom
 }
 
 /** Renews after each third of the TTL, until the lease is gone or no member was reached within the TTL. */
-async function keepAlive(context: Context, id: LeaseId): Promise<void> {
+async function keepAlive(context: CommandContext, id: LeaseId): Promise<void> {
   const endpoints = await context.endpoints()
   try {
-    for (let timeoutMs = timeoutOf(context.flags); ;) {
+    for (let timeoutMs = commandTimeoutMs(context.flags); ;) {
       const response = await renew(endpoints, id, timeoutMs)
       if (response.ttl <= 0) break
       await context.show('keepAlive', { response, codec: methods.leaseKeepAlive.response })
@@ -59,20 +59,20 @@ async function keepAlive(context: Context, id: LeaseId): Promise<void> {
     }
   } catch (error) {
     if (!(error instanceof EtcdError) || context.isFailedLogin(error)) throw error
-    process.stderr.write(`Warning: the lease was not renewed: ${reasonOf(error)}\n`)
+    process.stderr.write(`Warning: the lease was not renewed: ${errorLineOf(error)}\n`)
   }
   if (context.format === 'simple') await context.say([`lease ${leaseText(id)} expired or revoked.`])
 }
 
-export const lease = group('lease', {
+export const lease = defineCommandGroup('lease', {
   grant: {
     args: '<seconds>',
     count: [1, 1],
     summary: 'Creates a lease',
     run: async (context, [text = '']) => {
-      const ttl = parse64(text, 10, 'Int')
+      const ttl = parseGoInt64(text, 10, 'Int')
       if (typeof ttl === 'string') throw badArguments(`bad TTL (${ttl})`)
-      const granted = context.call(LeaseService, methods.leaseGrant, { ttl: counterOf(ttl) })
+      const granted = context.call(LeaseService, methods.leaseGrant, { ttl: clampToSafeInteger(ttl) })
       await context.show('grant', await granted.catch(failedTo('grant', context)))
     },
   },
@@ -84,7 +84,7 @@ export const lease = group('lease', {
     run: async (context, [text = '']) => {
       const id = leaseIdOf(text)
       if (!context.flags.isOn('once')) return keepAlive(context, id)
-      const response = await renew(await context.endpoints(), id, timeoutOf(context.flags))
+      const response = await renew(await context.endpoints(), id, commandTimeoutMs(context.flags))
       if (response.ttl <= 0) throw new EtcdError('NOT_FOUND', 'etcdserver: requested lease not found')
       await context.show('keepAlive', { response, codec: methods.leaseKeepAlive.response })
     },

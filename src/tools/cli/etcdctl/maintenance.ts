@@ -1,14 +1,14 @@
 // `endpoint`, `defrag` and `alarm`.
 
 import { formatDuration } from '../../../base/index.js'
-import { type Endpoint, type MethodOf, hasCode } from '../../../client/index.js'
+import { type Endpoint, type TypedMethod, hasCode } from '../../../client/index.js'
 import { etcdserverpb as pb, messageOf } from '../../../proto/index.js'
 import { boolFlag, intFlag } from '../common/flags.js'
-import { reasonOf } from '../common/members.js'
+import { errorLineOf } from '../common/members.js'
 import { CommandFailed } from '../common/run.js'
-import { type Context, group, requestOf, single } from './context.js'
-import { counterOf } from './go-text.js'
-import { type AtEndpoint, type Health, nameIn } from './print/result.js'
+import { type CommandContext, defineCommandGroup, requestOf, defineCommand } from './context.js'
+import { clampToSafeInteger } from './go-text.js'
+import { type EndpointResponse, type EndpointHealthRow, enumValueName } from './print/result.js'
 
 const { KVService, MaintenanceService, AlarmAction, AlarmType } = pb
 const { methods } = MaintenanceService
@@ -26,35 +26,35 @@ function stopwatch(): () => string {
 /** If any endpoint failed, throws the last error. As with etcdctl, scripts look for it in the last line of output. */
 function failIfAny(outcomes: readonly ({ kind: 'ok' } | { kind: 'failed'; error: unknown })[]): void {
   const last = outcomes.filter((outcome) => outcome.kind === 'failed').at(-1)
-  if (last !== undefined) throw new CommandFailed(reasonOf(last.error))
+  if (last !== undefined) throw new CommandFailed(errorLineOf(last.error))
 }
 
 /** Calls every endpoint and prints the responses. Fails afterwards if any call has failed. */
 async function askEach<Req, Res>(
-  context: Context,
+  context: CommandContext,
   what: string,
-  [method, fields]: readonly [MethodOf<Req, Res, 'unary'>, NoInfer<Partial<Req>>],
-  show: (items: AtEndpoint<Res>[]) => Promise<void>,
+  [method, fields]: readonly [TypedMethod<Req, Res, 'unary'>, NoInfer<Partial<Req>>],
+  show: (items: EndpointResponse<Res>[]) => Promise<void>,
 ): Promise<void> {
   const request = requestOf(method, fields)
   const outcomes = await (await context.targets()).each((one) => one.unary(MaintenanceService, method, request))
-  const items: AtEndpoint<Res>[] = []
+  const items: EndpointResponse<Res>[] = []
   for (const outcome of outcomes) {
     if (outcome.kind === 'ok') items.push({ endpoint: outcome.url, response: outcome.value })
     else if (context.isFailedLogin(outcome.error)) throw outcome.error
-    else warn(`Failed to get the ${what} of endpoint ${outcome.url} (${reasonOf(outcome.error)})`)
+    else warn(`Failed to get the ${what} of endpoint ${outcome.url} (${errorLineOf(outcome.error)})`)
   }
   await show(items)
   failIfAny(outcomes)
 }
 
 /** A member is healthy if it serves a linearizable read, or refuses it for lack of permission, and has no alarm. */
-async function healthOf(endpoint: Endpoint): Promise<Health> {
+async function healthOf(endpoint: Endpoint): Promise<EndpointHealthRow> {
   const time = stopwatch()
   const read = messageOf(pb.RangeRequest, { key: Buffer.from('health') })
   const readError = await endpoint.unary(KVService, KVService.methods.range, read).then(
     () => '',
-    (error: unknown) => (hasCode(error, 'PERMISSION_DENIED') ? '' : reasonOf(error)),
+    (error: unknown) => (hasCode(error, 'PERMISSION_DENIED') ? '' : errorLineOf(error)),
   )
   const health = { endpoint: endpoint.url, took: time(), error: readError }
   if (readError !== '') return health
@@ -62,18 +62,18 @@ async function healthOf(endpoint: Endpoint): Promise<Health> {
     ({ alarms }) =>
       alarms.length === 0
         ? ''
-        : `Active Alarm(s): ${alarms.map(({ alarm }) => `${nameIn(AlarmType, alarm)} `).join('')}`,
+        : `Active Alarm(s): ${alarms.map(({ alarm }) => `${enumValueName(AlarmType, alarm)} `).join('')}`,
     () => 'Unable to fetch the alarm list',
   )
   return { ...health, error }
 }
 
-export const endpoint = group('endpoint', {
+export const endpoint = defineCommandGroup('endpoint', {
   hashkv: {
     summary: 'Prints the hash of the keys and their history at each endpoint',
     flags: [CLUSTER_FLAG, intFlag('rev', '0', 'last revision to hash; 0 means the newest')],
     run: (context) => {
-      const revision = counterOf(context.flags.count('rev'))
+      const revision = clampToSafeInteger(context.flags.count('rev'))
       return askEach(context, 'hash', [methods.hashKv, { revision }], (items) => context.show('hashes', items))
     },
   },
@@ -100,14 +100,14 @@ export const endpoint = group('endpoint', {
   },
 })
 
-export const defrag = single('defrag', {
+export const defrag = defineCommand('defrag', {
   summary: 'Returns unused space to the file system, at one endpoint after the other',
   flags: [CLUSTER_FLAG],
   run: async (context) => {
     const defragment = async (one: Endpoint): Promise<void> => {
       const time = stopwatch()
       await one.unary(MaintenanceService, methods.defragment, new pb.DefragmentRequest()).catch((error: unknown) => {
-        warn(`Failed to defragment etcd member[${one.url}]. took ${time()}. (${reasonOf(error)})`)
+        warn(`Failed to defragment etcd member[${one.url}]. took ${time()}. (${errorLineOf(error)})`)
         throw error
       })
       await context.say([`Finished defragmenting etcd member[${one.url}]. took ${time()}`])
@@ -119,7 +119,7 @@ export const defrag = single('defrag', {
   },
 })
 
-export const alarm = group('alarm', {
+export const alarm = defineCommandGroup('alarm', {
   disarm: {
     count: [0, 0],
     summary: 'Clears all alarms, and prints them',

@@ -8,25 +8,32 @@ import { concatBytes } from '../../../base/index.js'
 import {
   type Endpoint,
   EtcdError,
-  type MethodOf,
-  NO_POSITION,
-  RESTORED,
-  checkHistory,
+  type TypedMethod,
+  NO_HISTORY_POSITION,
+  CLUSTER_RESTORED_MESSAGE,
+  checkNotRestored,
   hasCode,
-  positionOf,
+  historyPositionOf,
 } from '../../../client/index.js'
-import { bytesOfText, etcdserverpb as pb, keyBytesOf, messageOf, modRevisionOf, valueOf } from '../../../proto/index.js'
+import {
+  encodeLosslessText,
+  etcdserverpb as pb,
+  keyBytesOf,
+  messageOf,
+  modRevisionOf,
+  valueOf,
+} from '../../../proto/index.js'
 import { type FlagValues, boolFlag, intFlag, parseFlags, textFlag, uintFlag } from '../common/flags.js'
-import { reasonOf } from '../common/members.js'
+import { errorLineOf } from '../common/members.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { endEarlyAsProcessOne } from '../signals.js'
+import { exitOnSignalAsPid1 } from '../signals.js'
 import { RangePages } from '../keys/pages.js'
-import { Backlog } from './backlog.js'
-import { Context, endAtLimit, requestOf, single } from './context.js'
+import { BoundedJobQueue } from './backlog.js'
+import { CommandContext, throwIfResourceExhausted, requestOf, defineCommand } from './context.js'
 import { GLOBAL_FLAGS } from './global-flags.js'
-import { counterOf } from './go-text.js'
-import { eventsOf, typeText } from './print/result.js'
+import { clampToSafeInteger } from './go-text.js'
+import { eventsOf, eventTypeText } from './print/result.js'
 import { rangeOf } from './requests.js'
 
 const { KVService, WatchService } = pb
@@ -45,7 +52,7 @@ const SHARED_FLAGS = [
 ]
 const TLS_FLAGS = ['cacert', 'cert', 'key', 'insecure-transport']
 
-export const makeMirror = single('make-mirror', {
+export const makeMirror = defineCommand('make-mirror', {
   args: '<destination>',
   count: [1, 1],
   summary: 'Copies keys to another cluster, and then their changes',
@@ -64,7 +71,7 @@ export const makeMirror = single('make-mirror', {
     textFlag('dest-password', '', '--password for the destination'),
   ],
   run: async (context, [url = '']) => {
-    endEarlyAsProcessOne()
+    exitOnSignalAsPid1()
     const prefixes = prefixesOf(context.flags)
     const destination = new Cluster('destination', await destinationOf(context, url), (text) =>
       text.replace(new RegExp(`--(?=(?:${TLS_FLAGS.join('|')})\\b)`, 'g'), '--dest-'),
@@ -87,7 +94,7 @@ export const makeMirror = single('make-mirror', {
 
 /** Returns the first revision to copy; undefined if the existing keys come first. */
 const startOf = (flags: FlagValues): number | undefined =>
-  flags.count('rev') > 1 ? counterOf(flags.count('rev')) : undefined
+  flags.count('rev') > 1 ? clampToSafeInteger(flags.count('rev')) : undefined
 
 interface Prefixes {
   readonly from: string
@@ -100,7 +107,7 @@ function adviceAfter({ message }: Error, nextRevision: number | undefined, { fro
     return `It cannot resume from revision ${nextRevision}. Without --rev it copies all keys again, but no missed deletion`
   const keepsPrefix = IS_ETCDCTL && from !== '' && from === to
   const flags = `--rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
-  if (!message.includes(RESTORED)) return `Resume with ${flags}`
+  if (!message.includes(CLUSTER_RESTORED_MESSAGE)) return `Resume with ${flags}`
   return `Delete the copied keys, and start it without --rev. Only if the source has lost no change, resume with ${flags}`
 }
 
@@ -115,8 +122,8 @@ function prefixesOf(flags: FlagValues): Prefixes {
   return { from, to }
 }
 
-/** Returns a `Context` for the destination cluster, by translating the `--dest-*` flags to global flags. */
-async function destinationOf({ flags, input }: Context, url: string): Promise<Context> {
+/** Returns a `CommandContext` for the destination cluster, by translating the `--dest-*` flags to global flags. */
+async function destinationOf({ flags, input }: CommandContext, url: string): Promise<CommandContext> {
   if (/^[\s,]*$/.test(url)) throw badArguments('the destination is empty')
   const [user, password] = [flags.text('dest-user'), flags.text('dest-password')]
   const isAsked = user !== '' && password === '' && !user.includes(':')
@@ -130,19 +137,19 @@ async function destinationOf({ flags, input }: Context, url: string): Promise<Co
   const words = values.flatMap(([name, value]) => (value === '' ? [] : `--${name}=${value}`))
   const parsed = parseFlags(GLOBAL_FLAGS, words)
   if (parsed.kind !== 'ok') throw badArguments('invalid flags for the destination')
-  return new Context(parsed.flags)
+  return new CommandContext(parsed.flags)
 }
 
 /** The source or the destination. Once it has been reached, calls wait indefinitely for a lost connection to return. */
 class Cluster {
   readonly #side: 'source' | 'destination'
-  readonly #context: Context
+  readonly #context: CommandContext
   /** Rewrites an error, so that it names the flags of this cluster. */
   readonly #reword: (text: string) => string
   #isPatient: boolean
   #isLost = false
 
-  constructor(side: 'source' | 'destination', context: Context, reword = (text: string) => text) {
+  constructor(side: 'source' | 'destination', context: CommandContext, reword = (text: string) => text) {
     this.#side = side
     this.#context = context
     this.#reword = reword
@@ -161,7 +168,7 @@ class Cluster {
     }
   }
 
-  call<Req, Res>(method: MethodOf<Req, Res, 'unary'>, fields: NoInfer<Partial<Req>>): Promise<Res> {
+  call<Req, Res>(method: TypedMethod<Req, Res, 'unary'>, fields: NoInfer<Partial<Req>>): Promise<Res> {
     return this.#call(method, requestOf(method, fields)).catch(this.#fail)
   }
 
@@ -174,7 +181,7 @@ class Cluster {
     })
   }
 
-  async #call<Req, Res>(method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
+  async #call<Req, Res>(method: TypedMethod<Req, Res, 'unary'>, request: Req): Promise<Res> {
     // Wait for a connection first: the call below would give up after the dial timeout.
     await this.#follow(() => Promise.resolve())
     return (await this.#context.endpoints()).any(KVService, method, request, { timeoutMs: Infinity })
@@ -187,9 +194,9 @@ class Cluster {
       return task(endpoint)
     }
     const onLost = (error: unknown): void => {
-      endAtLimit(error)
+      throwIfResourceExhausted(error)
       if (!this.#isLost)
-        process.stderr.write(`Warning: ${this.#reword(reasonOf(error))}; reconnecting to the ${this.#side}\n`)
+        process.stderr.write(`Warning: ${this.#reword(errorLineOf(error))}; reconnecting to the ${this.#side}\n`)
       this.#isLost = true
     }
     await (await this.#context.endpoints()).follow(reached, { signal, isPatient: this.#isPatient, onLost })
@@ -202,7 +209,7 @@ class Cluster {
 
   /** Returns etcdctl's error text, and a second line that says which cluster failed. */
   #textOf(error: unknown): string {
-    return `${this.#reword(reasonOf(error))}\nThe mirror failed at the ${this.#side}`
+    return `${this.#reword(errorLineOf(error))}\nThe mirror failed at the ${this.#side}`
   }
 }
 
@@ -218,14 +225,14 @@ class Mirror {
   readonly #newPrefix: Uint8Array
   readonly #operationsMax: number
   /** The source's id, and the highest revision that it has shown. */
-  #position = NO_POSITION
+  #position = NO_HISTORY_POSITION
 
   constructor(source: Cluster, destination: Cluster, { from, to }: Prefixes, operationsMax: number) {
     this.#source = source
     this.#destination = destination
     this.#range = rangeOf('make-mirror', [from], true)
-    this.#oldPrefixBytes = bytesOfText(from).length
-    this.#newPrefix = bytesOfText(to)
+    this.#oldPrefixBytes = encodeLosslessText(from).length
+    this.#newPrefix = encodeLosslessText(to)
     this.#operationsMax = operationsMax || Infinity
   }
 
@@ -238,7 +245,7 @@ class Mirror {
     )
     while (!pages.isDone) {
       const page = await pages.next(false)
-      if (this.#position === NO_POSITION) this.#position = positionOf(page)
+      if (this.#position === NO_HISTORY_POSITION) this.#position = historyPositionOf(page)
       for (const kv of page.kvs) {
         await this.#destination.call(KVService.methods.put, { key: this.#keyOf(kv), value: valueOf(kv) })
         this.copied++
@@ -253,7 +260,7 @@ class Mirror {
     // Fragments bound the size of a response.
     const fields = { ...this.#range, startRevision, progressNotify: true, fragment: true }
     const create = messageOf(pb.WatchCreateRequest, fields)
-    const backlog = new Backlog(BACKLOG_BYTES)
+    const backlog = new BoundedJobQueue(BACKLOG_BYTES)
     this.nextRevision = startRevision
     await this.#source
       .follow((endpoint) => this.#watch(endpoint, create, backlog), backlog.failed)
@@ -263,7 +270,7 @@ class Mirror {
   /**
    * Queues the changes from one member. Advances `create.startRevision`, so that the next watch resumes without a gap.
    */
-  async #watch(endpoint: Endpoint, create: pb.WatchCreateRequest, backlog: Backlog): Promise<never> {
+  async #watch(endpoint: Endpoint, create: pb.WatchCreateRequest, backlog: BoundedJobQueue): Promise<never> {
     const request = messageOf(pb.WatchRequest, { createRequest: create })
     const call = { needsLeader: true, signal: backlog.failed }
     /** Changes of one revision, which may go on in the next fragment. */
@@ -278,7 +285,7 @@ class Mirror {
     for await (const response of endpoint.stream(WatchService, WatchService.methods.watch, request, call)) {
       const { header, created, canceled, cancelReason, compactRevision, fragment, events } = response
       if (compactRevision > 0) throw new CommandFailed(COMPACTED)
-      if (canceled) throw new CommandFailed(`watch was canceled (${reasonOf(cancelReason)})`)
+      if (canceled) throw new CommandFailed(`watch was canceled (${errorLineOf(cancelReason)})`)
       if (created) await this.#checkSource(endpoint, backlog.failed)
       else if (header!.revision > this.#position.revision)
         this.#position = { ...this.#position, revision: header!.revision }
@@ -303,8 +310,8 @@ class Mirror {
     const request = requestOf(range, { key: this.#range.key, countOnly: true })
     // No timeout, since the response may queue behind megabytes of events. Keepalive pings detect a dead connection.
     const call = { needsLeader: true, signal, timeoutMs: Infinity }
-    const current = positionOf(await endpoint.unary(KVService, range, request, call))
-    checkHistory(this.#position, current)
+    const current = historyPositionOf(await endpoint.unary(KVService, range, request, call))
+    checkNotRestored(this.#position, current)
     this.#position = current
   }
 
@@ -320,7 +327,7 @@ class Mirror {
 
   #operationOf(event: Event): pb.RequestOp {
     const key = this.#keyOf(event.kv!)
-    return typeText(event) === 'PUT'
+    return eventTypeText(event) === 'PUT'
       ? messageOf(pb.RequestOp, { requestPut: messageOf(pb.PutRequest, { key, value: valueOf(event.kv!) }) })
       : messageOf(pb.RequestOp, { requestDeleteRange: messageOf(pb.DeleteRangeRequest, { key }) })
   }

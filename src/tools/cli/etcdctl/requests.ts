@@ -1,11 +1,11 @@
 // Flags and arguments of `get`, `put` and `del` as requests, for these commands and for the lines of `txn`.
 
 import { EMPTY_BYTES, type LeaseId, prefixEndBytes, quote } from '../../../base/index.js'
-import { bytesOfText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
+import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
 import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { counterOf, parse64 } from './go-text.js'
+import { clampToSafeInteger, parseGoInt64 } from './go-text.js'
 
 const ZERO = Uint8Array.of(0)
 export const PUT_USAGE = 'put command needs 1 argument and input from stdin or 2 arguments'
@@ -53,7 +53,7 @@ export function rangeOf(
   isPrefix: boolean,
   isFromKey = false,
 ): { key: Uint8Array; rangeEnd: Uint8Array } {
-  const [key, end] = args.map(bytesOfText)
+  const [key, end] = args.map(encodeLosslessText)
   if (key === undefined || args.length > 2)
     throw badArguments(`${name} command needs one argument as key and an optional argument as range_end`)
   if (isPrefix && isFromKey)
@@ -85,9 +85,9 @@ export function isSerializable(flags: FlagValues): boolean {
 
 /** @throws CommandFailed */
 export function leaseIdOf(text: string): LeaseId {
-  const id = parse64(text, 16, 'Int')
+  const id = parseGoInt64(text, 16, 'Int')
   // Accept unsigned IDs too: quorate's other commands and the audit log print negative lease IDs that way.
-  const unsigned = IS_ETCDCTL ? id : parse64(text, 16, 'Uint')
+  const unsigned = IS_ETCDCTL ? id : parseGoInt64(text, 16, 'Uint')
   if (typeof unsigned === 'bigint') return BigInt.asIntN(64, unsigned) as LeaseId
   if (typeof id === 'string') throw badArguments(`bad lease ID ${quote(text)}, expecting ID in Hex`)
   return id as LeaseId
@@ -98,7 +98,7 @@ export function getRequest(flags: FlagValues, args: readonly string[]): pb.Range
   const [keysOnly, countOnly] = [flags.isOn('keys-only'), flags.isOn('count-only')]
   if (keysOnly && countOnly)
     throw badArguments('`--keys-only` and `--count-only` cannot be set at the same time, choose one')
-  const revisionOf = (name: string): number => Math.max(0, counterOf(flags.count(name)))
+  const revisionOf = (name: string): number => Math.max(0, clampToSafeInteger(flags.count(name)))
   const boundsOf = (kind: string): [number, number] => {
     const [least, most] = [revisionOf(`min-${kind}-rev`), revisionOf(`max-${kind}-rev`)]
     if (most > 0 && least > most)
@@ -116,7 +116,7 @@ export function getRequest(flags: FlagValues, args: readonly string[]): pb.Range
   return messageOf(pb.RangeRequest, {
     ...range,
     revision: revisionOf('rev'),
-    limit: counterOf(flags.count('limit')),
+    limit: clampToSafeInteger(flags.count('limit')),
     // Results are sorted by ascending key anyway. Without an explicit order, the server can stop reading at the limit.
     sortOrder: sortTarget === KEY && sortOrder === ASCEND ? NONE : sortOrder,
     sortTarget,
@@ -135,7 +135,7 @@ export const lacksValue = (flags: FlagValues, args: readonly string[]): boolean 
   args.length < 2 && !flags.isOn('ignore-value')
 
 export function putRequest(flags: FlagValues, args: readonly string[]): pb.PutRequest {
-  const [key, value = EMPTY_BYTES, extra] = withoutExtra(args).map(bytesOfText)
+  const [key, value = EMPTY_BYTES, extra] = withoutExtra(args).map(encodeLosslessText)
   const ignoreValue = flags.isOn('ignore-value')
   if (key === undefined || extra !== undefined) throw badArguments(PUT_USAGE)
   if (ignoreValue && args.length > 1) throw badArguments("put command needs only 1 argument when 'ignore-value' is set")

@@ -1,8 +1,8 @@
 // The program under the names `etcdctl` and `etcdutl`: it has their commands, and never starts a server.
 
 import type { Command } from '../command.js'
-import { answerOfGroup, isQuestion, splitQuestion } from '../common/candidates.js'
-import { asTyped } from '../common/program.js'
+import { completeSubcommands, isCompletionRequest, splitCompletionRequest } from '../common/candidates.js'
+import { withProgramName } from '../common/program.js'
 import { commandNamed, expandHelp, splitCommand } from '../common/split-command.js'
 import type * as Etcdutl from '../etcdutl.js'
 import type * as Commands from './commands.js'
@@ -22,7 +22,7 @@ const completion: Row = [
  * etcdctl's commands, which also work as `quorate get` and so on. Rarely used ones are imported separately, to keep
  * commands.js small and fast to load.
  */
-export const ETCDCTL: Table = {
+export const ETCDCTL_COMMAND_TABLE: Table = {
   alarm: ['List and clear alarms', load('alarm')],
   auth: ['Turn authentication on and off', load('auth')],
   check: ['Measure throughput, latency and memory', async () => (await import('./check.js')).check],
@@ -56,13 +56,13 @@ const version: Row = ['Print the version of etcd that it matches', load('version
 const ofEtcdutl = (name: keyof typeof Etcdutl) => async (): Promise<Command> => (await import('../etcdutl.js'))[name]
 
 const TOOLS = {
-  etcdctl: { ...ETCDCTL, version },
+  etcdctl: { ...ETCDCTL_COMMAND_TABLE, version },
   etcdutl: {
     completion,
     defrag: ["Return a stopped member's unused space to the file system", ofEtcdutl('defrag')],
     hashkv: ['Print the hash of the keys in a snapshot or a stopped member', ofEtcdutl('hashkv')],
     migrate: ["Not available: it rewrites etcd's own files", ofEtcdutl('migrate')],
-    snapshot: ETCDCTL['snapshot']!,
+    snapshot: ETCDCTL_COMMAND_TABLE['snapshot']!,
     version,
   },
 } satisfies Record<string, Table>
@@ -70,7 +70,7 @@ const TOOLS = {
 /** Runs the program as etcdctl or etcdutl. `args` are the words after the program's name. */
 export async function runTool(tool: keyof typeof TOOLS, args: readonly string[]): Promise<number | undefined> {
   const table: Table = TOOLS[tool]
-  if (isQuestion(args)) return complete(tool, args)
+  if (isCompletionRequest(args)) return complete(tool, args)
   if (/^(?:-h|--help)$/.test(args[0] ?? '') && args[1]?.startsWith('-') === false)
     return runTool(tool, [...args.slice(1), '--help'])
   const { name: word, rest } = splitCommand(args)
@@ -82,7 +82,7 @@ export async function runTool(tool: keyof typeof TOOLS, args: readonly string[])
   if (name === 'help') return runTool(tool, expandHelp(['help', ...args.slice(args.indexOf(word) + 1)]))
   if (name === undefined) {
     const { unknownCommand } = await import('../common/unknown-command.js')
-    process.stderr.write(unknownCommand(asTyped('quorate'), word, Object.keys(table)))
+    process.stderr.write(unknownCommand(withProgramName('quorate'), word, Object.keys(table)))
     return 1
   }
   return (await table[name]![1]())(rest)
@@ -93,11 +93,11 @@ const rowsOf = (table: Table): [string, string][] => Object.entries(table).map((
 /** Handles a shell's completion request, or passes it on to the subcommand that is already typed. */
 async function complete(tool: keyof typeof TOOLS, words: readonly string[]): Promise<number | undefined> {
   const table: Table = TOOLS[tool]
-  const { name: word = '', rest } = splitQuestion(words)
+  const { name: word = '', rest } = splitCompletionRequest(words)
   const name = commandNamed(word, Object.keys(table))
   if (name !== undefined) return (await table[name]![1]())(rest)
   const { FORMAT_FLAG, IGNORED_FLAGS } = await import('../common/format.js')
   const flags = tool === 'etcdutl' ? [FORMAT_FLAG, ...IGNORED_FLAGS] : (await import('./global-flags.js')).GLOBAL_FLAGS
-  process.stdout.write(answerOfGroup(words, [...rowsOf(table), ['help', 'Print the help of a command']], flags))
+  process.stdout.write(completeSubcommands(words, [...rowsOf(table), ['help', 'Print the help of a command']], flags))
   return 0
 }

@@ -1,9 +1,9 @@
 import t from 'tap'
 import { type SeededRandom, seededRandom } from '#support/base.js'
 import { matches, throws } from '#support/match.js'
-import { etcdserverpb as pb, textOf } from '../../../proto/index.js'
+import { etcdserverpb as pb, decodeLosslessText } from '../../../proto/index.js'
 import { CommandFailed } from '../common/run.js'
-import { parse64, quoteBytes, wordsOf } from './go-text.js'
+import { parseGoInt64, quoteBytes, splitQuotedWords } from './go-text.js'
 import { parseComparison, parseRequest } from './txn-input.js'
 
 const PIECES = [
@@ -69,15 +69,15 @@ t.test('a comparison names its target, operator and value', async (t) => {
 })
 
 t.test('words end at spaces, unless they start with a quote', async (t) => {
-  t.strictSame(wordsOf(`a"b c" "d \\"e" 'f \\n' "open`), ['a"b', 'c"', 'd "e', 'f \\n', 'open'])
-  t.equal(wordsOf('"\\ud800"'), undefined)
+  t.strictSame(splitQuotedWords(`a"b c" "d \\"e" 'f \\n' "open`), ['a"b', 'c"', 'd "e', 'f \\n', 'open'])
+  t.equal(splitQuotedWords('"\\ud800"'), undefined)
   const large = '\\n'.repeat(1_000_000)
-  t.equal(textOf(parseRequest(`put a "${large}"`).operation.requestPut!.value).length, 1_000_000)
+  t.equal(decodeLosslessText(parseRequest(`put a "${large}"`).operation.requestPut!.value).length, 1_000_000)
 })
 
 t.test('numbers have 64 bits', async (t) => {
-  t.equal(parse64('-8000000000000000', 16, 'Int'), -(2n ** 63n))
-  t.equal(parse64('FFFFFFFFFFFFFFFF', 16, 'Uint'), 2n ** 64n - 1n)
-  t.match(parse64('8000000000000000', 16, 'Int'), /out of range/)
-  for (const text of ['', '+1', '0x1', '1 ']) t.match(parse64(text, 16, 'Uint'), /invalid syntax/, text)
+  t.equal(parseGoInt64('-8000000000000000', 16, 'Int'), -(2n ** 63n))
+  t.equal(parseGoInt64('FFFFFFFFFFFFFFFF', 16, 'Uint'), 2n ** 64n - 1n)
+  t.match(parseGoInt64('8000000000000000', 16, 'Int'), /out of range/)
+  for (const text of ['', '+1', '0x1', '1 ']) t.match(parseGoInt64(text, 16, 'Uint'), /invalid syntax/, text)
 })

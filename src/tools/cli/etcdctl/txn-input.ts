@@ -3,11 +3,11 @@
 //   comparison   TARGET("key") OPERATOR "value"     for example mod("a") > "0"
 //   request      get, put or del with flags and arguments, which may be quoted
 
-import { bytesOfText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
+import { encodeLosslessText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
 import { type FlagValues, parseFlags } from '../common/flags.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
 import { commandNamed } from '../common/split-command.js'
-import { QUOTED, counterOf, parse64, unquote, wordsOf } from './go-text.js'
+import { QUOTED_STRING_PATTERN, clampToSafeInteger, parseGoInt64, unquote, splitQuotedWords } from './go-text.js'
 import * as requests from './requests.js'
 
 const { VERSION, CREATE, MOD, VALUE, LEASE } = pb.CompareTarget
@@ -27,7 +27,7 @@ const TARGETS = new Map<string, number>(
   }),
 )
 const OPERATORS = new Map<string, number>(Object.entries({ '=': EQUAL, '!=': NOT_EQUAL, '>': GREATER, '<': LESS }))
-const STRING = `(${QUOTED}|\`[^\`]*\`)`
+const STRING = `(${QUOTED_STRING_PATTERN}|\`[^\`]*\`)`
 /** As in etcdctl, text after the value is ignored. */
 const COMPARISON = new RegExp(String.raw`^(\w+)\(\s*${STRING}\)\s+(\S+)\s+${STRING}`, 's')
 const FLAGS = { get: requests.GET_FLAGS, put: requests.PUT_FLAGS, del: requests.DEL_FLAGS }
@@ -45,12 +45,13 @@ export function parseComparison(line: string): pb.Compare {
   const [key, value] = [unquote(quotedKey), unquote(quotedValue)]
   if (target === undefined || result === undefined || key === undefined || value === undefined)
     throw invalid(`malformed comparison: ${line}; one looks like mod("key") > "0"`)
-  const compare = messageOf(pb.Compare, { target, result, key: bytesOfText(key) })
-  if (target === VALUE) return Object.assign(compare, { value: bytesOfText(value) })
-  const number = parse64(value, target === LEASE ? 16 : 10, 'Int')
+  const compare = messageOf(pb.Compare, { target, result, key: encodeLosslessText(key) })
+  if (target === VALUE) return Object.assign(compare, { value: encodeLosslessText(value) })
+  const number = parseGoInt64(value, target === LEASE ? 16 : 10, 'Int')
   if (typeof number === 'string') throw invalid(`invalid txn compare request: ${line}`)
   if (target === LEASE) return Object.assign(compare, { lease: number })
-  compare[target === VERSION ? 'version' : target === CREATE ? 'createRevision' : 'modRevision'] = counterOf(number)
+  compare[target === VERSION ? 'version' : target === CREATE ? 'createRevision' : 'modRevision'] =
+    clampToSafeInteger(number)
   return compare
 }
 
@@ -62,7 +63,7 @@ export interface RequestLine {
 
 /** @throws CommandFailed */
 export function parseRequest(line: string): RequestLine {
-  const [word = '', ...words] = wordsOf(line) ?? []
+  const [word = '', ...words] = splitQuotedWords(line) ?? []
   const name = commandNamed(word, ['get', 'put', 'del'] as const)
   const parsed = name === undefined || words.length === 0 ? undefined : parseFlags(FLAGS[name], words)
   if (parsed?.kind !== 'ok') throw invalid(`invalid txn request: ${line}`)

@@ -2,18 +2,24 @@
 
 import { quote } from '../../../base/index.js'
 import { type Endpoint, EtcdError } from '../../../client/index.js'
-import { decodeKeyValue, etcdserverpb as pb, messageOf, modRevisionOf, textOf } from '../../../proto/index.js'
+import {
+  decodeKeyValue,
+  etcdserverpb as pb,
+  messageOf,
+  modRevisionOf,
+  decodeLosslessText,
+} from '../../../proto/index.js'
 import { type Flag, type FlagValues, boolFlag, intFlag, parseFlags } from '../common/flags.js'
-import { plainText } from '../common/format.js'
-import { reasonOf } from '../common/members.js'
+import { sanitizeForTerminal } from '../common/format.js'
+import { errorLineOf } from '../common/members.js'
 import { print } from '../common/output.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, endAtLimit, single } from './context.js'
-import { counterOf, quoteBytes, wordsOf } from './go-text.js'
-import { FOR_OBJECTS } from './kv.js'
+import { type CommandContext, throwIfResourceExhausted, defineCommand } from './context.js'
+import { clampToSafeInteger, quoteBytes, splitQuotedWords } from './go-text.js'
+import { KUBERNETES_OUTPUT_OPTIONS } from './kv.js'
 import { printerOf } from './print/index.js'
-import { eventsOf, typeText } from './print/result.js'
+import { eventsOf, eventTypeText } from './print/result.js'
 import { eventLines } from './print/simple.js'
 import { PREFIX_FLAG, rangeOf } from './requests.js'
 import { type ProgramRunner, programRunner } from './run-program.js'
@@ -29,18 +35,18 @@ const WATCH_FLAGS: readonly Flag[] = [
   boolFlag('progress-notify', 'print the revision from time to time while nothing changes'),
 ]
 
-export const watch = single('watch', {
+export const watch = defineCommand('watch', {
   args: '<key> [range_end] [-- program [argument...]]',
   summary: 'Prints the changes of a key or a range of keys',
   details:
     'With -w yaml, and in a terminal, it shows Kubernetes objects as YAML, with what has changed.\n' +
     'The program runs after each change, with ETCD_WATCH_KEY, _VALUE, _EVENT_TYPE and _REVISION.\n' +
     'ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments.',
-  formats: FOR_OBJECTS.formats,
+  formats: KUBERNETES_OUTPUT_OPTIONS.formats,
   flags: [
     ...WATCH_FLAGS,
     { ...boolFlag('interactive', 'read the lines "watch ARGUMENTS" and "progress" from standard input'), short: 'i' },
-    ...FOR_OBJECTS.flags,
+    ...KUBERNETES_OUTPUT_OPTIONS.flags,
   ],
   run: async (context, args) => {
     const { flags } = context
@@ -53,13 +59,13 @@ export const watch = single('watch', {
 })
 
 /** Starts a watch for each line, until the input ends or a watch fails. */
-async function converse(context: Context, runner: ProgramRunner): Promise<never> {
+async function converse(context: CommandContext, runner: ProgramRunner): Promise<never> {
   await context.servers()
   const watchers = new Set<Watcher>()
   const readLines = async (fail: (error: unknown) => void): Promise<never> => {
     for (let bytes; (bytes = await context.input.line({ isAside: true })) !== undefined;) {
-      const line = textOf(bytes)
-      const words = wordsOf(line)
+      const line = decodeLosslessText(bytes)
+      const words = splitQuotedWords(line)
       if (words === undefined) throw new CommandFailed(`invalid escape in ${line}`, Exit.badInput)
       const [name, ...rest] = words
       if (name === 'progress') {
@@ -103,7 +109,7 @@ function partsOf(flags: FlagValues, args: readonly string[]): { keys: readonly s
 }
 
 class Watcher {
-  readonly #context: Context
+  readonly #context: CommandContext
   readonly #runner: ProgramRunner
   readonly #flags: FlagValues
   readonly #program: readonly string[]
@@ -117,7 +123,7 @@ class Watcher {
   #send: ((request: pb.WatchRequest) => void) | undefined
   #progressRequests = 0
 
-  constructor(context: Context, runner: ProgramRunner, flags: FlagValues, args: readonly string[]) {
+  constructor(context: CommandContext, runner: ProgramRunner, flags: FlagValues, args: readonly string[]) {
     const { keys, program } = partsOf(flags, args)
     const { format, printOptions } = context
     this.#context = context
@@ -127,7 +133,7 @@ class Watcher {
     this.#isForPeople = format === 'yaml' || (format === 'simple' && printOptions.isEscaped && !printOptions.isHex)
     this.#create = messageOf(pb.WatchCreateRequest, {
       ...rangeOf('watch', keys, flags.isOn('prefix')),
-      startRevision: counterOf(flags.count('rev')),
+      startRevision: clampToSafeInteger(flags.count('rev')),
       prevKv: flags.isOn('prev-kv') || this.#isForPeople,
       // Progress notifications advance the resume revision of an idle watch, so that it is not compacted.
       progressNotify: true,
@@ -141,8 +147,8 @@ class Watcher {
     await endpoints.follow((endpoint) => this.#follow(endpoint, onCreated), {
       isPatient: IS_ETCDCTL && !hasUser,
       onLost: (error, url) => {
-        endAtLimit(error)
-        if (url !== undefined) process.stderr.write(`Warning: ${reasonOf(error)}; reconnecting\n`)
+        throwIfResourceExhausted(error)
+        if (url !== undefined) process.stderr.write(`Warning: ${errorLineOf(error)}; reconnecting\n`)
       },
     })
   }
@@ -187,7 +193,7 @@ class Watcher {
   async #showEnd(response: pb.WatchResponse): Promise<void> {
     const { created, compactRevision, cancelReason } = response
     const reason = compactRevision > 0 ? 'etcdserver: mvcc: required revision has been compacted' : cancelReason
-    const message = `watch was canceled (${plainText(reason)})`
+    const message = `watch was canceled (${sanitizeForTerminal(reason)})`
     if (!IS_ETCDCTL && !this.#context.flags.isOn('interactive')) throw new CommandFailed(message, Exit.interrupted)
     process.stderr.write(`${message}\n`)
     const refusal = messageOf(pb.WatchResponse, { header: new pb.ResponseHeader(), canceled: true })
@@ -201,12 +207,12 @@ class Watcher {
       const { key, value } = decodeKeyValue(event.kv!)
       const variables = {
         ETCD_WATCH_REVISION: String(response.header!.revision),
-        ETCD_WATCH_EVENT_TYPE: quote(typeText(event)),
+        ETCD_WATCH_EVENT_TYPE: quote(eventTypeText(event)),
         ETCD_WATCH_KEY: quoteBytes(key),
         ETCD_WATCH_VALUE: quoteBytes(value),
       }
       await this.#runner.run(this.#program, { ...this.#runner.env, ...variables }).catch((error: unknown) => {
-        throw new CommandFailed(`command [${this.#program.map(quote).join(' ')}] error (${reasonOf(error)})`)
+        throw new CommandFailed(`command [${this.#program.map(quote).join(' ')}] error (${errorLineOf(error)})`)
       })
     }
   }

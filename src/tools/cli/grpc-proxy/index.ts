@@ -2,13 +2,13 @@
 
 import { hostname } from 'node:os'
 import { Invoker } from '../../../api/invoker/index.js'
-import { losesTls } from '../../../base/index.js'
+import { isTlsDowngrade } from '../../../base/index.js'
 import { quote } from '../../../server/config/index.js'
 import { type Logger, createEdge } from '../../../env/index.js'
 import {
   EARLY_LOGGING,
   boundYoungGeneration,
-  keepYoungObjectsYoung,
+  disablePretenuring,
   logRuntimeWarnings,
   loopDelay,
   memoryUsage,
@@ -21,7 +21,7 @@ import {
   systemClock as clock,
   systemResolver,
 } from '../../../host/index.js'
-import { type Respond } from '../../../api/http/index.js'
+import { type HttpHandler } from '../../../api/http/index.js'
 import { GrpcMetrics, MetricsRegistry, addProcessMetrics } from '../../../telemetry/metrics/index.js'
 import { errors } from '../../../proto/index.js'
 import { GrpcProxy, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
@@ -40,8 +40,8 @@ import { CommandFailed, type Subcommand, runGroup } from '../common/run.js'
 import { discoverEndpoints, discoveryOf } from '../tcp-gateway/discover.js'
 import { FLAGS, flagProblem, hostAndPort, timerMsOf } from './flags.js'
 import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.js'
-import { proxyPages } from './pages.js'
-import { listenTls, memberTls, ownTls } from './tls.js'
+import { proxyHttpHandler } from './pages.js'
+import { listenTls, memberTls, selfCheckTls } from './tls.js'
 
 /** Time for calls in flight after a stop signal. */
 const GRACE_MS = 5000
@@ -63,7 +63,7 @@ async function run(flags: FlagValues): Promise<void> {
   const problem = flagProblem(flags)
   if (problem !== undefined) throw new CommandFailed(problem)
   setUpProcess()
-  keepYoungObjectsYoung()
+  disablePretenuring()
   boundYoungGeneration()
   const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
   logRuntimeWarnings(logger)
@@ -80,7 +80,7 @@ async function run(flags: FlagValues): Promise<void> {
     logger,
     metrics,
     endpoints,
-    losesTls: (url) => losesTls(url, endpoints, toMembers.isWanted),
+    losesTls: (url) => isTlsDowngrade(url, endpoints, toMembers.isWanted),
     linkTo(endpoint) {
       const url = urlOf(endpoint, toMembers.isWanted)
       return linkTo({ endpoint, url, tls: toMembers.settings, tunnel: tunnelTo(url), keepalive })
@@ -107,10 +107,10 @@ async function run(flags: FlagValues): Promise<void> {
     const bound = port.listeners[0]!.address
     logger.info('listening for gRPC proxy client requests', { address: bound })
     const self = ownUpstream(logger, (endpoint) =>
-      linkTo({ endpoint, url: urlOf(endpoint, tls !== undefined), tls: tls && ownTls(tls) }),
+      linkTo({ endpoint, url: urlOf(endpoint, tls !== undefined), tls: tls && selfCheckTls(tls) }),
     )
     self.links.use([bound.replace(/^(\[::\]|0\.0\.0\.0):/, '127.0.0.1:')])
-    const http = proxyPages({ upstream: proxy.upstream, metrics, memberTls: toMembers, self })
+    const http = proxyHttpHandler({ upstream: proxy.upstream, metrics, memberTls: toMembers, self })
     const observer = new GrpcMetrics(metrics, [], false)
     port.serve({
       http,
@@ -151,7 +151,7 @@ function ownUpstream(logger: Logger, linkTo: ProxyOptions['linkTo']): Upstream {
   return new Upstream({ ...limits, clock, logger, linkTo, namespace: new Uint8Array() })
 }
 
-const serverOf = (flags: FlagValues, invoker: Invoker, http: Respond): GrpcServer =>
+const serverOf = (flags: FlagValues, invoker: Invoker, http: HttpHandler): GrpcServer =>
   createGrpcServer({
     invoker,
     clock,

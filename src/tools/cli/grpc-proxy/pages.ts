@@ -1,24 +1,24 @@
 // HTTP endpoints of the proxy: health and metrics of the cluster, and below `/proxy/` its own.
 
 import {
-  type Respond,
+  type HttpHandler,
   metricsPage,
   notFound,
   onlyGet,
   route,
   send,
   sendError,
-  sendGuessed,
+  sendSniffableText,
   failRequest,
 } from '../../../api/http/index.js'
 import { type MetricsRegistry } from '../../../telemetry/metrics/index.js'
-import { bytesOfText, errors, etcdserverpb } from '../../../proto/index.js'
+import { encodeLosslessText, errors, etcdserverpb } from '../../../proto/index.js'
 import type { Upstream } from '../../grpc-proxy/index.js'
 import { getFromMember, peerRequestOptions } from '../../../net/index.js'
 import { urlOf } from './members.js'
 import type { MemberTls } from './tls.js'
 
-export interface PageParts {
+export interface ProxyHttpParts {
   readonly upstream: Upstream
   readonly metrics: MetricsRegistry
   readonly memberTls: MemberTls
@@ -30,16 +30,16 @@ const { KVService, RangeRequest, WatchCreateRequest, WatchRequest, WatchService 
 const READ_MS = 1000
 const WATCH_MS = 3000
 const METRICS_MS = 5000
-const key = bytesOfText('a')
+const key = encodeLosslessText('a')
 const READ = Object.assign(new RangeRequest(), { key })
 const WATCH = Object.assign(new WatchRequest(), { createRequest: Object.assign(new WatchCreateRequest(), { key }) })
 /** Errors that still count as healthy: a cluster with authentication returns them for the anonymous probe. */
 const REFUSALS = [errors.permissionDenied.message, errors.userNameEmpty.message]
 
-export function proxyPages(parts: PageParts): Respond {
+export function proxyHttpHandler(parts: ProxyHttpParts): HttpHandler {
   const { upstream, metrics, self } = parts
   const own = async () => (await readProblem(self)) || watchProblem(self)
-  const pages = new Map<string, Respond>([
+  const pages = new Map<string, HttpHandler>([
     ['/health', healthPage(() => readProblem(upstream))],
     ['/proxy/health', healthPage(own)],
     ['/metrics', (_request, response) => void memberMetrics(parts, response).catch(failRequest(response))],
@@ -49,11 +49,11 @@ export function proxyPages(parts: PageParts): Respond {
 }
 
 /** `problem` resolves with an empty text if the check passes. */
-const healthPage = (problem: () => Promise<string>): Respond =>
+const healthPage = (problem: () => Promise<string>): HttpHandler =>
   onlyGet((_request, response) => {
     const answered = problem().then((reason) => {
       const text = JSON.stringify({ health: String(reason === ''), reason })
-      if (reason === '') sendGuessed(response, text)
+      if (reason === '') sendSniffableText(response, text)
       else sendError(response, 503, text)
     })
     answered.catch(failRequest(response))
@@ -85,7 +85,10 @@ async function watchProblem(self: Upstream): Promise<string> {
 }
 
 /** Sends the metrics of the first endpoint that responds. */
-async function memberMetrics({ upstream, memberTls }: PageParts, response: Parameters<Respond>[1]): Promise<void> {
+async function memberMetrics(
+  { upstream, memberTls }: ProxyHttpParts,
+  response: Parameters<HttpHandler>[1],
+): Promise<void> {
   for (const endpoint of upstream.links.endpoints) {
     const url = urlOf(endpoint, memberTls.isWanted)
     const page = await getFromMember(url, '/metrics', METRICS_MS, peerRequestOptions(memberTls.settings)).catch(

@@ -9,7 +9,7 @@ import {
   type PeerDialTls,
   type TlsMaterial,
   type TlsSettings,
-  logReplaced,
+  logTlsReload,
   trustedCas,
   opensslCiphers,
   RevocationFile,
@@ -69,7 +69,7 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
 }
 
 /** TLS for the proxy's health check of itself, which sends nothing secret and so accepts any certificate. */
-export const ownTls = ({ material }: TlsSettings): PeerDialTls => dialing(material, undefined, false)
+export const selfCheckTls = ({ material }: TlsSettings): PeerDialTls => dialing(material, undefined, false)
 
 const dialing = (material: PeerDialTls['material'], cas: PeerDialTls['cas'], verifyServer: boolean): PeerDialTls => ({
   material,
@@ -110,7 +110,7 @@ function withoutCommonName(pair: () => TlsMaterial, certFile: string, logger: Lo
     if (name === undefined) return (good = now)
     const error = new Error(`cert has non empty Common Name (${name}): ${certFile}`)
     if (good === undefined) throw error
-    logReplaced(logger, [certFile], error)
+    logTlsReload(logger, [certFile], error)
     return good
   }
 }

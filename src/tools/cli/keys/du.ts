@@ -2,7 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.js'
-import { messageIn } from '../../../client/index.js'
+import { etcdErrorMessage } from '../../../client/index.js'
 import { Usage, UsageReport } from '../../../core/mvcc/index.js'
 import { KeyValueView, errors, messageOf, quoratepb } from '../../../proto/index.js'
 import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.js'
@@ -12,8 +12,15 @@ import { ProgressLine } from '../common/progress.js'
 import { badArguments } from '../common/run.js'
 import { bytesText } from '../../../api/status/index.js'
 import { RangePages } from './pages.js'
-import { ESCAPED_FLAG, NoInspection, Session, countWithin, keyArgument, keyCommand } from './session.js'
-import { countText, keyText, pluralText, tableText } from './text.js'
+import {
+  ESCAPED_FLAG,
+  InspectUnsupported,
+  KeyCommandClient,
+  intFlagInRange,
+  keyArgument,
+  keyCommand,
+} from './session.js'
+import { countText, printableKey, pluralText, tableText } from './text.js'
 
 const KEYS_SHOWN = 10
 
@@ -69,8 +76,8 @@ export const du = keyCommand('du', {
     const isJson = wantsJson(flags)
     const request = new quoratepb.UsageRequest()
     request.prefix = keyArgument(flags, args[0] ?? '')
-    request.depth = countWithin(flags, 'depth', 0, 16)
-    request.limit = countWithin(flags, 'limit', 1, 1000)
+    request.depth = intFlagInRange(flags, 'depth', 0, 16)
+    request.limit = intFlagInRange(flags, 'limit', 1, 1000)
     const [source, response] = await measure(flags, request)
     const lines = linesBelow(response.total!, response.prefixes)
     const space = spaceOf(source, response, lines)
@@ -90,17 +97,21 @@ async function measure(
     const read = readSnapshotFile(flags.text('snapshot'), 2, (file) => snapshotUsage(file, prefix, report))
     return ['snapshot', await read]
   }
-  const session = await Session.open(flags)
+  const session = await KeyCommandClient.open(flags)
   try {
     return ['index', await session.inspect(quoratepb.InspectService.methods.usage, request)]
   } catch (error) {
-    if (!(error instanceof NoInspection)) throw error
+    if (!(error instanceof InspectUnsupported)) throw error
     return ['reads', await readAll(session, request.prefix, report)]
   }
 }
 
 /** Measures by reading all keys. Pauses after each page for as long as it took, to use at most half a server core. */
-async function readAll(session: Session, prefix: Uint8Array, report: UsageReport): Promise<quoratepb.UsageResponse> {
+async function readAll(
+  session: KeyCommandClient,
+  prefix: Uint8Array,
+  report: UsageReport,
+): Promise<quoratepb.UsageResponse> {
   const range = { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEndBytes(prefix) }
   const reader = new RangePages(session, range, 0)
   const [view, usage, progress] = [new KeyValueView(), new Usage('' as Key), new ProgressLine()]
@@ -108,7 +119,7 @@ async function readAll(session: Session, prefix: Uint8Array, report: UsageReport
     const startedMs = performance.now()
     const page = await reader.next(true).catch((error: unknown) => {
       progress.end()
-      if (messageIn(error) !== errors.compacted.message) throw error
+      if (etcdErrorMessage(error) !== errors.compacted.message) throw error
       process.stderr.write(
         `Warning: revision ${reader.revision} was compacted; the remaining keys are of a later one\n`,
       )
@@ -133,7 +144,7 @@ async function readAll(session: Session, prefix: Uint8Array, report: UsageReport
 function spaceOf(source: Space['source'], response: quoratepb.UsageResponse, lines: readonly Line[]): Space {
   const knowsHistory = source !== 'reads'
   const rowOf = ({ prefix, keys, liveBytes, leasedKeys, historyBytes, revisions }: quoratepb.PrefixUsage): Row => ({
-    name: keyText(prefix),
+    name: printableKey(prefix),
     keys,
     liveBytes,
     leasedKeys,
@@ -166,7 +177,7 @@ function spaceText(space: Space, lines: readonly Line[]): string {
   ]
   const byPrefix = lines.map(({ usage, level, isRest }) => [
     ...[bytesText(usage.liveBytes), history(usage), countText(usage.keys), countText(usage.leasedKeys)],
-    '  '.repeat(level) + (isRest ? '(other keys)' : keyText(usage.prefix)),
+    '  '.repeat(level) + (isRest ? '(other keys)' : printableKey(usage.prefix)),
   ])
   const largest = largestKeys.slice(0, KEYS_SHOWN).map((row) => [bytesText(row.liveBytes), row.name])
   const revised = mostRevisedKeys.slice(0, KEYS_SHOWN).map((row) => [countText(row.revisions!), history(row), row.name])

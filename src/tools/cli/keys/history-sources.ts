@@ -4,7 +4,7 @@ import type { SnapshotChange } from '../../../backup/snapshot/index.js'
 import { type Key, TextMap, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
 import { decodeKeyValue, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
-import type { Session } from './session.js'
+import type { KeyCommandClient } from './session.js'
 
 const { methods } = quoratepb.InspectService
 const PAGE_KEYS = 1000
@@ -19,7 +19,7 @@ export interface HistoryQuery {
   readonly limit: number
 }
 
-export interface Change {
+export interface HistoryChange {
   readonly key: Uint8Array
   readonly revision: number
   /** Returns the KeyValue of a put, and undefined for a deletion. */
@@ -30,7 +30,7 @@ export interface Change {
 
 export interface History {
   /** Newest first, and by key within a revision. */
-  readonly changes: readonly Change[]
+  readonly changes: readonly HistoryChange[]
   /** Newest revision that the limit left out. */
   readonly olderRevision: number | undefined
   readonly compactRevision: number
@@ -68,16 +68,16 @@ class Newest<T> {
   }
 }
 
-function historyOf(newest: Newest<Change>, limit: number, compactRevision: number): History {
+function historyOf(newest: Newest<HistoryChange>, limit: number, compactRevision: number): History {
   const groups = newest.groups()
   const changes = groups.slice(0, limit).flatMap((group) => group.sort((a, b) => compareBytes(a.key, b.key)))
   return { changes, olderRevision: groups[limit]?.[0]?.revision, compactRevision }
 }
 
 /** Finds the changes in the member's index, and reads only the values that are asked for. */
-export async function memberHistory(session: Session, query: HistoryQuery): Promise<History> {
+export async function memberHistory(session: KeyCommandClient, query: HistoryQuery): Promise<History> {
   const limit = query.limit + 1
-  const newest = new Newest<Change>(limit)
+  const newest = new Newest<HistoryChange>(limit)
   let compacted = 0
   const readAt = async (key: Uint8Array, revision: number): Promise<mvccpb.KeyValue | undefined> =>
     (await session.range({ key, revision })).kvs.map(decodeKeyValue)[0]
@@ -124,7 +124,7 @@ export async function memberHistory(session: Session, query: HistoryQuery): Prom
 /** Finds the changes in a snapshot file. Their values can be read only while `file` is open. */
 export async function fileHistory(file: ByteSource, query: HistoryQuery): Promise<History> {
   const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
-  const newest = new Newest<Change>(query.limit + 1)
+  const newest = new Newest<HistoryChange>(query.limit + 1)
   const last = new TextMap<Key, SnapshotChange>()
   const { compactRevision } = await snapshotHistory(file, query, (change) => {
     const { key, revision } = change

@@ -2,17 +2,17 @@
 
 import { NO_LEASE, errorText, keyOf } from '../../../base/index.js'
 import { hexLease, type mvccpb } from '../../../proto/index.js'
-import { type AuditLine, matches, readLogs } from '../../../telemetry/audit/index.js'
+import { type AuditLine, matchesAuditQuery, readLogs } from '../../../telemetry/audit/index.js'
 import { fileError } from '../common/file-error.js'
 import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
-import { SECRETS_FLAG, plainText, wantsJson } from '../common/format.js'
+import { SECRETS_FLAG, sanitizeForTerminal, wantsJson } from '../common/format.js'
 import { print } from '../common/output.js'
 import { CommandFailed, badArguments } from '../common/run.js'
 import { bytesText } from '../../../api/status/index.js'
-import { type Change, type History, type HistoryQuery, fileHistory, memberHistory } from './history-sources.js'
-import { ESCAPED_FLAG, Session, countWithin, keyArgument, keyCommand } from './session.js'
-import { keyText } from './text.js'
-import { changeLines, managerOf } from './values.js'
+import { type HistoryChange, type History, type HistoryQuery, fileHistory, memberHistory } from './history-sources.js'
+import { ESCAPED_FLAG, KeyCommandClient, intFlagInRange, keyArgument, keyCommand } from './session.js'
+import { printableKey } from './text.js'
+import { valueDiffLines, fieldManagerOf } from './values.js'
 
 const AUDIT_VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
 const AUTHOR_FIELDS = ['time', 'call', 'user', 'certificate', 'address', 'agent', 'origin']
@@ -53,12 +53,12 @@ With etcd, it works only with --snapshot.`,
       key: keyArgument(flags, args[0]!),
       isPrefix: flags.isOn('prefix'),
       revision: flags.count('rev'),
-      limit: countWithin(flags, 'limit', 1, 999),
+      limit: intFlagInRange(flags, 'limit', 1, 999),
     }
     const show = async (found: History): Promise<void> => {
       for await (const text of historyTexts(flags, query, found, isJson)) await print(text)
     }
-    if (!flags.isGiven('snapshot')) return show(await memberHistory(await Session.open(flags), query))
+    if (!flags.isGiven('snapshot')) return show(await memberHistory(await KeyCommandClient.open(flags), query))
     const { readSnapshotFile } = await import('../common/snapshot-file.js')
     await readSnapshotFile(flags.text('snapshot'), 2, async (file, endProgress) => {
       const found = await fileHistory(file, query)
@@ -76,7 +76,7 @@ async function* historyTexts(
 ): AsyncGenerator<string> {
   const compacted = compactRevision > 0 ? `history before revision ${compactRevision} is compacted` : ''
   if (changes.length === 0) {
-    const subject = `${query.isPrefix ? 'the prefix ' : ''}${keyText(query.key)}`
+    const subject = `${query.isPrefix ? 'the prefix ' : ''}${printableKey(query.key)}`
     throw new CommandFailed(`${subject} has no revisions${compacted && `; ${compacted}`}`)
   }
   const authors = await authorsOf(flags, query, new Set(changes.map(({ revision }) => revision)))
@@ -92,10 +92,17 @@ async function* historyTexts(
   else if (compacted && (query.isPrefix || last?.kv?.version !== 1)) yield `The ${compacted}.\n`
 }
 
-async function readRevision(change: Change, author: Author | undefined): Promise<Revision> {
+async function readRevision(change: HistoryChange, author: Author | undefined): Promise<Revision> {
   const kv = await change.read()
   const before = kv === undefined || kv.version === 1 ? undefined : (await change.readBefore())?.value
-  return { key: change.key, revision: change.revision, kv, before, manager: kv && managerOf(before, kv.value), author }
+  return {
+    key: change.key,
+    revision: change.revision,
+    kv,
+    before,
+    manager: kv && fieldManagerOf(before, kv.value),
+    author,
+  }
 }
 
 async function authorsOf(
@@ -107,7 +114,9 @@ async function authorsOf(
   const paths = flags.isGiven('audit') ? flags.texts('audit') : /^$|^(unix|tcp):/.test(variable) ? [] : [variable]
   const query = isPrefix ? { prefix: keyOf(key) } : { key: keyOf(key) }
   const isWanted = (line: AuditLine): boolean =>
-    revisions.has(line['revision'] as number) && line['revisionBefore'] !== line['revision'] && matches(line, query)
+    revisions.has(line['revision'] as number) &&
+    line['revisionBefore'] !== line['revision'] &&
+    matchesAuditQuery(line, query)
   const authors = new Map<number, Author>()
   try {
     for await (const line of readLogs(paths, {
@@ -118,7 +127,7 @@ async function authorsOf(
       // Prefer the audit line of the member that received the call. The others saw only the Raft entry, and know less.
       if (line['via'] === 'log' && authors.has(revision)) continue
       const known = AUTHOR_FIELDS.flatMap((name) =>
-        typeof line[name] === 'string' ? [[name, plainText(line[name])]] : [],
+        typeof line[name] === 'string' ? [[name, sanitizeForTerminal(line[name])]] : [],
       )
       authors.set(revision, Object.fromEntries(known) as Author)
     }
@@ -137,13 +146,17 @@ function revisionJson({ key, revision, kv, manager, author }: Revision, isPrefix
   const lease = kv === undefined || kv.lease === NO_LEASE ? undefined : hexLease(kv.lease)
   const content = isPrefix ? { key: base64(key) } : { value: kv && base64(kv.value) }
   const fields = { revision, deleted: kv === undefined, version: kv?.version, lease, ...content, author }
-  return `${JSON.stringify({ ...fields, manager: manager && plainText(manager) })}\n`
+  return `${JSON.stringify({ ...fields, manager: manager && sanitizeForTerminal(manager) })}\n`
 }
 
 function revisionLine({ key, revision, kv, manager, author = {} }: Revision, width: number): string {
   const what = kv === undefined ? 'deleted' : kv.version === 1 ? 'created' : 'changed'
-  const who = [manager && `by ${plainText(manager)}`, author['time'], author['user'] && `user=${author['user']}`]
-  return `${[String(revision).padStart(width), what, keyText(key), ...who].filter(Boolean).join('  ')}\n`
+  const who = [
+    manager && `by ${sanitizeForTerminal(manager)}`,
+    author['time'],
+    author['user'] && `user=${author['user']}`,
+  ]
+  return `${[String(revision).padStart(width), what, printableKey(key), ...who].filter(Boolean).join('  ')}\n`
 }
 
 async function revisionText(found: Revision, showSecrets: boolean): Promise<string> {
@@ -156,8 +169,8 @@ async function revisionText(found: Revision, showSecrets: boolean): Promise<stri
     kv.version === 1 ? 'created' : `version ${kv.version}`,
     bytesText(kv.value.length),
     kv.lease !== NO_LEASE && `lease ${hexLease(kv.lease)}`,
-    manager && `by ${plainText(manager)}`,
+    manager && `by ${sanitizeForTerminal(manager)}`,
   ]
-  const lines = await changeLines(key, before, kv.value, showSecrets)
+  const lines = await valueDiffLines(key, before, kv.value, showSecrets)
   return `revision ${revision}: ${facts.filter(Boolean).join(', ')}\n${by}${lines.map((line) => `  ${line}\n`).join('')}\n`
 }

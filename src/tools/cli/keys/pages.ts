@@ -2,7 +2,7 @@
 
 import { concatBytes } from '../../../base/index.js'
 import { type etcdserverpb, keyBytesOf } from '../../../proto/index.js'
-import type { Session } from './session.js'
+import type { KeyCommandClient } from './session.js'
 
 const PAGE_BYTES = 4 * 1024 * 1024
 const PAGE_KEYS_FIRST = 16
@@ -13,13 +13,13 @@ export class RangePages {
   /** Revision to read at. With 0, the next page is read at the newest revision, which is then stored here. */
   revision: number
   isDone = false
-  readonly #session: Pick<Session, 'range'>
+  readonly #session: Pick<KeyCommandClient, 'range'>
   readonly #rangeEnd: Uint8Array
   #key: Uint8Array
   #limit = PAGE_KEYS_FIRST
 
   constructor(
-    session: Pick<Session, 'range'>,
+    session: Pick<KeyCommandClient, 'range'>,
     { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array },
     revision: number,
   ) {

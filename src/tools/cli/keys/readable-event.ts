@@ -1,10 +1,10 @@
 // Events of `watch` for people: Kubernetes objects as YAML, with what has changed.
 
-import { isOfKubernetes } from '../../../kubernetes/index.js'
+import { isKubernetesValue } from '../../../kubernetes/index.js'
 import { decodeKeyValue, type mvccpb } from '../../../proto/index.js'
-import { plainText } from '../common/format.js'
-import { keyText } from './text.js'
-import { changeLines, managerOf, yamlHead, yamlText } from './values.js'
+import { sanitizeForTerminal } from '../common/format.js'
+import { printableKey } from './text.js'
+import { valueDiffLines, fieldManagerOf, yamlHead, yamlText } from './values.js'
 
 /**
  * Formats a watch event. With `isYaml`, the result is a YAML document with the diff in its comments. Otherwise it is
@@ -16,11 +16,11 @@ export async function readableEvent(
 ): Promise<string | undefined> {
   const [kv, before] = [decodeKeyValue(event.kv!), event.prevKv && decodeKeyValue(event.prevKv)]
   const isPut = event.type === 0
-  if (!isYaml && ![kv, before].some((one) => one && isOfKubernetes(one.key, one.value))) return undefined
-  const manager = isPut ? managerOf(before?.value, kv.value) : undefined
-  const title = `${isPut ? 'PUT' : 'DELETE'} ${keyText(kv.key)}, revision ${kv.modRevision}${manager ? `, by ${plainText(manager)}` : ''}`
+  if (!isYaml && ![kv, before].some((one) => one && isKubernetesValue(one.key, one.value))) return undefined
+  const manager = isPut ? fieldManagerOf(before?.value, kv.value) : undefined
+  const title = `${isPut ? 'PUT' : 'DELETE'} ${printableKey(kv.key)}, revision ${kv.modRevision}${manager ? `, by ${sanitizeForTerminal(manager)}` : ''}`
   const hasDiff = isPut && (!isYaml || before !== undefined)
-  const lines = hasDiff ? await changeLines(kv.key, before?.value, kv.value, showSecrets) : []
+  const lines = hasDiff ? await valueDiffLines(kv.key, before?.value, kv.value, showSecrets) : []
   const previous = showsPrevious && before ? await yamlText(before, showSecrets) : undefined
   const previousLines = previous === undefined ? [] : ['previous value:', ...previous.trimEnd().split('\n'), '']
   const comments = [title, ...[...previousLines, ...lines].map((line) => `  ${line}`)]

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { bytesOfKey, unescapeKey } from '../../../base/index.js'
 import { seededRandom } from '#support/base.js'
-import { keyText, valueText } from './text.js'
-import { changeLines } from './values.js'
+import { printableKey, printableValue } from './text.js'
+import { valueDiffLines } from './values.js'
 
 t.test('any bytes become harmless text, and --escaped reads a key back', async (t) => {
   const random = seededRandom()
@@ -14,17 +14,17 @@ t.test('any bytes become harmless text, and --escaped reads a key back', async (
     const bytes = Buffer.concat(
       Array.from({ length: random.below(6) }, () => (random.chance(90) ? random.pick(pieces) : random.bytes(1))),
     )
-    const isHarmless = !/\p{C}/u.test(keyText(bytes) + valueText(bytes).replace(/[\n\t]/g, ''))
-    if (!isHarmless || !bytes.equals(bytesOfKey(unescapeKey(keyText(bytes))!))) wrong.push(bytes.toString('hex'))
+    const isHarmless = !/\p{C}/u.test(printableKey(bytes) + printableValue(bytes).replace(/[\n\t]/g, ''))
+    if (!isHarmless || !bytes.equals(bytesOfKey(unescapeKey(printableKey(bytes))!))) wrong.push(bytes.toString('hex'))
   }
   t.same(wrong, [])
-  t.equal(keyText(Buffer.from('/日本/\x1b')), '/日本/%1B')
-  t.equal(valueText(Buffer.from('a\n\xff\x07', 'latin1')), 'a\n\\xFF\\x07')
+  t.equal(printableKey(Buffer.from('/日本/\x1b')), '/日本/%1B')
+  t.equal(printableValue(Buffer.from('a\n\xff\x07', 'latin1')), 'a\n\\xFF\\x07')
 })
 
 t.test('a change is shown by lines, and compact JSON by its fields', async (t) => {
   const change = (before: string | undefined, after: string) =>
-    changeLines(Buffer.from('k'), before === undefined ? undefined : Buffer.from(before), Buffer.from(after), false)
+    valueDiffLines(Buffer.from('k'), before === undefined ? undefined : Buffer.from(before), Buffer.from(after), false)
   t.same(await change(undefined, 'a\nb'), ['+a', '+b'])
   t.same(await change('1\n2\n3\n4\n5', '1\n2\n3\n4\nx'), ['@@ line 3', ' 3', ' 4', '-5', '+x'])
   t.same(await change('a', 'a\n'), [' a', '+'])

@@ -1,6 +1,6 @@
 // Keys, values, counts and tables as text for a terminal.
 
-export { keyText, valueText } from '../../../base/index.js'
+export { printableKey, printableValue } from '../../../base/index.js'
 
 export const countText = (count: number): string => Math.round(count).toLocaleString('en')
 

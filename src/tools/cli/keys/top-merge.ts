@@ -1,12 +1,12 @@
 // Adds up the activity of the members. The result is what `quorate top -w json` prints.
 
 import type { quoratepb } from '../../../proto/index.js'
-import { plainText } from '../common/format.js'
-import { keyText } from './text.js'
+import { sanitizeForTerminal } from '../common/format.js'
+import { printableKey } from './text.js'
 
 /** Values of `--sort`. The position of each is its number in `quoratepb.ActivityOrder`. */
-export const ORDERS = ['calls', 'bytes', 'time'] as const
-export type Order = (typeof ORDERS)[number]
+export const TOP_SORT_ORDERS = ['calls', 'bytes', 'time'] as const
+export type TopSortOrder = (typeof TOP_SORT_ORDERS)[number]
 
 export interface MemberActivity {
   readonly name: string
@@ -29,7 +29,7 @@ export type ClusterActivity = ReturnType<typeof mergeActivity>
 
 const FIELDS = { calls: 'callsPerSecond', bytes: 'bytesPerSecond', time: 'secondsPerSecond' } as const
 
-export function mergeActivity(members: readonly MemberActivity[], order: Order, limit: number) {
+export function mergeActivity(members: readonly MemberActivity[], order: TopSortOrder, limit: number) {
   const known = members.flatMap(({ name, activity }) => (activity === undefined ? [] : [{ member: name, activity }]))
   const sums = (loads: (activity: quoratepb.ActivityResponse) => readonly quoratepb.Load[]) =>
     sumLoads(
@@ -38,13 +38,20 @@ export function mergeActivity(members: readonly MemberActivity[], order: Order, 
     ).slice(0, limit)
   const slowest = known.flatMap(({ member, activity }) =>
     activity.slowest.map(({ client, method, key, bytes, microseconds, ageMs, failed }) => {
-      const call = { method, key: keyText(key), bytes, seconds: microseconds / 1e6, ageSeconds: ageMs / 1000, failed }
+      const call = {
+        method,
+        key: printableKey(key),
+        bytes,
+        seconds: microseconds / 1e6,
+        ageSeconds: ageMs / 1000,
+        failed,
+      }
       return { member, client: clientOf(client), ...call }
     }),
   )
   const watchStreams = known.flatMap(({ member, activity }) =>
     activity.watchStreams.map(({ client, key, watchers, lag, bufferedBytes }) => {
-      return { member, client: clientOf(client), key: keyText(key), watchers, lag, bufferedBytes }
+      return { member, client: clientOf(client), key: printableKey(key), watchers, lag, bufferedBytes }
     }),
   )
   return {
@@ -67,10 +74,10 @@ export function mergeActivity(members: readonly MemberActivity[], order: Order, 
 }
 
 const clientOf = (client: ShownClient | undefined): ShownClient => ({
-  user: plainText(client?.user ?? ''),
-  certificate: plainText(client?.certificate ?? ''),
-  address: plainText(client?.address ?? ''),
-  agent: plainText(client?.agent ?? ''),
+  user: sanitizeForTerminal(client?.user ?? ''),
+  certificate: sanitizeForTerminal(client?.certificate ?? ''),
+  address: sanitizeForTerminal(client?.address ?? ''),
+  agent: sanitizeForTerminal(client?.agent ?? ''),
 })
 
 function ratesOf({ calls, bytes, microseconds, failed }: quoratepb.Load, windowMs: number): Rates {
@@ -88,7 +95,7 @@ function ratesOf({ calls, bytes, microseconds, failed }: quoratepb.Load, windowM
 function sumLoads(rows: (readonly [quoratepb.Load, Rates])[], field: keyof Rates) {
   const sums = new Map<string, { readonly client: ShownClient; readonly name: string; readonly rates: Rates }>()
   for (const [load, rates] of rows.sort(([, a], [, b]) => b[field] - a[field])) {
-    const name = keyText(load.key)
+    const name = printableKey(load.key)
     const id = load.client === undefined ? name : JSON.stringify(load.client)
     const sum = sums.get(id)?.rates
     if (sum === undefined) sums.set(id, { client: clientOf(load.client), name, rates })

@@ -1,7 +1,7 @@
 // Text of `quorate top`.
 
 import type { quoratepb } from '../../../proto/index.js'
-import { plainText } from '../common/format.js'
+import { sanitizeForTerminal } from '../common/format.js'
 import { bytesText, durationText } from '../../../api/status/index.js'
 import { countText, pluralText, tableText } from './text.js'
 import type { ClusterActivity, Rates, ShownClient } from './top-merge.js'
@@ -61,7 +61,7 @@ function sections(activity: ClusterActivity, rows: number): string[] {
       3,
       slowest.map(({ seconds, bytes, ageSeconds, member, method, failed, client, key }) => [
         ...[secondsText(seconds), bytesText(bytes), durationText(ageSeconds * 1000), member],
-        ...[plainText(method) + (failed ? ' (failed)' : ''), clientText(client), key || '-'],
+        ...[sanitizeForTerminal(method) + (failed ? ' (failed)' : ''), clientText(client), key || '-'],
       ]),
     ),
     table(
@@ -109,7 +109,14 @@ const fullness = ({ used, soft, hard }: quoratepb.LimitState): number => used / 
 function limitCells(member: string, { rule, resource, used, soft, hard, refused }: quoratepb.LimitState): string[] {
   const amount = (value: number): string =>
     value < 0 ? '-' : resource === 'bytes' ? bytesText(value) : countText(value)
-  return [amount(used), amount(soft), amount(hard), countText(refused), member, plainText(`${rule}: ${resource}`)]
+  return [
+    amount(used),
+    amount(soft),
+    amount(hard),
+    countText(refused),
+    member,
+    sanitizeForTerminal(`${rule}: ${resource}`),
+  ]
 }
 
 function memoryCells({ name, memory }: ClusterActivity['members'][number]): string[] {
@@ -117,6 +124,6 @@ function memoryCells({ name, memory }: ClusterActivity['members'][number]): stri
   return [
     bytesText(memory.reduce((sum, { usedBytes }) => sum + usedBytes, 0)),
     name,
-    holders.map((holder) => `${plainText(holder.name)} ${bytesText(holder.usedBytes)}`).join(', '),
+    holders.map((holder) => `${sanitizeForTerminal(holder.name)} ${bytesText(holder.usedBytes)}`).join(', '),
   ]
 }

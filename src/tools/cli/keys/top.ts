@@ -4,15 +4,20 @@ import { setTimeout } from 'node:timers/promises'
 import { hexId } from '../../../base/index.js'
 import { type Endpoint, type Endpoints, hasCode } from '../../../client/index.js'
 import { etcdserverpb, quoratepb } from '../../../proto/index.js'
-import { type Connection, connectionOf, reach, timeoutOf } from '../common/connection.js'
+import {
+  type CliConnectionOptions,
+  connectionFromFlags,
+  openEndpoints,
+  commandTimeoutMs,
+} from '../common/connection.js'
 import { boolFlag, durationFlag, textFlag, uintFlag } from '../common/flags.js'
-import { plainText, wantsJson } from '../common/format.js'
-import { reasonOf } from '../common/members.js'
+import { sanitizeForTerminal, wantsJson } from '../common/format.js'
+import { errorLineOf } from '../common/members.js'
 import { type ChosenServers, chosenServers } from '../common/own-server.js'
 import { print } from '../common/output.js'
 import { CommandFailed, badArguments, refuseArguments } from '../common/run.js'
-import { NoInspection, countWithin, keyCommand } from './session.js'
-import { type MemberActivity, ORDERS, type Order, mergeActivity } from './top-merge.js'
+import { InspectUnsupported, intFlagInRange, keyCommand } from './session.js'
+import { type MemberActivity, TOP_SORT_ORDERS, type TopSortOrder, mergeActivity } from './top-merge.js'
 import { topText } from './top-text.js'
 
 const { ClusterService, MemberListRequest } = etcdserverpb
@@ -43,14 +48,14 @@ export const top = keyCommand('top', {
   run: async (flags, args) => {
     refuseArguments('top', args)
     const isJson = wantsJson(flags)
-    const order = flags.text('sort') as Order
-    if (!ORDERS.includes(order)) throw badArguments('--sort must be calls, bytes or time')
-    const limit = countWithin(flags, 'limit', 1, 1000)
+    const order = flags.text('sort') as TopSortOrder
+    if (!TOP_SORT_ORDERS.includes(order)) throw badArguments('--sort must be calls, bytes or time')
+    const limit = intFlagInRange(flags, 'limit', 1, 1000)
     const request = new quoratepb.ActivityRequest()
-    request.depth = countWithin(flags, 'depth', 1, 16)
+    request.depth = intFlagInRange(flags, 'depth', 1, 16)
     request.limit = Math.max(limit, ROWS_PER_MEMBER_MIN)
-    request.order = ORDERS.indexOf(order)
-    const poller = new Poller(chosenServers(await connectionOf(flags), flags), timeoutOf(flags), request)
+    request.order = TOP_SORT_ORDERS.indexOf(order)
+    const poller = new Poller(chosenServers(await connectionFromFlags(flags), flags), commandTimeoutMs(flags), request)
     let members = await poller.poll()
     // Exit if no member answers the first poll. Failures of later polls are only displayed.
     if (members.every(({ activity }) => activity === undefined)) throw new CommandFailed(members[0]!.problem)
@@ -131,12 +136,12 @@ class Poller {
       this.#givenFor.set(header!.memberId, endpoint)
       return ''
     } catch (error) {
-      return reasonOf(error)
+      return errorLineOf(error)
     }
   }
 
   async #ask({ id, name: ownName, clientUrls }: etcdserverpb.Member): Promise<MemberActivity> {
-    const name = plainText(ownName) || hexId(id)
+    const name = sanitizeForTerminal(ownName) || hexId(id)
     const { options, others } = this.#servers
     const given = this.#givenFor.get(id)
     // Try the given endpoint first. If it is a proxy or a load balancer, it may not lead to this member, so fall back
@@ -150,16 +155,20 @@ class Poller {
         if (activity.header?.memberId === id) return { name, activity, problem: '' }
         problem ??= 'another member answers at its client URL'
       } catch (error) {
-        problem ??= reasonOf(hasCode(error, 'UNIMPLEMENTED') ? new NoInspection() : error)
+        problem ??= errorLineOf(hasCode(error, 'UNIMPLEMENTED') ? new InspectUnsupported() : error)
       }
     }
     return { name, problem: problem! }
   }
 
   /** Makes one attempt: the next poll is the retry. */
-  async #call<T>(urls: readonly string[], connection: Connection, call: (at: Endpoint) => Promise<T>): Promise<T> {
+  async #call<T>(
+    urls: readonly string[],
+    connection: CliConnectionOptions,
+    call: (at: Endpoint) => Promise<T>,
+  ): Promise<T> {
     const id = urls.join()
-    const endpoints = this.#reached.get(id) ?? reach(urls, { ...connection, redials: false }, this.#timeoutMs)
+    const endpoints = this.#reached.get(id) ?? openEndpoints(urls, { ...connection, redials: false }, this.#timeoutMs)
     this.#reached.set(id, endpoints)
     return endpoints.follow(call, { retries: () => false })
   }

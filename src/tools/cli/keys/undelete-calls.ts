@@ -2,11 +2,11 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { type LeaseId, NO_LEASE, SerialQueue } from '../../../base/index.js'
-import { hasCode, messageIn } from '../../../client/index.js'
+import { hasCode, etcdErrorMessage } from '../../../client/index.js'
 import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
-import { plainText } from '../common/format.js'
+import { sanitizeForTerminal } from '../common/format.js'
 import { CommandFailed } from '../common/run.js'
-import type { Session } from './session.js'
+import type { KeyCommandClient } from './session.js'
 
 const { KVService, LeaseService } = pb
 const IN_FLIGHT = 32
@@ -26,11 +26,11 @@ const REFUSALS = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'RESOURCE_EXHAUSTED']
 export type Put = Pick<mvccpb.KeyValue, 'key' | 'value' | 'lease'>
 
 /** Returns the member's reason if it has refused just this request, so that others may still succeed. */
-export function refusalOf(error: unknown): string | undefined {
-  const details = messageIn(error)
+export function rejectionReasonOf(error: unknown): string | undefined {
+  const details = etcdErrorMessage(error)
   if (!REFUSALS.some((code) => hasCode(error, code)) || details === errors.noSpace.message) return undefined
   const isLarge = details === errors.requestTooLarge.message || details.includes('larger than max')
-  return `${plainText(details)}${isLarge ? "; raise the member's --max-request-bytes" : ''}`
+  return `${sanitizeForTerminal(details)}${isLarge ? "; raise the member's --max-request-bytes" : ''}`
 }
 
 /** Runs `work` for some items at a time. A failure is thrown once the others that have started are finished. */
@@ -46,8 +46,8 @@ export async function inBatches<T>(
   }
 }
 
-export class PatientCalls {
-  readonly #session: Session
+export class RetryingCalls {
+  readonly #session: KeyCommandClient
   readonly #notify: (line: string) => void
   readonly #aliveLeases = new Map<LeaseId, Promise<boolean>>()
   /** Throttled calls queue up here, so that only one of them at a time tries again. */
@@ -55,7 +55,7 @@ export class PatientCalls {
   #hasWaited = false
   #stop: CommandFailed | undefined
 
-  constructor(session: Session, notify: (line: string) => void) {
+  constructor(session: KeyCommandClient, notify: (line: string) => void) {
     this.#session = session
     this.#notify = notify
   }
@@ -69,7 +69,7 @@ export class PatientCalls {
     try {
       return (await this.range({ key, revision })).kvs.map(decodeKeyValue)[0]
     } catch (error) {
-      if (messageIn(error) === errors.compacted.message) return undefined
+      if (etcdErrorMessage(error) === errors.compacted.message) return undefined
       throw error
     }
   }
@@ -103,7 +103,7 @@ export class PatientCalls {
     try {
       return (await this.#patiently(() => this.#txn([put]))) ? 'restore' : 'exists'
     } catch (error) {
-      if (put.lease === NO_LEASE || messageIn(error) !== errors.leaseNotFound.message) throw error
+      if (put.lease === NO_LEASE || etcdErrorMessage(error) !== errors.leaseNotFound.message) throw error
       this.#aliveLeases.set(put.lease, Promise.resolve(false))
       return dropsLease ? this.create({ key: put.key, value: put.value, lease: NO_LEASE }, false) : 'lease-ended'
     }
@@ -114,7 +114,7 @@ export class PatientCalls {
     try {
       return await this.#patiently(() => this.#txn(puts), true)
     } catch (error) {
-      if (isThrottled(error) || refusalOf(error) !== undefined || hasCode(error, 'NOT_FOUND')) return false
+      if (isThrottled(error) || rejectionReasonOf(error) !== undefined || hasCode(error, 'NOT_FOUND')) return false
       throw error
     }
   }
@@ -139,7 +139,7 @@ export class PatientCalls {
       return await call()
     } catch (error) {
       if (!isThrottled(error)) throw error
-      if (!this.#hasWaited) this.#notify(`Slowing down: ${plainText(messageIn(error))}`)
+      if (!this.#hasWaited) this.#notify(`Slowing down: ${sanitizeForTerminal(etcdErrorMessage(error))}`)
       this.#hasWaited = true
     }
     return this.#queue.run(() => this.#retry(call, isGroup))
@@ -155,7 +155,7 @@ export class PatientCalls {
         return await call()
       } catch (error) {
         if (!isThrottled(error) || (isGroup && waitedMs >= GROUP_PATIENCE_MS)) throw error
-        if (waitedMs >= PATIENCE_MS) this.#stop = new CommandFailed(plainText(messageIn(error)))
+        if (waitedMs >= PATIENCE_MS) this.#stop = new CommandFailed(sanitizeForTerminal(etcdErrorMessage(error)))
       }
       await delay(pauseMs)
       waitedMs += pauseMs
@@ -164,4 +164,4 @@ export class PatientCalls {
   }
 }
 
-const isThrottled = (error: unknown): boolean => THROTTLED.test(messageIn(error))
+const isThrottled = (error: unknown): boolean => THROTTLED.test(etcdErrorMessage(error))

@@ -4,10 +4,10 @@
 // The allocators' bitmaps in ranges/ are neither read nor written: the API server rebuilds them from the Services.
 
 import { type Key, bytesOfKey, keyOf } from '../../../base/index.js'
-import { Directory, type Ties, objectKey, readTies } from '../../../kubernetes/index.js'
-import { plainText } from '../common/format.js'
-import { keyText } from './text.js'
-import { type PatientCalls, inBatches, refusalOf } from './undelete-calls.js'
+import { ResourceDirectory, type ObjectBindings, objectKey, readObjectBindings } from '../../../kubernetes/index.js'
+import { sanitizeForTerminal } from '../common/format.js'
+import { printableKey } from './text.js'
+import { type RetryingCalls, inBatches, rejectionReasonOf } from './undelete-calls.js'
 import type { PlannedObject } from './undelete-plan.js'
 import { keysAt } from './undelete-sources.js'
 
@@ -21,7 +21,7 @@ export interface Conflicts {
 }
 
 /** Checks planned objects against those that exist, and against each other: the one that was deleted last wins. */
-export async function findConflicts(calls: PatientCalls, objects: readonly PlannedObject[]): Promise<Conflicts> {
+export async function findConflicts(calls: RetryingCalls, objects: readonly PlannedObject[]): Promise<Conflicts> {
   const found: Conflicts = { reasons: new Map(), doubts: new Map() }
   const unique = objects
     .filter(({ version: { ties } }) => ties !== undefined && sharesOf(ties).length > 0)
@@ -37,13 +37,13 @@ export async function findConflicts(calls: PatientCalls, objects: readonly Plann
  * Blocks each StatefulSet with a volume claim in conflict. Restored alone, it would create an empty claim of that name.
  */
 export function holdBackStatefulSets(objects: readonly PlannedObject[], { reasons }: Conflicts): void {
-  const claims = [...reasons.keys()].filter(({ directory }) => directory === Directory.claims)
+  const claims = [...reasons.keys()].filter(({ directory }) => directory === ResourceDirectory.claims)
   for (const set of objects.filter(({ directory }) => directory === STATEFUL_SETS)) {
     const [namespace, name] = set.key.split('/').slice(-2)
     // The name of a claim is TEMPLATE-SET-ORDINAL.
     const claim = claims.find(
       ({ key }) =>
-        key.startsWith(`${set.root}${Directory.claims}${namespace}/`) &&
+        key.startsWith(`${set.root}${ResourceDirectory.claims}${namespace}/`) &&
         /^(.*)-\d+$/.exec(key)?.[1]!.endsWith(`-${name}`),
     )
     if (claim !== undefined)
@@ -54,24 +54,24 @@ export function holdBackStatefulSets(objects: readonly PlannedObject[], { reason
   }
 }
 
-const textOf = (key: Key): string => keyText(bytesOfKey(key))
+const textOf = (key: Key): string => printableKey(bytesOfKey(key))
 
 /** Names the resources that an object uses exclusively: node ports, IP addresses and a volume. */
-const sharesOf = ({ nodePorts = [], addresses = [], volume }: Ties): string[] => [
+const sharesOf = ({ nodePorts = [], addresses = [], volume }: ObjectBindings): string[] => [
   ...nodePorts.map((port) => `node port ${port}`),
-  ...addresses.map((address) => `address ${plainText(address)}`),
+  ...addresses.map((address) => `address ${sanitizeForTerminal(address)}`),
   ...(volume === undefined ? [] : [`volume ${textOf(volume)}`]),
 ]
 
 class Search {
-  readonly #calls: PatientCalls
+  readonly #calls: RetryingCalls
   readonly #root: Key
   readonly #planned: ReadonlyMap<Key, PlannedObject>
   readonly #found: Conflicts
   /** For each node port, address or volume, the key of the object that uses it. */
   readonly #holders = new Map<string, Key>()
 
-  constructor(calls: PatientCalls, root: Key, objects: readonly PlannedObject[], found: Conflicts) {
+  constructor(calls: RetryingCalls, root: Key, objects: readonly PlannedObject[], found: Conflicts) {
     this.#calls = calls
     this.#root = root
     this.#planned = new Map(objects.map((object) => [object.key, object]))
@@ -80,7 +80,7 @@ class Search {
 
   async run(objects: readonly PlannedObject[]): Promise<void> {
     const { reasons } = this.#found
-    const services = objects.filter(({ directory }) => directory === Directory.services)
+    const services = objects.filter(({ directory }) => directory === ResourceDirectory.services)
     if (services.length > 0) await this.#attempt(services, () => this.#readServices(services))
     const recorded = new Map<PlannedObject, string | undefined>()
     await inBatches(objects, (object) =>
@@ -99,13 +99,13 @@ class Search {
 
   async #readServices(planned: readonly PlannedObject[]): Promise<void> {
     const wanted = new Set(planned.flatMap(({ version }) => sharesOf(version.ties!)))
-    const prefix = { key: bytesOfKey(`${this.#root}${Directory.services}` as Key), isPrefix: true }
+    const prefix = { key: bytesOfKey(`${this.#root}${ResourceDirectory.services}` as Key), isPrefix: true }
     let unreadable: Key | undefined
     for await (const batch of keysAt(this.#calls, prefix, 0)) {
       for (const present of batch) {
         const key = keyOf(present.key)
         if (this.#planned.has(key)) continue
-        const ties = readTies(this.#root, Directory.services, (await present.read())!.value)
+        const ties = readObjectBindings(this.#root, ResourceDirectory.services, (await present.read())!.value)
         if (ties === undefined) unreadable = key
         else for (const share of sharesOf(ties)) if (wanted.has(share)) this.#holders.set(share, key)
       }
@@ -117,15 +117,16 @@ class Search {
   async #recordedRivalOf(object: PlannedObject): Promise<string | undefined> {
     const { volume, addresses = [] } = object.version.ties!
     for (const address of addresses) {
-      const key = objectKey(this.#root, Directory.addresses, '', address)
+      const key = objectKey(this.#root, ResourceDirectory.addresses, '', address)
       const kv = await this.#calls.get(bytesOfKey(key))
-      const ties = kv && readTies(this.#root, Directory.addresses, kv.value)
+      const ties = kv && readObjectBindings(this.#root, ResourceDirectory.addresses, kv.value)
       if (ties !== undefined && ties.service !== object.key) return `${textOf(key)} has another parent; delete it`
     }
     if (volume === undefined) return undefined
     const kv = await this.#calls.get(bytesOfKey(volume))
     const planned = this.#planned.get(volume)
-    const ties = kv === undefined ? planned?.version.ties : readTies(this.#root, Directory.volumes, kv.value)
+    const ties =
+      kv === undefined ? planned?.version.ties : readObjectBindings(this.#root, ResourceDirectory.volumes, kv.value)
     if (kv !== undefined && ties === undefined) this.#doubt([object], `${textOf(volume)} cannot be read`)
     const { key = object.key, uid = '' } = ties?.claim ?? {}
     const isOwn = key === object.key && (uid === '' || uid === object.version.uid)
@@ -138,7 +139,7 @@ class Search {
     try {
       await check()
     } catch (error) {
-      const reason = refusalOf(error)
+      const reason = rejectionReasonOf(error)
       if (reason === undefined) throw error
       this.#doubt(objects, reason)
     }

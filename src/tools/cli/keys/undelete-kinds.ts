@@ -2,14 +2,20 @@
 // keys contain the name of the resource (replicasets).
 
 import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.js'
-import { type StoredObject, directoriesOf, directoryOf, objectKey, storedObjectOf } from '../../../kubernetes/index.js'
+import {
+  type StoredObject,
+  directoriesOfKind,
+  resourceDirectoryOf,
+  objectKey,
+  storedObjectOf,
+} from '../../../kubernetes/index.js'
 import { decodeKeyValue } from '../../../proto/index.js'
-import type { PatientCalls } from './undelete-calls.js'
+import type { RetryingCalls } from './undelete-calls.js'
 
 /** Limit on the resource prefixes, such as `pods/`, that are explored below one root such as `/registry/`. */
 const DIRECTORIES_MAX = 10_000
 
-export interface Owner {
+export interface ObjectOwnerRef {
   readonly apiVersion: string
   readonly kind: string
   readonly namespace: string
@@ -17,13 +23,13 @@ export interface Owner {
   readonly uid: string
 }
 
-export class Kinds {
-  readonly #calls: PatientCalls
+export class OwnerKeyResolver {
+  readonly #calls: RetryingCalls
   /** The kind stored under each root (`/registry/`) and directory (`pods/`); '' if its objects cannot be decoded. */
   readonly #roots = new Map<Key, Map<string, string>>()
   readonly #explored = new Map<Key, Promise<void>>()
 
-  constructor(calls: PatientCalls) {
+  constructor(calls: RetryingCalls) {
     this.#calls = calls
   }
 
@@ -42,11 +48,12 @@ export class Kinds {
    * Returns all keys that the owner may have. There are several, since it is either in its dependent's namespace or
    * cluster-scoped, and different API groups may have kinds of the same name.
    */
-  keysOf(root: Key, { apiVersion, kind, namespace, name }: Owner): Key[] {
+  keysOf(root: Key, { apiVersion, kind, namespace, name }: ObjectOwnerRef): Key[] {
     let guessed: string[] | undefined
     const keys: Key[] = []
     for (const [directory, known] of this.#roots.get(root) ?? []) {
-      if (known === '' ? !(guessed ??= directoriesOf(apiVersion, kind)).includes(directory) : known !== kind) continue
+      if (known === '' ? !(guessed ??= directoriesOfKind(apiVersion, kind)).includes(directory) : known !== kind)
+        continue
       for (const one of new Set([namespace, ''])) keys.push(objectKey(root, directory, one, name))
     }
     return keys
@@ -60,7 +67,7 @@ export class Kinds {
       const key = keyOf(kv.key)
       const object = storedObjectOf(key, kv.value)
       if (object !== undefined) this.learn(object)
-      const directory = directoryOf(key.slice(root.length))
+      const directory = resourceDirectoryOf(key.slice(root.length))
       from = directory === undefined ? (`${key}\0` as Key) : prefixEnd(`${root}${directory}` as Key)
     }
   }

@@ -5,34 +5,40 @@
 // volume of a claim, the address of a Service, or a dependent of the Namespace object, at any depth.
 
 import { type Key, bytesOfKey } from '../../../base/index.js'
-import { Directory, type StoredObject, objectKey, readMetadata, whyUnreadable } from '../../../kubernetes/index.js'
-import { plainText } from '../common/format.js'
+import {
+  ResourceDirectory,
+  type StoredObject,
+  objectKey,
+  readMetadata,
+  whyUnreadable,
+} from '../../../kubernetes/index.js'
+import { sanitizeForTerminal } from '../common/format.js'
 import { CommandFailed } from '../common/run.js'
-import { keyText } from './text.js'
-import type { PatientCalls } from './undelete-calls.js'
+import { printableKey } from './text.js'
+import type { RetryingCalls } from './undelete-calls.js'
 import { parentsFirst } from './undelete-order.js'
-import { type PlannedObject, beforeMark } from './undelete-plan.js'
-import { type Deletions, type Source, isWithin } from './undelete-sources.js'
+import { type PlannedObject, valueBeforeDeletionBegan } from './undelete-plan.js'
+import { type DeletionRange, type UndeleteSource, isWithin } from './undelete-sources.js'
 
 /** `inside`: in the namespace. `near`: outside, but it may turn out to belong to it, as the volume of a claim does. */
-export type Place = 'inside' | 'near'
+export type NamespaceRelation = 'inside' | 'near'
 
 /**
  * Which deletions to undo: those in a range of revisions, or the namespace's 'last' one. Undefined when the keys come
  * from a point in time instead.
  */
-export type Span = Deletions | 'last' | undefined
+export type DeletionSelector = DeletionRange | 'last' | undefined
 
-export class NamespaceChoice {
+export class NamespaceObjectSelector {
   /** Objects outside the namespace that were left out because they cannot be read. */
   unreadable = 0
   readonly #name: string
-  readonly #span: Span
-  readonly #calls: PatientCalls
-  readonly #source: Source
-  readonly #lastDeletions = new Map<Key, Promise<Deletions | undefined>>()
+  readonly #span: DeletionSelector
+  readonly #calls: RetryingCalls
+  readonly #source: UndeleteSource
+  readonly #lastDeletions = new Map<Key, Promise<DeletionRange | undefined>>()
 
-  constructor(name: string, span: Span, calls: PatientCalls, source: Source) {
+  constructor(name: string, span: DeletionSelector, calls: RetryingCalls, source: UndeleteSource) {
     this.#name = name
     this.#span = span
     this.#calls = calls
@@ -42,7 +48,7 @@ export class NamespaceChoice {
   /** Guesses from the key whether an object is in the namespace, for when its value cannot be read. */
   mayContain(key: Key): boolean {
     const [parent, name] = key.split('/').slice(-2)
-    return parent === this.#name || (name === this.#name && `${parent}/` === Directory.namespaces)
+    return parent === this.#name || (name === this.#name && `${parent}/` === ResourceDirectory.namespaces)
   }
 
   contains(key: Key, { root, namespace }: StoredObject): boolean {
@@ -50,10 +56,10 @@ export class NamespaceChoice {
   }
 
   /** Returns undefined for an object that is certainly not chosen. */
-  async placeOf(key: Key, object: StoredObject, deletedAt: number | undefined): Promise<Place | undefined> {
+  async placeOf(key: Key, object: StoredObject, deletedAt: number | undefined): Promise<NamespaceRelation | undefined> {
     const { root, directory, metadata } = object
     const isInside = this.contains(key, object)
-    const isTied = directory === Directory.volumes || directory === Directory.addresses
+    const isTied = directory === ResourceDirectory.volumes || directory === ResourceDirectory.addresses
     if (!isInside && !isTied && metadata?.ownerReferences.length === 0) return undefined
     if (deletedAt === undefined) return isInside ? 'inside' : 'near'
     const deletions = await this.#deletionsIn(root)
@@ -79,7 +85,8 @@ export class NamespaceChoice {
     for (const object of all) {
       const { volume, addresses = [] } = (!object.isOutside && object.version.ties) || {}
       if (volume !== undefined) users.set(volume, object)
-      for (const address of addresses) users.set(objectKey(object.root, Directory.addresses, '', address), object)
+      for (const address of addresses)
+        users.set(objectKey(object.root, ResourceDirectory.addresses, '', address), object)
     }
     const near = all.filter(({ isOutside }) => isOutside)
     const ownersOf = ({ owners }: PlannedObject): PlannedObject[] => owners.filter(({ isOutside }) => isOutside)
@@ -104,14 +111,14 @@ export class NamespaceChoice {
     const { root, directory, deletedAt, version } = object
     const { claim, service } = version.ties ?? {}
     const reasonOf = (key: Key): string =>
-      `it is the ${directory === Directory.volumes ? 'volume' : 'address'} of ${keyText(bytesOfKey(key))}`
+      `it is the ${directory === ResourceDirectory.volumes ? 'volume' : 'address'} of ${printableKey(bytesOfKey(key))}`
     if (version.ties === undefined) return user && reasonOf(user.key)
     if (claim?.namespace === this.#name) {
       const now = objects.has(claim.key) ? undefined : await this.#calls.get(bytesOfKey(claim.key))
       const found = now === undefined ? objects.get(claim.key)?.version : { uid: readMetadata(now.value)?.uid }
       return found !== undefined && (found.uid ?? claim.uid) === claim.uid ? reasonOf(claim.key) : undefined
     }
-    if (service?.startsWith(`${root}${Directory.services}${this.#name}/`) !== true) return undefined
+    if (service?.startsWith(`${root}${ResourceDirectory.services}${this.#name}/`) !== true) return undefined
     const isChosen =
       user !== undefined || deletedAt === undefined || isWithin((await this.#deletionsIn(root))!, deletedAt)
     return isChosen ? reasonOf(service) : undefined
@@ -132,21 +139,21 @@ export class NamespaceChoice {
     if (first === undefined || !isChosen) return undefined
     const isLater = deletedAt !== undefined && !isWithin((await this.#deletionsIn(root))!, deletedAt)
     if (isLater && (await this.#source.at(bytesOfKey(this.#keyIn(root)), deletedAt)) !== undefined) return undefined
-    return `its owner is ${plainText(`${first.kind} ${first.name}`)}`
+    return `its owner is ${sanitizeForTerminal(`${first.kind} ${first.name}`)}`
   }
 
   #keyIn(root: Key): Key {
-    return objectKey(root, Directory.namespaces, '', this.#name)
+    return objectKey(root, ResourceDirectory.namespaces, '', this.#name)
   }
 
-  async #deletionsIn(root: Key): Promise<Deletions | undefined> {
+  async #deletionsIn(root: Key): Promise<DeletionRange | undefined> {
     if (this.#span !== 'last') return this.#span
     if (!this.#lastDeletions.has(root)) this.#lastDeletions.set(root, this.#lastDeletion(bytesOfKey(this.#keyIn(root))))
     return this.#lastDeletions.get(root)
   }
 
   /** Returns the revisions of the namespace's last deletion, even if that is unfinished or the name is in use again. */
-  async #lastDeletion(key: Uint8Array): Promise<Deletions | undefined> {
+  async #lastDeletion(key: Uint8Array): Promise<DeletionRange | undefined> {
     const now = await this.#calls.get(key)
     const isGoingOn = now !== undefined && readMetadata(now.value)?.isDeleting === true
     const last = isGoingOn ? Infinity : await this.#calls.lastDeletionOf(key)
@@ -154,11 +161,13 @@ export class NamespaceChoice {
     const final = isGoingOn ? now : await this.#calls.get(key, last - 1)
     if (final !== undefined && readMetadata(final.value) === undefined)
       throw new CommandFailed(
-        `${keyText(key)} is ${whyUnreadable(final.value)}, so the start of its deletion is unknown; add --to-revision`,
+        `${printableKey(key)} is ${whyUnreadable(final.value)}, so the start of its deletion is unknown; add --to-revision`,
       )
-    const { kv, markedAt = last } = final === undefined ? {} : await beforeMark(this.#source, final)
+    const { kv, markedAt = last } = final === undefined ? {} : await valueBeforeDeletionBegan(this.#source, final)
     if (kv === undefined)
-      throw new CommandFailed(`the start of the deletion of ${keyText(key)} is compacted; add --snapshot or --from`)
+      throw new CommandFailed(
+        `the start of the deletion of ${printableKey(key)} is compacted; add --snapshot or --from`,
+      )
     return { first: markedAt, last }
   }
 }

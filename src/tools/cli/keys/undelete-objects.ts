@@ -2,15 +2,15 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Key, bytesOfKey } from '../../../base/index.js'
-import { Directory, type Ties, readMetadata, readTies } from '../../../kubernetes/index.js'
-import { plainText } from '../common/format.js'
-import { keyText } from './text.js'
-import { type PatientCalls, type Put, inBatches, refusalOf } from './undelete-calls.js'
+import { ResourceDirectory, type ObjectBindings, readMetadata, readObjectBindings } from '../../../kubernetes/index.js'
+import { sanitizeForTerminal } from '../common/format.js'
+import { printableKey } from './text.js'
+import { type RetryingCalls, type Put, inBatches, rejectionReasonOf } from './undelete-calls.js'
 import { type Conflicts, findConflicts, holdBackStatefulSets } from './undelete-conflicts.js'
-import type { Kinds } from './undelete-kinds.js'
-import { stagesOf } from './undelete-order.js'
+import type { OwnerKeyResolver } from './undelete-kinds.js'
+import { planWriteStages } from './undelete-order.js'
 import type { ObjectPlan, PlannedObject } from './undelete-plan.js'
-import { type Outcome, type Report, namespaceFlag } from './undelete-report.js'
+import { type UndeleteOutcome, type UndeleteReport, namespaceFlag } from './undelete-report.js'
 import type { Spool } from './undelete-spool.js'
 
 /** Limits of one transaction, chosen to fit the defaults of --max-txn-ops and --max-request-bytes. */
@@ -29,10 +29,10 @@ interface Present {
 }
 
 export interface ObjectWriterParts {
-  readonly calls: PatientCalls
-  readonly kinds: Kinds
+  readonly calls: RetryingCalls
+  readonly kinds: OwnerKeyResolver
   readonly plan: ObjectPlan
-  readonly report: Report
+  readonly report: UndeleteReport
   /** Holds the values to write; undefined in a dry run. */
   readonly spool: Spool | undefined
   readonly dropsLeases: boolean
@@ -56,9 +56,10 @@ export class ObjectWriter {
     this.#conflicts = await findConflicts(calls, objects)
     holdBackStatefulSets(objects, this.#conflicts)
     const step = report.begin(spool === undefined ? 'checking objects' : 'writing objects', objects.length)
-    for (const groups of stagesOf(objects)) {
+    for (const groups of planWriteStages(objects)) {
       const followsOthers = groups.some(
-        ([leader]) => leader!.directory === Directory.addresses || leader!.owners.some(({ isRestored }) => isRestored),
+        ([leader]) =>
+          leader!.directory === ResourceDirectory.addresses || leader!.owners.some(({ isRestored }) => isRestored),
       )
       if (spool !== undefined && followsOthers) await delay(SETTLE_MS)
       this.#lookups.clear()
@@ -77,13 +78,13 @@ export class ObjectWriter {
     await inBatches(lasting, async ({ key, directory, version }) => {
       const now = await this.#read(key)
       // A new UID means that the object was replaced. For Endpoints that is harmless: a controller recreates them.
-      const isOther = directory !== Directory.endpoints && !maybeSame(now?.uid, version.uid)
+      const isOther = directory !== ResourceDirectory.endpoints && !maybeSame(now?.uid, version.uid)
       if (now === undefined || now.isDeleting || isOther)
-        report.addWarning(`Kubernetes has deleted ${keyText(bytesOfKey(key))} again`)
+        report.addWarning(`Kubernetes has deleted ${printableKey(bytesOfKey(key))} again`)
       step()
     })
     for (const [{ key }, reason] of (await findConflicts(calls, restored)).reasons)
-      report.addWarning(`${keyText(bytesOfKey(key))} is restored, but by now ${reason}`)
+      report.addWarning(`${printableKey(bytesOfKey(key))} is restored, but by now ${reason}`)
   }
 
   async #restoreGroup(group: readonly PlannedObject[]): Promise<void> {
@@ -95,7 +96,7 @@ export class ObjectWriter {
       try {
         await this.#restore(object)
       } catch (error) {
-        const reason = refusalOf(error)
+        const reason = rejectionReasonOf(error)
         if (reason === undefined) throw error
         this.#report(
           object,
@@ -127,7 +128,7 @@ export class ObjectWriter {
       }
     } catch (error) {
       // Ignore a refused read here. `#restore` tries the object again alone, and reports the error.
-      if (refusalOf(error) === undefined) throw error
+      if (rejectionReasonOf(error) === undefined) throw error
     }
     return fitting
   }
@@ -157,12 +158,12 @@ export class ObjectWriter {
     const { calls, plan } = this.#parts
     const service = version.ties?.service
     if (service === undefined) return false
-    const address = key.slice(root.length + Directory.addresses.length)
-    const lacksIt = (ties: Ties | undefined): boolean => ties?.addresses?.includes(address) === false
+    const address = key.slice(root.length + ResourceDirectory.addresses.length)
+    const lacksIt = (ties: ObjectBindings | undefined): boolean => ties?.addresses?.includes(address) === false
     const planned = plan.objects.get(service)
     if (planned?.isRestored === true) return lacksIt(planned.version.ties)
     const now = await calls.get(bytesOfKey(service))
-    return now === undefined || lacksIt(readTies(root, Directory.services, now.value))
+    return now === undefined || lacksIt(readObjectBindings(root, ResourceDirectory.services, now.value))
   }
 
   /**
@@ -175,9 +176,9 @@ export class ObjectWriter {
     const { kinds } = this.#parts
     for (const key of containerKeys) {
       const found = await this.#lookUp(key, leader)
-      if (found === undefined) return `${keyText(bytesOfKey(key))} does not exist; restore or create it`
+      if (found === undefined) return `${printableKey(bytesOfKey(key))} does not exist; restore or create it`
       if (found.isDeleting)
-        return `${keyText(bytesOfKey(key))} is still being deleted; save a snapshot now, and try again once it is gone`
+        return `${printableKey(bytesOfKey(key))} is still being deleted; save a snapshot now, and try again once it is gone`
     }
     let obstacle: string | undefined
     // The garbage collector spares an object as long as one of its owners exists.
@@ -192,28 +193,32 @@ export class ObjectWriter {
           else if (found.isDeleting) state = 'is still being deleted'
           else return undefined
         }
-        obstacle = `its owner ${plainText(`${owner.kind} ${owner.name}`)} ${state}`
+        obstacle = `its owner ${sanitizeForTerminal(`${owner.kind} ${owner.name}`)} ${state}`
       }
     }
     return obstacle
   }
 
   async #warningOf({ key, directory, deletedAt, markedAt, version }: PlannedObject): Promise<string | undefined> {
-    if (directory === Directory.namespaces && deletedAt === undefined && markedAt !== undefined)
+    if (directory === ResourceDirectory.namespaces && deletedAt === undefined && markedAt !== undefined)
       return `it was being deleted at that point, so contents may be missing; use --to-revision ${markedAt - 1} ${namespaceFlag(bytesOfKey(key))}`
     const { volume } = version.ties ?? {}
     if (volume === undefined || this.#parts.plan.objects.has(volume)) return version.warning
     const now = await this.#read(volume)
     if (now?.isDeleting === false) return version.warning
-    return `its volume ${keyText(bytesOfKey(volume))} ${now === undefined ? 'does not exist' : 'is being deleted'}`
+    return `its volume ${printableKey(bytesOfKey(volume))} ${now === undefined ? 'does not exist' : 'is being deleted'}`
   }
 
-  #report(object: PlannedObject, outcome: Outcome, texts: { reason?: string; warning?: string | undefined }): void {
+  #report(
+    object: PlannedObject,
+    outcome: UndeleteOutcome,
+    texts: { reason?: string; warning?: string | undefined },
+  ): void {
     const { report } = this.#parts
     const { directory, deletedAt, markedAt, belongs, version } = object
     const key = bytesOfKey(object.key)
     report.add({ key, outcome, valueBytes: version.valueBytes, deletedAt, belongs, ...texts })
-    if (directory === Directory.namespaces && markedAt !== undefined && deletedAt !== undefined)
+    if (directory === ResourceDirectory.namespaces && markedAt !== undefined && deletedAt !== undefined)
       report.addNamespace(key, markedAt, deletedAt)
   }
 
@@ -251,6 +256,6 @@ export const replacementWarning = (
   uid: string | undefined,
   uidNow: string | undefined,
 ): string | undefined =>
-  directory === Directory.claims && uidNow !== undefined && uidNow !== uid
+  directory === ResourceDirectory.claims && uidNow !== undefined && uidNow !== uid
     ? 'a new claim has taken its name'
     : undefined

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { type Ordered, stagesOf } from './undelete-order.js'
+import { type ObjectWithParents, planWriteStages } from './undelete-order.js'
 
-interface Thing extends Ordered<Thing> {
+interface Thing extends ObjectWithParents<Thing> {
   readonly owners: Thing[]
 }
 
@@ -24,7 +24,7 @@ t.test('each object is written once, after its parents or with the leader of its
       })
     }
     const written = new Set<Thing>()
-    const stages = stagesOf(things.toReversed())
+    const stages = planWriteStages(things.toReversed())
     for (const groups of stages) {
       for (const group of groups)
         for (const thing of group)
@@ -45,7 +45,7 @@ t.test('owners that form a cycle get a turn too', async (t) => {
   a.owners.push(b)
   b.owners.push(a)
   t.same(
-    stagesOf([a, b])
+    planWriteStages([a, b])
       .flat(2)
       .map(({ key }) => key),
     ['a', 'b'],

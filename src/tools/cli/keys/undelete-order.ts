@@ -11,7 +11,7 @@
 // IPAddress objects come last of all. The API server deletes an IPAddress that it sees before its Service. A common
 // transaction would not help, since the API server watches each kind separately. It recreates missing ones itself.
 
-import { Directory } from '../../../kubernetes/index.js'
+import { ResourceDirectory } from '../../../kubernetes/index.js'
 
 /** Longer chains of owners are cycles in practice. Their objects come last, and fail for lack of an owner. */
 const DEPTH_MAX = 32
@@ -21,15 +21,15 @@ const MADE_FOR_NAMESPACE = /\/(?:serviceaccounts\/[^/]+\/default|configmaps\/[^/
 
 /** Resources that are written early, because other objects use them, or would recreate them, without owning them. */
 const USED: ReadonlySet<string> = new Set([
-  Directory.claims,
-  Directory.volumes,
-  Directory.endpoints,
+  ResourceDirectory.claims,
+  ResourceDirectory.volumes,
+  ResourceDirectory.endpoints,
   'configmaps/',
   'secrets/',
   'serviceaccounts/',
 ])
 
-export interface Ordered<T> {
+export interface ObjectWithParents<T> {
   readonly key: string
   readonly directory: string
   /** The object's Namespace and CustomResourceDefinition, if they are restored too. */
@@ -41,9 +41,9 @@ export interface Ordered<T> {
 /**
  * Sorts objects into stages, which are written in order. A stage is a list of groups, each meant for one transaction.
  */
-export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
+export function planWriteStages<T extends ObjectWithParents<T>>(objects: readonly T[]): T[][][] {
   const claimOwners = new Set(
-    objects.flatMap(({ directory, owners }) => (directory === Directory.claims ? owners : [])),
+    objects.flatMap(({ directory, owners }) => (directory === ResourceDirectory.claims ? owners : [])),
   )
   const places = new Map<T, { readonly stage: number; readonly group: T[] }>()
   const stages: T[][][] = []
@@ -72,15 +72,16 @@ export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
     } else place(object, Math.max(firstStageOf(object.directory), stageAfter(parentsOf(object))))
   }
   // A group may not fit into one transaction, so put volume claims first and pods last.
-  const rank = ({ directory }: T): number => (directory === Directory.claims ? 0 : directory === 'pods/' ? 2 : 1)
+  const rank = ({ directory }: T): number =>
+    directory === ResourceDirectory.claims ? 0 : directory === 'pods/' ? 2 : 1
   return stages
     .filter(Boolean)
     .map((groups) => groups.map(([leader, ...rest]) => [leader!, ...rest.sort((a, b) => rank(a) - rank(b))]))
 }
 
 function firstStageOf(directory: string): number {
-  if (directory === Directory.namespaces || directory === Directory.definitions) return 0
-  return USED.has(directory) ? 1 : directory === Directory.addresses ? 2 * DEPTH_MAX : 2
+  if (directory === ResourceDirectory.namespaces || directory === ResourceDirectory.definitions) return 0
+  return USED.has(directory) ? 1 : directory === ResourceDirectory.addresses ? 2 * DEPTH_MAX : 2
 }
 
 /** Sorts objects so that each follows its parents, as far as those form no cycle. */

@@ -7,22 +7,22 @@
 
 import { type Key, type LeaseId, TextMap, bytesOfKey, keyOf } from '../../../base/index.js'
 import {
-  Directory,
+  ResourceDirectory,
   type StoredObject,
-  type Ties,
+  type ObjectBindings,
   readMetadata,
-  readTies,
+  readObjectBindings,
   storedObjectOf,
   whyUnreadable,
 } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
 import { CommandFailed } from '../common/run.js'
 import { inBatches } from './undelete-calls.js'
-import type { Kinds, Owner } from './undelete-kinds.js'
-import { type Ordered, parentsFirst } from './undelete-order.js'
-import type { Report } from './undelete-report.js'
-import type { Source } from './undelete-sources.js'
-import type { Spool, Spooled } from './undelete-spool.js'
+import type { OwnerKeyResolver, ObjectOwnerRef } from './undelete-kinds.js'
+import { type ObjectWithParents, parentsFirst } from './undelete-order.js'
+import type { UndeleteReport } from './undelete-report.js'
+import type { UndeleteSource } from './undelete-sources.js'
+import type { Spool, SpooledValue } from './undelete-spool.js'
 
 /** Limit on the objects in a plan. Each takes about a kilobyte of memory, whatever the size of its value. */
 const OBJECTS_MAX = 500_000
@@ -32,13 +32,13 @@ const NONE: readonly never[] = []
 interface Version {
   /** Undefined if the value is unreadable. */
   readonly uid: string | undefined
-  readonly references: readonly Owner[]
+  readonly references: readonly ObjectOwnerRef[]
   readonly modRevision: number
   readonly valueBytes: number
   /** The value to write; undefined in a dry run. */
-  readonly value: Spooled | undefined
+  readonly value: SpooledValue | undefined
   /** Node ports, addresses and volume bindings; undefined if this kind may have some, but the value is unreadable. */
-  readonly ties: Ties | undefined
+  readonly ties: ObjectBindings | undefined
   readonly warning: string | undefined
 }
 
@@ -52,7 +52,7 @@ interface Origin {
   readonly isOutside: boolean
 }
 
-export interface PlannedObject extends Ordered<PlannedObject>, Origin {
+export interface PlannedObject extends ObjectWithParents<PlannedObject>, Origin {
   readonly key: Key
   readonly root: Key
   /** Keys of the object's Namespace and CustomResourceDefinition. */
@@ -71,8 +71,8 @@ export interface PlannedObject extends Ordered<PlannedObject>, Origin {
  * Goes back through an object's history to its last value without a deletionTimestamp. Returns that as `kv` (undefined
  * if it is compacted), and the oldest known revision with a deletionTimestamp as `markedAt`.
  */
-export async function beforeMark(
-  source: Pick<Source, 'at'>,
+export async function valueBeforeDeletionBegan(
+  source: Pick<UndeleteSource, 'at'>,
   last: mvccpb.KeyValue,
 ): Promise<{ kv: mvccpb.KeyValue | undefined; markedAt: number | undefined }> {
   let kv: mvccpb.KeyValue | undefined = last
@@ -86,12 +86,12 @@ export async function beforeMark(
 
 export class ObjectPlan {
   readonly objects = new TextMap<Key, PlannedObject>()
-  readonly #source: Source
-  readonly #kinds: Kinds
+  readonly #source: UndeleteSource
+  readonly #kinds: OwnerKeyResolver
   readonly #spool: Spool | undefined
 
   /** `spool` stores the values until they are written. A dry run has none. */
-  constructor(source: Source, kinds: Kinds, spool: Spool | undefined) {
+  constructor(source: UndeleteSource, kinds: OwnerKeyResolver, spool: Spool | undefined) {
     this.#source = source
     this.#kinds = kinds
     this.#spool = spool
@@ -107,7 +107,7 @@ export class ObjectPlan {
       )
     this.#kinds.learn(object)
     const key = keyOf(kv.key)
-    const namespaces = namespace === '' ? NONE : [`${root}${Directory.namespaces}${namespace}` as Key]
+    const namespaces = namespace === '' ? NONE : [`${root}${ResourceDirectory.namespaces}${namespace}` as Key]
     this.objects.set(key, {
       key,
       root,
@@ -139,7 +139,7 @@ export class ObjectPlan {
   /**
    * Gives each object its value from before the deletion of its namespace or owners began. Returns all, in key order.
    */
-  async finish(report: Report): Promise<PlannedObject[]> {
+  async finish(report: UndeleteReport): Promise<PlannedObject[]> {
     const objects = [...this.objects.values()].sort((a, b) => (a.key < b.key ? -1 : 1))
     for (const object of objects) this.#link(object)
     for (const object of parentsFirst(objects, ({ containers, owners }) => [...containers, ...owners])) {
@@ -152,7 +152,7 @@ export class ObjectPlan {
     await inBatches(changed, async (object) => {
       step()
       const earlier = await this.#source.at(bytesOfKey(object.key), object.beganAt - 1)
-      const kv = earlier && (await beforeMark(this.#source, earlier)).kv
+      const kv = earlier && (await valueBeforeDeletionBegan(this.#source, earlier)).kv
       const stored = kv && storedObjectOf(object.key, kv.value)
       if (kv !== undefined && stored !== undefined) object.version = await this.#versionOf(kv, stored)
     })
@@ -175,8 +175,8 @@ export class ObjectPlan {
     { root, directory, namespace }: StoredObject,
   ): Promise<Version> {
     const metadata = readMetadata(value)
-    const ties = readTies(root, directory, value)
-    const references: Owner[] = metadata?.ownerReferences.map((owner) => ({ ...owner, namespace })) ?? []
+    const ties = readObjectBindings(root, directory, value)
+    const references: ObjectOwnerRef[] = metadata?.ownerReferences.map((owner) => ({ ...owner, namespace })) ?? []
     let warning =
       metadata === undefined
         ? `it is ${whyUnreadable(value)}: its owners${ties ? '' : ', its conflicts'} and a mark for deletion cannot be seen`

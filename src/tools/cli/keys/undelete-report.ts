@@ -4,7 +4,7 @@ import { print } from '../common/output.js'
 import { ProgressLine } from '../common/progress.js'
 import { CommandFailed } from '../common/run.js'
 import { bytesText } from '../../../api/status/index.js'
-import { countText, keyText, pluralText } from './text.js'
+import { countText, printableKey, pluralText } from './text.js'
 
 const DELETIONS_SHOWN = 5
 /** Limit on the revisions for which deleted keys are counted. Beyond it, the half with the fewest keys is dropped. */
@@ -32,11 +32,11 @@ const FAILURES = {
   'needs-parent': 'Kubernetes would delete it again, or not serve it',
 } as const
 
-export type Outcome = 'restore' | keyof typeof SKIPS | keyof typeof FAILURES
+export type UndeleteOutcome = 'restore' | keyof typeof SKIPS | keyof typeof FAILURES
 
-export interface Result {
+export interface UndeleteKeyResult {
   readonly key: Uint8Array
-  readonly outcome: Outcome
+  readonly outcome: UndeleteOutcome
   readonly valueBytes?: number | undefined
   readonly deletedAt?: number | undefined
   /** Details of a failure. */
@@ -48,9 +48,9 @@ export interface Result {
 }
 
 /** Returns the flag that chooses the namespace with this key. */
-export const namespaceFlag = (key: Uint8Array): string => `--namespace ${keyText(key).split('/').at(-1)}`
+export const namespaceFlag = (key: Uint8Array): string => `--namespace ${printableKey(key).split('/').at(-1)}`
 
-export class Report {
+export class UndeleteReport {
   restored = 0
   readonly #applies: boolean
   readonly #isJson: boolean
@@ -80,9 +80,9 @@ export class Report {
   }
 
   /** Counts the result for one key, and buffers its output line until `flush`. */
-  add(result: Result): void {
+  add(result: UndeleteKeyResult): void {
     const { outcome, valueBytes, deletedAt, reason, belongs, warning } = result
-    const key = keyText(result.key)
+    const key = printableKey(result.key)
     const lines = [
       this.#count(key, result),
       belongs && `  outside the namespace: ${belongs}`,
@@ -109,7 +109,7 @@ export class Report {
   addNamespace(key: Uint8Array, first: number, last: number): void {
     const flags = `${namespaceFlag(key)} --deleted-at ${first}-${last}`
     if (this.#namespaces.length < DELETIONS_SHOWN)
-      this.#namespaces.push(`The deletion of ${keyText(key)} with its contents: ${flags}\n`)
+      this.#namespaces.push(`The deletion of ${printableKey(key)} with its contents: ${flags}\n`)
   }
 
   /** Shows the next phase of the work. Returns a function that counts its items. */
@@ -164,7 +164,7 @@ export class Report {
     if (this.#applies && problems.length > 0) throw new CommandFailed(problems.join('; '))
   }
 
-  #count(key: string, { outcome, valueBytes = 0, deletedAt, reason }: Result): string {
+  #count(key: string, { outcome, valueBytes = 0, deletedAt, reason }: UndeleteKeyResult): string {
     if (outcome === 'restore') {
       this.restored++
       this.#bytes += valueBytes
@@ -206,4 +206,4 @@ export class Report {
   }
 }
 
-const isSkip = (outcome: Outcome): outcome is keyof typeof SKIPS => outcome in SKIPS
+const isSkip = (outcome: UndeleteOutcome): outcome is keyof typeof SKIPS => outcome in SKIPS

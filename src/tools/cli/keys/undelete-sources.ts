@@ -5,11 +5,11 @@ import type { SnapshotChange } from '../../../backup/snapshot/index.js'
 import { type Key, TextMap, bytesOfKey, equalBytes, errorText, keyOf, prefixEndBytes } from '../../../base/index.js'
 import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
-import type { Warnings } from '../backup/restore-warnings.js'
+import type { WarningLogger } from '../backup/restore-warnings.js'
 import type { FlagValues } from '../common/flags.js'
 import { CommandFailed } from '../common/run.js'
 import { RangePages } from './pages.js'
-import { type PatientCalls, inBatches } from './undelete-calls.js'
+import { type RetryingCalls, inBatches } from './undelete-calls.js'
 
 const PAGE_KEYS = 1000
 /** Changes of a snapshot file that are indexed in memory. Their values stay in the file. */
@@ -21,14 +21,14 @@ export interface ChosenKeys {
 }
 
 /** The deletions from revision `first` to `last`. */
-export interface Deletions {
+export interface DeletionRange {
   readonly first: number
   readonly last: number
   /** If a key was deleted several times, undo its last deletion in this narrower range, or else the first after it. */
-  readonly preferred?: Deletions
+  readonly preferred?: DeletionRange
 }
 
-export interface FormerKey {
+export interface RestorableKey {
   readonly key: Uint8Array
   /** Revision at which the key was deleted, if known. */
   readonly deletedAt?: number
@@ -36,32 +36,32 @@ export interface FormerKey {
   read(): Promise<mvccpb.KeyValue | undefined>
 }
 
-type FormerKeys = AsyncIterable<readonly FormerKey[]>
+type FormerKeys = AsyncIterable<readonly RestorableKey[]>
 
 /**
  * Receives the compact revision before each page of deleted keys, to warn of deletions that a compaction hides. It is
  * not called if a single key was asked for and found.
  */
-export type OnCompacted = (deletions: Deletions, compactRevision: number) => void
+export type OnCompacted = (deletions: DeletionRange, compactRevision: number) => void
 
-export interface Source {
+export interface UndeleteSource {
   /** Batches of the chosen keys; can be read once. */
-  readonly keys: FormerKeys | Iterable<readonly FormerKey[]>
+  readonly keys: FormerKeys | Iterable<readonly RestorableKey[]>
   /**
    * Set if `keys` are deleted keys from the member's own history. They are then known to have been absent when listed.
    */
-  readonly deletions?: Deletions | undefined
+  readonly deletions?: DeletionRange | undefined
   /** Returns a chosen key as of an earlier revision; undefined if it did not exist, or if that is not known. */
   at(key: Uint8Array, revision: number): Promise<mvccpb.KeyValue | undefined>
 }
 
 /** The member's history: the keys of some deletions, or those that existed at a revision. */
 export const memberSource = (
-  calls: PatientCalls,
+  calls: RetryingCalls,
   selection: ChosenKeys,
-  when: Deletions | number,
+  when: DeletionRange | number,
   onCompacted: OnCompacted,
-): Source => ({
+): UndeleteSource => ({
   keys: typeof when === 'number' ? keysAt(calls, selection, when) : deletedKeys(calls, selection, when, onCompacted),
   deletions: typeof when === 'number' ? undefined : when,
   at: (key, revision) => calls.get(key, revision),
@@ -72,7 +72,7 @@ export const archiveSource = (
   selection: ChosenKeys,
   target: RecoveryTarget,
   notify: (line: string) => void,
-): Source => ({
+): UndeleteSource => ({
   keys: archivedKeys(flags, selection, target, notify),
   at: () => Promise.resolve(undefined),
 })
@@ -81,9 +81,9 @@ export const archiveSource = (
 export async function snapshotSource(
   file: ByteSource,
   selection: ChosenKeys,
-  when: Deletions | number,
+  when: DeletionRange | number,
   onCompacted: OnCompacted,
-): Promise<Source> {
+): Promise<UndeleteSource> {
   const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
   const changes = new TextMap<Key, SnapshotChange[]>()
   let count = 0
@@ -97,17 +97,17 @@ export async function snapshotSource(
   })
   if (typeof when === 'number' && when > 0 && (when > revision || when < compactRevision))
     throw new CommandFailed(`the snapshot has only the revisions from ${Math.max(1, compactRevision)} to ${revision}`)
-  const at: Source['at'] = async (key, at) =>
+  const at: UndeleteSource['at'] = async (key, at) =>
     changes
       .get(keyOf(key))
       ?.findLast((change) => change.revision <= at)
       ?.read()
-  function* keys(): Iterable<readonly FormerKey[]> {
+  function* keys(): Iterable<readonly RestorableKey[]> {
     if (typeof when !== 'number') {
       const only = selection.isPrefix ? undefined : changes.get(keyOf(selection.key))
       if ((chosenDeletion(only ?? [], when) ?? compactRevision) <= compactRevision) onCompacted(when, compactRevision)
     }
-    let page: FormerKey[] = []
+    let page: RestorableKey[] = []
     for (const [name, list] of changes) {
       const [key, newest] = [bytesOfKey(name), list.at(-1)!]
       if (typeof when === 'number') {
@@ -125,12 +125,13 @@ export async function snapshotSource(
   return { keys: keys(), at }
 }
 
-export const isWithin = ({ first, last }: Deletions, revision: number): boolean => first <= revision && revision <= last
+export const isWithin = ({ first, last }: DeletionRange, revision: number): boolean =>
+  first <= revision && revision <= last
 
 /** Returns the revision of the deletion to undo. `changes` are those of one key, oldest first. */
 function chosenDeletion(
   changes: readonly { revision: number; deleted: boolean }[],
-  deletions: Deletions,
+  deletions: DeletionRange,
 ): number | undefined {
   const revisions = changes.flatMap(({ deleted, revision }) =>
     deleted && isWithin(deletions, revision) ? revision : [],
@@ -138,13 +139,13 @@ function chosenDeletion(
   return revisions.findLast((revision) => isWithin(deletions.preferred ?? deletions, revision)) ?? revisions[0]
 }
 
-const known = (kv: mvccpb.KeyValue): FormerKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
+const known = (kv: mvccpb.KeyValue): RestorableKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
 
 /** Yields the deleted keys that the member's index still has. */
 async function* deletedKeys(
-  calls: PatientCalls,
+  calls: RetryingCalls,
   selection: ChosenKeys,
-  deletions: Deletions,
+  deletions: DeletionRange,
   onCompacted: OnCompacted,
 ): FormerKeys {
   const request = new quoratepb.KeysRequest()
@@ -182,7 +183,7 @@ async function* deletedKeys(
 /**
  * Yields the keys that existed at `revision`, or exist now if that is 0. Uses only Range, so it works with etcd too.
  */
-export async function* keysAt(calls: PatientCalls, { key, isPrefix }: ChosenKeys, revision: number): FormerKeys {
+export async function* keysAt(calls: RetryingCalls, { key, isPrefix }: ChosenKeys, revision: number): FormerKeys {
   const range = {
     key: key.length === 0 ? Uint8Array.of(0) : key,
     rangeEnd: isPrefix ? prefixEndBytes(key) : new Uint8Array(0),
@@ -204,14 +205,14 @@ async function* archivedKeys(
 ): FormerKeys {
   const { Archive, listTimelines, openPointInTime } = await import('../../../backup/archive/index.js')
   const { decodeRevisionRow } = await import('../../../storage/index.js')
-  const { openSource } = await import('../backup/place.js')
-  const { caveatsOf } = await import('../backup/restore-summary.js')
-  const { warnAbout, warnOfCorruption } = await import('../backup/restore-warnings.js')
-  const warn: Warnings['warn'] = (message, fields = {}) => {
+  const { openArchiveToRead } = await import('../backup/place.js')
+  const { restoreCaveats } = await import('../backup/restore-summary.js')
+  const { warnAboutRestoredState, warnOfCorruption } = await import('../backup/restore-warnings.js')
+  const warn: WarningLogger['warn'] = (message, fields = {}) => {
     const details = Object.entries(fields).map(([name, value]) => `; ${name}: ${errorText(value)}`)
     notify(`Warning: ${message}${details.join('')}`)
   }
-  const archive = await Archive.open(await openSource(flags))
+  const archive = await Archive.open(await openArchiveToRead(flags))
   const point = await openPointInTime({
     archive,
     target,
@@ -223,10 +224,10 @@ async function* archivedKeys(
   })
   try {
     // These checks read further files of the archive. If they fail, the keys can still be restored.
-    await warnAbout(archive, point, target, { warn }).catch((error: unknown) =>
+    await warnAboutRestoredState(archive, point, target, { warn }).catch((error: unknown) =>
       warn('cannot check whether the state lacks changes', { error }),
     )
-    for (const line of caveatsOf(point, target, await listTimelines(archive).catch(() => []))) warn(line)
+    for (const line of restoreCaveats(point, target, await listTimelines(archive).catch(() => []))) warn(line)
     for await (const rows of point.state.buckets.find(({ name }) => name === 'key')!.rows()) {
       yield rows
         .map(decodeRevisionRow)

@@ -11,7 +11,7 @@ import { fileError } from '../common/file-error.js'
 const MEMORY_BYTES_MAX = 32 * 1024 * 1024
 
 /** A value, or its place in the file. */
-export type Spooled = Uint8Array | { readonly position: number; readonly length: number }
+export type SpooledValue = Uint8Array | { readonly position: number; readonly length: number }
 
 export class Spool {
   readonly #secret = randomBytes(32)
@@ -21,7 +21,7 @@ export class Spool {
   #file: Promise<FileHandle> | undefined
 
   /** Stores a copy of `value`, and returns the handle for `get`. */
-  async put(value: Uint8Array): Promise<Spooled> {
+  async put(value: Uint8Array): Promise<SpooledValue> {
     const { length } = value
     if (this.#memoryBytes + length <= MEMORY_BYTES_MAX) {
       this.#memoryBytes += length
@@ -40,7 +40,7 @@ export class Spool {
     return { position, length }
   }
 
-  async get(spooled: Spooled): Promise<Uint8Array> {
+  async get(spooled: SpooledValue): Promise<Uint8Array> {
     if (spooled instanceof Uint8Array) return spooled
     const { position, length } = spooled
     const { buffer, bytesRead } = await (await this.#file!).read(Buffer.alloc(length), 0, length, position)

@@ -4,7 +4,7 @@
 
 import { type LeaseId, NO_LEASE, keyOf, quote } from '../../../base/index.js'
 import {
-  Directory,
+  ResourceDirectory,
   type StoredObject,
   isEncrypted,
   readMetadata,
@@ -12,24 +12,24 @@ import {
   whyUnreadable,
 } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
-import { KEYS_FLAG } from '../common/encryption-keys.js'
+import { ENCRYPTION_KEYS_FLAG } from '../common/encryption-keys.js'
 import { type FlagValues, boolFlag, revisionFlag, textFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { ESCAPED_FLAG, NoInspection, Session, keyArgument, keyCommand } from './session.js'
-import { keyText, pluralText } from './text.js'
-import { PatientCalls, inBatches, refusalOf } from './undelete-calls.js'
-import { Kinds } from './undelete-kinds.js'
-import { NamespaceChoice, type Place, type Span } from './undelete-namespace.js'
+import { ESCAPED_FLAG, InspectUnsupported, KeyCommandClient, keyArgument, keyCommand } from './session.js'
+import { printableKey, pluralText } from './text.js'
+import { RetryingCalls, inBatches, rejectionReasonOf } from './undelete-calls.js'
+import { OwnerKeyResolver } from './undelete-kinds.js'
+import { NamespaceObjectSelector, type NamespaceRelation, type DeletionSelector } from './undelete-namespace.js'
 import { ObjectWriter, replacementWarning } from './undelete-objects.js'
-import { ObjectPlan, beforeMark } from './undelete-plan.js'
-import { Report, type Result } from './undelete-report.js'
+import { ObjectPlan, valueBeforeDeletionBegan } from './undelete-plan.js'
+import { UndeleteReport, type UndeleteKeyResult } from './undelete-report.js'
 import {
   type ChosenKeys,
-  type Deletions,
-  type FormerKey,
+  type DeletionRange,
+  type RestorableKey,
   type OnCompacted,
-  type Source,
+  type UndeleteSource,
   archiveSource,
   isWithin,
   keysAt,
@@ -43,7 +43,7 @@ const NAMESPACE_NAME = /^[a-z\d](?:[-a-z\d]{0,61}[a-z\d])?$/
 /** An empty store is at revision 1. */
 const FIRST_CHANGE = 2
 
-type Verdict = Omit<Result, 'key'>
+type Verdict = Omit<UndeleteKeyResult, 'key'>
 
 export const undelete = keyCommand('undelete', {
   usage: '<key> [--prefix] [--apply] [flags]',
@@ -66,12 +66,12 @@ export const undelete = keyCommand('undelete', {
     textFlag('snapshot', '', 'take the keys from this snapshot file'),
     textFlag('from', '', 'directory of an archive, or s3://bucket/prefix'),
     textFlag('span', '', 'use only this span of "backup list"'),
-    KEYS_FLAG,
+    ENCRYPTION_KEYS_FLAG,
     ESCAPED_FLAG,
   ],
   run: async (flags, args) => {
     if (args.length !== 1) throw badArguments('undelete needs one key, or one prefix with --prefix')
-    const report = new Report(flags.isOn('apply'), wantsJson(flags), !flags.isGiven('namespace'))
+    const report = new UndeleteReport(flags.isOn('apply'), wantsJson(flags), !flags.isGiven('namespace'))
     const selection = { key: keyArgument(flags, args[0]!), isPrefix: flags.isOn('prefix') }
     if (selection.key.length === 0 && !selection.isPrefix) throw badArguments('the key is empty')
     const chosen = whenOf(flags)
@@ -80,10 +80,10 @@ export const undelete = keyCommand('undelete', {
     const when =
       namespace === undefined || typeof chosen === 'number' ? chosen : { ...chosen, last: Infinity, preferred: chosen }
     const archive = flags.isGiven('from') ? await archiveOf(flags, selection, report) : undefined
-    const calls = new PatientCalls(await Session.open(flags), report.notify)
+    const calls = new RetryingCalls(await KeyCommandClient.open(flags), report.notify)
     const onCompacted = compactionReporter(flags, report)
-    const restore = (source: Source): Promise<void> => {
-      const choice = namespace && new NamespaceChoice(namespace.name, namespace.span, calls, source)
+    const restore = (source: UndeleteSource): Promise<void> => {
+      const choice = namespace && new NamespaceObjectSelector(namespace.name, namespace.span, calls, source)
       return new Restorer(flags, calls, source, report, choice).run(selection)
     }
     try {
@@ -97,7 +97,7 @@ export const undelete = keyCommand('undelete', {
         })
       } else await restore(memberSource(calls, selection, when, onCompacted))
     } catch (error) {
-      if (error instanceof NoInspection) throw new CommandFailed(`${error.message}; --to-revision works with all`)
+      if (error instanceof InspectUnsupported) throw new CommandFailed(`${error.message}; --to-revision works with all`)
       if (flags.isOn('apply'))
         process.stderr.write(`Stopped after ${pluralText(report.restored, 'key')}. The command can be repeated.\n`)
       throw error
@@ -108,7 +108,7 @@ export const undelete = keyCommand('undelete', {
 })
 
 /** Returns the chosen deletions, or the revision whose keys are chosen. */
-function whenOf(flags: FlagValues): Deletions | number {
+function whenOf(flags: FlagValues): DeletionRange | number {
   const revision = flags.count('to-revision')
   const hasPoint = revision > 0 || flags.isGiven('to-time')
   if (flags.isGiven('deleted-at') && (hasPoint || flags.isGiven('from')))
@@ -124,7 +124,10 @@ function whenOf(flags: FlagValues): Deletions | number {
   return { first: Number(first), last: Number(last) }
 }
 
-function namespaceOf(flags: FlagValues, when: Deletions | number): { name: string; span: Span } | undefined {
+function namespaceOf(
+  flags: FlagValues,
+  when: DeletionRange | number,
+): { name: string; span: DeletionSelector } | undefined {
   if (!flags.isGiven('namespace')) return undefined
   const name = flags.text('namespace')
   if (!NAMESPACE_NAME.test(name)) throw badArguments(`--namespace is ${quote(name)}, which is no name of a namespace`)
@@ -132,8 +135,8 @@ function namespaceOf(flags: FlagValues, when: Deletions | number): { name: strin
   return { name, span: typeof when === 'number' ? undefined : flags.isGiven('deleted-at') ? when : 'last' }
 }
 
-async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: Report): Promise<Source> {
-  const target = (await import('../backup/recovery-target.js')).targetOf(flags)
+async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: UndeleteReport): Promise<UndeleteSource> {
+  const target = (await import('../backup/recovery-target.js')).parseRecoveryTarget(flags)
   if (target.kind === 'newest') throw badArguments('--from needs --to-revision or --to-time, before the deletion')
   return archiveSource(flags, selection, target, report.notify)
 }
@@ -143,7 +146,7 @@ async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: Repor
  * Without `--deleted-at`, the user asks for whatever history exists, so only a compaction during the run counts as a
  * failure.
  */
-function compactionReporter(flags: FlagValues, report: Report): OnCompacted {
+function compactionReporter(flags: FlagValues, report: UndeleteReport): OnCompacted {
   let known: number | undefined
   return ({ first, last }, compactRevision) => {
     const [from, to] = [Math.max(first, FIRST_CHANGE, (known ?? 0) + 1), Math.min(last, compactRevision)]
@@ -160,7 +163,7 @@ function compactionReporter(flags: FlagValues, report: Report): OnCompacted {
 
 function notFound(flags: FlagValues, { key, isPrefix }: ChosenKeys): string {
   const namespace = flags.isGiven('namespace') ? ` in the namespace ${flags.text('namespace')}` : ''
-  const what = isPrefix ? `key with the prefix ${keyText(key)}${namespace}` : `key ${keyText(key)}`
+  const what = isPrefix ? `key with the prefix ${printableKey(key)}${namespace}` : `key ${printableKey(key)}`
   if (flags.count('to-revision') > 0 || flags.isGiven('to-time')) return `there was no ${what} at that point`
   if (namespace !== '' && !flags.isGiven('snapshot') && !flags.isGiven('deleted-at'))
     return (
@@ -174,23 +177,23 @@ function notFound(flags: FlagValues, { key, isPrefix }: ChosenKeys): string {
 }
 
 class Restorer {
-  readonly #calls: PatientCalls
-  readonly #source: Source
-  readonly #report: Report
-  readonly #choice: NamespaceChoice | undefined
+  readonly #calls: RetryingCalls
+  readonly #source: UndeleteSource
+  readonly #report: UndeleteReport
+  readonly #choice: NamespaceObjectSelector | undefined
   readonly #applies: boolean
   readonly #keepsLeases: boolean
   readonly #dropsLeases: boolean
   readonly #spool: Spool | undefined
-  readonly #kinds: Kinds
+  readonly #kinds: OwnerKeyResolver
   readonly #plan: ObjectPlan
 
   constructor(
     flags: FlagValues,
-    calls: PatientCalls,
-    source: Source,
-    report: Report,
-    choice: NamespaceChoice | undefined,
+    calls: RetryingCalls,
+    source: UndeleteSource,
+    report: UndeleteReport,
+    choice: NamespaceObjectSelector | undefined,
   ) {
     this.#calls = calls
     this.#source = source
@@ -200,7 +203,7 @@ class Restorer {
     this.#dropsLeases = flags.isOn('without-lease')
     this.#keepsLeases = this.#dropsLeases || flags.isOn('with-lease')
     this.#spool = this.#applies ? new Spool() : undefined
-    this.#kinds = new Kinds(calls)
+    this.#kinds = new OwnerKeyResolver(calls)
     this.#plan = new ObjectPlan(source, this.#kinds, this.#spool)
   }
 
@@ -225,7 +228,7 @@ class Restorer {
     }
   }
 
-  async #take(former: FormerKey): Promise<void> {
+  async #take(former: RestorableKey): Promise<void> {
     const { key, deletedAt } = former
     let verdict: Verdict | undefined
     // An object outside the namespace gets a line only if it turns out to belong to it.
@@ -241,7 +244,7 @@ class Restorer {
         verdict &&= { ...verdict, valueBytes: kv.value.length }
       }
     } catch (error) {
-      const reason = refusalOf(error)
+      const reason = rejectionReasonOf(error)
       if (reason === undefined) throw error
       verdict = { outcome: 'refused', reason }
     }
@@ -249,9 +252,9 @@ class Restorer {
   }
 
   async #placeOf(
-    { key, deletedAt }: Pick<Result, 'key' | 'deletedAt'>,
+    { key, deletedAt }: Pick<UndeleteKeyResult, 'key' | 'deletedAt'>,
     object: StoredObject | undefined,
-  ): Promise<Place | undefined> {
+  ): Promise<NamespaceRelation | undefined> {
     if (this.#choice === undefined) return 'inside'
     return object && this.#choice.placeOf(keyOf(key), object, deletedAt)
   }
@@ -262,7 +265,7 @@ class Restorer {
   async #restoreOrPlan(
     kv: mvccpb.KeyValue,
     object: StoredObject | undefined,
-    place: Place,
+    place: NamespaceRelation,
     deletedAt: number | undefined,
   ): Promise<Verdict | undefined> {
     const { key, value } = kv
@@ -290,14 +293,14 @@ class Restorer {
     origin: { lease: LeaseId; deletedAt: number | undefined; isOutside: boolean },
   ): Promise<Verdict | undefined> {
     const { root, directory, metadata } = object
-    const isContainer = directory === Directory.namespaces || directory === Directory.definitions
+    const isContainer = directory === ResourceDirectory.namespaces || directory === ResourceDirectory.definitions
     const mayBeMarked = metadata === undefined && origin.deletedAt !== undefined && last.version > 1
     // An unreadable Namespace or CRD may have a deletionTimestamp. Kubernetes would then delete all its contents again.
     if (mayBeMarked && isContainer && !origin.isOutside)
       return isEncrypted(last.value)
         ? { outcome: 'encrypted' }
         : { outcome: 'unreadable', reason: `it is ${whyUnreadable(last.value)}` }
-    const { kv, markedAt } = await beforeMark(this.#source, last)
+    const { kv, markedAt } = await valueBeforeDeletionBegan(this.#source, last)
     if (await this.#choice?.beganEarlier(root, markedAt, origin.deletedAt)) return { outcome: 'earlier' }
     if (kv === undefined) return { outcome: 'compacted' }
     await this.#plan.add(kv, object, { ...origin, markedAt })
@@ -305,14 +308,14 @@ class Restorer {
   }
 
   /** Names the objects whose deletion Kubernetes has begun. They still exist, so they are not overwritten. */
-  async #reportTerminating(selection: ChosenKeys, deletions: Deletions): Promise<void> {
+  async #reportTerminating(selection: ChosenKeys, deletions: DeletionRange): Promise<void> {
     const step = this.#report.begin('looking for objects that are still being deleted')
-    const check = async (present: FormerKey): Promise<void> => {
+    const check = async (present: RestorableKey): Promise<void> => {
       step()
       const last = (await present.read())!
       const object = storedObjectOf(keyOf(last.key), last.value)
       if (object?.metadata?.isDeleting !== true || this.#choice?.contains(keyOf(last.key), object) === false) return
-      const { kv, markedAt } = await beforeMark(this.#source, last)
+      const { kv, markedAt } = await valueBeforeDeletionBegan(this.#source, last)
       // `kv` is undefined if the deletion began before the last compaction, which is outside the searched history.
       const isChosen =
         kv !== undefined &&
@@ -324,7 +327,7 @@ class Restorer {
     try {
       for await (const batch of keysAt(this.#calls, selection, 0)) await inBatches(batch, check, this.#report.flush)
     } catch (error) {
-      const reason = refusalOf(error)
+      const reason = rejectionReasonOf(error)
       if (reason === undefined) throw error
       this.#report.notify(`Warning: cannot look for objects that Kubernetes is still deleting: ${reason}`)
     }

@@ -8,13 +8,13 @@ import type { mvccpb } from '../../../proto/index.js'
 const LONG_LINE = 100
 
 /** Returns the Kubernetes field manager that made a put. The name is not yet escaped for a terminal. */
-export function managerOf(before: Uint8Array | undefined, after: Uint8Array): string | undefined {
+export function fieldManagerOf(before: Uint8Array | undefined, after: Uint8Array): string | undefined {
   const metadata = readMetadata(after)
   return metadata && managerOfChange(readMetadata(before ?? EMPTY_BYTES), metadata)
 }
 
 /** Returns a unified diff, or the whole value where there is none to compare it with. */
-export async function changeLines(
+export async function valueDiffLines(
   key: Uint8Array,
   before: Uint8Array | undefined,
   after: Uint8Array,

@@ -7,7 +7,7 @@ import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
 import { socketLookup } from '../../../net/index.js'
 import { connectTrusted } from '../../../trust/index.js'
 import type { FlagValues } from '../common/flags.js'
-import { readCas } from '../common/tls-files.js'
+import { readCaBundle } from '../common/tls-files.js'
 
 export interface DiscoveryOptions {
   readonly domain: string
@@ -77,7 +77,7 @@ const validate = async (
 ): Promise<{ valid: Found[]; error: string | undefined }> => {
   let ca: Buffer | undefined
   try {
-    ca = caFile === '' ? undefined : readCas(caFile, (text) => logger.warn(text))
+    ca = caFile === '' ? undefined : readCaBundle(caFile, (text) => logger.warn(text))
   } catch (error) {
     return { valid: [], error: errorText(error) }
   }

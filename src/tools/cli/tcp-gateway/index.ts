@@ -15,7 +15,7 @@ import {
   systemRandom,
   systemResolver,
 } from '../../../host/index.js'
-import { asTyped } from '../common/program.js'
+import { withProgramName } from '../common/program.js'
 import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
 import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 import { type GatewayEndpoint, type TcpGatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
@@ -31,8 +31,8 @@ const OPEN_FILES_DEFAULT = 20_000
 export const gateway = async (args: readonly string[]): Promise<number | undefined> => {
   const request = parseGatewayArgs(args)
   if (request.kind === 'exit') {
-    process.stdout.write(asTyped(request.stdout))
-    process.stderr.write(asTyped(request.stderr))
+    process.stdout.write(withProgramName(request.stdout))
+    process.stderr.write(withProgramName(request.stderr))
     return request.code
   }
   setUpProcess()

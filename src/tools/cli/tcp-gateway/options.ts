@@ -10,10 +10,15 @@ import {
   textFlag,
   wrongFlagText,
 } from '../common/flags.js'
-import { answerOfFlags, answerOfGroup, isQuestion, splitQuestion } from '../common/candidates.js'
+import {
+  completeFlags,
+  completeSubcommands,
+  isCompletionRequest,
+  splitCompletionRequest,
+} from '../common/candidates.js'
 import { expandHelp, splitCommand } from '../common/split-command.js'
 import { unknownCommand } from '../common/unknown-command.js'
-import { type Parsed, failed, parsed, quote, splitHostPort } from '../../../base/index.js'
+import { type ParseResult, parseFailure, parseSuccess, quote, splitHostPort } from '../../../base/index.js'
 
 export interface GatewayEndpoint {
   /** Host name, or an address without brackets. */
@@ -78,9 +83,9 @@ export interface GatewayValues {
 
 /** `args` are the words after `gateway`. */
 export const parseGatewayArgs = (args: readonly string[]): GatewayRequest => {
-  if (isQuestion(args)) {
-    const isStart = splitQuestion(args).name === 'start'
-    return exit(0, { stdout: isStart ? answerOfFlags(args, FLAGS) : answerOfGroup(args, [['start']], FLAGS) })
+  if (isCompletionRequest(args)) {
+    const isStart = splitCompletionRequest(args).name === 'start'
+    return exit(0, { stdout: isStart ? completeFlags(args, FLAGS) : completeSubcommands(args, [['start']], FLAGS) })
   }
   const { name, rest } = splitCommand(expandHelp(args))
   if (name === 'start') return parseStartArgs(rest)
@@ -120,19 +125,19 @@ const parseStartArgs = (args: readonly string[]): GatewayRequest => {
 export const gatewayOptions = (
   values: GatewayValues,
   discovered: readonly GatewayEndpoint[],
-): Parsed<TcpGatewayOptions> => {
+): ParseResult<TcpGatewayOptions> => {
   const endpoints = [...discovered]
   for (const text of discovered.length > 0 ? [] : values.endpoints) {
     const address = splitHostPort(withoutScheme(text))
     const port = address.ok ? portOf(address.value.port) : undefined
-    if (!address.ok || port === undefined) return failed(`error parsing endpoint ${quote(withoutScheme(text))}`)
+    if (!address.ok || port === undefined) return parseFailure(`error parsing endpoint ${quote(withoutScheme(text))}`)
     endpoints.push({ hostname: address.value.hostname, port })
   }
   const listen = splitHostPort(values.listenAddr)
-  if (!listen.ok) return failed(`failed to validate listen address: ${values.listenAddr}`)
-  if (endpoints.length === 0) return failed('no endpoints found')
+  if (!listen.ok) return parseFailure(`failed to validate listen address: ${values.listenAddr}`)
+  if (endpoints.length === 0) return parseFailure('no endpoints found')
   const retryDelayMs = values.retryDelayMs > 0 ? values.retryDelayMs : FALLBACK_RETRY_MS
-  return parsed({
+  return parseSuccess({
     listenHost: listen.value.hostname,
     listenPort: listen.value.port,
     endpoints,

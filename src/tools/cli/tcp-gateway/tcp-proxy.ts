@@ -4,7 +4,7 @@ import { type AddressInfo, type Server, type Socket, connect, createServer } fro
 import { errorCode, errorText } from '../../../base/index.js'
 import { type Clock, type Logger, type Timer, schedulerOf } from '../../../env/index.js'
 import { withTcpProbes } from '../../../host/index.js'
-import { LISTEN_BACKLOG, PacedReader, socketLookup } from '../../../net/index.js'
+import { LISTEN_BACKLOG, ThrottledSocketReader, socketLookup } from '../../../net/index.js'
 import type { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 
 export interface TcpProxyOptions {
@@ -29,7 +29,7 @@ const SETTINGS = { allowHalfOpen: true, noDelay: true }
 export class TcpProxy {
   readonly #options: TcpProxyOptions
   readonly #server: Server
-  readonly #reader: PacedReader
+  readonly #reader: ThrottledSocketReader
   readonly #sockets = new Set<Socket>()
   /** Failed endpoints that are being retried. */
   readonly #probed = new Set<PooledEndpoint>()
@@ -38,7 +38,7 @@ export class TcpProxy {
 
   constructor(options: TcpProxyOptions) {
     this.#options = options
-    this.#reader = new PacedReader(options.clock)
+    this.#reader = new ThrottledSocketReader(options.clock)
     this.#server = createServer(SETTINGS, (client) => void this.#serve(client))
     this.#server.maxConnections = options.connectionsMax
   }

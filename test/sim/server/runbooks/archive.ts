@@ -2,7 +2,7 @@
 // state.
 
 import { Archive, Archiver, DirectoryStore, openPointInTime } from '#src/backup/archive/index.js'
-import { partsOfFile, saveSnapshot } from '#src/backup/snapshot/index.js'
+import { asSnapshotStream, saveSnapshot } from '#src/backup/snapshot/index.js'
 import { Endpoints, type Link, type LinkOptions, type ServiceName } from '#src/client/index.js'
 import { noMetrics, silentLogger } from '#src/env/index.js'
 import { planSnapshotFile } from '#src/storage/index.js'
@@ -70,7 +70,7 @@ export async function restoreArchive(op: Operator): Promise<void> {
   })
   await archiver.close()
   const point = await open()
-  await saveSnapshot(fs, '/state.db', partsOfFile(await planSnapshotFile(point.state.buckets)))
+  await saveSnapshot(fs, '/state.db', asSnapshotStream(await planSnapshotFile(point.state.buckets)))
   await point.close()
   const file = await fs.readFile('/state.db')
   clock.end()

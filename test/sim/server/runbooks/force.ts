@@ -1,6 +1,6 @@
 // Runbooks that force a new cluster.
 
-import { readRecord } from '#src/server/bootstrap/replacement-record.js'
+import { readReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
 import { DATA_DIR } from '../disks.js'
 import { LEARNER_READS, type Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
@@ -71,7 +71,8 @@ export async function forceLate(op: Operator): Promise<void> {
   world.endLedger()
   const all = world.machines.splice(0, Infinity, machine)
   const others = all.filter((each) => each !== machine)
-  const rebuildOf = async ({ disks }: Machine) => (await readRecord(disks.data, `${DATA_DIR}/member`))?.beganMs
+  const rebuildOf = async ({ disks }: Machine) =>
+    (await readReplacementRecord(disks.data, `${DATA_DIR}/member`))?.beganMs
   const before = await Promise.all(others.map(rebuildOf))
   for (const each of all) each.suffered.add('removal')
   await force(op, machine)

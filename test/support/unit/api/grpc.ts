@@ -12,10 +12,10 @@ import type {
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
-  OwnStatus,
+  LocalMemberStatus,
   MembersOutcome,
   JoinRequest,
-  Replacement,
+  MemberReplacement,
   ApplyOutcome,
   ProposalWaiter,
   ReadWaiter,
@@ -165,7 +165,7 @@ export class FakeMember implements MemberApi {
     throw new Error('the Inspect service is tested with a real member')
   }
   clusterVersion: string | undefined = '3.7.0'
-  statusFacts: Partial<OwnStatus> = {}
+  statusFacts: Partial<LocalMemberStatus> = {}
   memberIds: bigint[] = [5n, 2n ** 64n - 1n, 1n]
   hashKvOutcome: HashKvResponse = { kind: 'ok', hash: 7, compactRevision: -1, hashRevision: 3, revision: 9 }
   defragmentFailure: Error | undefined
@@ -268,7 +268,7 @@ export class FakeMember implements MemberApi {
     return this.memberIds.map((id) => make(etcdserverpb.Member, { id: id as MemberId }))
   }
 
-  status(): OwnStatus {
+  status(): LocalMemberStatus {
     return {
       version: '3.7.1',
       dbSizeBytes: 20480,
@@ -411,7 +411,7 @@ class FakeCluster implements MemberClusterApi {
     return { kind: 'ok', member, members: [...this.members] }
   }
 
-  async replaceHere({ oldId, newId }: Replacement): Promise<Status | undefined> {
+  async replaceHere({ oldId, newId }: MemberReplacement): Promise<Status | undefined> {
     this.calls.push(`replace ${oldId} ${newId}`)
     return this.refusal
   }

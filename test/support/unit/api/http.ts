@@ -3,7 +3,7 @@
 import { type IncomingMessage, createServer, request as httpRequest } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Test } from 'tap'
-import type { Respond } from '#src/api/http/respond.js'
+import type { HttpHandler } from '#src/api/http/respond.js'
 
 interface TestResponse {
   readonly status: number
@@ -18,7 +18,7 @@ export interface Ask {
 }
 
 /** Serves `listener` on a free port during the test. */
-export const serve = async (t: Test, listener: Respond): Promise<Ask> => {
+export const serve = async (t: Test, listener: HttpHandler): Promise<Ask> => {
   const server = createServer(listener)
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   t.teardown(() => new Promise((resolve) => server.close(resolve)))

@@ -1,11 +1,11 @@
 // Test support: a source that records how it is used, and a reader of sources.
 
 import { SourceReader } from '#src/api/invoker/index.js'
-import { type Blocks, type MessageSource, sourceOf, type Status, Wakeup } from '#src/env/index.js'
+import { type BlockGenerator, type MessageSource, createMessageSource, type Status, Wakeup } from '#src/env/index.js'
 
 export class ProbeSource implements MessageSource {
   readonly sizeBytes: number
-  readonly blocks: Blocks
+  readonly blocks: BlockGenerator
   readonly isInMemory = false
   pulledBytes = 0
   closeCount = 0
@@ -19,7 +19,7 @@ export class ProbeSource implements MessageSource {
 
   constructor(bytes: Uint8Array) {
     this.sizeBytes = bytes.length
-    this.blocks = sourceOf(bytes.length, this.#blocks(bytes), () => this.closeCount++).blocks
+    this.blocks = createMessageSource(bytes.length, this.#blocks(bytes), () => this.closeCount++).blocks
   }
 
   /** Answers the open pull, if there is one. */
@@ -34,7 +34,7 @@ export class ProbeSource implements MessageSource {
     this.answer()
   }
 
-  *#blocks(bytes: Uint8Array): Blocks {
+  *#blocks(bytes: Uint8Array): BlockGenerator {
     while (this.pulledBytes < this.sizeBytes) {
       this.isPulling = this.isSlow
       if (this.isPulling) yield this.#wakeup.wait()

@@ -6,10 +6,10 @@ import { LinkedClient } from '#src/client/etcd-client.js'
 import {
   type Link,
   type LinkOptions,
-  type MethodOf,
+  type TypedMethod,
   NotSent,
   type ServiceName,
-  errorOf,
+  etcdErrorFromCode,
 } from '#src/client/link/link.js'
 import { ServerChannel } from '#src/client/channel/channel.js'
 
@@ -49,7 +49,7 @@ export class FakeMember implements Link {
 
   async unary<Req, Res>(
     _service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
+    method: TypedMethod<Req, Res, 'unary'>,
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
@@ -63,7 +63,7 @@ export class FakeMember implements Link {
 
   async *stream<Req, Res>(
     _service: ServiceName,
-    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: TypedMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
@@ -99,7 +99,7 @@ export class FakeMember implements Link {
     if (this.isDown) throw new NotSent(`${this.endpoint} is down`)
   }
 
-  #respond<Req, Res>(method: MethodOf<Req, Res>, request: Req): Res {
+  #respond<Req, Res>(method: TypedMethod<Req, Res>, request: Req): Res {
     const response = method.response.decode(new Uint8Array(), 0, 0)
     if (!(request instanceof etcdserverpb.LeaseKeepAliveRequest)) return response
     const refusal = this.refusalOf(request.id)
@@ -113,7 +113,7 @@ export class FakeMember implements Link {
       const cancel = (): void => {
         timer.cancel()
         this.canceled.push(method)
-        reject(errorOf(CANCELED, 'canceled'))
+        reject(etcdErrorFromCode(CANCELED, 'canceled'))
       }
       const timer = this.#clock.after(this.delayMs(method), () => {
         signal?.removeEventListener('abort', cancel)

@@ -1,7 +1,7 @@
 // Test support for this directory: a state machine on any backend, short forms of requests, and responses in a
 // comparable form.
 
-import { AuthStore, type Grant } from '#src/core/auth/index.js'
+import { AuthStore, type TokenGrant } from '#src/core/auth/index.js'
 import {
   EMPTY_BYTES,
   type Index,
@@ -23,7 +23,7 @@ import {
   silentLogger,
 } from '#src/env/index.js'
 import { Lessor } from '#src/core/lease/index.js'
-import { OPEN_END, RangeQuery, Store, finish, scanRevisions } from '#src/core/mvcc/index.js'
+import { OPEN_END, RangeQuery, Store, runStepsToEnd, scanRevisions } from '#src/core/mvcc/index.js'
 import { authpb, etcdserverpb, mvccpb, raftpb } from '#src/proto/index.js'
 import { NO_TOKENS } from '#src/core/apply/auth-requests.js'
 import { AlarmSet } from '#src/core/apply/alarms.js'
@@ -51,7 +51,7 @@ export class TestMachine {
   readonly alarms: AlarmSet
   readonly membership: Membership
   readonly authStore: AuthStore
-  readonly logins: Grant[] = []
+  readonly logins: TokenGrant[] = []
   readonly lessor: Lessor
   readonly backend: Backend
   readonly store: Store
@@ -354,8 +354,8 @@ function rangeOf(store: Store, query: RangeQuery): { kvs: Uint8Array[]; count: n
   const oldest = (query.revision || store.revision) - (query.subLimit === Infinity ? 0 : 1)
   const view = store.pin(oldest, { canceled: false, onRevoked: () => undefined })
   const read = view.range(query)
-  finish(read.countSteps())
-  const kvs = finish(read.pairSteps())
+  runStepsToEnd(read.countSteps())
+  const kvs = runStepsToEnd(read.pairSteps())
   view.release()
   return { kvs, count: read.count, more: read.more }
 }

@@ -17,8 +17,8 @@ import { etcdserverpb, pairTagOf } from '#src/proto/index.js'
 import { fieldBytes } from '#src/core/mvcc/read/pair-batch.js'
 import type { PinnedView } from '#src/core/mvcc/read/pinned-view.js'
 import type { RangeQuery, RangeResult } from '#src/core/mvcc/read/range.js'
-import type { Restore } from '#src/core/mvcc/restore.js'
-import { finish, type Steps } from '#src/core/mvcc/slices.js'
+import type { IndexRebuilder } from '#src/core/mvcc/restore.js'
+import { runStepsToEnd, type Steps } from '#src/core/mvcc/slices.js'
 import { Store, type StoreOptions } from '#src/core/mvcc/store.js'
 import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
 
@@ -113,14 +113,14 @@ export const value = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 /** Deletes a range without a pause, and returns the deleted keys. */
 export function deleteRange(txn: WriteTxn, from: Key, end: Key | undefined): Key[] {
   const keys: Key[] = []
-  finish(txn.deleteSteps(from, end, (deleted) => keys.push(deleted)))
+  runStepsToEnd(txn.deleteSteps(from, end, (deleted) => keys.push(deleted)))
   return keys
 }
 
 export const openStore = (
   backend: Backend,
   options: Partial<StoreOptions> = {},
-  restored?: Restore,
+  restored?: IndexRebuilder,
 ): Promise<Store> => {
   const defaults: StoreOptions = {
     clock: quickClock(),
@@ -194,7 +194,7 @@ function pinFor(store: Store, { revision, subLimit }: RangeQuery): PinnedView | 
 /** Reads a range without a pause, from a backend that has no `fetch` or a clock that stands still. */
 export function rangeOf(store: Store, query: RangeQuery): RangeOutcome {
   const view = pinFor(store, query)
-  return 'kind' in view ? view : finish(rangeSteps(view, query, undefined))
+  return 'kind' in view ? view : runStepsToEnd(rangeSteps(view, query, undefined))
 }
 
 /** Reads a range in slices. */

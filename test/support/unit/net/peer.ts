@@ -9,7 +9,7 @@ import {
   type Logger,
   type PeerReceiver,
   type Service,
-  type SnapshotReceipt,
+  type IncomingSnapshotWriter,
 } from '#src/env/index.js'
 import { FAR_MS } from '../env.js'
 import { raftpb } from '#src/proto/index.js'
@@ -70,7 +70,7 @@ export class TestReceiver implements PeerReceiver<raftpb.Message> {
   readonly unreachable: MemberId[] = []
   removed = 0
   /** Result of `beginSnapshot`. */
-  receipt: ((message: raftpb.Message) => Promise<SnapshotReceipt | undefined>) | undefined
+  receipt: ((message: raftpb.Message) => Promise<IncomingSnapshotWriter | undefined>) | undefined
 
   onMessages(messages: readonly raftpb.Message[]): void {
     this.batches.push(messages.length)
@@ -85,7 +85,7 @@ export class TestReceiver implements PeerReceiver<raftpb.Message> {
     this.removed++
   }
 
-  async beginSnapshot(message: raftpb.Message): Promise<SnapshotReceipt | undefined> {
+  async beginSnapshot(message: raftpb.Message): Promise<IncomingSnapshotWriter | undefined> {
     return this.receipt?.(message)
   }
 }
@@ -210,7 +210,7 @@ export function entries(first: number, count: number, dataBytes: number): raftpb
 }
 
 /** Hashes the received data; `gate` delays every write. */
-export class TestReceipt implements SnapshotReceipt {
+export class TestReceipt implements IncomingSnapshotWriter {
   readonly hash = createHash('sha256')
   sizeBytes = 0
   writes = 0

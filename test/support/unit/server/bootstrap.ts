@@ -2,14 +2,14 @@
 
 import { NO_MEMBER, clusterId, index } from '#src/base/index.js'
 import { StoreFileCorrupt } from '#src/env/index.js'
-import { BboltCorrupt, NO_VOLUME, WalCorrupt } from '#src/storage/index.js'
-import type { Intent } from '#src/server/bootstrap/plan.js'
+import { BboltCorrupt, NO_ROW_TOTALS, WalCorrupt } from '#src/storage/index.js'
+import type { StartSettings } from '#src/server/bootstrap/plan.js'
 import type { ReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
 
 const NOW_MS = 1e12
 
-export const PLAIN_FLAGS: Intent = {
+export const PLAIN_FLAGS: StartSettings = {
   memberDir: '/d/member',
   snapDir: '/d/member/snap',
   walDir: '/wal',
@@ -28,7 +28,7 @@ const found = {
   index: index(9),
   needsUpgrade: false,
   isSealed: false,
-  volume: NO_VOLUME,
+  volume: NO_ROW_TOTALS,
 } as const
 
 export const STORES = {

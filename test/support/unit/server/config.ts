@@ -1,7 +1,7 @@
 // Helpers of this directory's tests.
 
 import { type Platform, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/load-config.js'
-import type { ConfigOutcome, ExitOutcome, DeferredLine, RunOutcome } from '#src/server/config/outcome.js'
+import type { ConfigOutcome, ExitOutcome, DeferredLogLine, RunOutcome } from '#src/server/config/outcome.js'
 
 const noFiles = (path: string): Uint8Array => {
   throw new Error(`open ${path}: no such file or directory`)
@@ -42,5 +42,5 @@ export const errorOf = (given: Given): unknown => {
   return last?.fields['error'] ?? lines.at(-1)?.message
 }
 
-export const messages = (lines: readonly DeferredLine[]): string[] =>
+export const messages = (lines: readonly DeferredLogLine[]): string[] =>
   lines.map(({ level, message }) => `${level} ${message}`)

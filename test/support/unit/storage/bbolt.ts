@@ -1,7 +1,7 @@
 // Test support: databases in memory, created by the writer, and a second, minimal reader.
 
 import { equalBytes } from '#src/base/index.js'
-import { type Meta, viewOf } from '#src/storage/bbolt/format.js'
+import { type Meta, toDataView } from '#src/storage/bbolt/format.js'
 import type { LeafRow } from '#src/storage/bbolt/page.js'
 import { type BucketRows, planDatabase } from '#src/storage/bbolt/plan.js'
 import type { BboltReader } from '#src/storage/bbolt/reader.js'
@@ -59,7 +59,7 @@ export const rowLines = (content: Content): string[] =>
  * it documents the format.
  */
 export const readPlainly = (file: Uint8Array, { pageBytes, root }: Pick<Meta, 'pageBytes' | 'root'>): Content => {
-  const view = viewOf(file)
+  const view = toDataView(file)
   const rowsAt = (page: number): LeafRow[] => {
     const isLeaf = view.getUint16(page + 8, true) === 2
     const elements = Array.from({ length: view.getUint16(page + 10, true) }, (_, i) => page + 16 + i * 16)
@@ -72,7 +72,7 @@ export const readPlainly = (file: Uint8Array, { pageBytes, root }: Pick<Meta, 'p
   }
 
   return rowsAt(root * pageBytes).map(({ key, value }) => {
-    const bucket = Number(viewOf(value).getBigUint64(0, true))
+    const bucket = Number(toDataView(value).getBigUint64(0, true))
     const rows = rowsAt(bucket === 0 ? value.byteOffset - file.byteOffset + 16 : bucket * pageBytes)
     return [Buffer.from(key).toString('latin1'), rows]
   })

@@ -4,14 +4,14 @@ import { hexId } from '../../../../base/index.js'
 import { authpb, decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
 import { quoteBytes } from '../go-text.js'
 import {
-  type Headed,
+  type HasResponseHeader,
   type Lines,
   type PrintOptions,
   type Printer,
   eventsOf,
   leaseText,
-  nameIn,
-  typeText,
+  enumValueName,
+  eventTypeText,
 } from './result.js'
 
 type Value = string | number | bigint | boolean
@@ -23,7 +23,7 @@ const fieldsOf = (values: Readonly<Record<string, Value>>, prefix = ''): string[
 const memberId = (id: bigint, { isHex }: PrintOptions): Value => (isHex ? hexId(id) : id)
 const leaseId = (id: bigint, { isHex }: PrintOptions): Value => (isHex ? leaseText(id) : id)
 
-const head = ({ header = new pb.ResponseHeader() }: Headed, options: PrintOptions): string[] =>
+const head = ({ header = new pb.ResponseHeader() }: HasResponseHeader, options: PrintOptions): string[] =>
   fieldsOf({
     ClusterID: memberId(header.clusterId, options),
     MemberID: memberId(header.memberId, options),
@@ -77,7 +77,7 @@ export const fields: Printer = {
   *watch({ response }, options) {
     yield* head(response, options)
     for (const event of eventsOf(response))
-      yield* [field('Type', typeText(event)), ...pair(event.prevKv, options, 'Prev'), ...pair(event.kv, options)]
+      yield* [field('Type', eventTypeText(event)), ...pair(event.prevKv, options, 'Prev'), ...pair(event.kv, options)]
   },
   grant: lease,
   keepAlive: lease,
@@ -103,7 +103,7 @@ export const fields: Printer = {
   alarms: ({ response }, options) => [
     ...head(response, options),
     ...response.alarms.flatMap((one) => [
-      ...fieldsOf({ MemberID: memberId(one.memberId, options), AlarmType: nameIn(pb.AlarmType, one.alarm) }),
+      ...fieldsOf({ MemberID: memberId(one.memberId, options), AlarmType: enumValueName(pb.AlarmType, one.alarm) }),
       '',
     ]),
   ],
@@ -111,7 +111,7 @@ export const fields: Printer = {
     ...head(response, options),
     ...response.perm.flatMap(({ permType, key, rangeEnd }) =>
       fieldsOf({
-        PermType: ` ${nameIn(authpb.PermissionType, permType)}`,
+        PermType: ` ${enumValueName(authpb.PermissionType, permType)}`,
         Key: quoteBytes(key),
         RangeEnd: quoteBytes(rangeEnd),
       }),

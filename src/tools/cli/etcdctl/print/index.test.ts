@@ -1,7 +1,7 @@
 import t from 'tap'
 import { etcdserverpb as pb, messageOf, mvccpb } from '../../../../proto/index.js'
 import { chunksOf, printerOf } from './index.js'
-import type { Printed } from './result.js'
+import type { PrinterOutput } from './result.js'
 
 const { methods } = pb.KVService
 const OPTIONS = { isHex: false, isEscaped: false }
@@ -16,7 +16,7 @@ t.test('pairs are converted while they are written, in every format', async (t) 
   const range = messageOf(pb.RangeResponse, { kvs })
   const deleted = messageOf(pb.DeleteRangeResponse, { prevKvs: kvs })
   const txn = messageOf(pb.TxnResponse, { responses: [messageOf(pb.ResponseOp, { responseRange: range })] })
-  const isStreamed = (printed: Printed): boolean => {
+  const isStreamed = (printed: PrinterOutput): boolean => {
     const [first, second] = chunksOf(printed)
     return [first, second].every((chunk) => chunk !== undefined && chunk.length < 3 * VALUE_BYTES)
   }

@@ -1,11 +1,11 @@
 // Prints results in the format of `--write-out`.
 
-import { bytesOfText } from '../../../../proto/index.js'
+import { encodeLosslessText } from '../../../../proto/index.js'
 import { CommandFailed, Exit } from '../../common/run.js'
 import { fields } from './fields.js'
 import { json } from './json.js'
 import { protobuf } from './protobuf.js'
-import { type PrintOptions, type Printed, type Printer, type Results, eachOf } from './result.js'
+import { type PrintOptions, type PrinterOutput, type Printer, type PrintableResults, lazyFlatMap } from './result.js'
 import { simple } from './simple.js'
 import { table } from './table.js'
 
@@ -16,16 +16,16 @@ const CHUNK_BYTES = 65_536
 export const FORMATS = Object.keys(PRINTERS)
 
 /** Returns the output in chunks. A short result is a single one, so that it is written at once. */
-export function* chunksOf(printed: Printed): Generator<Uint8Array> {
+export function* chunksOf(printed: PrinterOutput): Generator<Uint8Array> {
   if (printed instanceof Uint8Array) {
     yield printed
     return
   }
-  const pieces = 'pieces' in printed ? printed.pieces : eachOf(printed, (line) => [line, LINE_END])
+  const pieces = 'pieces' in printed ? printed.pieces : lazyFlatMap(printed, (line) => [line, LINE_END])
   const parts: Uint8Array[] = []
   let sizeBytes = 0
   for (const piece of pieces) {
-    const bytes = typeof piece === 'string' ? bytesOfText(piece) : piece
+    const bytes = typeof piece === 'string' ? encodeLosslessText(piece) : piece
     parts.push(bytes)
     if ((sizeBytes += bytes.length) < CHUNK_BYTES) continue
     yield Buffer.concat(parts.splice(0))
@@ -35,10 +35,10 @@ export function* chunksOf(printed: Printed): Generator<Uint8Array> {
 }
 
 /** @throws CommandFailed if `format` does not have this kind of result */
-export function printerOf<Kind extends keyof Results>(
+export function printerOf<Kind extends keyof PrintableResults>(
   format: string,
   kind: Kind,
-): (result: Results[Kind], options: PrintOptions) => Printed {
+): (result: PrintableResults[Kind], options: PrintOptions) => PrinterOutput {
   const print = PRINTERS[format]?.[kind]
   if (print === undefined) throw new CommandFailed(`${format} not supported as output format`, Exit.badFormat)
   return print

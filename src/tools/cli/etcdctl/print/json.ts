@@ -2,7 +2,14 @@
 
 import { hexId } from '../../../../base/index.js'
 import { decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
-import { type Headed, type PrintOptions, type Printed, type Printer, eachOf, eventsOf } from './result.js'
+import {
+  type HasResponseHeader,
+  type PrintOptions,
+  type PrinterOutput,
+  type Printer,
+  lazyFlatMap,
+  eventsOf,
+} from './result.js'
 
 /** Names of messages' fields in JSON, where they differ from ours. Those of a header are all in snake case. */
 const NAMES: Readonly<Record<string, string>> = {
@@ -19,7 +26,7 @@ const isEmpty = (value: unknown): boolean => !value || (value as { length?: numb
 
 /** Converts a message to etcd's JSON field names, without zero values. Lists become generators, readable only once. */
 function plain(value: unknown, hexIds = false, field = ''): unknown {
-  if (Array.isArray(value)) return eachOf(value, (item) => [plain(item, hexIds, field)])
+  if (Array.isArray(value)) return lazyFlatMap(value, (item) => [plain(item, hexIds, field)])
   if (value instanceof Uint8Array) return ENCODED.test(field) ? plain(decodeKeyValue(value)) : value
   if (typeof value === 'bigint' && hexIds) return hexId(value)
   if (typeof value !== 'object' || value === null) return value
@@ -79,15 +86,16 @@ function textOf(value: unknown): string {
   return String(value)
 }
 
-const line = (value: unknown): Printed => ({ pieces: eachOf([piecesOf(value), ['\n']], (part) => part) })
+const line = (value: unknown): PrinterOutput => ({ pieces: lazyFlatMap([piecesOf(value), ['\n']], (part) => part) })
 const orNull = <T>(items: readonly T[]): readonly T[] | null => (items.length === 0 ? null : items)
 
 /** `--hex` applies only to the responses about members. */
-const message = ({ response }: { response: Headed }, { isHex }: PrintOptions): Printed =>
+const message = ({ response }: { response: HasResponseHeader }, { isHex }: PrintOptions): PrinterOutput =>
   line(plain(response, isHex && 'members' in response))
 
 /** Prints a lease response. In etcdctl's JSON, these have the header's fields at the top level. */
-const flat = ({ header }: Headed, fields: object): Printed => line({ ...(plain(header) as object), ...fields })
+const flat = ({ header }: HasResponseHeader, fields: object): PrinterOutput =>
+  line({ ...(plain(header) as object), ...fields })
 
 export const json: Printer = {
   get: message,

@@ -1,12 +1,12 @@
 // `-w protobuf`: responses as they are on the wire.
 
 import { etcdserverpb as pb, messageOf } from '../../../../proto/index.js'
-import type { Headed, Printer, Reply } from './result.js'
+import type { HasResponseHeader, Printer, Reply } from './result.js'
 
 const message = <Response>({ response, codec }: Reply<Response>): Uint8Array => codec.encode(response)
 
 /** Of the responses about leases, etcdctl prints only the header. */
-const header = ({ response }: { response: Headed }): Uint8Array =>
+const header = ({ response }: { response: HasResponseHeader }): Uint8Array =>
   pb.ResponseHeaderCodec.encode(response.header ?? new pb.ResponseHeader())
 
 // Concatenated protobuf messages decode as one. So a large response is encoded one KeyValue at a time, in field order.

@@ -10,26 +10,26 @@ export interface Reply<Response> {
   readonly codec: Pick<Codec<Response>, 'encode'>
 }
 
-export interface Headed {
+export interface HasResponseHeader {
   readonly header: pb.ResponseHeader | undefined
 }
 
-export interface Health {
+export interface EndpointHealthRow {
   readonly endpoint: string
   readonly took: string
   /** Empty for a healthy member. */
   readonly error: string
 }
 
-export interface AtEndpoint<Response> {
+export interface EndpointResponse<Response> {
   readonly endpoint: string
   readonly response: Response
 }
 
 /** A response, with the lines that `-w simple` prints for it. */
-type Told = Reply<Headed> & { readonly lines: readonly string[] }
+type Told = Reply<HasResponseHeader> & { readonly lines: readonly string[] }
 
-export interface Results {
+export interface PrintableResults {
   get: Reply<pb.RangeResponse> & { readonly isValueOnly?: boolean }
   put: Reply<pb.PutResponse>
   del: Reply<pb.DeleteRangeResponse>
@@ -49,9 +49,9 @@ export interface Results {
   revoke: Told
   /** Like `change`, but not available with `-w fields`. */
   notice: Told
-  health: readonly Health[]
-  status: readonly AtEndpoint<pb.StatusResponse>[]
-  hashes: readonly AtEndpoint<pb.HashKVResponse>[]
+  health: readonly EndpointHealthRow[]
+  status: readonly EndpointResponse<pb.StatusResponse>[]
+  hashes: readonly EndpointResponse<pb.HashKVResponse>[]
 }
 
 export interface PrintOptions {
@@ -64,10 +64,10 @@ export interface PrintOptions {
 export type Lines = Iterable<string | Uint8Array>
 
 /** Bytes, lines, or pieces with nothing between them. Large results are generated while they are written. */
-export type Printed = Uint8Array | Lines | { readonly pieces: Iterable<string | Uint8Array> }
+export type PrinterOutput = Uint8Array | Lines | { readonly pieces: Iterable<string | Uint8Array> }
 
 /** Like `flatMap`, but converts an item only when its results are needed. */
-export function* eachOf<Item, Result>(
+export function* lazyFlatMap<Item, Result>(
   items: Iterable<Item>,
   convert: (item: Item) => Iterable<Result>,
 ): Generator<Result> {
@@ -75,15 +75,17 @@ export function* eachOf<Item, Result>(
 }
 
 /** The print functions of one output format. A kind of result is absent if etcdctl cannot print it in that format. */
-export type Printer = { readonly [Kind in keyof Results]?: (result: Results[Kind], options: PrintOptions) => Printed }
+export type Printer = {
+  readonly [Kind in keyof PrintableResults]?: (result: PrintableResults[Kind], options: PrintOptions) => PrinterOutput
+}
 
 export const eventsOf = ({ events }: pb.WatchResponse): mvccpb.Event[] =>
   events.map((event) => mvccpb.EventCodec.decode(event))
 
-export const typeText = ({ type }: mvccpb.Event): string => (type === 0 ? 'PUT' : 'DELETE')
+export const eventTypeText = ({ type }: mvccpb.Event): string => (type === 0 ? 'PUT' : 'DELETE')
 
 /** Returns the name of a value of an enum, or its number. */
-export const nameIn = (names: Readonly<Record<string, number>>, value: number): string =>
+export const enumValueName = (names: Readonly<Record<string, number>>, value: number): string =>
   Object.keys(names).find((name) => names[name] === value) ?? String(value)
 
 export const leaseText = (id: bigint): string =>

@@ -1,8 +1,17 @@
 // `-w simple`, the default.
 
-import { equalBytes, prefixEndBytes, valueText } from '../../../../base/index.js'
-import { authpb, decodeKeyValue, etcdserverpb as pb, type mvccpb, textOf } from '../../../../proto/index.js'
-import { type Lines, type PrintOptions, type Printer, eachOf, eventsOf, leaseText, nameIn, typeText } from './result.js'
+import { equalBytes, prefixEndBytes, printableValue } from '../../../../base/index.js'
+import { authpb, decodeKeyValue, etcdserverpb as pb, type mvccpb, decodeLosslessText } from '../../../../proto/index.js'
+import {
+  type Lines,
+  type PrintOptions,
+  type Printer,
+  lazyFlatMap,
+  eventsOf,
+  leaseText,
+  enumValueName,
+  eventTypeText,
+} from './result.js'
 import { rowPrinter } from './table.js'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
@@ -12,11 +21,11 @@ function pair(encoded: Uint8Array | undefined, { isHex, isEscaped }: PrintOption
   if (encoded === undefined) return []
   const { key, value } = decodeKeyValue(encoded)
   if (isHex) return [key, value].map((bytes) => Buffer.from(bytes).toString('hex').replace(/../g, '\\x$&'))
-  return isEscaped ? [valueText(key), valueText(value)] : [key, value]
+  return isEscaped ? [printableValue(key), printableValue(value)] : [key, value]
 }
 
 const got = ({ kvs }: pb.RangeResponse, options: PrintOptions, isValueOnly = false): Lines =>
-  eachOf(kvs, (kv) => pair(kv, options).slice(isValueOnly ? 1 : 0))
+  lazyFlatMap(kvs, (kv) => pair(kv, options).slice(isValueOnly ? 1 : 0))
 
 const put = ({ prevKv }: pb.PutResponse, options: PrintOptions): Lines => ['OK', ...pair(prevKv, options)]
 
@@ -26,18 +35,18 @@ function* deleted({ deleted, prevKvs }: pb.DeleteRangeResponse, options: PrintOp
 }
 
 export const eventLines = (event: mvccpb.Event, options: PrintOptions): Lines => [
-  typeText(event),
+  eventTypeText(event),
   ...pair(event.prevKv, options),
   ...pair(event.kv, options),
 ]
 
 export const rangeText = (key: Uint8Array, rangeEnd: Uint8Array): string =>
-  `[${textOf(key)}, ${textOf(rangeEnd) === '\0' ? '<open ended>' : `${textOf(rangeEnd)})`}`
+  `[${decodeLosslessText(key)}, ${decodeLosslessText(rangeEnd) === '\0' ? '<open ended>' : `${decodeLosslessText(rangeEnd)})`}`
 
 function permissionLine({ key, rangeEnd }: authpb.Permission): string {
-  if (rangeEnd.length === 0) return `\t${textOf(key)}`
+  if (rangeEnd.length === 0) return `\t${decodeLosslessText(key)}`
   const isPrefix = key.length > 0 && equalBytes(prefixEndBytes(key), rangeEnd)
-  return `\t${rangeText(key, rangeEnd)}${isPrefix ? ` (prefix ${textOf(key)})` : ''}`
+  return `\t${rangeText(key, rangeEnd)}${isPrefix ? ` (prefix ${decodeLosslessText(key)})` : ''}`
 }
 
 export const simple: Printer = {
@@ -54,18 +63,20 @@ export const simple: Printer = {
       if (responseDeleteRange) yield* deleted(responseDeleteRange, options)
     }
   },
-  watch: ({ response }, options) => eachOf(eventsOf(response), (event) => eventLines(event, options)),
+  watch: ({ response }, options) => lazyFlatMap(eventsOf(response), (event) => eventLines(event, options)),
   grant: ({ response: { id, ttl } }) => [`lease ${leaseText(id)} granted with TTL(${ttl}s)`],
   keepAlive: ({ response: { id, ttl } }) => [`lease ${leaseText(id)} keepalived with TTL(${ttl})`],
   timeToLive: ({ response: { id, ttl, grantedTtl, keys }, withKeys }, { isEscaped }) => {
     if (grantedTtl === 0 && ttl === -1) return [`lease ${leaseText(id)} already expired`]
-    const attached = withKeys ? `, attached keys([${keys.map(isEscaped ? valueText : textOf).join(' ')}])` : ''
+    const attached = withKeys
+      ? `, attached keys([${keys.map(isEscaped ? printableValue : decodeLosslessText).join(' ')}])`
+      : ''
     return [`lease ${leaseText(id)} granted with TTL(${grantedTtl}s), remaining(${ttl}s)${attached}`]
   },
   leases: ({ response: { leases } }) => [`found ${leases.length} leases`, ...leases.map(({ id }) => leaseText(id))],
   alarms: ({ response }) =>
     response.alarms.map(({ memberId, alarm }) =>
-      [memberId !== 0n && `memberID:${memberId}`, alarm !== 0 && `alarm:${nameIn(pb.AlarmType, alarm)}`]
+      [memberId !== 0n && `memberID:${memberId}`, alarm !== 0 && `alarm:${enumValueName(pb.AlarmType, alarm)}`]
         .filter(Boolean)
         .join(' '),
     ),

@@ -2,12 +2,12 @@
 
 import { hexId, humanBytes } from '../../../../base/index.js'
 import { tableText } from '../../common/format.js'
-import type { Printer, Results } from './result.js'
+import type { Printer, PrintableResults } from './result.js'
 
 /** The cell of each column, by its title. */
 type Columns<Item> = Readonly<Record<string, (item: Item) => string | number | boolean>>
 
-const MEMBERS: Columns<Results['members']['response']['members'][number]> = {
+const MEMBERS: Columns<PrintableResults['members']['response']['members'][number]> = {
   ID: ({ id }) => hexId(id),
   STATUS: ({ name }) => (name === '' ? 'unstarted' : 'started'),
   NAME: ({ name }) => name,
@@ -16,14 +16,14 @@ const MEMBERS: Columns<Results['members']['response']['members'][number]> = {
   'IS LEARNER': ({ isLearner }) => isLearner,
 }
 
-const HEALTH: Columns<Results['health'][number]> = {
+const HEALTH: Columns<PrintableResults['health'][number]> = {
   ENDPOINT: ({ endpoint }) => endpoint,
   HEALTH: ({ error }) => error === '',
   TOOK: ({ took }) => took,
   ERROR: ({ error }) => error,
 }
 
-const STATUS: Columns<Results['status'][number]> = {
+const STATUS: Columns<PrintableResults['status'][number]> = {
   ENDPOINT: ({ endpoint }) => endpoint,
   ID: ({ response }) => hexId(response.header?.memberId ?? 0n),
   VERSION: ({ response }) => response.version,
@@ -43,7 +43,7 @@ const STATUS: Columns<Results['status'][number]> = {
   'DOWNGRADE ENABLED': ({ response }) => response.downgradeInfo?.enabled ?? false,
 }
 
-const HASHES: Columns<Results['hashes'][number]> = {
+const HASHES: Columns<PrintableResults['hashes'][number]> = {
   ENDPOINT: ({ endpoint }) => endpoint,
   HASH: ({ response }) => response.hash,
   'HASH REVISION': ({ response }) => response.hashRevision,

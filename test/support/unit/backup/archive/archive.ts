@@ -3,8 +3,8 @@
 import { concatBytes, EMPTY_BYTES, keyOf, NO_LEASE } from '#src/base/index.js'
 import { encodeKeyValue, etcdserverpb, mvccpb } from '#src/proto/index.js'
 import { memorySource } from '#src/storage/index.js'
-import { fullName, logName } from '#src/backup/archive/names.js'
-import { encodeRecord, encodeSeen, encodeStart, RecordKind } from '#src/backup/archive/records.js'
+import { fullSnapshotName, logName } from '#src/backup/archive/names.js'
+import { encodeRecord, encodeSeenRevision, encodeStartRecord, RecordKind } from '#src/backup/archive/records.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '#src/backup/archive/store.js'
 import { bucketOf } from '#src/backup/snapshot/index.js'
 import { History } from './history.js'
@@ -32,7 +32,7 @@ export class TestingArchive implements ArchiveStore {
   readonly #files = new Map<string, Uint8Array>()
 
   full(timeline: string, revision: number, timeMs = timeOf(revision)): void {
-    this.#files.set(fullName(revision, timeMs, timeline), EMPTY_BYTES)
+    this.#files.set(fullSnapshotName(revision, timeMs, timeline), EMPTY_BYTES)
   }
 
   /** Adds a snapshot with content. */
@@ -40,13 +40,13 @@ export class TestingArchive implements ArchiveStore {
     const history = new History()
     while (history.revision < revision) history.put(['k'], NO_LEASE)
     const auth = bucketOf('auth', [{ key: Buffer.from('authEnabled'), value: Uint8Array.of(Number(hasAuth)) }])
-    this.#files.set(fullName(revision, timeMs, timeline), await history.snapshot(revision, undefined, [auth]))
+    this.#files.set(fullSnapshotName(revision, timeMs, timeline), await history.snapshot(revision, undefined, [auth]))
   }
 
   /** `shiftMs` delays the log. */
   log(timeline: string, writer: string, after: number, to: number, shiftMs = 0): void {
     const at = (revision: number): number => timeOf(revision) + shiftMs
-    const records = [encodeRecord(RecordKind.start, at(after), encodeStart({ format: 1, cluster: 'c', after }))]
+    const records = [encodeRecord(RecordKind.start, at(after), encodeStartRecord({ format: 1, cluster: 'c', after }))]
     for (let revision = after + 1; revision <= to; revision++) records.push(putRecord(revision, at(revision)))
     this.#files.set(logName(after, at(after), timeline, writer), concatBytes(records))
   }
@@ -58,8 +58,8 @@ export class TestingArchive implements ArchiveStore {
     let revision = after
     const records = words.map((word) => {
       if (word.startsWith('put')) return putRecord(++revision, at(word))
-      if (word.startsWith('seen')) return encodeRecord(RecordKind.seen, at(word), encodeSeen(revision))
-      return encodeRecord(RecordKind.start, at(word), encodeStart({ format: 1, cluster: 'c', after: revision }))
+      if (word.startsWith('seen')) return encodeRecord(RecordKind.seen, at(word), encodeSeenRevision(revision))
+      return encodeRecord(RecordKind.start, at(word), encodeStartRecord({ format: 1, cluster: 'c', after: revision }))
     })
     this.#files.set(logName(after, at(words[0]!), timeline, writer), concatBytes(records))
   }

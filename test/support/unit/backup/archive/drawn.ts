@@ -1,8 +1,8 @@
 // Draws an archive record by record, so that a search knows what each of its files holds.
 
 import { encodeLeases } from '#src/backup/archive/lease-log.js'
-import { fullName, logName } from '#src/backup/archive/names.js'
-import { encodeRecord, encodeSeen, encodeStart, RecordKind } from '#src/backup/archive/records.js'
+import { fullSnapshotName, logName } from '#src/backup/archive/names.js'
+import { encodeRecord, encodeSeenRevision, encodeStartRecord, RecordKind } from '#src/backup/archive/records.js'
 import { type LeaseId, leaseId, NO_LEASE } from '#src/base/index.js'
 import type { SeededRandom } from '../../base.js'
 import { History, watchResponse } from './history.js'
@@ -116,7 +116,7 @@ export class DrawnTimeline {
     const log = { name: logName(after, timeMs, this.id, writer), writer, after, timeMs, records: [] }
     this.logs.push(log)
     for (const { id, firstMs } of this.leases) if (firstMs > timeMs) ttls.delete(id)
-    this.#add([log], RecordKind.start, encodeStart({ format: 1, cluster: 'c', after }))
+    this.#add([log], RecordKind.start, encodeStartRecord({ format: 1, cluster: 'c', after }))
     this.#add([log], RecordKind.leases, encodeLeases(0, ttls))
     return log
   }
@@ -133,7 +133,7 @@ export class DrawnTimeline {
   }
 
   #confirm(): void {
-    this.#add(this.#open, RecordKind.seen, encodeSeen(this.#archived))
+    this.#add(this.#open, RecordKind.seen, encodeSeenRevision(this.#archived))
     this.marks.push({ timeMs: this.nowMs, revision: this.#archived })
   }
 
@@ -149,7 +149,7 @@ export class DrawnTimeline {
 
   #snapshot(): void {
     const [revision, timeMs] = [this.#archived, this.nowMs]
-    this.fulls.push({ name: fullName(revision, timeMs, this.id), revision, timeMs })
+    this.fulls.push({ name: fullSnapshotName(revision, timeMs, this.id), revision, timeMs })
   }
 
   #add(logs: readonly DrawnLog[], kind: number, payload: Uint8Array): void {

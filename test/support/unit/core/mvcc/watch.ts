@@ -1,6 +1,6 @@
 // A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this directory.
 
-import { bytesOfKey, type Key, type LentBytes, NO_LEASE } from '#src/base/index.js'
+import { bytesOfKey, type Key, type PooledBytes, NO_LEASE } from '#src/base/index.js'
 import { closeSource, type Status } from '#src/env/index.js'
 import { encodeDeletion, encodeKeyValue, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '#src/proto/index.js'
 import type { PinHolder } from '#src/core/mvcc/read/read-pins.js'
@@ -185,7 +185,7 @@ export class TestSink implements WatchSink {
   /** Number of blocks of large responses that the client takes before it pauses. */
   blocksLeft = Infinity
   /** Called with all that the source of a large response yields. */
-  onPulled: ((item: LentBytes | Promise<void> | undefined) => void) | undefined
+  onPulled: ((item: PooledBytes | Promise<void> | undefined) => void) | undefined
   /** Pieces of the first response, if that is a large one. */
   #pieces: Uint8Array[] = []
   #pulledBytes = 0

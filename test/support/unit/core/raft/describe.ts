@@ -2,7 +2,7 @@
 
 import type { MemberId } from '#src/base/index.js'
 import { decodeConfChange } from '#src/core/raft/conf-change-entry.js'
-import { decodePosition } from '#src/core/raft/read-index.js'
+import { decodeReadNumber } from '#src/core/raft/read-index.js'
 import { ConfChangeTransition, ConfChangeType, EntryType, MessageType } from '#src/core/raft/pb.js'
 import type { ConfChangeV2, ConfState, Entry, Message } from '#src/core/raft/pb.js'
 import type { PeerStatus } from '#src/core/raft/status.js'
@@ -71,10 +71,10 @@ export const describeMessage = (m: Message): string => {
       break
     case MessageType.MsgHeartbeat:
       parts.push(`commit=${m.commit}`)
-      if (m.context.length > 0) parts.push(`read=${decodePosition(m.context)}`)
+      if (m.context.length > 0) parts.push(`read=${decodeReadNumber(m.context)}`)
       break
     case MessageType.MsgHeartbeatResp:
-      if (m.context.length > 0) parts.push(`read=${decodePosition(m.context)}`)
+      if (m.context.length > 0) parts.push(`read=${decodeReadNumber(m.context)}`)
       break
     case MessageType.MsgReadIndex:
       if (m.logTerm > 0) parts.push(`asked=${m.logTerm}`)

@@ -3,16 +3,16 @@
 import { BLOCK_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '#src/base/index.js'
 import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
 import { CHUNK_BYTES, SMALL_CHUNK_BYTES } from '#src/core/mvcc/log/chunk.js'
-import { SHARING_PAIR_BYTES_MAX } from '#src/core/mvcc/log/page-list.js'
+import { READ_AHEAD_PAIR_BYTES_MAX } from '#src/core/mvcc/log/page-list.js'
 import { RangeQuery, type SortOrder, type SortTarget } from '#src/core/mvcc/read/range.js'
-import { SMALL_BYTES } from '#src/core/mvcc/watch/backlog.js'
-import { PIECE_BYTES } from '#src/storage/values/value-file.js'
+import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.js'
+import { BYTES_PER_IO_CALL } from '#src/storage/values/value-file.js'
 import { type SeededRandom, seededRandom } from '../../../base.js'
 import { key } from '../../mvcc.js'
 import type { Model } from '../model.js'
 
 /** Values are cut from it, so that bytes from a wrong place differ. */
-const NOISE = Buffer.alloc(2 * PIECE_BYTES, seededRandom(1).bytes(65_537))
+const NOISE = Buffer.alloc(2 * BYTES_PER_IO_CALL, seededRandom(1).bytes(65_537))
 /** A threshold counts up to this much beside the value: its key, its revisions, the head of its row. */
 const FRAMING_BYTES = 64
 
@@ -39,7 +39,7 @@ export class Draws {
     this.#random = random
     this.#keysPerLetter = pick([1, 4, 12, 30])
     this.#widePercent = pick([0, 5, 100])
-    this.#hugeBytes = isLarge && chance(5) ? 6 * PIECE_BYTES : pick([0, 0, 2 * BLOCK_BYTES])
+    this.#hugeBytes = isLarge && chance(5) ? 6 * BYTES_PER_IO_CALL : pick([0, 0, 2 * BLOCK_BYTES])
     this.#bulkKeys = isLarge && chance(10) ? 1500 : 0
     this.#bursts = isLarge && chance(20) ? 2 : 0
     this.isCrowded = isLarge && chance(10)
@@ -47,8 +47,8 @@ export class Draws {
       [pick([10, 60]), () => below(20)],
       [pick([0, 40, 80]), () => below(3000)],
       [pick([2, 10]), () => below(9000)],
-      [pick([0, 10]), near(128, SHARING_PAIR_BYTES_MAX, SMALL_CHUNK_BYTES, CHUNK_BYTES / 2)],
-      [pick([0, 2, 10]), near(CHUNK_BYTES, CHUNK_BYTES, SMALL_BYTES)],
+      [pick([0, 10]), near(128, READ_AHEAD_PAIR_BYTES_MAX, SMALL_CHUNK_BYTES, CHUNK_BYTES / 2)],
+      [pick([0, 2, 10]), near(CHUNK_BYTES, CHUNK_BYTES, THROTTLED_RESPONSE_BYTES)],
       [pick([0, 2]), () => below(40_000)],
     ]
   }
@@ -86,7 +86,10 @@ export class Draws {
     const { below, chance, pick, weighted } = this.#random
     let size = weighted(this.#sizes)()
     if (this.#hugeBytes > 0 && chance(10)) {
-      size = Math.min(this.#hugeBytes, pick([BLOCK_BYTES, 2 * BLOCK_BYTES, PIECE_BYTES]) + 4 - below(FRAMING_BYTES))
+      size = Math.min(
+        this.#hugeBytes,
+        pick([BLOCK_BYTES, 2 * BLOCK_BYTES, BYTES_PER_IO_CALL]) + 4 - below(FRAMING_BYTES),
+      )
       this.#hugeBytes -= size
     }
     // Some values begin alike, for sorting.

@@ -3,7 +3,7 @@
 import { type Key, type LeaseId, NO_LEASE } from '#src/base/index.js'
 import type { StoredChange } from '#src/core/mvcc/change.js'
 import type { RevisionLog } from '#src/core/mvcc/log/revision-log.js'
-import { Restore } from '#src/core/mvcc/restore.js'
+import { IndexRebuilder } from '#src/core/mvcc/restore.js'
 import type { Steps } from '#src/core/mvcc/slices.js'
 import type { Store } from '#src/core/mvcc/store.js'
 import { type Backend, type BackendRow, silentLogger } from '#src/env/index.js'
@@ -326,7 +326,7 @@ export class Run {
       onLeasedKey: (name: Key, lease: LeaseId) => leases.set(name, lease),
       onFailure: this.#fail,
     }
-    const restore = new Restore(backend, options)
+    const restore = new IndexRebuilder(backend, options)
     if (random.chance(70)) await this.finish(restore.scan())
     else receive(restore, this.rows.of('key'), random)
     const store = await this.finish(openStore(backend, options, restore))
@@ -359,7 +359,7 @@ export class Run {
 }
 
 /** Restores rows like a received store: in reused memory, in slices of any length. */
-function receive(restore: Restore, rows: Row[], random: SeededRandom): void {
+function receive(restore: IndexRebuilder, rows: Row[], random: SeededRandom): void {
   while (rows.length > 0) {
     const lent = rows
       .splice(0, random.below(6))

@@ -4,7 +4,12 @@
 
 import { equalBytes } from '#src/base/index.js'
 import { isDeadRowKey } from '#src/core/mvcc/log/chunk.js'
-import { measureRevisions, type RevisionRow, RevisionRows, scanRevisions } from '#src/core/mvcc/log/revision-rows.js'
+import {
+  measureRevisions,
+  type RevisionRow,
+  RevisionRowPacker,
+  scanRevisions,
+} from '#src/core/mvcc/log/revision-rows.js'
 import { NoRoom } from '#src/storage/values/disk-room.js'
 import { type SeededRandom, seededRandom } from '../../../base.js'
 import { MemoryBackend, openStore, rangeOf, RowList } from '../../mvcc.js'
@@ -193,7 +198,7 @@ async function checkExport({ model, rows }: Run): Promise<void> {
   const expected = model.etcdRows()
   const [source, imported] = [new MemoryBackend(), new MemoryBackend()]
   await source.write(rows.all)
-  const [packer, sink] = [new RevisionRows(), new RowList()]
+  const [packer, sink] = [new RevisionRowPacker(), new RowList()]
   for await (const slice of scanRevisions(source)) for (const row of slice) packer.add(sink, row)
   packer.finish(sink)
   await imported.write(sink.rows)

@@ -3,7 +3,7 @@
 import { copyBytes } from '#src/base/index.js'
 import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
 import type { PinnedView, RevokeCause, ViewHolder } from '#src/core/mvcc/read/pinned-view.js'
-import { GRACE_MS } from '#src/core/mvcc/read/read-pins.js'
+import { PIN_GRACE_MS } from '#src/core/mvcc/read/read-pins.js'
 import type { Steps } from '#src/core/mvcc/slices.js'
 import { etcdserverpb, pairTagOf } from '#src/proto/index.js'
 import { storedValue } from '../model.js'
@@ -33,7 +33,7 @@ class Client implements ViewHolder {
         canceled: this.canceled,
         close: store.isClosed,
         compaction: oldest < store.compactRevision,
-        snapshot: backend !== run.backend && heldMs >= GRACE_MS.snapshot,
+        snapshot: backend !== run.backend && heldMs >= PIN_GRACE_MS.snapshot,
       }
       check(hasCause[cause], `a view is revoked with the false cause "${cause}"`)
       run.count(cause === 'canceled' ? 'canceled' : 'revoked')
@@ -76,7 +76,7 @@ export function slowRange(run: Run): void {
   const client = new Client(run, query.revision > 0 ? query.revision : model.revision)
   const { view } = client
   const pause = (): Promise<void> =>
-    new Promise((resolve) => clock.after(random.chance(20) ? GRACE_MS.compaction + 2000 : 10, resolve))
+    new Promise((resolve) => clock.after(random.chance(20) ? PIN_GRACE_MS.compaction + 2000 : 10, resolve))
   const readAll = async (): Promise<void> => {
     const read = view.range(query)
     await client.run(read.countSteps())

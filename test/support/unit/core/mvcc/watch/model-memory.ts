@@ -1,6 +1,6 @@
 // The memory of the hub in hub-property.test.ts: a limit that changes, and a model of the streams that wait for memory.
 
-import { SMALL_BYTES, type WatchMemory } from '#src/core/mvcc/watch/backlog.js'
+import { THROTTLED_RESPONSE_BYTES, type WatchMemory } from '#src/core/mvcc/watch/backlog.js'
 import type { SeededRandom } from '../../../base.js'
 import { check } from '../search/check.js'
 
@@ -73,7 +73,7 @@ export class ModelMemory implements WatchMemory {
 
   /** Reports whether a claim is granted without the reserve while the hub holds `usedBytes`. */
   claim(stream: object, sizeBytes: number, usedBytes: number): boolean {
-    if (sizeBytes <= SMALL_BYTES || !this.isFull(usedBytes)) return true
+    if (sizeBytes <= THROTTLED_RESPONSE_BYTES || !this.isFull(usedBytes)) return true
     const isGranted = usedBytes < this.usableBytes && (this.#called.delete(stream) || this.waiting.size === 0)
     if (!isGranted) this.waiting.set(stream, sizeBytes)
     return isGranted

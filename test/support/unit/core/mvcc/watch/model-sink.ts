@@ -1,7 +1,7 @@
 // One stream of hub-property.test.ts. It checks each response at the moment when the hub sends it, and the memory that
 // the stream takes. The client checks the events later, when it reads them.
 
-import { SMALL_BYTES } from '#src/core/mvcc/watch/backlog.js'
+import { THROTTLED_RESPONSE_BYTES } from '#src/core/mvcc/watch/backlog.js'
 import type { WatchHub } from '#src/core/mvcc/watch/hub.js'
 import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
 import { type HubStream, STALLED_MS, type WatchSink } from '#src/core/mvcc/watch/stream.js'
@@ -39,7 +39,7 @@ export class ModelSink extends TestSink {
   readonly #run: SinkRun
   readonly #end: () => void
   readonly #receive: (response: etcdserverpb.WatchResponse) => void
-  /** Granted claims of more than `SMALL_BYTES` that no response has used. */
+  /** Granted claims of more than `THROTTLED_RESPONSE_BYTES` that no response has used. */
   #grants = 0
   #controlWhileFull = 0
   /** `heldBytes` at each rest of the hub, and the number of responses that were sent before it. */
@@ -99,7 +99,7 @@ export class ModelSink extends TestSink {
         this.#passingWatcher = watcher
         run.count('passed')
       }
-      if (sizeBytes > SMALL_BYTES) this.#grants++
+      if (sizeBytes > THROTTLED_RESPONSE_BYTES) this.#grants++
       this.#heldTicks = 0
       return true
     }
@@ -226,9 +226,13 @@ export class ModelSink extends TestSink {
     if (response instanceof LargeWatchResponse) {
       this.#run.count('large')
       if (this.responses.some((other) => other instanceof LargeWatchResponse)) return
-    } else if (response.events[0]!.length > SMALL_BYTES) check(this.#grants-- > 0, 'a large event has no claim')
+    } else if (response.events[0]!.length > THROTTLED_RESPONSE_BYTES)
+      check(this.#grants-- > 0, 'a large event has no claim')
     check(!this.full, 'a full stream was sent events')
-    const bytesMax = Math.max(SMALL_BYTES, Math.min(memory.backlogBytes, memory.ceilingBytes + this.#seenPassingBytes))
+    const bytesMax = Math.max(
+      THROTTLED_RESPONSE_BYTES,
+      Math.min(memory.backlogBytes, memory.ceilingBytes + this.#seenPassingBytes),
+    )
     check(this.heldBytes <= bytesMax, 'a stream that fills the backlog was sent events')
   }
 }

@@ -1,6 +1,6 @@
 // Turns for a hub, which run without waiting for promises. Time passes only with the steps of its work.
 
-import { REQUEST_MS, schedulerOf } from '#src/env/index.js'
+import { REQUEST_BUDGET_MS, schedulerOf } from '#src/env/index.js'
 import { HandClock } from '#support/env.js'
 
 export class HubTurns extends HandClock {
@@ -12,7 +12,7 @@ export class HubTurns extends HandClock {
   /** Between two turns, calls of the hub have time for about `callSteps` steps. */
   constructor(callSteps = Infinity) {
     super()
-    this.lookMs = REQUEST_MS / callSteps
+    this.lookMs = REQUEST_BUDGET_MS / callSteps
   }
 
   override soon(callback: () => void): void {
@@ -23,7 +23,7 @@ export class HubTurns extends HandClock {
   /** Runs a turn in which requests have time for about `steps` steps. True while more work is ready. */
   run(steps: number): boolean {
     const { lookMs } = this
-    this.lookMs = REQUEST_MS / steps
+    this.lookMs = REQUEST_BUDGET_MS / steps
     for (const callback of this.#due.splice(0)) callback()
     this.lookMs = lookMs
     return this.#due.length > 0
