@@ -9,7 +9,7 @@ import {
   journaldEntry,
   journaldMessage,
   withSyslogPriority,
-} from './journal.js'
+} from './journald.js'
 import { type DatagramSocket, datagramSocket, isDescriptorReady } from './libc.js'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 

@@ -6,7 +6,7 @@ import type { ProcessMemory } from '../env/index.js'
 import { cgroupLimitReader } from './cgroup.js'
 import { cpuLimit, readText } from './machine.js'
 import { DeadBufferCollector } from './dead-buffers.js'
-import { IdleMemoryReclaimer } from './slack.js'
+import { IdleMemoryReclaimer } from './idle-memory-reclaimer.js'
 import { V8Heap } from './v8-heap.js'
 
 /** The old generation gets at least this fraction of V8's default `heap_size_limit`. */

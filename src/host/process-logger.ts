@@ -4,7 +4,7 @@
 import pino from 'pino'
 import { hexId } from '../base/index.js'
 import type { LogFields, Logger } from '../env/index.js'
-import type { LogLevel } from './journal.js'
+import type { LogLevel } from './journald.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
 import { type LogOutput, openOutput } from './log-outputs.js'

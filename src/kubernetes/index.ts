@@ -13,7 +13,7 @@ export {
   objectKey,
   storedObjectOf,
 } from './storage-keys.js'
-export { type ObjectBindings, readObjectBindings } from './ties.js'
+export { type ObjectBindings, readObjectBindings } from './object-bindings.js'
 export { isEncrypted } from './wire.js'
 
 /**

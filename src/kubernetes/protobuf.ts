@@ -5,7 +5,7 @@ import { formatDuration } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
 import { decodeJson } from './json.js'
 import { type Field, type Schema, UNKNOWN_KIND, schemaOf } from './schema.js'
-import { DecodeBudget, type Mapping, type DecodedValue } from './tree.js'
+import { DecodeBudget, type Mapping, type DecodedValue } from './decoded-value.js'
 import { type Envelope, WireMessage, type WireValue, bufferOf } from './wire.js'
 
 const VARINTS: ReadonlySet<string> = new Set(['bool', 'int32', 'int64'])

@@ -10,7 +10,7 @@ import { readMetadata } from './metadata.js'
 import { decodeProtobuf } from './protobuf.js'
 import { isSecret, secretPlaceholder, maskedSecret } from './secrets.js'
 import { convertToServedForm } from './served.js'
-import { DecodeBudget, type Mapping, TooComplex } from './tree.js'
+import { DecodeBudget, type Mapping, TooComplex } from './decoded-value.js'
 import { bufferOf, isEncrypted, isProtobuf, readEnvelope } from './wire.js'
 import { yamlOf, yamlOfText } from './yaml.js'
 

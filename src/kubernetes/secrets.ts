@@ -1,7 +1,7 @@
 // Masks a Secret. Tools keep copies of its data in annotations, in any encoding, so only listed fields are shown.
 
 import { createHmac, randomBytes } from 'node:crypto'
-import type { Mapping, DecodedValue } from './tree.js'
+import type { Mapping, DecodedValue } from './decoded-value.js'
 import { yamlOf } from './yaml.js'
 
 /**

@@ -4,7 +4,7 @@ import { compressed, framed, inCbor } from '#support/kubernetes.js'
 import { matches } from '#support/match.js'
 import type { Key } from '../base/index.js'
 import { ResourceDirectory, directoriesOfKind, storedObjectOf } from './storage-keys.js'
-import { readObjectBindings } from './ties.js'
+import { readObjectBindings } from './object-bindings.js'
 
 const field = (number: number, ...parts: (string | Buffer)[]): Buffer => {
   const bytes = Buffer.concat(parts.map((part) => Buffer.from(part)))

@@ -1,7 +1,7 @@
 // Writes a tree as YAML with the order, quotes and line breaks of `kubectl get -o yaml`, so that the two can be compared.
 // Differs: characters that a terminal acts on or hides, such as direction marks, are always escaped.
 
-import { type Mapping, TooComplex, type DecodedValue } from './tree.js'
+import { type Mapping, TooComplex, type DecodedValue } from './decoded-value.js'
 
 /** Maximum length of an object's YAML. For a longer one, a short note is shown instead. */
 const CHARACTERS_MAX = 16 * 1024 * 1024

@@ -38,7 +38,7 @@ export {
 export { quorumOf } from './consensus/connectivity.js'
 export type { HeldVersionStorage } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
-export { isPublishedVoter } from './cluster/served-voters.js'
+export { isPublishedVoter } from './cluster/published-voters.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
 export { forceNewCluster, withoutInterruptedForce } from './state/force-new-cluster.js'
@@ -47,14 +47,14 @@ export {
   type WrittenEtcdDatabase,
   asCompletedStore,
   writeDatabaseForEtcd,
-} from './snapshot/left-database.js'
+} from './snapshot/written-etcd-database.js'
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
 export { tokenOf } from './auth-calls.js'
 export { queryStatus, readQueryStatus } from './cluster/query-status.js'
 
-export { type IncomingDatabaseFile, SnapshotUnusable } from './snapshot/arriving-rows.js'
+export { type IncomingDatabaseFile, SnapshotUnusable } from './snapshot/snapshot-store-writer.js'
 export { buildStore } from './snapshot/copied-store.js'
 export { ClientSnapshotEnded, databaseBuckets } from './snapshot/client-snapshots.js'
 
@@ -72,7 +72,7 @@ export {
   receivedPointOf,
 } from './snapshot/stores.js'
 export { SwitchedBackend } from './snapshot/switched-backend.js'
-export type { LocalClusterRecords, SurvivingLogExtent, RemovalCause } from './cluster/cluster-facts.js'
+export type { LocalClusterRecords, SurvivingLogExtent, RemovalCause } from './cluster/local-cluster-records.js'
 export type { MeasuredDiskSpace, DiskShortage } from './space-guard.js'
 export { SnapshotSpace } from './snapshot/snapshot-space.js'
 export { type LogEnd, asLogEnd, hasAllAcknowledgedBy, logEndOf } from './state/log-end.js'

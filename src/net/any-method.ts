@@ -9,7 +9,7 @@ import { IncomingMessage, METHODS, type Server, type ServerOptions, ServerRespon
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RequestListener } from './grpc-server.js'
-import { RefusedRequest, TOKEN } from './request-text.js'
+import { RefusedRequest, TOKEN } from './http1-request-normalizer.js'
 
 /** Node's error for bytes that its parser refused. */
 interface ParseError extends NodeJS.ErrnoException {

@@ -74,7 +74,7 @@ export interface GrpcServer {
   readonly reservedBytes: number
   /** Bytes of requests that are incomplete, or wait to start. */
   readonly partialBytes: number
-  /** Memory set aside for connections whose initial stream window has been raised (grpc/raised-windows.ts). */
+  /** Memory set aside for connections whose initial stream window has been raised (grpc/initial-window-tuner.ts). */
   readonly raisedBytes: number
   /**
    * Sends GOAWAY to all clients, ends endless streams at once, lets other calls finish for at most `graceMs`, then

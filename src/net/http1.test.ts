@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { HttpServer } from './http1.js'
 import { until } from '#support/base.js'
 import { FAR_MS, HandClock } from '#support/env.js'
-import { Http1RequestNormalizer } from './request-text.js'
+import { Http1RequestNormalizer } from './http1-request-normalizer.js'
 import { realClock } from '#support/net.js'
 
 /** Bytes of one connection, and the responses of Go's net/http to them: status and body of each. Made with Go 1.26. */

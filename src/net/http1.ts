@@ -8,8 +8,8 @@ import type { Clock, Timer } from '../env/index.js'
 import { createAnyMethodServer } from './any-method.js'
 import type { RequestListener } from './grpc-server.js'
 import type { IdleConnections } from './idle-connections.js'
-import { ThrottledSocketReader } from './paced-reader.js'
-import { HEADER_BYTES_MAX, RefusedRequest, Http1RequestNormalizer } from './request-text.js'
+import { ThrottledSocketReader } from './throttled-socket-reader.js'
+import { HEADER_BYTES_MAX, RefusedRequest, Http1RequestNormalizer } from './http1-request-normalizer.js'
 
 const IDLE_CHECK_MS = 50
 /**

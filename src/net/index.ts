@@ -2,7 +2,7 @@ export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { IdleConnections } from './idle-connections.js'
 export { ServicePort } from './service-port.js'
 export { LISTEN_BACKLOG, type Sockets } from './sockets.js'
-export { ThrottledSocketReader } from './paced-reader.js'
+export { ThrottledSocketReader } from './throttled-socket-reader.js'
 export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'

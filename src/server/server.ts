@@ -24,7 +24,7 @@ import { openPorts, serveHttp } from './ports/ports.js'
 import { Resources } from './resources.js'
 import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
-import { BudgetedIndexBuilder } from './memory/store-memory.js'
+import { BudgetedIndexBuilder } from './memory/budgeted-index-builder.js'
 
 const DIAL_CHECK_MS = 1_000
 /** Time that a restarted member waits for its peers to start, before it serves monitoring on the client port anyway. */

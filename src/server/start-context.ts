@@ -12,7 +12,7 @@ import type { Limits } from './limits/index.js'
 import type { Ports } from './ports/ports.js'
 import type { Resources } from './resources.js'
 import type { StartReport } from './start-report.js'
-import type { BudgetedIndexBuilder } from './memory/store-memory.js'
+import type { BudgetedIndexBuilder } from './memory/budgeted-index-builder.js'
 
 export interface StartContext {
   /** The configuration, with port 0 replaced by the bound port, and with any members found in SRV records. */

@@ -13,7 +13,7 @@ import {
   createSecureContext,
 } from 'node:tls'
 import { asError } from '../base/index.js'
-import { PemParseCache } from './parsed-lately.js'
+import { PemParseCache } from './pem-parse-cache.js'
 import { serialText } from './revocation-list.js'
 import { type VerificationPurpose, UNKNOWN_CA } from './rules.js'
 import { type Chain, type ChainVerifier, SentChainChecker } from './sent-chains.js'

@@ -17,8 +17,8 @@ const OTHER_READERS = {
   ],
   'the interface of the disk, and its wrappers': [
     ...['env/file-system.ts', 'host/file-system.ts', 'server/disk/disk-space.ts', 'server/bootstrap/survey.ts'],
-    'server/disk/held-directories.ts',
-    'server/disk/write-slots.ts',
+    'server/disk/directory-swap-guard.ts',
+    'server/disk/file-write-limiter.ts',
     ...['storage/encryption/sealed-file-system.ts', 'tools/cli/common/read-progress.ts'],
   ],
   'data, snapshots, archives and logs': [
@@ -32,7 +32,7 @@ const OTHER_READERS = {
     ...['host/file-system-space.ts', 'host/inheritance.ts', 'host/machine.ts', 'host/process-start.ts'],
     ...['telemetry/metrics/process-metrics.ts', 'tools/cli/leave-hook.ts'],
   ],
-  'standard input': ['tools/cli/common/input.ts'],
+  'standard input': ['tools/cli/common/stdin-reader.ts'],
   "a few bytes of a member's own files, to see that they are whole": ['server/disk/missing-files.ts'],
   'the program itself': ['api/http/status-page.ts', 'tools/launch/'],
 }

@@ -22,7 +22,7 @@ import { bootstrap } from '#src/server/bootstrap/run.js'
 import { recordOf } from '#support/server/bootstrap.js'
 import { MemoryBudget } from '#src/server/memory/memory-budget.js'
 import { Resources } from '#src/server/resources.js'
-import { BudgetedIndexBuilder } from '#src/server/memory/store-memory.js'
+import { BudgetedIndexBuilder } from '#src/server/memory/budgeted-index-builder.js'
 import {
   type LeafRow,
   encodeMemberRow,

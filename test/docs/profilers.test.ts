@@ -3,7 +3,7 @@
 // internal/component/pyroscope/scrape/target.go.
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { PprofHandler } from '#src/api/http/profiles.js'
+import { PprofHandler } from '#src/api/http/pprof-handler.js'
 import { silentLogger } from '#src/env/index.js'
 import { serve } from '#support/api/http.js'
 import { until } from '#support/base.js'

@@ -4,7 +4,7 @@
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type Caller, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import { errors, messageOf, v3electionpb } from '../../proto/index.js'
-import { InProcessClient, respondWith } from './inner-calls.js'
+import { InProcessClient, respondWith } from './in-process-client.js'
 import { leaderCodec, readLeader } from './leader-response.js'
 import { ElectionObserveStream } from './observe.js'
 import { createRevisionEquals, deleteKeyOp, conditionalTxn, put, lockQueueRange } from './queue-requests.js'

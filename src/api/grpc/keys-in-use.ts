@@ -3,7 +3,7 @@
 // key, unless one of the calls acquired the lock or leadership with it.
 
 import { type Key, TextMap, keyOf } from '../../base/index.js'
-import type { AbandonedLockKey, LockKeyRemover } from './withdrawals.js'
+import type { AbandonedLockKey, LockKeyRemover } from './lock-key-remover.js'
 
 /** Limit of `#grants`. Forgetting a grant is safe: if its holder locks again, the key is written once more. */
 const GRANTS_MAX = 10_000

@@ -4,7 +4,7 @@
 
 import { type Codec, joinParts } from '../../env/index.js'
 import { type PairSource, lazyPairsOf, messageOf, v3electionpb } from '../../proto/index.js'
-import type { InProcessClient } from './inner-calls.js'
+import type { InProcessClient } from './in-process-client.js'
 import { type LockQueueRange, oldestPairRequest } from './queue-requests.js'
 
 const { LeaderResponse, LeaderResponseCodec } = v3electionpb

@@ -7,7 +7,7 @@
 //   name/694d77aa9e38261a   create revision 9   watches the key of revision 7
 //
 // Keys are attached to their leases: a client that stops renewing loses its queue entry, or the lock. When a client
-// disconnects while it waits, its key is removed (withdrawals.ts).
+// disconnects while it waits, its key is removed (lock-key-remover.ts).
 //
 // The client's token is checked when the call enters the queue. The token may expire during the wait, and the call
 // cannot renew it, so later checks use only the user's permissions. Differs: etcd checks the token again after the
@@ -18,7 +18,7 @@ import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import type { Caller, Clock, UnaryCall } from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
 import { createRevisionOf, type etcdserverpb, keyBytesOf, modRevisionOf, valueOf, mvccpb } from '../../proto/index.js'
-import { InProcessClient, throwIfDisconnected } from './inner-calls.js'
+import { InProcessClient, throwIfDisconnected } from './in-process-client.js'
 import {
   type LockQueueRange,
   createRevisionEquals,
@@ -138,7 +138,7 @@ export class LockContender {
       use.written = { queue, key, createRevision, modRevision: createRevision, reuse }
       return queued
     }
-    // A canceled call deletes its key later, unless the key has changed (withdrawals.ts). So an existing key must be
+    // A canceled call deletes its key later, unless the key has changed (lock-key-remover.ts). So an existing key must be
     // rewritten before we rely on it. It is safe without that if this member wrote it and has not withdrawn it, or if
     // it is the queue's first key and was rewritten before: the deletion spares such a key.
     const modRevision = modRevisionOf(found)

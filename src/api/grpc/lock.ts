@@ -3,7 +3,7 @@
 import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
 import { errors, messageOf, v3lockpb } from '../../proto/index.js'
-import { InProcessClient, respondWith } from './inner-calls.js'
+import { InProcessClient, respondWith } from './in-process-client.js'
 import { LockContender, type LockQueueOptions } from './lock-queue.js'
 
 const { LockResponse, LockService, UnlockResponse } = v3lockpb

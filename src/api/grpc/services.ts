@@ -12,7 +12,7 @@ import { leaseService } from './lease.js'
 import { lockService } from './lock.js'
 import { maintenanceService } from './maintenance.js'
 import { watchService } from './watch.js'
-import { LockKeyRemover } from './withdrawals.js'
+import { LockKeyRemover } from './lock-key-remover.js'
 
 export interface ServicesOptions extends KvOptions, ClusterServiceOptions {
   readonly health: HealthState

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Logger } from '../../env/index.js'
-import { type HttpHandler, sendError } from './respond.js'
+import { type HttpHandler, sendError } from './http-handler.js'
 
 export interface AccessOptions {
   /** Allowed origins; `['*']` or empty allows all. */

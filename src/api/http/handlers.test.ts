@@ -4,7 +4,7 @@ import { silentLogger } from '../../env/index.js'
 import { type ClientHttpDeps, createClientHandler, createMetricsHandler } from './handlers.js'
 import type { HealthSource } from './health.js'
 import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.js'
-import { type HttpHandler, notFound } from './respond.js'
+import { type HttpHandler, notFound } from './http-handler.js'
 import { serve } from '#support/api/http.js'
 import { containing, matches } from '#support/match.js'
 

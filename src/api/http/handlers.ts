@@ -5,7 +5,7 @@ import type { Logger } from '../../env/index.js'
 import { type AccessOptions, withHostAndCorsChecks } from './access.js'
 import { type HealthSource, healthPaths } from './health.js'
 import { metricsPage } from './metrics-page.js'
-import { PROFILES_PATH } from './profiles.js'
+import { PROFILES_PATH } from './pprof-handler.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import {
   type HttpHandler,
@@ -20,7 +20,7 @@ import {
   sendJson,
   parseRequestTarget,
   failRequest,
-} from './respond.js'
+} from './http-handler.js'
 import type { StatusPageOptions } from './status-page.js'
 
 export interface VersionSource {

@@ -13,7 +13,7 @@ import {
   sendText,
   parseRequestTarget,
   failRequest,
-} from './respond.js'
+} from './http-handler.js'
 
 /** The member, as seen by the health checks. Failed reads reject; the client gets the error's message. */
 export interface HealthSource {

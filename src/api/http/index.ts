@@ -10,7 +10,7 @@ export {
 export { type HealthSource } from './health.js'
 export { metricsPage } from './metrics-page.js'
 export { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
-export { PROFILES_PATH, PprofHandler } from './profiles.js'
+export { PROFILES_PATH, PprofHandler } from './pprof-handler.js'
 export {
   type HttpHandler,
   type HttpPathHandler,
@@ -22,4 +22,4 @@ export {
   sendError,
   sendSniffableText,
   sendJson,
-} from './respond.js'
+} from './http-handler.js'

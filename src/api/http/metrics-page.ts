@@ -2,7 +2,7 @@ import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { errorText } from '../../base/index.js'
 import { METRICS_CONTENT_TYPE, type MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { type HttpHandler, send, sendError, failRequest } from './respond.js'
+import { type HttpHandler, send, sendError, failRequest } from './http-handler.js'
 
 const CODES = ['200', '500', '503'] as const
 

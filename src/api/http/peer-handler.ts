@@ -21,7 +21,7 @@ import {
   sendJson,
   parseRequestTarget,
   failRequest,
-} from './respond.js'
+} from './http-handler.js'
 
 export interface PeerHttpDeps {
   readonly versions: VersionSource

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { embeddedFiles } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import type { ChartHistory } from '../../telemetry/metrics/index.js'
-import { type HttpPathHandler, notFound, send, sendError } from './respond.js'
+import { type HttpPathHandler, notFound, send, sendError } from './http-handler.js'
 
 export interface StatusPageOptions {
   readonly logger: Logger

@@ -34,7 +34,7 @@ import {
   asFatal,
 } from '../../env/index.js'
 import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsByPath } from './endpoint.js'
-import { AuthenticatingStream } from './identified-stream.js'
+import { AuthenticatingStream } from './authenticating-stream.js'
 
 /** `startedMs` of a call that has not reached a service. */
 export const NOT_STARTED = -1

@@ -6,12 +6,12 @@ import type { MemoryAllowance, ServerCall, Clock, Status } from '../../env/index
 import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
 import type { ChunkBufferBudget } from './chunks.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
-import { HttpResponseSink } from './http-outlet.js'
-import { PipelinedRequestQueue } from './in-order.js'
+import { HttpResponseSink } from './http-response-sink.js'
+import { PipelinedRequestQueue } from './pipelined-request-queue.js'
 import { type CallSetup, type PartialRequestBudget, JsonCall } from './json-call.js'
 import { GATEWAY_LIMITS } from './limits.js'
 import { HttpCallContext, parseDeadline } from './origin.js'
-import type { JsonResponseSink } from './outlet.js'
+import type { JsonResponseSink } from './json-response-sink.js'
 import { Websockets, isUpgradeRequest } from './websockets.js'
 
 export interface GatewayOptions {

@@ -13,7 +13,7 @@ import {
 import { type Clock, Code } from '../../env/index.js'
 import { type GatewayRoute, escapeHtml } from '../../proto/json/index.js'
 import { type ErrorForm, failureJson, streamFailureJson } from './failures.js'
-import type { JsonResponseSink } from './outlet.js'
+import type { JsonResponseSink } from './json-response-sink.js'
 
 export interface InvocationSetup {
   readonly invoker: Invoker

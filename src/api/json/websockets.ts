@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { WebSocket, WebSocketServer } from 'ws'
 import type { Clock } from '../../env/index.js'
 import { GATEWAY_LIMITS } from './limits.js'
-import type { JsonResponseSink } from './outlet.js'
+import type { JsonResponseSink } from './json-response-sink.js'
 
 const NOTHING = Buffer.alloc(0)
 const LINE_END = Buffer.from('\n')

@@ -2,7 +2,7 @@
 
 import { inputById, elementById, setText } from './dom.js'
 import { type GatewayClient, GatewayRefused } from './gateway.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 
 const REFUSALS: Readonly<Record<string, string>> = {
   off: 'The JSON gateway of this member is off (--enable-grpc-gateway=false): member names and the state of the other members are unavailable.',

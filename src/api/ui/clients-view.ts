@@ -4,7 +4,7 @@ import type { ClientLoad } from './clients.js'
 import { DomRows, element, elementById, setText } from './dom.js'
 import { shortKeyText } from './key-text.js'
 import { toUrlFragment } from './location.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 import { bytesText, shortNumberText } from './words.js'
 
 const CLIENTS_SHOWN = 8

@@ -11,7 +11,7 @@ export interface HistoryPoint {
   readonly syncSeconds: number | undefined
 }
 
-/** Format of `ui/history.json`, which `src/telemetry/metrics/recent-figures.ts` writes. */
+/** Format of `ui/history.json`, which `src/telemetry/metrics/chart-history.ts` writes. */
 interface History {
   readonly bounds: Counts
   readonly points: readonly (Counts & { readonly atMs: number })[]

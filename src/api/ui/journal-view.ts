@@ -2,7 +2,7 @@
 
 import { DomRows, element, elementById, setText } from './dom.js'
 import type { HistoryStep, HistoryWait } from './journal.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 import { durationText, timeText } from './words.js'
 
 const STEPS_SHOWN = 10

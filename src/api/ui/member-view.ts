@@ -2,10 +2,10 @@
 
 import { Chart } from './chart.js'
 import { DomRows, element, elementById, setText } from './dom.js'
-import type { RequestKindStats } from './figures.js'
+import type { RequestKindStats } from './rates-and-latencies.js'
 import type { HistoryPoint } from './history.js'
 import type { MetricsText } from './metrics-text.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 import { quotaOf } from './space-advice.js'
 import {
   NO_VALUE_TEXT,

@@ -2,7 +2,7 @@
 
 import { type DomRow, DomRows, element, elementById, setText } from './dom.js'
 import type { MemberView } from './members.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 import { unappliedEntryCount, isDown, leaderOf, nameOf, whyBehind } from './problems.js'
 import { NO_VALUE_TEXT, bytesText, countText, versionText } from './words.js'
 

@@ -6,7 +6,7 @@ import type { GatewayClient } from './gateway.js'
 import { keyText, parseKey, shortKeyText } from './key-text.js'
 import { KeysView } from './keys-view.js'
 import { type PageAddress, VIEWS, toUrlFragment, parseAddress } from './location.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 import { SpaceView } from './space-view.js'
 
 const LEVELS_SHOWN = 16

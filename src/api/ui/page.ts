@@ -9,8 +9,8 @@ import { EventHistoryView } from './journal-view.js'
 import { LocalMemberView } from './member-view.js'
 import { MembersView } from './members-view.js'
 import { Navigation } from './navigation.js'
-import { PageModelLoader } from './picture.js'
-import { HealthSummaryView } from './verdict-view.js'
+import { PageModelLoader } from './page-model.js'
+import { HealthSummaryView } from './health-summary-view.js'
 
 const INTERVAL_MS = 2000
 /** After a gap between refreshes longer than this, the charts are reloaded from the member's history. */

@@ -4,7 +4,7 @@
 import { missingEntryCount, missingEntriesText } from '../progress/index.js'
 import { clusterProblems, refusesWrites } from '../status/index.js'
 import type { MemberView } from './members.js'
-import type { PageModel } from './picture.js'
+import type { PageModel } from './page-model.js'
 import { isFull, spaceAdvice } from './space-advice.js'
 import { capitalized, countText, listText, quantileText } from './words.js'
 

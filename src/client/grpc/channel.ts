@@ -18,7 +18,7 @@ import { type ClientTls, withConnectHook, credentialsOf } from './credentials.js
 import { type Http2Session, onChunk, onEndWithoutStatus, http2SessionOf, directStreamWriter } from './internals.js'
 import type { TargetResolver } from './resolver.js'
 import { routeTo } from './route.js'
-import type { ReplacedConnection } from './silence-guard.js'
+import type { ReplacedConnection } from './dead-connection-detector.js'
 
 export interface ChannelOptions {
   readonly clock: Pick<Clock, 'wallMs'>

@@ -21,7 +21,7 @@ import {
   etcdErrorFromCode,
 } from '../link/link.js'
 import type { TargetResolver } from './resolver.js'
-import { DeadConnectionDetector, closeIfDead } from './silence-guard.js'
+import { DeadConnectionDetector, closeIfDead } from './dead-connection-detector.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {

@@ -25,7 +25,7 @@ import type {
   TimeToLiveOutcome,
 } from './outcomes.js'
 import { deleteLeaseRow, putLeaseRow, readLeaseRow } from './lease-row.js'
-import { MapKeyCopier } from './listings.js'
+import { MapKeyCopier } from './map-key-copier.js'
 import { SPREAD_MIN_LEASES, deadlineSpreader } from './spread.js'
 
 /** Longest TTL that a client may request, in seconds. */

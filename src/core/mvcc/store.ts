@@ -1,7 +1,7 @@
 // The multi-version key-value store, the counterpart of etcd's `mvcc.store`. Applied entries write to it,
 // member/reads.ts reads from it, and the watch hub listens to its transactions. It has two main parts:
 //
-//   key index (keys/)     maps each key to its revisions; always in memory, and rebuilt at each start (restore.ts)
+//   key index (keys/)     maps each key to its revisions; always in memory, and rebuilt at each start (index-rebuilder.ts)
 //   revision log (log/)   maps each revision to its KeyValue; packed into chunks, which are rows of the backend
 //
 // A write changes only memory. The store's owner later commits the rows of many writes in one batch:
@@ -37,7 +37,7 @@ import { type PrefixMeter, PrefixMeters } from './keys/prefix-meters.js'
 import { type RangeQuery, type RangeResult, tryGet } from './read/range.js'
 import { ReadBackOff } from './log/read-back-off.js'
 import { type PinHolder, ReadPins } from './read/read-pins.js'
-import { type OnLeasedKey, IndexRebuilder, type StoreLoadOptions } from './restore.js'
+import { type OnLeasedKey, IndexRebuilder, type StoreLoadOptions } from './index-rebuilder.js'
 import { readMainRevision, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './log/revision-log.js'
 import { RevisionView } from './read/revision-view.js'

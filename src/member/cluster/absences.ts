@@ -7,7 +7,7 @@ import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { LeaderPlacement } from '../placement/placement.js'
-import type { AutoMemberChanges } from './automatic-changes.js'
+import type { AutoMemberChanges } from './auto-member-changes.js'
 import { describeMembers, membersWithoutStableLink, votersOf } from './reconfig-checks.js'
 
 const CHECK_MS = 1000

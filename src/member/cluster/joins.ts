@@ -19,11 +19,11 @@ import { type Clock, Code, type EventHistory, type Status } from '../../env/inde
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest, MembersOutcome } from '../api.js'
 import type { AbsentMemberTracker } from './absences.js'
-import type { LocalClusterRecords } from './cluster-facts.js'
+import type { LocalClusterRecords } from './local-cluster-records.js'
 import type { LeaderPlacement } from '../placement/placement.js'
 import { refusedWith } from './leader-calls.js'
 import { type MemberChanges, memberMessage } from './member-changes.js'
-import type { AutoMemberChanges } from './automatic-changes.js'
+import type { AutoMemberChanges } from './auto-member-changes.js'
 import { describeMembers, whyNotReplace, whyNotVoter } from './reconfig-checks.js'
 
 /**

@@ -6,7 +6,7 @@ import { type Clock, type Logger, type Status, pause } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'
-import type { BlankLogTracker } from './first-contact.js'
+import type { BlankLogTracker } from './blank-log-tracker.js'
 
 export interface AttributePublisherOptions {
   readonly self: MemberId
@@ -47,7 +47,7 @@ export class AttributePublisher {
       logger.warn('failed to publish local member to cluster through raft', { ...fields, error: message })
     if (firstContact.isBlank) {
       // Wait until the log is not blank. Otherwise the others could commit the attributes first, and a restart of this
-      // member would look like a lost disk (first-contact.ts).
+      // member would look like a lost disk (blank-log-tracker.ts).
       const timer = clock.every(requestTimeoutMs, () => warn(errors.deadlineExceeded))
       await untilAborted(signal, firstContact.made).catch(() => undefined)
       timer.cancel()

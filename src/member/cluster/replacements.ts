@@ -18,7 +18,7 @@ import { type MemberRecord, errors } from '../../proto/index.js'
 import type { MemberReplacement } from '../api.js'
 import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
-import type { AutoMemberChanges } from './automatic-changes.js'
+import type { AutoMemberChanges } from './auto-member-changes.js'
 import type { PeerQueries } from './peer-queries.js'
 import { mayReplace } from './reconfig-checks.js'
 

@@ -11,7 +11,7 @@ import { LinkProbeExchange } from './probes.js'
 import { LeaderFitness } from './fitness.js'
 import type { LinkThresholdTicks } from './link-gauge.js'
 import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer } from './policy.js'
-import { PreferredLeaderBackoff } from './preference.js'
+import { PreferredLeaderBackoff } from './preferred-leader-backoff.js'
 import { PlacementReport, type PlacementReportParts } from './report.js'
 import { TransferCooldown } from './cooldown.js'
 

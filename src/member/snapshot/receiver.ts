@@ -7,7 +7,7 @@ import type { Backend, BackendDirectories, Logger, IncomingSnapshotWriter, Store
 import type { raftpb } from '../../proto/index.js'
 import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { SnapshotStoreWriter, type ReceiveDatabase } from './arriving-rows.js'
+import { SnapshotStoreWriter, type ReceiveDatabase } from './snapshot-store-writer.js'
 import type { SnapshotInstallation } from './installation.js'
 import type { SnapshotSpace } from './snapshot-space.js'
 import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } from './store-build.js'

@@ -21,7 +21,7 @@ import { isKnownEncoding } from './framing.js'
 import type { HttpBridge } from './http-bridge.js'
 import { GRPC_LIMITS } from './limits.js'
 import { FieldMetadata } from './metadata.js'
-import type { InitialWindowTuner } from './raised-windows.js'
+import type { InitialWindowTuner } from './initial-window-tuner.js'
 import { StreamRpc } from './stream-call.js'
 import { UnaryRpc } from './unary-call.js'
 

@@ -20,7 +20,7 @@ export const GRPC_LIMITS = {
    */
   firstWindowBytes: 64 * 1024,
   /**
-   * Connections get a larger initial window (raised-windows.ts) only until this fraction of the memory for incomplete
+   * Connections get a larger initial window (initial-window-tuner.ts) only until this fraction of the memory for incomplete
    * requests is used. On other connections a large request takes two round trips.
    */
   raisedPart: 1 / 2,

@@ -10,7 +10,7 @@ import { Deadlines } from './deadlines.js'
 import { HttpBridge } from './http-bridge.js'
 import { LargeRequestLimiter } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
-import { InitialWindowTuner } from './raised-windows.js'
+import { InitialWindowTuner } from './initial-window-tuner.js'
 
 export function createGrpcServer(options: GrpcServerOptions): GrpcServer {
   return new OwnGrpcServer(options)

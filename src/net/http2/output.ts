@@ -4,9 +4,9 @@
 import type { Socket } from 'node:net'
 import { RingQueue } from '../../base/index.js'
 import { type Clock, type Scheduler, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
-import { SharedReadBuffers } from './arrivals.js'
+import { SharedReadBuffers } from './shared-read-buffers.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { ResponseMemoryBudget } from './output-total.js'
+import { ResponseMemoryBudget } from './response-memory-budget.js'
 
 /** Size of an output buffer, which limits most writes. */
 export const CHUNK_BYTES = 64 * 1024

@@ -5,7 +5,7 @@ import type { MessageSource } from '../../env/index.js'
 import { HpackEncoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, BUFFER_FREE_BYTES_MIN } from './output.js'
-import { ResponseMemoryBudget } from './output-total.js'
+import { ResponseMemoryBudget } from './response-memory-budget.js'
 import {
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -295,7 +295,7 @@ export class Sender implements SourceWriter {
   }
 
   #mayPullAny(): boolean {
-    // Above `shareBytes` (output-total.ts), only a connection with no pulled bytes may pull, up to the server's limit.
+    // Above `shareBytes` (response-memory-budget.ts), only a connection with no pulled bytes may pull, up to the server's limit.
     // So clients that read nothing do not block the others.
     if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes

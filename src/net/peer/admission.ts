@@ -2,7 +2,7 @@
 
 import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
-import { ThrottledWarnings } from './complaints.js'
+import { ThrottledWarnings } from './throttled-warnings.js'
 import type { NetworkHooks, PeerContext } from './context.js'
 import { type ClusterView, Lane, PeerCode, checkHello, refusalLog } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'

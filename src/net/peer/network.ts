@@ -41,7 +41,7 @@ import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 import type { AcceptedControlLane } from './tunnel.js'
 import { LinkDriver, type LinkOwner } from './link-driver.js'
-import { ThrottledWarnings } from './complaints.js'
+import { ThrottledWarnings } from './throttled-warnings.js'
 
 const { RaftService, QueryService } = quoratepeer
 

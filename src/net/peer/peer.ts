@@ -13,7 +13,7 @@ import { PEER_LIMITS } from './limits.js'
 import { LinkHealth, UNHEALTHY_LOG_INTERVAL_MS } from './link-health.js'
 import { isForAppendLane, isProposal } from './messages.js'
 import type { SupportedEntryKinds, LinkReport } from './options.js'
-import { PeerLiveness } from './presence.js'
+import { PeerLiveness } from './peer-liveness.js'
 import { QueryLane } from './queries.js'
 import { Routes, type RoutesOwner } from './routes.js'
 

@@ -31,7 +31,7 @@ import type { CompactionObserver, IndexRebuilder } from '../../core/mvcc/index.j
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
-import type { BudgetedIndexBuilder } from '../memory/store-memory.js'
+import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.js'
 import type { DataDir } from './data-dir.js'
 import { REPLACE_BY_HAND } from './plan.js'
 import { type Origin, invariant } from '../../base/index.js'

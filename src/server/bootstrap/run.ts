@@ -16,7 +16,7 @@ import { AlreadyBootstrapped, NEEDS_DATA_DIR, StartFailed } from '../start-faile
 import type { DataDir } from './data-dir.js'
 import { type PeerHttpGet, originToJoin } from './existing-cluster.js'
 import { ARCHIVE_UNREAD } from './formation/decide.js'
-import type { InitialRestore } from './formation/first-state.js'
+import type { InitialRestore } from './formation/initial-restore.js'
 import { BootstrapLost, type ClusterFormation } from './formation/formation.js'
 import type { KnownCluster } from './formation/known-cluster.js'
 import { planJoin, planNewCluster, planRestart } from './new-member.js'

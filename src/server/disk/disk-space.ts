@@ -24,8 +24,8 @@ import {
 import type { Directories } from '../../host/index.js'
 import type { MeasuredDiskSpace, DiskShortage } from '../../member/index.js'
 import { Disk, type DiskSpaceParts } from './disk.js'
-import { DirectorySwapGuard } from './held-directories.js'
-import { FileWriteLimiter } from './write-slots.js'
+import { DirectorySwapGuard } from './directory-swap-guard.js'
+import { FileWriteLimiter } from './file-write-limiter.js'
 
 /** Disk space to allow for one new directory entry. */
 const NAME_BYTES = 16 * 1024
@@ -93,7 +93,7 @@ export class DiskSpace implements MeasuredDiskSpace {
     await this.#held.close()
   }
 
-  /** Watches these directories. While one is moved or replaced, `fs` changes no files (held-directories.ts). */
+  /** Watches these directories. While one is moved or replaced, `fs` changes no files (directory-swap-guard.ts). */
   async hold(paths: readonly string[]): Promise<void> {
     for (const path of paths) await this.#held.hold(path)
   }

@@ -7,7 +7,7 @@ import type { Embedded } from './api.js'
 import type { EmbeddedMember } from './embedded-member.js'
 import { dump, load } from './fixtures.js'
 import { LocalLink } from './local-link.js'
-import type { AdvanceableClock } from './moved-clock.js'
+import type { AdvanceableClock } from './advanceable-clock.js'
 import { reset, setNoSpace } from './reset.js'
 import type { SlowDisk } from './slow-disk.js'
 

@@ -9,7 +9,7 @@ import { type Key, TokenBucket } from '../../base/index.js'
 import { parseCompressionFrame, hasKubernetesMagic, readMetadata } from '../../kubernetes/index.js'
 
 export interface KubernetesWritePurpose {
-  /** Number of thirds of the allowance beyond the hard limit (reserve.ts) that the write may use. */
+  /** Number of thirds of the allowance beyond the hard limit (prefix-allowance.ts) that the write may use. */
   readonly shares: 1 | 2 | 3
   /** Whether the write is part of deleting an object, or renews a Lease. */
   readonly isVital: 'yes' | 'maybe' | 'no'

@@ -13,7 +13,7 @@ import { CLIENTS_MAX } from './client-limits.js'
 import { DECOMPRESSED_BYTES_MAX } from './kubernetes-writes.js'
 import { REACHED_MS } from './limit.js'
 import { CHECK_EVERY_MS, Limits } from './limits.js'
-import { GRANTS_PER_SHARE, ALLOWANCE_SHARE_PER_KEY, SETTLE_MS, ALLOWANCE_SHARE_MIN } from './reserve.js'
+import { GRANTS_PER_SHARE, ALLOWANCE_SHARE_PER_KEY, SETTLE_MS, ALLOWANCE_SHARE_MIN } from './prefix-allowance.js'
 import { KEY_WRITES_MAX } from './write-rate.js'
 
 async function open(text: string) {

@@ -7,7 +7,7 @@ import type { Clock, Status } from '../../env/index.js'
 import { type etcdserverpb, keyValueBytes, leaseBytesOf, allTxnOperations } from '../../proto/index.js'
 import { KubernetesWrites } from './kubernetes-writes.js'
 import { Limit } from './limit.js'
-import { PrefixAllowance } from './reserve.js'
+import { PrefixAllowance } from './prefix-allowance.js'
 import { type PrefixRule, WRITE_RATE } from './rules.js'
 import { WriteRate } from './write-rate.js'
 

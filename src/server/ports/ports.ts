@@ -17,7 +17,7 @@ import {
 } from '../../net/index.js'
 import type { CertificateExpiry } from './certificate-expiry.js'
 import { refusalCounter } from '../client-room.js'
-import { ClientHttpDispatcher } from './client-pages.js'
+import { ClientHttpDispatcher } from './client-http-dispatcher.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from '../environment.js'
 import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'

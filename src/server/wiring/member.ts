@@ -44,7 +44,7 @@ import { lowDiskProblems } from '../disk/low-disks.js'
 import { MissingFiles } from '../disk/missing-files.js'
 import { memberOptions } from '../member-options.js'
 import { type IndexGuard, limitIndex, meterMember, releaseUnused } from './memory.js'
-import { startPeerUrlUpdater } from '../bootstrap/own-address.js'
+import { startPeerUrlUpdater } from '../bootstrap/peer-url-updater.js'
 import { peerEndpoints } from '../ports/endpoints.js'
 import {
   type LinksBody,

@@ -11,7 +11,7 @@ import type { GatewayWiring, LazyGateway } from './gateway.js'
 import { INDEX_CHECK_MS, IndexLimit } from '../memory/index-limit.js'
 import { type MemoryBudget, mib } from '../memory/memory-budget.js'
 import type { Resources } from '../resources.js'
-import type { BudgetedIndexBuilder } from '../memory/store-memory.js'
+import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.js'
 
 /** Interval at which the limit of the cgroup is read. */
 const FOLLOW_MS = 2000

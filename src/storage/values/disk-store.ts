@@ -25,7 +25,7 @@ import { detectStoreFormat, readFormat1, removeOldRows, upgrade } from './format
 import { withFullSync } from './full-sync.js'
 import { ValueView } from './locators.js'
 import type { KeyRenewal } from './renewal.js'
-import { IncrementalSyncer } from './sync-pace.js'
+import { IncrementalSyncer } from './incremental-syncer.js'
 import { ValueFileUpkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog } from './value-log.js'

@@ -32,7 +32,7 @@ import {
   type Row,
   checksumSeedAt,
 } from './file-format.js'
-import type { IncrementalSyncer } from './sync-pace.js'
+import type { IncrementalSyncer } from './incremental-syncer.js'
 
 /** Bytes that are read, written or freed in one call: less than a millisecond of work. */
 export const BYTES_PER_IO_CALL = 1024 * 1024

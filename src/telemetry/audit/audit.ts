@@ -2,7 +2,7 @@
 //
 //   calls (audited-invoker.ts) ---+
 //                                 +--> recorder.ts --> line-queue.ts --> file-sink.ts or socket-sink.ts
-//   applied entries (effects.ts) -+
+//   applied entries (change-attributor.ts) -+
 
 import { invariant } from '../../base/index.js'
 import type { Invoker, InvokerOptions } from '../../api/invoker/index.js'
@@ -10,7 +10,7 @@ import type { Clock, Random } from '../../env/index.js'
 import type { RotationOptions } from '../../host/index.js'
 import type { MemberObserver } from '../../member/index.js'
 import { AuditedInvoker, type CallSource } from './audited-invoker.js'
-import { ChangeAttributor, type ChangeAttributorParts } from './effects.js'
+import { ChangeAttributor, type ChangeAttributorParts } from './change-attributor.js'
 import { FileSink } from './file-sink.js'
 import { LineQueue, type QueueEnvironment, type AuditSink } from './line-queue.js'
 import { AuditRecorder, type AuditFilter } from './recorder.js'

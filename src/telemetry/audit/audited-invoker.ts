@@ -25,12 +25,12 @@ import {
 } from '../../env/index.js'
 import { etcdserverpb, healthpb } from '../../proto/index.js'
 import { AuditedStream } from './audited-stream.js'
-import type { ChangeAttributor, ProposingCall } from './effects.js'
-import { CallerFieldsCache } from './heads.js'
+import type { ChangeAttributor, ProposingCall } from './change-attributor.js'
+import { CallerFieldsCache } from './caller-fields-cache.js'
 import { LargeChanges } from './large-changes.js'
 import { OK, type AuditOutcome, auditOutcomeOf } from './outcome.js'
 import type { AuditedRequest, AuditRecorder } from './recorder.js'
-import { type AuditKind, auditKindOf } from './subject.js'
+import { type AuditKind, auditKindOf } from './audited-arguments.js'
 
 /** Source of the calls. `services` are Lock and Election, whose inner calls get a line only if they change a key. */
 export type CallSource = 'clients' | 'services'

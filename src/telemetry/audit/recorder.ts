@@ -10,7 +10,7 @@ import { type LineWriter, ascii } from './line-writer.js'
 import { touchesPrefix } from './line.js'
 import { OK, type AuditOutcome } from './outcome.js'
 import type { RefusalLogLimiter } from './refusals.js'
-import { type AuditKind, type AuditedArguments, auditedArgumentsOf } from './subject.js'
+import { type AuditKind, type AuditedArguments, auditedArgumentsOf } from './audited-arguments.js'
 
 export interface AuditFilter {
   readonly kinds: readonly string[]
@@ -22,7 +22,7 @@ export interface AuditFilter {
 /** A request and its caller. */
 export interface AuditedRequest {
   readonly kind: AuditKind
-  /** Encoded JSON fields for the method and the caller (heads.ts). */
+  /** Encoded JSON fields for the method and the caller (caller-fields-cache.ts). */
   readonly head: Uint8Array
   /** The request; undefined if it could not be read. */
   readonly request: unknown

@@ -1,6 +1,6 @@
 export { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
 export { METRICS_CONTENT_TYPE, MetricsRegistry } from './metrics-registry.js'
 export { addProcessMetrics, addThreadMetrics } from './process-metrics.js'
-export { CHART_SAMPLE_INTERVAL_MS, ChartHistory } from './recent-figures.js'
-export { addServerInfoMetrics } from './server-facts.js'
+export { CHART_SAMPLE_INTERVAL_MS, ChartHistory } from './chart-history.js'
+export { addServerInfoMetrics } from './server-info-labels.js'
 export { unusedMetricReason } from './unfed-metrics.js'

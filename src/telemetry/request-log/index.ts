@@ -1,3 +1,3 @@
-export { ApplyTimer } from './apply-watch.js'
+export { ApplyTimer } from './apply-timer.js'
 export { RequestLog } from './request-log.js'
-export { SlowTraceLogger } from './trace-lines.js'
+export { SlowTraceLogger } from './slow-trace-logger.js'

@@ -23,7 +23,7 @@ import {
   requestText,
 } from '../../proto/index.js'
 import { readResponseText, requestBytes, responseBytes } from './response-text.js'
-import { TRACE_THRESHOLD_MS, type SlowTraceLogger } from './trace-lines.js'
+import { TRACE_THRESHOLD_MS, type SlowTraceLogger } from './slow-trace-logger.js'
 
 export interface RequestLogOptions {
   readonly clock: Clock

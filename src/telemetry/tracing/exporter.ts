@@ -6,7 +6,7 @@ import { type CallFailure, GrpcChannel, type TypedMethod } from '../../client/in
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import { TRACE_SERVICE, encodeSpans } from './otlp.js'
 import type { SpanAttribute } from '../../proto/index.js'
-import { classifyExportFailure } from './refusal.js'
+import { classifyExportFailure } from './export-failure.js'
 import type { Span } from './span.js'
 
 export const EXPORT_LIMITS = {

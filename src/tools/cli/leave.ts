@@ -25,7 +25,7 @@ import {
   statusOf,
   statusOfMember,
 } from './common/members.js'
-import { type LocalServerTarget, localServerTarget } from './common/own-server.js'
+import { type LocalServerTarget, localServerTarget } from './common/local-server-target.js'
 import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { SERVICE_ACCOUNT, reasonToStayInCluster } from './common/stateful-set.js'
 import { quorumOf } from './common/status-links.js'

@@ -32,7 +32,7 @@ import {
   statusOf,
   statusOfMember,
 } from './common/members.js'
-import { type ChosenServers, chosenServers } from './common/own-server.js'
+import { type ChosenServers, chosenServers } from './common/local-server-target.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { ConnectivityGraph, type MemberConnectivity } from './common/status-links.js'
 import { reasonsNotToReplace } from './common/status-replacing.js'

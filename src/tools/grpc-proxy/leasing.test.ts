@@ -5,7 +5,7 @@ import { until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { LeasedKeyCache } from './leasing.js'
 import type { Upstream } from './upstream.js'
-import type { WatchCoalescer } from './watch-feeds.js'
+import type { WatchCoalescer } from './watch-coalescer.js'
 import type { ProxyWatcher } from './watcher.js'
 
 /** Fires no timer, as in a process that was stopped. */

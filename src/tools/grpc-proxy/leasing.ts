@@ -21,10 +21,10 @@ import {
   valueOf,
 } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { type ProxySessionLease, type ProxySessionParts, holdLease, callAsProxy } from './own-lease.js'
+import { type ProxySessionLease, type ProxySessionParts, holdLease, callAsProxy } from './proxy-session-lease.js'
 import type { RequestedKeys } from './range-cache.js'
 import { type CallerContext, errorFromStatus } from './upstream.js'
-import type { WatchCoalescer } from './watch-feeds.js'
+import type { WatchCoalescer } from './watch-coalescer.js'
 import { ProxyWatcher, type WatcherStream } from './watcher.js'
 
 const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, RangeRequest, RequestOp, TxnRequest } =

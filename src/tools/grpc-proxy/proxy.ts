@@ -23,13 +23,13 @@ import { loggedService } from './call-log.js'
 import { KeepAliveProxy } from './keep-alives.js'
 import { KvProxy } from './kv.js'
 import { LeasedKeyCache } from './leasing.js'
-import { type ProxySessionParts, callAsProxy } from './own-lease.js'
+import { type ProxySessionParts, callAsProxy } from './proxy-session-lease.js'
 import { RangeCache } from './range-cache.js'
 import { type ProxyRegistration, ProxyRegistry } from './registry.js'
 import { relayStream, relayUnary, tokenGate, tokenOf } from './relay.js'
 import { type CallerContext, Upstream, type UpstreamOptions } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
-import { WatchCoalescer } from './watch-feeds.js'
+import { WatchCoalescer } from './watch-coalescer.js'
 
 const { AuthService, ClusterService, KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
 

@@ -4,7 +4,7 @@
 //   <prefix>/<address>   {"Op":0,"Addr":"<address>","Metadata":"{\"name\":\"<host name>\"}"}
 
 import { encodeLosslessText, etcdserverpb, messageOf, decodeLosslessText, valueOf } from '../../proto/index.js'
-import { type ProxySessionParts, holdLease, callAsProxy } from './own-lease.js'
+import { type ProxySessionParts, holdLease, callAsProxy } from './proxy-session-lease.js'
 
 const { KVService, Member, MemberListResponse, PutRequest, RangeRequest } = etcdserverpb
 const LIST_MS = 1000

@@ -1,14 +1,14 @@
 // Serves one Watch stream of a client: handles its requests in order, assigns watch IDs, and applies back-pressure.
 //
 // Events are never queued for a slow client. Its watchers are detached from their feeds (the shared watches on the
-// cluster, see watch-feeds.ts), and resume from the cluster's history when it reads again.
+// cluster, see watch-coalescer.ts), and resume from the cluster's history when it reads again.
 
 import { NO_CLUSTER, RingQueue } from '../../base/index.js'
 import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf } from './relay.js'
-import type { WatchCoalescer } from './watch-feeds.js'
+import type { WatchCoalescer } from './watch-coalescer.js'
 import { NO_WATCH, ProxyWatcher, type WatcherStream } from './watcher.js'
 
 /** A watcher to create, the id of one to cancel, or a progress request. */

@@ -16,7 +16,7 @@ const MIB = 2 ** 20
 const WAKE_UPS_MAX = 15
 const PUTS = 300
 const PUTS_AT_ONCE = 20
-/** Full collections that belong together are two periods apart (src/host/slack.ts). */
+/** Full collections that belong together are two periods apart (src/host/idle-memory-reclaimer.ts). */
 const SETTLED_MS = 2.5 * IDLE_MEMORY_PERIOD_MS
 
 /** A thread wakes up once for each time that it has gone to sleep. */

@@ -3,7 +3,7 @@ import t from 'tap'
 import type { GatewayClient } from '#src/api/ui/gateway.js'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
 import { askStatus } from '#src/api/ui/members.js'
-import type { PageModel } from '#src/api/ui/picture.js'
+import type { PageModel } from '#src/api/ui/page-model.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 import { matches } from '#support/match.js'
 

@@ -2,7 +2,7 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
-import { COMPACTION_POSTPONE_MS } from '#src/core/mvcc/compaction/postponement.js'
+import { COMPACTION_POSTPONE_MS } from '#src/core/mvcc/compaction/postponed-compactions.js'
 import { MEMBER } from '#src/env/index.js'
 import type { MeasuredDiskSpace } from '#src/member/space-guard.js'
 import { etcdserverpb as pb } from '#src/proto/index.js'

@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
-import type { PageModel } from '#src/api/ui/picture.js'
+import type { PageModel } from '#src/api/ui/page-model.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 import { matches } from '#support/match.js'
 import { cleanEnvironment } from '../../support/child.js'

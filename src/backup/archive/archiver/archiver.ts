@@ -16,7 +16,7 @@ import { type Clock, type LabelledMetrics, type Logger, pause } from '../../../e
 import type { ArchiveStore } from '../store.js'
 import { ClockJumpDetector } from './clock-jump.js'
 import { takeFullSnapshots } from './fulls.js'
-import { SameClusterCheck, Unproven } from './history-proof.js'
+import { SameClusterCheck, Unproven } from './same-cluster-check.js'
 import { ArchiveKeyCheck } from './key-check.js'
 import { ArchiveLag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'

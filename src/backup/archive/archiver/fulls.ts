@@ -11,7 +11,7 @@ import { type FullSnapshotFile, fullSnapshotName, NAME_TIME_RESOLUTION_MS, timel
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import { NO_SNAPSHOT } from './health.js'
-import { type SameClusterCheck, Unproven } from './history-proof.js'
+import { type SameClusterCheck, Unproven } from './same-cluster-check.js'
 import type { ArchiverMetrics } from './metrics.js'
 import { type ArchivePosition, type AuthState, readClusterRevision } from './session.js'
 

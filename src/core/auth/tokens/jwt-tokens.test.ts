@@ -5,7 +5,7 @@ import type { LogFields } from '../../../env/index.js'
 import { errors } from '../../../proto/index.js'
 import type { TokenGrant, AuthTokenProvider } from './api.js'
 import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.js'
-import { CACHED_TOKENS_MAX, VerifiedTokenCache } from './remembered-tokens.js'
+import { CACHED_TOKENS_MAX, VerifiedTokenCache } from './verified-token-cache.js'
 import { HandClock } from '#support/env.js'
 import { matches, rejects } from '#support/match.js'
 

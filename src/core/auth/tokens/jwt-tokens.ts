@@ -5,7 +5,7 @@ import type { Clock, Logger, Timer } from '../../../env/index.js'
 import { type ClientError, errors } from '../../../proto/index.js'
 import type { TokenIdentity, TokenGrant, AuthTokenProvider } from './api.js'
 import { type JwtKeys, isSignMethod, jwtKeys, usesPem } from './jwt-keys.js'
-import { VerifiedTokenCache } from './remembered-tokens.js'
+import { VerifiedTokenCache } from './verified-token-cache.js'
 
 export interface JwtOptions {
   /** Value of `alg` in a token. */

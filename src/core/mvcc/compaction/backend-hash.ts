@@ -5,7 +5,7 @@ import { EMPTY_BYTES } from '../../../base/index.js'
 import { BUCKETS, type Clock, type RowSource, schedulerOf } from '../../../env/index.js'
 import { STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
-import { scanRevisions } from '../log/revision-rows.js'
+import { scanRevisions } from '../log/revision-row-packer.js'
 
 /** Rows of `meta` whose values may differ between members, or that etcd does not have. */
 const IGNORED = new Set(['consistent_index', 'term', 'storageVersion', LOST_PUTS_KEY.toString()])

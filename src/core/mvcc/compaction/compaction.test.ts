@@ -5,7 +5,7 @@ import { hashBackend } from './backend-hash.js'
 import { isDeadRowKey } from '../log/chunk.js'
 import { OPEN_END } from '../keys/key-index.js'
 import { RangeQuery } from '../read/range.js'
-import { type RevisionRow, RevisionRowPacker, measureRevisions, scanRevisions } from '../log/revision-rows.js'
+import { type RevisionRow, RevisionRowPacker, measureRevisions, scanRevisions } from '../log/revision-row-packer.js'
 import type { Store } from '../store.js'
 import {
   commit,

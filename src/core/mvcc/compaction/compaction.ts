@@ -1,6 +1,6 @@
 // Runs compactions in the order of their requests, in slices between reads and writes. Stages: wait for reads below the
 // revision, pass over the chunks (sweep.ts), prune the index, record the end. Watchers that are behind postpone the
-// last three (postponement.ts); the hash is then made at once, so that it equals that of the other members.
+// last three (postponed-compactions.ts); the hash is then made at once, so that it equals that of the other members.
 //
 // Three rules keep it ahead of the writers:
 // - It pauses after each batch of revisions, as etcd does, but not while it is *behind*: until it has visited twice
@@ -18,7 +18,7 @@ import type { Chunk } from '../log/chunk-directory.js'
 import { type CompactionHashes, compactionHashSteps, type HashRevisionFilter, STEP_REVISIONS } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
-import { PostponedCompactions } from './postponement.js'
+import { PostponedCompactions } from './postponed-compactions.js'
 import { ReadAhead } from '../log/read-ahead.js'
 import type { ReadPins } from '../read/read-pins.js'
 import { revisionKey } from '../revision-key.js'

@@ -2,7 +2,7 @@ import t from 'tap'
 import { NO_LEASE } from '../../../base/index.js'
 import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
 import type { Store } from '../store.js'
-import { scanRevisions } from '../log/revision-rows.js'
+import { scanRevisions } from '../log/revision-row-packer.js'
 import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
 import { matches } from '#support/match.js'
 

@@ -2,7 +2,7 @@
 
 import { type Key, TextMap } from '../../../base/index.js'
 import { KeyValueView } from '../../../proto/index.js'
-import { SurvivorCounts } from './census.js'
+import { SurvivorCounts } from './survivor-counts.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { ChunkView } from '../log/chunk.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'

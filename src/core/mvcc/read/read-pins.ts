@@ -3,7 +3,7 @@
 // too long. Pins without a holder never expire, and are only for bounded work.
 //
 // If the holder sets `postpones`, a compaction responds without waiting, and removes the revisions later
-// (compaction/postponement.ts).
+// (compaction/postponed-compactions.ts).
 //
 // The timeout runs from the start of the wait, so a holder cannot extend it by moving its pin to the next revision.
 

@@ -38,7 +38,7 @@ import { ResumingWatchers } from './resuming.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import type { SharedEvent } from './event.js'
 import { HistoryScan } from './history-scan.js'
-import type { WatchRegistryView } from './host.js'
+import type { WatchRegistryView } from './watch-registry-view.js'
 import type { Change } from './source.js'
 
 export interface CatchUpLimits {

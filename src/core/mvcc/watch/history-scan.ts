@@ -6,7 +6,7 @@ import type { Key } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { SharedEvent } from './event.js'
-import type { WatchRegistryView } from './host.js'
+import type { WatchRegistryView } from './watch-registry-view.js'
 import type { Change, HistoryReader } from './source.js'
 import { type WatchEventFilter, wantsChange, type WatcherGroup } from './watcher.js'
 

@@ -13,7 +13,7 @@ import {
 import { etcdserverpb, eventPieces, frameEvents } from '../../../proto/index.js'
 import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.js'
 import { HistoryScan } from './history-scan.js'
-import type { WatchRegistryView } from './host.js'
+import type { WatchRegistryView } from './watch-registry-view.js'
 import type { HistoryHold } from './retained-history.js'
 import { type WatchEventFilter, type Watcher, WatcherGroup } from './watcher.js'
 

@@ -12,7 +12,7 @@ import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { emptyWatchResponseSize } from './fragments.js'
 import { HistoryScan } from './history-scan.js'
 import { LargeEvents, largeResponse } from './large-response.js'
-import type { WatchRegistryView } from './host.js'
+import type { WatchRegistryView } from './watch-registry-view.js'
 import type { Change } from './source.js'
 import { type WatchEventFilter, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 

@@ -7,7 +7,7 @@ import type { WatchSource } from './source.js'
 
 /**
  * Says who has delayed a watcher: this member (`hub`), or a slow `client`. A compaction waits for the first kind. For
- * the second, it responds at once, and removes the revisions later (../compaction/postponement.ts).
+ * the second, it responds at once, and removes the revisions later (../compaction/postponed-compactions.ts).
  */
 export type HoldCause = 'hub' | 'client'
 

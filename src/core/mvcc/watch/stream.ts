@@ -8,7 +8,7 @@ import { UNITS_PER_EVENT } from './cost.js'
 import { CANCEL_REASON, validateWatchCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
 import { emptyWatchResponseSize, splitEvents } from './fragments.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
-import type { WatchRegistryView } from './host.js'
+import type { WatchRegistryView } from './watch-registry-view.js'
 import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */

@@ -11,7 +11,7 @@ import { type ExistingCluster, type PeerHttpGet, fetchClusterWithId } from '../e
 import { type MembersFromDns, membersFromDns } from '../found-members.js'
 import { BOOTSTRAP_FILE, writeTextAtomically } from '../../../storage/index.js'
 import { probePeer } from './probe.js'
-import type { InitialRestore } from './first-state.js'
+import type { InitialRestore } from './initial-restore.js'
 import {
   type ProbeResponse,
   type BootstrapAgreement,

@@ -14,7 +14,7 @@ import { etcdserverpb } from '../../../proto/index.js'
 import { CLUSTER_FLAGS, connectionFromFlags, openEndpoints, commandTimeoutMs } from '../common/connection.js'
 import { eventHistoryAt } from '../common/journal-page.js'
 import { errorLineOf } from '../common/members.js'
-import { chosenServers } from '../common/own-server.js'
+import { chosenServers } from '../common/local-server-target.js'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
 
 const { ClusterService, MemberListRequest } = etcdserverpb

@@ -16,7 +16,7 @@ import { CommandFailed, badArguments } from '../common/run.js'
 import type { PendingFileChanges } from './changes.js'
 import { type CertOwner, readText } from './directory.js'
 import type { MemberArgument } from './names.js'
-import type { CertCommandOutput } from './report.js'
+import type { CertCommandOutput } from './cert-command-output.js'
 import {
   SETTINGS_FILE,
   MemberEnvFile,
@@ -24,7 +24,7 @@ import {
   formatInitialCluster,
   settingsText,
   urlVariables,
-} from './settings.js'
+} from './member-env-file.js'
 
 const TOKEN_FILE = 'cluster.env'
 const TOKEN = 'INITIAL_CLUSTER_TOKEN'

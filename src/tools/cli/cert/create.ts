@@ -16,8 +16,8 @@ import {
   readPkiDirectory,
 } from './directory.js'
 import { CA, LOCAL_HOSTS, type MemberArgument, hostsOf, parseMember, parseName } from './names.js'
-import { CertCommandOutput } from './report.js'
-import { PEER_COMMON_NAME, SETTINGS_FILE } from './settings.js'
+import { CertCommandOutput } from './cert-command-output.js'
+import { PEER_COMMON_NAME, SETTINGS_FILE } from './member-env-file.js'
 import { memberCaBundle } from './trusted.js'
 
 interface ClientArgument {

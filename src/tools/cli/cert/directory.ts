@@ -16,7 +16,7 @@ import { canIssue } from '../../../net/index.js'
 import { type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
 import { CA } from './names.js'
-import { SETTINGS_FILE } from './settings.js'
+import { SETTINGS_FILE } from './member-env-file.js'
 
 export const DIRECTORY_FLAG = textFlag('dir', 'pki', 'directory of the CA and the certificates')
 

@@ -4,7 +4,7 @@ import { isIp } from '../../../base/index.js'
 import { parseCluster, parseUrlList } from '../../../server/config/index.js'
 import { CommandFailed } from '../common/run.js'
 import { parseMember, parseName } from './names.js'
-import { PEER_COMMON_NAME, MemberEnvFile, peerUrlOf, settingsText } from './settings.js'
+import { PEER_COMMON_NAME, MemberEnvFile, peerUrlOf, settingsText } from './member-env-file.js'
 
 t.test('a member has a name and canonical hosts', async (t) => {
   for (const [word, name, ...hosts] of [

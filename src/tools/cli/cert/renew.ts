@@ -7,7 +7,7 @@ import { Authority, DAYS_FLAG, validityDaysOf, newKey } from './authority.js'
 import { PendingFileChanges } from './changes.js'
 import { DIRECTORY_FLAG, pkiPathOf, mustReadPkiDirectory } from './directory.js'
 import { CA } from './names.js'
-import { CertCommandOutput } from './report.js'
+import { CertCommandOutput } from './cert-command-output.js'
 import { memberCaBundle } from './trusted.js'
 
 export const renew: Subcommand = {

@@ -25,7 +25,7 @@ import {
   mustReadPkiDirectory,
 } from './directory.js'
 import { CA } from './names.js'
-import { CertCommandOutput } from './report.js'
+import { CertCommandOutput } from './cert-command-output.js'
 import { caBundleAfterRotation, memberCaBundle } from './trusted.js'
 
 interface Run extends PkiDirectory {

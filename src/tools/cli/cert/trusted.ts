@@ -7,7 +7,7 @@ import { readPem } from '../../../base/index.js'
 import { readOperatorFileSync } from '../../../files/index.js'
 import { type CertOwner, type CertKeyPair, chainOf } from './directory.js'
 import { CA } from './names.js'
-import type { CertCommandOutput } from './report.js'
+import type { CertCommandOutput } from './cert-command-output.js'
 
 interface Run {
   readonly path: string

@@ -11,7 +11,7 @@ import {
 import { stayAwake, systemClock, systemResolver } from '../../../host/index.js'
 import { CONNECTION_FLAGS, tlsFromFlags } from './connection-flags.js'
 import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
-import { StdinReader } from './input.js'
+import { StdinReader } from './stdin-reader.js'
 import { explainDialError } from './tls-mistakes.js'
 
 export { CONNECTION_FLAGS, tlsFromFlags }

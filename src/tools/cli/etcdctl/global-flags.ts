@@ -12,8 +12,8 @@ import {
 import { csvFields } from '../common/csv.js'
 import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
 import { FORMAT_FLAG } from '../common/format.js'
-import type { StdinReader } from '../common/input.js'
-import { type ChosenServers, chosenServers, givenServers } from '../common/own-server.js'
+import type { StdinReader } from '../common/stdin-reader.js'
+import { type ChosenServers, chosenServers, givenServers } from '../common/local-server-target.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
 

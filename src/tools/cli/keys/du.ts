@@ -19,7 +19,7 @@ import {
   intFlagInRange,
   keyArgument,
   keyCommand,
-} from './session.js'
+} from './key-command-client.js'
 import { countText, printableKey, pluralText, tableText } from './text.js'
 
 const KEYS_SHOWN = 10

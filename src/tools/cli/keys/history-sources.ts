@@ -4,7 +4,7 @@ import type { SnapshotChange } from '../../../backup/snapshot/index.js'
 import { type Key, TextMap, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
 import { decodeKeyValue, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
-import type { KeyCommandClient } from './session.js'
+import type { KeyCommandClient } from './key-command-client.js'
 
 const { methods } = quoratepb.InspectService
 const PAGE_KEYS = 1000

@@ -10,7 +10,7 @@ import { print } from '../common/output.js'
 import { CommandFailed, badArguments } from '../common/run.js'
 import { bytesText } from '../../../api/status/index.js'
 import { type HistoryChange, type History, type HistoryQuery, fileHistory, memberHistory } from './history-sources.js'
-import { ESCAPED_FLAG, KeyCommandClient, intFlagInRange, keyArgument, keyCommand } from './session.js'
+import { ESCAPED_FLAG, KeyCommandClient, intFlagInRange, keyArgument, keyCommand } from './key-command-client.js'
 import { printableKey } from './text.js'
 import { valueDiffLines, fieldManagerOf } from './values.js'
 

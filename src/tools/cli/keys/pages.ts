@@ -2,7 +2,7 @@
 
 import { concatBytes } from '../../../base/index.js'
 import { type etcdserverpb, keyBytesOf } from '../../../proto/index.js'
-import type { KeyCommandClient } from './session.js'
+import type { KeyCommandClient } from './key-command-client.js'
 
 const PAGE_BYTES = 4 * 1024 * 1024
 const PAGE_KEYS_FIRST = 16

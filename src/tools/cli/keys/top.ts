@@ -13,10 +13,10 @@ import {
 import { boolFlag, durationFlag, textFlag, uintFlag } from '../common/flags.js'
 import { sanitizeForTerminal, wantsJson } from '../common/format.js'
 import { errorLineOf } from '../common/members.js'
-import { type ChosenServers, chosenServers } from '../common/own-server.js'
+import { type ChosenServers, chosenServers } from '../common/local-server-target.js'
 import { print } from '../common/output.js'
 import { CommandFailed, badArguments, refuseArguments } from '../common/run.js'
-import { InspectUnsupported, intFlagInRange, keyCommand } from './session.js'
+import { InspectUnsupported, intFlagInRange, keyCommand } from './key-command-client.js'
 import { type MemberActivity, TOP_SORT_ORDERS, type TopSortOrder, mergeActivity } from './top-merge.js'
 import { topText } from './top-text.js'
 

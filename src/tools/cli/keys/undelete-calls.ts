@@ -6,7 +6,7 @@ import { hasCode, etcdErrorMessage } from '../../../client/index.js'
 import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { sanitizeForTerminal } from '../common/format.js'
 import { CommandFailed } from '../common/run.js'
-import type { KeyCommandClient } from './session.js'
+import type { KeyCommandClient } from './key-command-client.js'
 
 const { KVService, LeaseService } = pb
 const IN_FLIGHT = 32

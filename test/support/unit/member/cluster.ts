@@ -7,7 +7,7 @@ import { HandClock } from '../env.js'
 import { type MemberRecord, decodeMemberJson, errors, raftpb } from '#src/proto/index.js'
 import { LogLines } from '../member.js'
 import type { ConfigProposals } from '#src/member/cluster/config-proposals.js'
-import { AutoMemberChanges } from '#src/member/cluster/automatic-changes.js'
+import { AutoMemberChanges } from '#src/member/cluster/auto-member-changes.js'
 
 export const urlOf = (id: bigint): string => `http://10.0.0.${id}:2380`
 

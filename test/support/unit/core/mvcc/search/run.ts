@@ -3,7 +3,7 @@
 import { type Key, type LeaseId, NO_LEASE } from '#src/base/index.js'
 import type { StoredChange } from '#src/core/mvcc/change.js'
 import type { RevisionLog } from '#src/core/mvcc/log/revision-log.js'
-import { IndexRebuilder } from '#src/core/mvcc/restore.js'
+import { IndexRebuilder } from '#src/core/mvcc/index-rebuilder.js'
 import type { Steps } from '#src/core/mvcc/slices.js'
 import type { Store } from '#src/core/mvcc/store.js'
 import { type Backend, type BackendRow, silentLogger } from '#src/env/index.js'

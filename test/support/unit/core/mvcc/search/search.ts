@@ -9,7 +9,7 @@ import {
   type RevisionRow,
   RevisionRowPacker,
   scanRevisions,
-} from '#src/core/mvcc/log/revision-rows.js'
+} from '#src/core/mvcc/log/revision-row-packer.js'
 import { NoRoom } from '#src/storage/values/disk-room.js'
 import { type SeededRandom, seededRandom } from '../../../base.js'
 import { MemoryBackend, openStore, rangeOf, RowList } from '../../mvcc.js'

@@ -1,0 +1,84 @@
+// The summary at the top of the page: whether the cluster is healthy, and otherwise what to do.
+
+import { backupLines } from '../status/index.js'
+import { DomRows, element, elementById, setText } from './dom.js'
+import { type Problem, isDown, leaderOf, nameOf, problemsOf } from './problems.js'
+import type { PageModel } from './page-model.js'
+import { capitalized, clockText } from './words.js'
+
+/** Time that a state must last before screen readers announce it. */
+const ANNOUNCED_AFTER_MS = 3000
+/** Time after which an announcement is removed, since the list of problems has the same text. */
+const FORGOTTEN_AFTER_MS = 15_000
+
+export class HealthSummaryView {
+  readonly #problems = new DomRows<Problem>(elementById('problems'), () => {
+    const [title, advice, link] = [element('strong'), element('span'), document.createElement('a')]
+    link.textContent = 'Manual'
+    const root = element('li', '', title, ' ', advice, ' ', link)
+    const show = (problem: Problem): void => {
+      root.className = problem.isCritical ? 'critical' : 'warning'
+      setText(title, `${problem.title}.`)
+      setText(advice, problem.advice)
+      link.href = `ui/manual/${problem.manual}`
+    }
+    return { root, show }
+  })
+  #clusterId = ''
+  #announced = ''
+  #wanted = ''
+  #wantedSinceMs = 0
+
+  show(picture: PageModel): void {
+    const problems = problemsOf(picture)
+    const [worst] = problems
+    const level = worst === undefined ? 'well' : worst.isCritical ? 'critical' : 'warning'
+    const isUnhealthy = worst?.isCritical === true || picture.members.some(isDown)
+    const title = isUnhealthy ? 'Not healthy' : worst === undefined ? 'Healthy' : 'Needs attention'
+    elementById('verdict').dataset['level'] = level
+    document.documentElement.dataset['contact'] = picture.lost === undefined ? 'live' : 'lost'
+    setText(elementById('verdict-title'), title)
+    const { eventHistories } = picture
+    this.#clusterId = eventHistories[0]?.clusterId || this.#clusterId
+    setText(elementById('summary'), `${this.#clusterId && `Cluster ${this.#clusterId}: `}${summaryOf(picture)}`)
+    const isHeard = eventHistories.some(({ backup }) => backup !== undefined)
+    setText(elementById('backup'), isHeard ? `${capitalized(backupLines(eventHistories).join('. '))}.` : '')
+    this.#problems.show(problems, (problem) => problem.title)
+    elementById('problems').hidden = problems.length === 0
+    const self = picture.members.find(({ isSelf }) => isSelf)
+    document.title = `${worst?.title ?? title} · ${self === undefined ? 'etcd' : nameOf(self)}`
+    const { lost, heardMs } = picture
+    setText(
+      elementById('contact'),
+      lost === undefined ? `Live, ${clockText(heardMs)}` : `Data from ${clockText(heardMs)}`,
+    )
+    this.#announce([title, ...problems.map((problem) => problem.title)].join('. '), picture.atMs)
+  }
+
+  #announce(text: string, atMs: number): void {
+    if (text !== this.#wanted) [this.#wanted, this.#wantedSinceMs] = [text, atMs]
+    if (atMs - this.#wantedSinceMs > FORGOTTEN_AFTER_MS) setText(elementById('announcement'), '')
+    if (text === this.#announced || atMs - this.#wantedSinceMs < ANNOUNCED_AFTER_MS) return
+    // Do not announce the first state: a screen reader reads it as part of the page.
+    if (this.#announced !== '') setText(elementById('announcement'), text)
+    this.#announced = text
+  }
+}
+
+function summaryOf(picture: PageModel): string {
+  const { members } = picture
+  if (members.length === 0) return 'No data from the cluster yet.'
+  const present = members.filter((member) => member.status !== undefined || member.isLinked === true).length
+  const count = members.some(isDown) || present < members.length ? `${present} of ${members.length}` : `${present}`
+  const leader = leaderOf(picture)
+  const leading = members.find(({ id }) => id === leader)
+  const led = leading === undefined ? '' : ` ${nameOf(leading)} is the leader.`
+  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${heldText(picture)}`
+}
+
+/** Returns a notice if the cluster waits for an operator to raise its version; otherwise an empty text. */
+function heldText({ metrics }: PageModel): string {
+  if (metrics?.total('quorate_cluster_version_held') !== 1) return ''
+  const version = metrics.samples('etcd_cluster_version').find(({ value }) => value === 1)?.labels['cluster_version']
+  return ` The cluster version is held at ${version ?? ''}, so that etcd members can rejoin. To raise it, run: etcdctl downgrade cancel`
+}

@@ -1,0 +1,183 @@
+// A snapshot of the cluster's state, taken every two seconds.
+
+import { CATCH_UP_MS, newestClusterIndex, findDiskStall } from '../progress/index.js'
+import { type ClientLoads, ClientsReader } from './clients.js'
+import { type RatesAndLatencies, MetricsWindow } from './rates-and-latencies.js'
+import {
+  type GatewayClient,
+  type GatewayFailureKind,
+  GatewayRefused,
+  fetchHealthFailure,
+  fetchText,
+} from './gateway.js'
+import { type MemberEventHistory, readEventHistory } from './journal.js'
+import {
+  type MemberListRow,
+  type MemberView,
+  type ReportedMemberStatus,
+  askStatus,
+  listMembers,
+  membersOfMetrics,
+  peerStateFromMetrics,
+  localIdFromMetrics,
+  statusOfMetrics,
+} from './members.js'
+import { MetricsText } from './metrics-text.js'
+import { isShortOfSpace } from './space-advice.js'
+import { type SpaceUsageTree, readSpace } from './usage.js'
+
+/** Time after which the space of a full store is measured again. */
+const SPACE_EVERY_MS = 20_000
+
+interface Trouble {
+  readonly obstacle: GatewayFailureKind
+  readonly text: string
+}
+
+export interface PageModel {
+  readonly atMs: number
+  /** Why this member does not respond now; its data is then as of `heardMs`. */
+  readonly lost: Trouble | undefined
+  readonly heardMs: number
+  /** Why the JSON gateway returns no data. */
+  readonly refused: Trouble | undefined
+  /** Id of the member that served the page. */
+  readonly self: string
+  readonly members: readonly MemberView[]
+  /** Index that each member should have stored by now; 0 in the first seconds. */
+  readonly mark: number
+  /** Event history of each member that was asked; the first is that of the member that served the page. */
+  readonly eventHistories: readonly MemberEventHistory[]
+  /** Metrics of this member; undefined before its first response. */
+  readonly metrics: MetricsText | undefined
+  /** Rates and latencies of this member; undefined before its second response. */
+  readonly figures: RatesAndLatencies | undefined
+  /** The login session (`GatewayClient.session`) in which this refresh began. */
+  readonly session: number
+  /** Load by client; undefined for a user without root. */
+  readonly loads: ClientLoads | undefined
+  /** Space usage by prefix. It is measured only while the store is full or nearly full. */
+  readonly space: SpaceUsageTree | undefined
+}
+
+export class PageModelLoader {
+  readonly #gateway: GatewayClient
+  readonly #readings = new MetricsWindow()
+  #figures: RatesAndLatencies | undefined
+  /** The member list that the gateway returned last. */
+  #listed: readonly MemberListRow[] = []
+  /**
+   * The cluster's newest index at each refresh, and the time by which all members should have stored it. The first
+   * entry is the latest one that is due.
+   */
+  readonly #marks = [{ dueMs: 0, index: 0 }]
+  readonly #clients: ClientsReader
+  /** Whether the last request for the member list failed. */
+  #isRefused = true
+  #space: { readonly session: number; atMs: number; result: SpaceUsageTree | undefined } | undefined
+
+  constructor(gateway: GatewayClient) {
+    this.#gateway = gateway
+    this.#clients = new ClientsReader(gateway)
+  }
+
+  async observe(): Promise<PageModel> {
+    const { session } = this.#gateway
+    while ((this.#marks[1]?.dueMs ?? Infinity) <= performance.now()) this.#marks.shift()
+    const mark = this.#marks[0]!.index
+    const others = this.#otherQuorateMembers()
+    const [lost, refused, statuses, eventHistories, loads] = await Promise.all([
+      troubleOf(this.#readMetrics()),
+      troubleOf(this.#readList()),
+      this.#askAll(this.#listed),
+      Promise.all([[''], ...others.map(({ clientUrls }) => clientUrls)].map(readEventHistory)),
+      this.#isRefused ? undefined : this.#clients.read(others),
+    ])
+    this.#isRefused = refused !== undefined
+    const newest = this.#readings.newest
+    const metrics = newest?.metrics
+    const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
+    const listed = this.#listed.length > 0 || metrics === undefined ? this.#listed : membersOfMetrics(metrics)
+    // The status of newly listed members was not requested yet.
+    const missing = listed.filter(({ id }) => !statuses.has(id))
+    for (const [id, status] of refused === undefined ? await this.#askAll(missing) : []) statuses.set(id, status)
+    // Ask /health whether the disk has stalled. Status may need a login, which is a write and fails on a stalled disk.
+    const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
+    const stall =
+      isWriteOld && statuses.get(self) === undefined ? findDiskStall([await fetchHealthFailure()]) : undefined
+    const members = listed.map((member): MemberView => {
+      const { id } = member
+      const isSelf = id === self
+      const known = { ...member, isSelf }
+      if (lost !== undefined || metrics === undefined)
+        return { ...known, status: statuses.get(id), isLinked: undefined, isEtcd: false, matched: undefined }
+      const own = isSelf ? { ...statusOfMetrics(metrics, self), stall } : undefined
+      return { ...known, status: statuses.get(id) ?? own, ...peerStateFromMetrics(metrics, id) }
+    })
+    this.#marks.push({ dueMs: performance.now() + CATCH_UP_MS, index: newestClusterIndex(members) })
+    return {
+      atMs: Date.now(),
+      heardMs: newest?.atMs ?? 0,
+      lost,
+      refused: lost === undefined ? refused : undefined,
+      self,
+      members,
+      mark,
+      eventHistories,
+      metrics,
+      figures: this.#figures,
+      session,
+      loads: session === this.#gateway.session ? loads : undefined,
+      space: this.#spaceFor(refused === undefined && isShortOfSpace(metrics)),
+    }
+  }
+
+  /** Returns the last measured space usage, and measures again in the background if that is old. */
+  #spaceFor(isNeeded: boolean): SpaceUsageTree | undefined {
+    const { session } = this.#gateway
+    if (!isNeeded || this.#space?.session !== session) this.#space = undefined
+    if (!isNeeded) return undefined
+    const space = (this.#space ??= { session, atMs: 0, result: undefined })
+    if (Date.now() - space.atMs > SPACE_EVERY_MS) {
+      space.atMs = Infinity
+      void readSpace(this.#gateway, '')
+        .catch(() => undefined)
+        .then((result) => Object.assign(space, { atMs: Date.now(), result }))
+    }
+    return space.result
+  }
+
+  async #readMetrics(): Promise<void> {
+    const metrics = new MetricsText(await fetchText('metrics'))
+    this.#figures = this.#readings.add({ atMs: Date.now(), metrics })
+  }
+
+  async #readList(): Promise<void> {
+    this.#listed = await listMembers(this.#gateway)
+  }
+
+  /** Returns the other members, except those that run etcd: they report neither an event history nor their clients. */
+  #otherQuorateMembers(): readonly MemberListRow[] {
+    const metrics = this.#readings.newest?.metrics
+    const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
+    return this.#listed.filter(({ id }) => id !== self && !(metrics && peerStateFromMetrics(metrics, id).isEtcd))
+  }
+
+  async #askAll(members: readonly MemberListRow[]): Promise<Map<string, ReportedMemberStatus | undefined>> {
+    const metrics = this.#readings.newest?.metrics
+    const self = metrics === undefined ? '' : localIdFromMetrics(metrics)
+    const ask = async ({ id, clientUrls }: MemberListRow) =>
+      [id, await askStatus(this.#gateway, id === self ? [''] : clientUrls, id)] as const
+    return new Map(await Promise.all(members.map(ask)))
+  }
+}
+
+const troubleOf = async (work: Promise<void>): Promise<Trouble | undefined> => {
+  try {
+    await work
+    return undefined
+  } catch (error) {
+    if (error instanceof GatewayRefused) return { obstacle: error.obstacle, text: error.message }
+    throw error
+  }
+}
