@@ -96,6 +96,7 @@ export class LeaderWorkLoop {
     const resign = async (): Promise<void> => {
       // Work that resigns in a `finally` may be failing because it was deposed. Afterwards the key is gone either way.
       if (!signal().aborted) resignation ??= { wasDeposed: this.#isDeposed(leadership) }
+      over.abort(new EtcdError('CANCELLED', 'the turn has ended'))
       if (resignation !== undefined) await this.#waitFor(resignation.wasDeposed, RESIGN_MS)
       await leadership.resign()
     }

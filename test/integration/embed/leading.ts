@@ -35,6 +35,8 @@ export const leading = (t: Test, { client }: Subject): void => {
     const own = program()
     let runs = 0
     t.equal(await own.lead('job', (leadership) => leadership.resign().then(() => ++runs), { ttl }), 1)
+    const abortsAtOnce = (leadership: Leadership) => (void leadership.resign(), leadership.signal.aborted)
+    t.equal(await own.lead('job', abortsAtOnce, { ttl }), true)
     const failing = async (leadership: Leadership) => {
       await leadership[Symbol.asyncDispose]()
       await own.put('a', '', { if: { key: 'a', exists: true } })
