@@ -27,8 +27,8 @@ const MISPLACED = 'is damaged, indented or not alone on its line'
 export const PEM_COMMENTED_OUT = 'it is commented out'
 
 /**
- * Parses a PEM file in any encoding that `decodeTextFile` accepts. An END and the next BEGIN may share a line, as they do
- * after `cat` has joined files that lack a final newline.
+ * Parses a PEM file in any encoding that `decodeTextFile` accepts. An END and the next BEGIN may share a line, as they
+ * do after `cat` has joined files that lack a final newline.
  * Differs: Go skips the affected blocks in both cases.
  */
 export const readPem = (bytes: Uint8Array): Pem => decodePem(decodeTextFile(bytes), true)

@@ -22,8 +22,8 @@ export interface ProcessMemory {
    */
   readonly boundDeadBuffers?: ((bytesMax: () => number, residentBytesMax: () => number) => void) | undefined
   /**
-   * Returns freed memory to the system. Called every `IDLE_MEMORY_PERIOD_MS`, with the bytes that the server is using. Absent if
-   * the server shares its process, as when it is embedded.
+   * Returns freed memory to the system. Called every `IDLE_MEMORY_PERIOD_MS`, with the bytes that the server is using.
+   * Absent if the server shares its process, as when it is embedded.
    */
   readonly giveBack?: ((heldBytes: number) => void) | undefined
 }

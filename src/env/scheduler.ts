@@ -8,7 +8,8 @@
 // A turn with little work skips the scheduler's callback. The time that it used counts towards the next turn.
 //
 // libuv accepts one connection each time it polls. While connections arrive, the callback therefore lets the loop poll
-// again first, for CONNECT_MS at most. These polls are short, because the time for requests is not renewed between them.
+// again first, for CONNECT_BUDGET_MS at most. These polls are short, because the time for requests is not renewed
+// between them.
 //
 // Invariant: every priority with waiting work runs at least one step in every turn (scheduler.test.ts).
 //

@@ -1,5 +1,5 @@
-// Reads the files that an operator supplies: configuration, certificates, keys, passwords and limits. `fileText` of
-// base/ decodes them. test/architecture/readers.test.ts ensures that no other code reads such files.
+// Reads the files that an operator supplies: configuration, certificates, keys, passwords and limits. `decodeTextFile`
+// of base/ decodes them. test/architecture/readers.test.ts ensures that no other code reads such files.
 
 import { type Stats, closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import { open, stat } from 'node:fs/promises'

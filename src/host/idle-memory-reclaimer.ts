@@ -44,8 +44,8 @@ export class IdleMemoryReclaimer {
   }
 
   /**
-   * Returns unused memory to the system. Called every `UNUSED_MS`, with the size of the server's index, caches and
-   * buffers. After a burst of work, it takes three calls:
+   * Returns unused memory to the system. Called every `IDLE_MEMORY_PERIOD_MS`, with the size of the server's index,
+   * caches and buffers. After a burst of work, it takes three calls:
    *
    * 1. The first notices the growth, and gives the caches time to drop unused entries.
    * 2. The second starts a garbage collection.

@@ -1,8 +1,8 @@
 // Looks up names as Go's own resolver does: in the hosts file, and with the name servers of resolv.conf. No lookup
 // occupies a thread, so a slow one does not delay the others.
 //
-// Rejected: `dns.lookup` for all names. It runs `getaddrinfo` on two threads at most, and cannot be cancelled: two names
-// that get no response hold up all others. It remains for the sources that only the C library knows.
+// Rejected: `dns.lookup` for all names. It runs `getaddrinfo` on two threads at most, and cannot be cancelled: two
+// names that get no response hold up all others. It remains for the sources that only the C library knows.
 
 import { Resolver } from 'node:dns/promises'
 import { statSync } from 'node:fs'

@@ -1,7 +1,7 @@
 // Reads the generated table: package -> message -> its fields, each as "number name type". The package of a kind is
 // its apiVersion.
 //
-//   name   the name in JSON; `.` puts the fields of the value into its parent; `=` makes the value stand for the message
+//   name   the name in JSON; `.` puts the value's fields into its parent; `=` makes the value stand for the message
 //   type   `[]` for a list or `{}` for a map; then a scalar, a special type or a message, `package.Message` if it is of
 //          another package; then marks
 //   marks  `*` a pointer, shown also if it points to zero; `!` shown also if empty; `?` omitted if null

@@ -1,4 +1,5 @@
-// Writes a tree as YAML with the order, quotes and line breaks of `kubectl get -o yaml`, so that the two can be compared.
+// Writes a tree as YAML with the order, quotes and line breaks of `kubectl get -o yaml`, so that the two can be
+// compared.
 // Differs: characters that a terminal acts on or hides, such as direction marks, are always escaped.
 
 import { type Mapping, TooComplex, type DecodedValue } from './decoded-value.js'

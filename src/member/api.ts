@@ -104,8 +104,8 @@ export interface MemberApi {
    */
   readBarrier(waiter: ReadWaiter): void
   /**
-   * Like `readBarrier`, for a serializable read of a revision that this member lacks. It never fails: it also calls back
-   * after a short time, and at once without a leader. The read then finds out whether its revision has arrived.
+   * Like `readBarrier`, for a serializable read of a revision that this member lacks. It never fails: it also calls
+   * back after a short time, and at once without a leader. The read then finds out whether its revision has arrived.
    */
   tryCatchUp(waiter: Pick<ReadWaiter, 'onReady'>): void
 

@@ -4,7 +4,7 @@
 //
 //   write   propose -> Admission -> Proposer -> RaftDriver -> (a quorum) -> Applier -> the waiter's onApplied
 //   read    readBarrier -> ReadBarrier -> (a quorum) -> the waiter's onReady; the service then calls range -> Reads
-//   watch   openWatch -> CheckedWatches -> the hub, to which WatchPump passes each new revision
+//   watch   openWatch -> AuthorizedWatchStream -> the hub, to which WatchPump passes each new revision
 //   peer    receive -> RaftDriver
 //
 // A write is checked twice. The checks here come before the log, so they may depend on what only this member knows,

@@ -24,7 +24,7 @@ const SPARE_SHARE = 0.5
 /** Responses up to this size never wait: a waiting call would take about as much memory. */
 const TINY_BYTES = 8 * 1024
 const CHECK_MS = 500
-/** Largest responses that may use all of `ReadAllowance.passingBytes`, and half of it. */
+/** Responses up to the first size may use all of `ReadAllowance.passingBytes`; up to the second, half of it. */
 const PASSING_BYTES_MAX = 64 * 1024
 const HALF_PASSING_BYTES_MAX = 256 * 1024
 /** Maximum of canceled or overdue reads that one `#check` ends; the next check ends the others. */

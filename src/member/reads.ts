@@ -16,7 +16,8 @@
 //
 //   1. The entry is applied, and deletes the keys at revision 8.
 //   2. `complete` pins revision 7, where the keys still exist.
-//   3. The next entry compacts at 8. New reads at 7 are refused, but the removal waits for the pin.
+//   3. The next entry compacts at 8. New reads at 7 are refused, but the removal waits until the pin is released
+//      or expires (core/mvcc/read/read-pins.ts).
 //   4. The client reads the last pair. The pin is released, and the compaction proceeds.
 
 import {

@@ -39,7 +39,10 @@ import type { LargeRead, ReadBudget } from './read-budget.js'
 export const SMALL_READ_BYTES = 64 * 1024
 /** A Range response with a single pair is small up to this size. In other responses a single pair is always small. */
 export const SMALL_PAIR_BYTES = 256 * 1024
-/** If a response has several ranges, a larger sort order is dropped to save memory, and computed again for encoding. */
+/**
+ * Most memory that the sorted keys of a range may keep until it is encoded, if the response has several ranges. A range
+ * that needs more is sorted again.
+ */
 const KEPT_RANKING_BYTES = 4 * 1024
 /** Estimated memory of one range of a waiting read. */
 const RANGE_BYTES = 1024

@@ -32,7 +32,9 @@ const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 const CHECK_EVERY_MS = 1000
 /** A member that has headroom and writes nothing measures its disk only at one in this many checks. */
 const IDLE_CHECKS = 5
-/** On a tight disk, the log is shortened again after this many units of writes. A unit is `MeasuredDiskSpace.unitBytes`. */
+/**
+ * On a tight disk, the log is shortened again after this many units of writes. A unit is `MeasuredDiskSpace.unitBytes`.
+ */
 const SHORTEN_UNITS = 1 / 8
 /**
  * Headroom, in units, that shortening the log must leave, or NOSPACE is raised. With less, writes would at once wait

@@ -3,7 +3,7 @@
 // and the checks of permissions. Watches do not go through Raft: each member serves them from what it has applied.
 //
 //   applied write -> store -> WatchPump -> hub -> WatchSink -> client
-//   client's request -> CheckedWatches -> hub
+//   client's request -> AuthorizedWatchStream -> hub
 //
 // Differs: etcd checks a watcher's permission only at its creation. Here the hub checks all watchers again after users
 // or roles have changed: before it gets the next revision, or else once they have been unchanged for a tick. Checking

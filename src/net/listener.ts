@@ -339,9 +339,9 @@ export class Listener {
       this.#contain(socket, error)
     })
     // `rejectUnauthorized` does two things: it sends an alert to a client without a certificate, and closes connections
-    // that OpenSSL could not verify. We want only the first, since `checkClientCert` verifies by Go's rules. So the flag is
-    // cleared in 'keylog', the only event that has the socket early enough. If a runtime ignores this, it refuses more
-    // clients, never fewer.
+    // that OpenSSL could not verify. We want only the first, since `checkClientCert` verifies by Go's rules. So the
+    // flag is cleared in 'keylog', the only event that has the socket early enough. If a runtime ignores this, it
+    // refuses more clients, never fewer.
     if (settings.requireClientCert) {
       server.on('keylog', (_line, socket) => Object.assign(socket, { _rejectUnauthorized: false }))
     }

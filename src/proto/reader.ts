@@ -3,7 +3,7 @@
 // below it.
 //
 //   varint   7 bits per byte, lowest first, high bit set on all bytes but the last; at most 10 bytes
-//   tag      varint: field number << 3 | wire type (0 varint, 1 eight bytes, 2 length and bytes, 3/4 group, 5 four bytes)
+//   tag      varint: field number << 3 | wire type (0 varint, 1 eight bytes, 2 length + bytes, 3/4 group, 5 four bytes)
 
 import { constants, isUtf8 } from 'node:buffer'
 import { EMPTY_BYTES } from '../base/index.js'
@@ -44,7 +44,8 @@ export class Reader {
   readonly #takesAnyText: boolean
 
   /**
-   * With `takesAnyText`, used for data that members wrote, invalid UTF-8 is decoded by `decodeLosslessText` instead of rejected.
+   * With `takesAnyText`, used for data that members wrote, invalid UTF-8 is decoded by `decodeLosslessText` instead of
+   * rejected.
    * @throws RangeError when `[start, end)` is not within `bytes`: an error of the caller, not of the sender.
    */
   constructor(bytes: Uint8Array, start: number, end: number, depth: number, takesAnyText = false) {

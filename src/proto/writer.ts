@@ -126,7 +126,7 @@ export class Writer {
     this.#bytes.set(value, this.#pos)
   }
 
-  /** Writes a string's length and its UTF-8. Invalid bytes that `textOf` has escaped are restored. */
+  /** Writes a string's length and its UTF-8. Invalid bytes that `decodeLosslessText` has escaped are restored. */
   string(value: string): void {
     const length = value.length
     if (this.#pos < length) this.#grow(length)

@@ -19,7 +19,10 @@ export const Tag = {
   set: 0x31,
 } as const
 
-/** Tags of the context-specific field `[n]`: primitive (`primitiveContextTag`), and constructed (`constructedContextTag`). */
+/**
+ * Tags of the context-specific field `[n]`: primitive (`primitiveContextTag`), and constructed
+ * (`constructedContextTag`).
+ */
 export const primitiveContextTag = (n: number): number => 0x80 + n
 export const constructedContextTag = (n: number): number => 0xa0 + n
 

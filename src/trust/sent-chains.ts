@@ -1,9 +1,10 @@
 // Reads the certificates that the other side of a TLS connection has sent. Node.js has two ways, each with a fault:
 //
-// - `getPeerCertificate(true)` returns the linked chain: it follows the first certificate with the issuer's name, and so
-//   misses a second one, such as a cross-signed twin. It goes on among the trusted CAs, and never returns if those form
-//   a cycle. It is called only here, and only if they form none.
-// - `getPeerX509Certificate` returns the whole chain. On Node.js 20 and 22 it never frees the certificates after the leaf.
+// - `getPeerCertificate(true)` returns the linked chain: it follows the first certificate with the issuer's name, and
+//   so misses a second one, such as a cross-signed twin. It goes on among the trusted CAs, and never returns if those
+//   form a cycle. It is called only here, and only if they form none.
+// - `getPeerX509Certificate` returns the whole chain. On Node.js 20 and 22 it never frees the certificates after the
+//   leaf.
 //
 // So the decision is made from the leaf and the linked chain where possible, and the whole chain is read only if they
 // do not suffice. Where that read leaks, the leaked bytes count against a limit, and the outcome is cached:

@@ -50,7 +50,10 @@ export const withGoKeySizes = (ciphers = DEFAULT_CIPHERS): string =>
     : // OpenSSL wants a suite of TLS 1.2 in the list. Without a pre-shared key, this one is never negotiated.
       `${ciphers}${ciphers.split(':').every((name) => name.startsWith('TLS_')) ? ':PSK-AES128-GCM-SHA256' : ''}:@SECLEVEL=1`
 
-/** Returns the CAs for the context of a listener, and for `clientCertificateError`. `pems` is undefined without a CA file. */
+/**
+ * Returns the CAs for the context of a listener, and for `clientCertificateError`. `pems` is undefined without a CA
+ * file.
+ */
 export function clientCasOf(pems: readonly string[] | undefined): { readonly ca: string[]; readonly cas: TrustedCas } {
   if (pems !== undefined) return { ca: [...pems], cas: new TrustedCas(pems) }
   const { all, extra } = systemCas()
@@ -133,7 +136,8 @@ function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): s
 }
 
 /**
- * Returns TLS options with which Node.js accepts any server. The caller must call `serverCertificateError` after the handshake.
+ * Returns TLS options with which Node.js accepts any server. The caller must call `serverCertificateError` after the
+ * handshake.
  */
 export const deferredVerifyOptions = <Options extends ServerVerifyOptions>(options: Options): Options => ({
   ...options,
@@ -149,8 +153,8 @@ export const deferredVerifyOptions = <Options extends ServerVerifyOptions>(optio
 const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => casOf(pems).withoutCycles() ?? pems
 
 /**
- * Returns the TLS context for a handshake that `serverCertificateError` will verify. It uses only the options that `contextOf`
- * lists, and is shared by connections in which those are equal.
+ * Returns the TLS context for a handshake that `serverCertificateError` will verify. It uses only the options that
+ * `contextOf` lists, and is shared by connections in which those are equal.
  */
 export const deferredVerifyContext = (options: ServerVerifyOptions): SecureContext =>
   contextOf(deferredVerifyOptions(options))
@@ -161,7 +165,9 @@ function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerVer
   return contexts.get([cert, key, ciphers, minVersion, maxVersion, ...[ca].flat()], create)
 }
 
-/** Verifies a server after a handshake with `deferredVerifyOptions(options)`. Call it before sending data. Never throws. */
+/**
+ * Verifies a server after a handshake with `deferredVerifyOptions(options)`. Call it before sending data. Never throws.
+ */
 export function serverCertificateError(socket: TLSSocket, options: ServerVerifyOptions): Error | undefined {
   const { ca, servername, host, otherName, rejectUnauthorized, checkCertificate } = options
   if (rejectUnauthorized === false) return undefined
@@ -181,10 +187,14 @@ export function serverCertificateError(socket: TLSSocket, options: ServerVerifyO
   }
 }
 
-/** Like `tls.connect`, verified by `serverCertificateError`. A rejected socket is destroyed before any queued data is sent. */
+/**
+ * Like `tls.connect`, verified by `serverCertificateError`. A rejected socket is destroyed before any queued data is
+ * sent.
+ */
 export function connectTrusted(options: ServerVerifyOptions): TLSSocket {
   const trusting = deferredVerifyOptions(options)
-  // Turns off Node's host name check, since `serverCertificateError` does it. `authorized` then reflects only the chain.
+  // Turns off Node's host name check, since `serverCertificateError` does it. `authorized` then reflects only the
+  // chain.
   const socket = connect({ ...trusting, secureContext: contextOf(trusting), checkServerIdentity: () => undefined })
   // Intercepts 'secureConnect', so that no listener gets that event for a server that is rejected.
   const emit = socket.emit.bind(socket) as (event: string | symbol, ...args: unknown[]) => boolean

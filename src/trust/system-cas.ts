@@ -1,6 +1,6 @@
-// Finds the CAs that are trusted without a CA file: the system's, where Go's `loadSystemRoots` looks for them, and those
-// of NODE_EXTRA_CA_CERTS. The public CAs of Node.js stand in only where there is no store to read, so an operator who
-// has narrowed the system's store does not get them back.
+// Finds the CAs that are trusted without a CA file: the system's, where Go's `loadSystemRoots` looks for them, and
+// those of NODE_EXTRA_CA_CERTS. The public CAs of Node.js stand in only where there is no store to read, so an operator
+// who has narrowed the system's store does not get them back.
 
 import { readdirSync, statSync } from 'node:fs'
 import { join, delimiter } from 'node:path'

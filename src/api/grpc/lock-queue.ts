@@ -138,9 +138,9 @@ export class LockContender {
       use.written = { queue, key, createRevision, modRevision: createRevision, reuse }
       return queued
     }
-    // A canceled call deletes its key later, unless the key has changed (lock-key-remover.ts). So an existing key must be
-    // rewritten before we rely on it. It is safe without that if this member wrote it and has not withdrawn it, or if
-    // it is the queue's first key and was rewritten before: the deletion spares such a key.
+    // A canceled call deletes its key later, unless the key has changed (lock-key-remover.ts). So an existing key must
+    // be rewritten before we rely on it. It is safe without that if this member wrote it and has not withdrawn it, or
+    // if it is the queue's first key and was rewritten before: the deletion spares such a key.
     const modRevision = modRevisionOf(found)
     const isSafe = keysInUse.isKept(use, modRevision) || (queued.isFirst && modRevision !== createRevision)
     if (isSafe && (value === undefined || equalBytes(value, valueOf(found)))) return queued

@@ -59,7 +59,9 @@ export function oldestPairRequest({ prefix, end }: LockQueueRange): etcdserverpb
   return request
 }
 
-/** Like `oldestPairRequest`, but without the value, of which every waiting call would otherwise keep a copy in memory. */
+/**
+ * Like `oldestPairRequest`, but without the value, of which every waiting call would otherwise keep a copy in memory.
+ */
 export const oldestKeyRequest = (queue: LockQueueRange): etcdserverpb.RangeRequest =>
   Object.assign(oldestPairRequest(queue), { keysOnly: true })
 

@@ -192,8 +192,8 @@ export class Invoker {
 
   #callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
     const found = this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
-    // Identifying reads the member's auth state, so an exception in it is fatal. `markExceptionsFatal` marks only synchronous
-    // exceptions as fatal, so a rejection is marked here.
+    // Identifying reads the member's auth state, so an exception in it is fatal. `markExceptionsFatal` marks only
+    // synchronous exceptions as fatal, so a rejection is marked here.
     return found.catch((error: unknown) => Promise.reject(asFatal(error)))
   }
 

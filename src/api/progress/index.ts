@@ -1,4 +1,5 @@
-// Decides whether a member has caught up, for `quorate status`, `quorate leave` and the status page. Runs in browsers too.
+// Decides whether a member has caught up, for `quorate status`, `quorate leave` and the status page. Runs in browsers
+// too.
 //
 // A member has caught up when it has stored what the cluster had a moment ago. So the test takes two readings: the
 // cluster's newest index (the "mark"), and the member's index `CATCH_UP_MS` later. A lag in entries cannot decide it:
@@ -23,7 +24,8 @@ export const newestClusterIndex = (members: readonly Progress[]): number =>
   Math.max(0, ...members.flatMap(({ status, matched }) => [status?.committed ?? 0, matched ?? 0]))
 
 /**
- * Returns how many entries a member lacks up to `mark`, an earlier result of `newestClusterIndex`; undefined if that is unknown.
+ * Returns how many entries a member lacks up to `mark`, an earlier result of `newestClusterIndex`; undefined if that is
+ * unknown.
  */
 export function missingEntryCount(
   { status, matched }: Progress,
@@ -41,6 +43,8 @@ export const missingEntriesText = (entries: number): string =>
   `it lacks ${entries.toLocaleString('en')} ${entries === 1 ? 'entry' : 'entries'} that the cluster had ${CATCH_UP_MS / 1000} s ago. ` +
   'If that lasts, check its disk, and whether large packets reach it (MTU)'
 
-/** Finds a member's report of a stalled disk among its errors. Such a member has not caught up, whatever its indexes. */
+/**
+ * Finds a member's report of a stalled disk among its errors. Such a member has not caught up, whatever its indexes.
+ */
 export const findDiskStall = (errors: readonly string[]): string | undefined =>
   /disk stalled: .*/.exec(errors.join('\n'))?.[0]

@@ -1,4 +1,5 @@
-// The value of one revision, and its difference from another. Secrets are in the page only while the user asks for them.
+// The value of one revision, and its difference from another. Secrets are in the page only while the user asks for
+// them.
 
 import { element, setText } from './dom.js'
 import { countText } from './words.js'

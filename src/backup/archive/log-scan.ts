@@ -1,7 +1,8 @@
 // Scans a change log to find which revisions it holds, when they arrived, and which bytes are corrupt.
 //
 // A server sends a large revision in several watch responses (fragments). In archives of releases up to 0.6.0, a new
-// log may begin between two of them. Only the end of the earlier log shows such a split revision; `readRevisionRun` joins it.
+// log may begin between two of them. Only the end of the earlier log shows such a split revision; `readRevisionRun`
+// joins it.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'

@@ -3,9 +3,10 @@
 // Calls are repeated within their timeout if they change nothing, if repeating them has no further effect, or if the
 // server cannot have executed them. Every other call fails with UNAVAILABLE, and may have happened.
 //
-// A server that hangs returns no error. After `FAILOVER_DELAY_MS` without a response, later calls use the next server, and a
-// repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
-// may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
+// A server that hangs returns no error. After `FAILOVER_DELAY_MS` without a response, later calls use the next server,
+// and a repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of
+// many keys may be slow because it is large, so it stays where it is as long as that server responds to probes
+// (`probes.ts`).
 //
 // Streams leave a server that fails a probe. With a single endpoint, streams and repeatable calls move to a new
 // connection instead. After each move, writes and streams wait for a server that has shown that it can serve

@@ -22,7 +22,7 @@ const PAUSE_MS_MAX = 2000
 export const REQUIRE_LEADER = { hasleader: 'true' }
 /**
  * Headers of a client with several endpoints. They let a member that lags because of its disk reject the call with
- * `REDIRECT`.
+ * `REDIRECT_MESSAGE`.
  */
 export const ALLOW_REDIRECT_HEADERS = { ...REQUIRE_LEADER, 'quorate-has-choice': '1' }
 export const REDIRECT_MESSAGE = 'there is no connection available'

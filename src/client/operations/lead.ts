@@ -50,8 +50,8 @@ export class LeaderWorkLoop {
   }
 
   /**
-   * Aborts the work, and resolves when it has ended and resigned, or after `graceMs`. Work that still runs then keeps its
-   * leadership until the TTL: a resignation would let the next leader begin beside it at once.
+   * Aborts the work, and resolves when it has ended and resigned, or after `graceMs`. Work that still runs then keeps
+   * its leadership until the TTL: a resignation would let the next leader begin beside it at once.
    */
   async stop(graceMs: number): Promise<void> {
     const reason = clientClosingError()

@@ -227,7 +227,10 @@ export const checkedOptions = <T extends object | undefined>(
   return Object.fromEntries(Object.keys(kinds).flatMap((name) => (name in given ? [[name, fields[name]]] : []))) as T
 }
 
-/** Like `checked`, for a call that takes a range. Rejects `getAll(from, to)`, whose end would otherwise be ignored. */
+/**
+ * Like `checkedOptions`, for a call that takes a range. Rejects `getAll(from, to)`, whose end would otherwise be
+ * ignored.
+ */
 export const checkedRangeOptions: typeof checkedOptions = (options, kinds) => {
   const given: unknown = options
   if (typeof given === 'string' || given instanceof Uint8Array) {

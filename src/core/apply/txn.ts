@@ -1,8 +1,8 @@
 // Puts, deletes and transactions on the store. All checks run first, against the state before; if one fails nothing is
 // written (etcd's server/etcdserver/txn/txn.go).
 //
-// Nothing here reads a range or a previous value for a response. The outcome lists such reads as `DeferredResponseRead`s
-// instead, so that only the member where the client waits has to perform them.
+// Nothing here reads a range or a previous value for a response. The outcome lists such reads as
+// `DeferredResponseRead`s instead, so that only the member where the client waits has to perform them.
 
 import { type Key, type LeaseId, NO_LEASE, invariant, keyOf } from '../../base/index.js'
 import type { Status } from '../../env/index.js'

@@ -5,7 +5,7 @@
 //
 //   secondary --promote--> primary    deadline = now + extension + (remainder of the last checkpoint, else full TTL)
 //   primary --demote--> secondary     deadlines are dropped
-//   deadline passed                   `expired` reports the lease; it cannot be renewed any more, and the log revokes it
+//   deadline passed                   `expired` reports the lease; it cannot be renewed, and the log revokes it
 //
 // Neither transition visits every lease at once, which would block the event loop. A deadline is tagged with the number
 // of the promotion that set it, so raising that number drops all deadlines. A promotion then sets the new ones in steps

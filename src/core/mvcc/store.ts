@@ -1,7 +1,7 @@
 // The multi-version key-value store, the counterpart of etcd's `mvcc.store`. Applied entries write to it,
 // member/reads.ts reads from it, and the watch hub listens to its transactions. It has two main parts:
 //
-//   key index (keys/)     maps each key to its revisions; always in memory, and rebuilt at each start (index-rebuilder.ts)
+//   key index (keys/)     maps each key to its revisions; all in memory, rebuilt at each start (index-rebuilder.ts)
 //   revision log (log/)   maps each revision to its KeyValue; packed into chunks, which are rows of the backend
 //
 // A write changes only memory. The store's owner later commits the rows of many writes in one batch:
@@ -390,8 +390,8 @@ export class Store implements WatchSource {
     const currentRevision = this.#revision
     const compactRevision = this.#compactRevision
     const at = revision === 0 ? currentRevision : revision
-    // The hash covers the revisions above the current compact revision. Pin it, or a later compaction could remove some
-    // of them before they are hashed.
+    // The hash includes every revision above the current compact revision. Pin that revision, or a later compaction
+    // could remove some of them before they are hashed.
     const pin = state.pins.pin(compactRevision)
     try {
       const steps = hashKvSteps(state, at, compactRevision)

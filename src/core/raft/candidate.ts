@@ -89,7 +89,7 @@ export const onPreVoteGranted = (raft: Raft, { from, term }: Message): void => {
 
 /**
  * Saves a pre-vote request that this node ignored because it still trusted its leader. If it suspects the leader a
- * moment later, `suspect` answers the request.
+ * moment later, `suspectLeader` answers the request.
  */
 export const saveIgnoredPreVote = (raft: Raft, request: Message): void => {
   if (request.type !== MessageType.MsgPreVote || !maySuspect(raft) || !raft.peers.has(request.from)) return

@@ -37,7 +37,8 @@ export class DiskWatch {
   #batch = 0
   #batchTick = 0
   /**
-   * A sample of the commit index, up to which the log must be durable within `DISK_BEHIND_MS`, and the tick of that sample.
+   * A sample of the commit index, up to which the log must be durable within `DISK_BEHIND_MS`, and the tick of that
+   * sample.
    */
   #awaited = 0
   #awaitedTick = 0
@@ -97,8 +98,8 @@ export class DiskWatch {
   }
 
   /**
-   * Sets `#isLogBehind` if the log takes `DISK_BEHIND_MS` to reach `#awaited`. Clears it once no committed entry waits for a
-   * write, or a later sample is reached in time.
+   * Sets `#isLogBehind` if the log takes `DISK_BEHIND_MS` to reach `#awaited`. Clears it once no committed entry waits
+   * for a write, or a later sample is reached in time.
    */
   #followLog(): void {
     const { stable, committed } = this.#options.node

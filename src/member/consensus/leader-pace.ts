@@ -29,7 +29,9 @@ const SLOWER_FACTOR = 4
  */
 const SLOW_TICKS = 2
 const PACED_FACTOR = 3
-/** Election timeouts after which an unfinished write counts as hung. `DISK_STALLED_MS` applies instead if it is shorter. */
+/**
+ * Election timeouts after which an unfinished write counts as hung. `DISK_STALLED_MS` applies instead if it is shorter.
+ */
 const HUNG_ELECTIONS = 5
 /**
  * Length of a period of measurement, in election timeouts. The disk is at fault if the leader waits for it during half
@@ -94,7 +96,8 @@ export class LeaderPace {
   constructor(options: LeaderPaceOptions) {
     const { heartbeatMs, electionTicks } = options
     this.#options = options
-    // Two ticks less than `DISK_STALLED_MS`: a write may begin a tick before it is sampled, and the transfer takes a moment.
+    // Two ticks less than `DISK_STALLED_MS`: a write may begin a tick before it is sampled, and the transfer takes a
+    // moment.
     this.#stalledTicks = Math.max(1, Math.floor(DISK_STALLED_MS / heartbeatMs) - 2)
     this.#hungTicks = Math.min(HUNG_ELECTIONS * electionTicks, this.#stalledTicks)
     this.#behindTicks = Math.min(Math.ceil(DISK_BEHIND_MS / heartbeatMs), STRAINED_ELECTIONS * electionTicks)

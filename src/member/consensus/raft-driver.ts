@@ -316,8 +316,8 @@ export class RaftDriver {
   }
 
   /**
-   * Invariant: an entry is applied only when it is committed, and durable in this member's log. Otherwise a client could
-   * see a write that is later lost, or a crash could leave the backend ahead of the log.
+   * Invariant: an entry is applied only when it is committed, and durable in this member's log. Otherwise a client
+   * could see a write that is later lost, or a crash could leave the backend ahead of the log.
    */
   #takeReady(): Ready {
     const { node } = this

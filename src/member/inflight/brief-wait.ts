@@ -1,7 +1,8 @@
 // Lets a serializable read wait briefly for a revision that this member lacks. The client may have just seen that
 // revision at another member.
 //
-// The read passes the read barrier once. After that, a revision that is still missing did not exist when the call began.
+// The read passes the read barrier once. After that, a revision that is still missing did not exist when the call
+// began.
 //
 // Rejected: waiting for the local commit index (applied-waits.ts), which a follower often learns after the client has
 // its response; and waiting for the revision itself, which makes every read of a wrong revision take the whole limit.

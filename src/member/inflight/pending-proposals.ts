@@ -276,7 +276,8 @@ export class PendingProposals {
 
   /**
    * Fails proposals that have timed out, and returns their number. `statusOf` chooses the error from the start time and
-   * from whether consensus accepted the proposal. A lost proposal times out once its caller has gone, to free its memory.
+   * from whether consensus accepted the proposal. A lost proposal times out once its caller has gone, to free its
+   * memory.
    */
   expire(nowMs: number, statusOf: (startedMs: number, taken: boolean) => Status): number {
     let expired = 0

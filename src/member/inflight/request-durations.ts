@@ -75,7 +75,9 @@ export class RequestDurations {
     return this.ofKind(requestTypeLabel(request))
   }
 
-  /** Returns the durations with the label `name`: a result of `requestTypeLabel`, or `Range` or `ReadonlyTxn` for reads. */
+  /**
+   * Returns the durations with the label `name`: a result of `requestTypeLabel`, or `Range` or `ReadonlyTxn` for reads.
+   */
   ofKind(name: string): KindDurations {
     let kind = this.#kinds.get(name)
     if (kind === undefined) {

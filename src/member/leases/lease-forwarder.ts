@@ -1,8 +1,9 @@
 // Forwards lease renewals, or TTL queries, to the leader. Batches keep a long round trip from limiting throughput.
 //
-// 1. A call waits for the next batch. Calls for the same lease are merged, because clients repeat an unanswered renewal.
-// 2. The leader answers what it can at once. A lease that is unknown, expired or checkpointed would stall the others, so
-//    it gets no result, and is asked for alone.
+// 1. A call waits for the next batch. Calls for the same lease are merged, because clients repeat an unanswered
+//    renewal.
+// 2. The leader answers what it can at once. A lease that is unknown, expired or checkpointed would stall the others,
+//    so it gets no result, and is asked for alone.
 // 3. A leader of etcd or of a release before 0.5.0 knows no batches. For the rest of its term, each lease goes alone.
 //
 // Invariant: a call is never merged with one that was already sent. The leader could have restarted the TTL before the

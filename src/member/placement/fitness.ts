@@ -36,7 +36,8 @@ export class LeaderFitness {
   #isSampleNew = false
   #slowShare = 0
   /**
-   * Longest lag in the current period of `LinkThresholdTicks.memory` ticks. `#earlierLagTicks` is that of the period before.
+   * Longest lag in the current period of `LinkThresholdTicks.memory` ticks. `#earlierLagTicks` is that of the period
+   * before.
    */
   #lagTicks = 0
   #earlierLagTicks = 0
@@ -57,8 +58,8 @@ export class LeaderFitness {
   }
 
   /**
-   * Whether the process has stalled within `LinkThresholdTicks.memory`. Many short stalls count too, because a process that
-   * lacks CPU reads a link probe only several turns after its arrival.
+   * Whether the process has stalled within `LinkThresholdTicks.memory`. Many short stalls count too, because a process
+   * that lacks CPU reads a link probe only several turns after its arrival.
    */
   get hasPaused(): boolean {
     return this.#ticks - this.#laggedTick <= this.#limits.memory

@@ -66,7 +66,7 @@ export class LeaderPlacement {
    * only after `LinkThresholdTicks.stall` of them.
    */
   #betterTicks = 0
-  /** The last two samples of the commit index, older first. One is taken every `2 * GaugeTicks.down` ticks. */
+  /** The last two samples of the commit index, older first. One is taken every `2 * LinkThresholdTicks.down` ticks. */
   #commits: readonly [number, number] = [0, 0]
   /** The leadership transfer that this class has started, and that Raft has not finished or aborted yet. */
   #running: TransferDecision | undefined

@@ -9,8 +9,8 @@ import { type LinkThresholdTicks, LinkGauge, type LinkGrade } from './link-gauge
 /** Hops that a request for link probes travels from the member that has trouble. */
 const HOP_LIMIT_MAX = 2
 /**
- * Times in multiples of `LinkThresholdTicks.down`: for how long a member sends probes after it was asked to, and for how long
- * `viewOf` returns a received probe.
+ * Times in multiples of `LinkThresholdTicks.down`: for how long a member sends probes after it was asked to, and for
+ * how long `viewOf` returns a received probe.
  */
 const ASKED_DOWNS = 3
 const FRESH_DOWNS = 2
@@ -34,7 +34,10 @@ export class LinkProbeExchange {
     return this.#gauges.size > 0
   }
 
-  /** Called while this member has trouble. It then sends probes, and asks for them, for `LinkThresholdTicks.memory` ticks. */
+  /**
+   * Called while this member has trouble. It then sends probes, and asks for them, for `LinkThresholdTicks.memory`
+   * ticks.
+   */
   want(): void {
     this.#untilTicks[HOP_LIMIT_MAX] = this.#tick + this.#limits.memory
   }

@@ -20,8 +20,8 @@ export const GRPC_LIMITS = {
    */
   firstWindowBytes: 64 * 1024,
   /**
-   * Connections get a larger initial window (initial-window-tuner.ts) only until this fraction of the memory for incomplete
-   * requests is used. On other connections a large request takes two round trips.
+   * Connections get a larger initial window (initial-window-tuner.ts) only until this fraction of the memory for
+   * incomplete requests is used. On other connections a large request takes two round trips.
    */
   raisedPart: 1 / 2,
   /** Fraction of the memory for incomplete requests that may go to large ones which flow control does not hold back. */

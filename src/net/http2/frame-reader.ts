@@ -1,6 +1,6 @@
 // Splits a byte stream into frames. A frame that is complete within a chunk is passed on in place; only frames across
-// chunk boundaries are copied. The exception is an unpadded DATA frame of the largest size. It is part of a message that
-// its reader joins anyway, so each of its pieces is passed on in place, as a DATA frame of its own.
+// chunk boundaries are copied. The exception is an unpadded DATA frame of the largest size. It is part of a message
+// that its reader joins anyway, so each of its pieces is passed on in place, as a DATA frame of its own.
 
 import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
 

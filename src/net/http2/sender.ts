@@ -295,8 +295,8 @@ export class Sender implements SourceWriter {
   }
 
   #mayPullAny(): boolean {
-    // Above `shareBytes` (response-memory-budget.ts), only a connection with no pulled bytes may pull, up to the server's limit.
-    // So clients that read nothing do not block the others.
+    // Above `shareBytes` (response-memory-budget.ts), only a connection with no pulled bytes may pull, up to the
+    // server's limit. So clients that read nothing do not block the others.
     if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
   }

@@ -53,8 +53,8 @@ function frameOf(pairs: readonly Pair[]): Uint8Array {
 }
 
 /**
- * Applies the peer's settings in order; unknown ones are ignored. Returns FLOW_CONTROL_ERROR at an impossible window, and
- * PROTOCOL_ERROR if it has skipped another invalid value, after which the connection can go on.
+ * Applies the peer's settings in order; unknown ones are ignored. Returns FLOW_CONTROL_ERROR at an impossible window,
+ * and PROTOCOL_ERROR if it has skipped another invalid value, after which the connection can go on.
  */
 export function applySettings(
   sender: Sender,

@@ -61,7 +61,8 @@ export class Http2Stream {
    */
   isAdmitted = false
   /**
-   * Set, before the first response, for watches and other open-ended streams. response-memory-budget.ts counts them separately.
+   * Set, before the first response, for watches and other open-ended streams. response-memory-budget.ts counts them
+   * separately.
    */
   isWatch = false
 

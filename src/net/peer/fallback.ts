@@ -1,6 +1,6 @@
 // Chooses between gRPC and the tunnel (`http-tunnel.ts`) at a URL that accepts HTTP/2. A proxy there may forward the
-// calls as HTTP/1.1, refuse them, reset them or buffer them. A proxy that carries gRPC does the same while its member is
-// down, so no failure tells the two apart:
+// calls as HTTP/1.1, refuse them, reset them or buffer them. A proxy that carries gRPC does the same while its member
+// is down, so no failure tells the two apart:
 //
 //   gRPC --no member responds--> tunnel --the lane opens--> probe gRPC once --no response--> stay in the tunnel
 //     ^                            |                            |

@@ -1,6 +1,6 @@
 // Receives one snapshot from another member. Chunks wait in a short queue, limited by the sender's window, and are
-// written to storage (a `IncomingSnapshotWriter`) one by one. Each chunk's offset and checksum are verified, and the total
-// size.
+// written to storage (a `IncomingSnapshotWriter`) one by one. Each chunk's offset and checksum are verified, and the
+// total size.
 
 import { crc32c } from '@node-rs/crc32'
 import { type MemberId, NO_MEMBER, RingQueue, hexId, errorText, formatMs, humanBytes } from '../../base/index.js'

@@ -1,5 +1,5 @@
-// Issues X.509 certificates (RFC 5280), for `quorate cert` and --auto-tls. pkijs encodes them, and is loaded by the first
-// call; Node.js signs them.
+// Issues X.509 certificates (RFC 5280), for `quorate cert` and --auto-tls. pkijs encodes them, and is loaded by the
+// first call; Node.js signs them.
 
 import { type KeyObject, X509Certificate, createHash, randomBytes, sign } from 'node:crypto'
 import type * as Asn1 from 'asn1js'

@@ -45,7 +45,9 @@ export const checkClientCert = (
   clientCertificateError(socket, cas, revoked) ??
   (hasAllowedName(socket.getPeerCertificate(), settings) ? undefined : CERT_REJECTED_TEXT)
 
-/** Like `checkClientCert`, but also checks the revocation list, and whether the certificate is valid from that address. */
+/**
+ * Like `checkClientCert`, but also checks the revocation list, and whether the certificate is valid from that address.
+ */
 export async function checkClientCertAsync(
   socket: TLSSocket,
   cas: TrustedCas,

@@ -26,7 +26,8 @@ export interface FlattenedTxnRequest {
 }
 
 /**
- * Decodes the request in a log entry. A transaction that is nested too deeply is flattened (`FlattenedTxnRequest.request`).
+ * Decodes the request in a log entry. A transaction that is nested too deeply is flattened
+ * (`FlattenedTxnRequest.request`).
  * @throws MalformedMessage
  */
 export function decodeLogEntryRequest(data: Uint8Array): etcdserverpb.InternalRaftRequest {

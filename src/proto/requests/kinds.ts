@@ -36,8 +36,8 @@ export type AuthRequirement =
   | 'root'
 
 /**
- * The members that check the `AuthRequirement` of a request that goes through Raft. Permissions for keys are always checked when a
- * write is applied.
+ * The members that check the `AuthRequirement` of a request that goes through Raft. Permissions for keys are always
+ * checked when a write is applied.
  */
 type Authorizer =
   /** The member that received the call. */

@@ -30,7 +30,8 @@ export const isReadOnly = ({ success, failure }: etcdserverpb.TxnRequest): boole
   success.every(isRange) && failure.every(isRange)
 
 /**
- * Reports whether a transaction may read a member's local state: all its operations ask for that, or it is wholly empty.
+ * Reports whether a transaction may read a member's local state: all its operations ask for that, or it is wholly
+ * empty.
  * Differs: etcd also evaluates comparisons without operations locally, and so confirms a lock that its holder has lost.
  */
 export const isSerializable = ({ compare, success, failure }: etcdserverpb.TxnRequest): boolean =>

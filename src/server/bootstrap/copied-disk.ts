@@ -17,8 +17,8 @@ export interface ConfiguredCluster {
 }
 
 /**
- * Reads the `ConfiguredCluster` from the flags. Returns undefined if they do not list the member's URLs and its peers, and
- * with the states `auto` and `join`, in which a member may move freely.
+ * Reads the `ConfiguredCluster` from the flags. Returns undefined if they do not list the member's URLs and its peers,
+ * and with the states `auto` and `join`, in which a member may move freely.
  */
 export function configuredCluster(config: ServerConfig): ConfiguredCluster | undefined {
   const { initialCluster, initialClusterState: state, discovery } = config

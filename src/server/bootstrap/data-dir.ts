@@ -37,7 +37,7 @@ export interface DataDir {
   ): Promise<(StepSpaceEstimate & { readonly freeBytes: number }) | undefined>
   /**
    * Makes etcd and releases without encryption refuse the directory of an encrypted member. Call it before a step that
-   * writes encrypted data (`seals` in plan.ts).
+   * writes encrypted data (`writesEncryptedData` in plan.ts).
    */
   guard(): Promise<void>
   change(step: DiskStep, survey: DirectorySurvey): Promise<void>

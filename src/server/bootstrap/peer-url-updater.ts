@@ -1,9 +1,9 @@
 // Updates the peer URLs of a member that has moved, with --initial-cluster-state=auto or join.
 //
 // The member compares its advertised URLs with the member list once it has caught up. It changes the list only after
-// `decide` has found for `URL_UPDATE_DELAY_MS` that nobody reaches it at the listed URLs, and that it is reached at the
-// advertised ones. It does so at most once in a process, and never after somebody else has changed its URLs: an
-// operator who announces a move with `etcdctl member update` is not overruled.
+// `decidePeerUrlUpdate` has found for `URL_UPDATE_DELAY_MS` that nobody reaches it at the listed URLs, and that it is
+// reached at the advertised ones. It does so at most once in a process, and never after somebody else has changed its
+// URLs: an operator who announces a move with `etcdctl member update` is not overruled.
 
 import { type ServerConfig, urlTexts } from '../config/index.js'
 import type { Clock, EventHistory, Status, Timer } from '../../env/index.js'
@@ -14,8 +14,8 @@ import { findsClusterAutomatically } from './plan.js'
 const TASK = 'update its peer URLs'
 const ROUND_MS = 1000
 /**
- * Time for which `decide` must keep asking for an update. It lets a proxy come up that starts with the member, and
- * every other member dial it several times.
+ * Time for which `decidePeerUrlUpdate` must keep asking for an update. It lets a proxy come up that starts with the
+ * member, and every other member dial it several times.
  */
 export const URL_UPDATE_DELAY_MS = 10_000
 

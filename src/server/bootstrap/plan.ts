@@ -114,8 +114,8 @@ export type StartStep =
       readonly order: string | undefined
     }
   /**
-   * Ends the start with `error`. `remedy` is omitted if the error includes one. `wasReplacedRecently` means that the data is
-   * corrupt again soon after a replacement.
+   * Ends the start with `error`. `remedy` is omitted if the error includes one. `wasReplacedRecently` means that the
+   * data is corrupt again soon after a replacement.
    */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
 

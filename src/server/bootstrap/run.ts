@@ -135,8 +135,8 @@ async function run(
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNewCluster : planJoin
       const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }, parts.known))
-      // With the state `new`, only a cluster of one member can be restored. It has no `ClusterFormation` that would read the
-      // archive, so read it here.
+      // With the state `new`, only a cluster of one member can be restored. It has no `ClusterFormation` that would
+      // read the archive, so read it here.
       while (start.kind === 'new' && (await firstState?.describe()) === ARCHIVE_UNREAD) {
         await untilAborted(signal, firstState!.read('bootstrap a cluster'))
       }

@@ -88,7 +88,9 @@ export const flagList = (): string => {
   return `${text}The unsafe flags break the server's guarantees: use them for recovery and tests only.\n`
 }
 
-/** Text that -h prints to standard output. It repeats the commands, since the flags push the first list off the screen. */
+/**
+ * Text that -h prints to standard output. It repeats the commands, since the flags push the first list off the screen.
+ */
 export const flagHelp = (): string =>
   `${flagList()}\nCommands (each has --help; "quorate" is another name of "etcd"):\n\n${COMMANDS}\n`
 

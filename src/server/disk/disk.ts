@@ -195,7 +195,8 @@ export class Disk implements DiskSizes {
       await this.measure()
       const takenBytes = this.#takenBytes
       this.#takenBytes = 0
-      // Once the reserve is in use, the disk is full. Any wait would then let the log grow into the rest of the reserve.
+      // Once the reserve is in use, the disk is full. Any wait would then let the log grow into the rest of the
+      // reserve.
       if (this.#hasReleased || takenBytes * FILLING_PERIODS <= this.#freeBytes) return
       await sleep(clock, CONTEST_MS)
     }

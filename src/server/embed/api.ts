@@ -66,8 +66,8 @@ export interface Embedded extends AsyncDisposable {
   /** Returns all keys, or those with the prefix, in a form that JSON can represent. */
   dump(prefix?: string): Promise<Record<string, string>>
   /**
-   * Aborts the work of `client.lead`, waits up to 5 s for it, and resigns. Then stops the members, and resolves when all
-   * resources are released. Idempotent.
+   * Aborts the work of `client.lead`, waits up to 5 s for it, and resigns. Then stops the members, and resolves when
+   * all resources are released. Idempotent.
    */
   close(): Promise<void>
 }

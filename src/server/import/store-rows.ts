@@ -14,8 +14,8 @@ import {
 } from '../../storage/index.js'
 
 /**
- * `scan` yields all rows of a bucket, one page of the database at a time, or throws BboltCorrupt. `onRevision` is called
- * now and then with the progress of reading.
+ * `scan` yields all rows of a bucket, one page of the database at a time, or throws BboltCorrupt. `onRevision` is
+ * called now and then with the progress of reading.
  */
 export const storeRows = (
   database: EtcdDatabase,

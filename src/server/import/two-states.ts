@@ -1,6 +1,6 @@
 // Chooses between quorate's store and etcd's database when a data directory has both. That is common, since members
-// move to quorate and back in place: quorate leaves a database when it stops (member/snapshot/written-etcd-database.ts), and an
-// etcd that runs on it leaves the store as it was.
+// move to quorate and back in place: quorate leaves a database when it stops
+// (member/snapshot/written-etcd-database.ts), and an etcd that runs on it leaves the store as it was.
 //
 // Each of the two is identified by its last applied entry. If the log has that entry with the same term, the log
 // continues that state (log matching, Raft paper, section 5.3). The state with more entries wins. One that the log does

@@ -11,7 +11,10 @@ import type { KubernetesWritePurpose } from './kubernetes-writes.js'
 
 /** Writes per key and second that may exceed the rate limit. It is also the minimum rate of the extra token buckets. */
 export const KEY_WRITES_MAX = 10
-/** Number of different keys that may exceed the rate limit in a second, to be multiplied by `KubernetesWritePurpose.shares`. */
+/**
+ * Number of different keys that may exceed the rate limit in a second, to be multiplied by
+ * `KubernetesWritePurpose.shares`.
+ */
 const KEYS_PER_SHARE = 4096
 
 export class WriteRate {

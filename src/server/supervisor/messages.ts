@@ -1,5 +1,5 @@
-// Messages between a program and its member's process, over Node's IPC channel. The program sends one `MemberSetup`, and
-// the member answers `SERVING` once. The end of the channel stops the member, however the program has ended.
+// Messages between a program and its member's process, over Node's IPC channel. The program sends one `MemberSetup`,
+// and the member answers `SERVING` once. The end of the channel stops the member, however the program has ended.
 
 export interface MemberSetup {
   /** The server's flags. They are sent by IPC because every user of the machine can read a command line. */

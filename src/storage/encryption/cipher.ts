@@ -2,7 +2,7 @@
 // message has this layout:
 //
 //   size  content
-//   4     SEAL_MARK                                             \
+//   4     SEALED_MAGIC                                          \
 //   1, n  length and text of the key's id, for messages          |
 //   8     fingerprint of the key, by which it is found           | head
 //   16    random salt                                            |

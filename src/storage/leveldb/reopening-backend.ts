@@ -1,7 +1,7 @@
 // Reopens LevelDB under a running member, for two reasons:
 //
-// - Its MANIFEST and LOG files shrink only then. Each `sync` adds about 600 bytes to them. At a thousand writes a second
-//   they would reach 2 GB in a year, and a start reads the whole MANIFEST.
+// - Its MANIFEST and LOG files shrink only then. Each `sync` adds about 600 bytes to them. At a thousand writes a
+//   second they would reach 2 GB in a year, and a start reads the whole MANIFEST.
 // - It takes no more writes after one has failed. Space is freed before each write, but another program can fill the
 //   disk at any moment, and the member would then exit with its reserve untouched.
 //
@@ -128,8 +128,8 @@ export class ReopeningBackend implements Backend {
   }
 
   /**
-   * Repeats `change` once, in a reopened LevelDB, if it has met a full disk. An opening writes the rows of LevelDB's log
-   * to a new table, so nothing depends on a file whose write or sync has failed.
+   * Repeats `change` once, in a reopened LevelDB, if it has met a full disk. An opening writes the rows of LevelDB's
+   * log to a new table, so nothing depends on a file whose write or sync has failed.
    */
   async #repeatIfFull(change: () => Promise<void>): Promise<void> {
     try {

@@ -70,7 +70,7 @@ const dumpOf = async (backend: LevelBackend): Promise<string> => {
   return texts.join('\n')
 }
 
-/** State of the rows after each batch, in the form of `textOf`. */
+/** State of the rows after each batch, in the form of `dumpOf`. */
 class Model {
   readonly states = ['']
   readonly #rows = new Map<Bucket, Map<string, string>>(BUCKETS.map((bucket) => [bucket, new Map()]))

@@ -36,7 +36,7 @@ const FIRST_MANIFEST = 'MANIFEST-000001'
 
 /**
  * Checks every file in use, and returns the repairs that are needed. Changes nothing. `directory` must exist.
- * @throws StoreFileCorrupt when no repair leads to a state that the store once had; JournalMissing unless
+ * @throws StoreFileCorrupt when no repair leads to a state that the store once had; LevelLogMissing unless
  * `mayLoseJournal`.
  */
 export const checkStore = async (directory: string, mayLoseJournal = false): Promise<readonly StoreRepair[]> => {

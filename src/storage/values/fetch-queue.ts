@@ -11,7 +11,7 @@ import type { ValueFile } from './value-file.js'
 
 const WINDOW_MIN = 2
 /**
- * Bounds the delay when the disk suddenly slows down: a WAL write then waits once for this many reads on four threads.
+ * Most reads in flight. If the disk suddenly slows down, one WAL write may have to wait behind all of them.
  */
 const WINDOW_MAX = 32
 

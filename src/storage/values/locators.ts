@@ -18,7 +18,8 @@ const END = '\u0100' as Key
 const STEP_ROWS = 1024
 const HINT_SLICE_BYTES = 128 * 1024
 /**
- * Groups of rows, of about `BYTES_PER_IO_CALL`, that a scan reads concurrently. Few, as the WAL needs the same four threads.
+ * Number of groups of rows, each of about `BYTES_PER_IO_CALL`, that a scan reads concurrently. Few, as the WAL needs
+ * the same four threads.
  */
 const PIECES_MAX = 2
 /** Most read calls for one group of rows (see `#pieces`). */

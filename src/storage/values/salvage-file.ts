@@ -35,7 +35,7 @@ export interface FileBytes {
 export interface SalvagedRecordOrGap {
   readonly start: number
   readonly end: number
-  /** Range [first, end) of its record numbers. Undefined from the first gap on whose records cannot be counted. */
+  /** Range [first, end) of its record numbers. Undefined once a gap has hidden an unknown number of records. */
   readonly records: readonly [number, number] | undefined
   /** Key and hint of the record; undefined for a gap. */
   readonly entry: Row | undefined

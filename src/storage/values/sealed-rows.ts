@@ -34,7 +34,10 @@ import { type HintExtractor, type Row, bufferOf } from './file-format.js'
 const SIZE_BYTES = 4
 /** Authenticated context of a sealed hint. Part of the disk format. */
 export const HINT_SEAL_CONTEXT = Buffer.from('outline')
-/** Bytes that are sealed without a pause: about a millisecond. A row costs as much as `SEAL_ROW_COST_BYTES` on top of its size. */
+/**
+ * Bytes that are sealed without a pause: about a millisecond. A row costs as much as `SEAL_ROW_COST_BYTES` on top of
+ * its size.
+ */
 export const STEP_BYTES = 1024 * 1024
 export const SEAL_ROW_COST_BYTES = 16 * 1024
 

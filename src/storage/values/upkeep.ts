@@ -412,8 +412,9 @@ interface Piece {
 }
 
 /**
- * Leaves out records that are appended after the first piece, so that writers cannot prolong a round. Keeps only the
- * numbers of the files: many are removed within a day, and would stay in memory and be walked in one turn.
+ * Yields the reads of one round of the check. Leaves out records that are appended after the first piece, so that
+ * writers cannot prolong a round. Keeps only the numbers of the files: many are removed within a day, and would stay in
+ * memory and be walked in one turn.
  */
 function* piecesOf(files: ReadonlyMap<number, ValueFile>): Generator<Piece, void> {
   const counts = new Map<number, number>()

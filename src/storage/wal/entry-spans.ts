@@ -1,8 +1,8 @@
 // A sparse index of where entries lie in the WAL's segments, so that a leader can read them for a lagging follower.
 //
 // A span is a run of whole records in one segment. It holds the entries from the lowest index written in it up to that
-// of the next span. The rule of recovery applies within a span and between spans: a later record overrides its own index
-// and drops everything after it.
+// of the next span. The rule of recovery applies within a span and between spans: a later record overrides its own
+// index and drops everything after it.
 //
 //   written   1 2 3 4 | 5 6 | 4' 5' 6' 6"
 //   spans     from 1    gone  from 4

@@ -1,7 +1,7 @@
 // The audit log of one member:
 //
-//   calls (audited-invoker.ts) ---+
-//                                 +--> recorder.ts --> line-queue.ts --> file-sink.ts or socket-sink.ts
+//   calls (audited-invoker.ts) -------------+
+//                                           +--> recorder.ts --> line-queue.ts --> file-sink.ts or socket-sink.ts
 //   applied entries (change-attributor.ts) -+
 
 import { invariant } from '../../base/index.js'

@@ -115,7 +115,10 @@ export class SlowTraceLogger {
   }
 }
 
-/** Formats a trace's steps. As in etcd, short ones are omitted: those within `TRACE_THRESHOLD_MS` / (number of steps + 1). */
+/**
+ * Formats a trace's steps. As in etcd, short ones are omitted: those within `TRACE_THRESHOLD_MS` / (number of steps +
+ * 1).
+ */
 function stepsOf({ steps }: Trace, beganMs: number, startedMs: number, tookMs: number): string[] {
   if (steps === undefined || beganMs < startedMs) return []
   const beforeMs = beganMs - startedMs

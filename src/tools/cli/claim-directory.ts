@@ -12,8 +12,8 @@ const RETRY_MS = 50
  * Locks the directory until the process ends, and then writes the files. Without the lock, a second instance that was
  * given this directory by mistake would replace the certificates of a running member.
  *
- * After a quick restart of the program, its previous member is still stopping, and holds the directory and the ports. So
- * this waits up to `timeoutMs` for the lock.
+ * After a quick restart of the program, its previous member is still stopping, and holds the directory and the ports.
+ * So this waits up to `timeoutMs` for the lock.
  */
 export async function claimDirectory({ lockPath, files }: MemberSetup, timeoutMs: number): Promise<void> {
   const directory = dirname(lockPath)

@@ -64,8 +64,8 @@ export const save: Subcommand = {
 }
 
 /**
- * Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. A member without
- * a leader may be far behind, so it is used only when all have been tried, and with a warning.
+ * Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. A member
+ * without a leader may be far behind, so it is used only when all have been tried, and with a warning.
  */
 async function download(endpoints: Endpoints, path: string, timeoutMs: number): Promise<string> {
   const { MaintenanceService: service, SnapshotRequest } = etcdserverpb

@@ -120,7 +120,8 @@ const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number):
   if (first === undefined) return []
   const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
   // The log that ends at the snapshot's revision stays unless a later log began before `oldestMs`: for the time in
-  // between, no other log maps a time to a revision. `NAME_TIME_RESOLUTION_MS` allows for the rounding of times in names.
+  // between, no other log maps a time to a revision. `NAME_TIME_RESOLUTION_MS` allows for the rounding of times in
+  // names.
   const isFollowed = timeline.logs.some(
     ({ after, timeMs }) => after >= first.revision && timeMs + NAME_TIME_RESOLUTION_MS <= oldestMs,
   )

@@ -17,7 +17,9 @@ export interface ArchiveResumePoint {
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
-  /** A snapshot is due at once: the newest state needs `oldLogsWithNewChanges`, which releases up to 0.7.0 do not read. */
+  /**
+   * A snapshot is due at once: the newest state needs `oldLogsWithNewChanges`, which releases up to 0.7.0 do not read.
+   */
   readonly needsFull?: boolean
   /** Logs of the timeline that is continued. */
   readonly logs?: Timeline['logs']

@@ -63,7 +63,9 @@ export interface SessionOptions {
   onPosition(position: ArchivePosition): void
   /** Called with the client URLs of the voting members. */
   onMembers(urls: readonly string[]): void
-  /** Called for each AuthStatus response, always with a new object: `takeFullSnapshots` tells reports apart by identity. */
+  /**
+   * Called for each AuthStatus response, always with a new object: `takeFullSnapshots` tells reports apart by identity.
+   */
   onAuth(auth: AuthState): void
 }
 

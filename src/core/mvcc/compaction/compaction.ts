@@ -9,8 +9,8 @@
 // - Compactions that were requested while another one ran share one pass. As in etcd they store no hash.
 //
 // A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It runs as
-// a series of short passes, each limited to the disk space that the backend grants. A new compaction so waits for one
-// short pass at most.
+// a series of short passes, each limited to the disk space that the backend grants. A new compaction therefore waits
+// for one short pass at most.
 
 import { type Key, SerialQueue, formatMs, humanBytes } from '../../../base/index.js'
 import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'

@@ -2,7 +2,8 @@
 // over for everybody else: reads below it are refused, its hash is stored, and its caller has the response.
 //
 // Only one wait runs at a time, however many compactions are postponed. Compactions that arrive during a wait share the
-// next one, which is timed from the last of them. So a watcher gets one to two times `COMPACTION_POSTPONE_MS.roomy` to catch up.
+// next one, which is timed from the last of them. So a watcher gets one to two times `COMPACTION_POSTPONE_MS.roomy` to
+// catch up.
 //
 // Rejected: queueing the events instead, as etcd does. The history already has them, once for all watchers and on disk.
 

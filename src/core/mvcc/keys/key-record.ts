@@ -8,8 +8,8 @@
 //
 // The newest generation, ended or not, is stored in pages (44 bytes a key): its last put with its size, its create
 // revision and version, and its tombstone. The collector does not look into pages, as it would into a million objects.
-// Earlier puts form a chain (revision-chains.ts). A generation becomes an object when the key is created again. Keys are
-// stored in pages of their own in the order of their creation, so that new ones are written side by side.
+// Earlier puts form a chain (revision-chains.ts). A generation becomes an object when the key is created again. Keys
+// are stored in pages of their own in the order of their creation, so that new ones are written side by side.
 //
 // Invariant: a deletion allocates nothing (index-size.test.ts). Deleting is the remedy for a full index, so it must not
 // need memory.

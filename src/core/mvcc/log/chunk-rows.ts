@@ -144,8 +144,8 @@ export class ChunkRows {
   }
 
   /**
-   * Returns the row of a chunk in the directory, valid until the next read; undefined when it must be fetched, because a
-   * blocking read is not allowed now.
+   * Returns the row of a chunk in the directory, valid until the next read; undefined when it must be fetched, because
+   * a blocking read is not allowed now.
    */
   tryView(chunk: Chunk): ChunkView | undefined {
     return this.#tryRow(chunk, false, false)
@@ -158,8 +158,8 @@ export class ChunkRows {
 
   /**
    * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
-   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the result
-   * soon, so it need not be copied out of a larger read.
+   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the
+   * result soon, so it need not be copied out of a larger read.
    */
   async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
     // A row above `CHUNK_BYTES` never shares a read buffer, because readers retain its value without copying it.

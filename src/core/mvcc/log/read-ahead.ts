@@ -45,14 +45,18 @@ export class ReadAhead {
     this.#lastMain = lastMain
   }
 
-  /** Returns the row of a chunk in the directory, valid until the next `prepare` or turn; undefined when it has not been fetched. */
+  /**
+   * Returns the row of a chunk in the directory, valid until the next `prepare` or turn; undefined when it has not been
+   * fetched.
+   */
   view(chunk: Chunk): ChunkView | undefined {
     return this.#isCold(chunk) ? this.#fetched(chunk) : this.#log.rows.view(chunk)
   }
 
   /**
    * Fetches the rows from the chunk at `pos` on. Returns a promise while that chunk's row is missing; after it the
-   * caller finds its position again and repeats the call. `isNeeded` tells by a chunk's position whether the pass reads it.
+   * caller finds its position again and repeats the call. `isNeeded` tells by a chunk's position whether the pass reads
+   * it.
    * @throws CorruptStore, StoreFileCorrupt
    */
   prepare(pos: number, isNeeded: (pos: number) => boolean): Promise<void> | undefined {

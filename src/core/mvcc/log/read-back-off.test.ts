@@ -32,7 +32,10 @@ t.test('a step that lost the processor may still read for a millisecond', async 
   t.equal(count, 8)
 })
 
-/** Tries a read of `ms(i)` in each of `turns` turns of 1 ms. Returns the number of blocking reads, and their share of the time. */
+/**
+ * Tries a read of `ms(i)` in each of `turns` turns of 1 ms. Returns the number of blocking reads, and their share of
+ * the time.
+ */
 async function readInTurns(reads: ReadBackOff, clock: HandClock, turns: number, ms: (i: number) => number) {
   let count = 0
   let blockedMs = 0

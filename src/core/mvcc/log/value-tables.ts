@@ -129,8 +129,8 @@ export class ValueTables {
 
   /**
    * Reads the KeyValue of an entry into `target`, which has its size, and blocks meanwhile. The backend has the row.
-   * False when the bytes are missing or wrong. The table is then dropped, and the caller reads the whole row: that tells
-   * whether it is corrupt, and reports it.
+   * False when the bytes are missing or wrong. The table is then dropped, and the caller reads the whole row: that
+   * tells whether it is corrupt, and reports it.
    */
   read(chunk: Chunk, entry: number, target: Uint8Array): boolean {
     const table = chunk.tablePage!.view!

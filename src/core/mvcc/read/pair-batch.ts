@@ -1,7 +1,7 @@
 // Some pairs of a response, by revision and size, and the reading of their values. Adjacent keys were written at
 // different times, so values that are not in memory are read in log order: each alone, or as their whole row if it has
-// many of them. Since the sizes are known, each value can go straight to its place in the response, in whatever order it
-// arrives.
+// many of them. Since the sizes are known, each value can go straight to its place in the response, in whatever order
+// it arrives.
 
 import { varintSize } from '../../../base/index.js'
 import { CorruptStore } from '../corrupt-store.js'
@@ -23,8 +23,8 @@ export type PairDestination = (i: number, sizeBytes: number) => Uint8Array | und
 /** From this many values on, reading their whole row is cheaper than reading each. */
 export const ROW_VALUES_MIN = 6
 /**
- * Least size that a pair counts as towards a batch's limit. With tiny pairs, this keeps the batch's bookkeeping arrays
- * within half of that limit.
+ * Each pair counts as at least this many bytes towards a batch's limit. With tiny pairs, this keeps the batch's
+ * bookkeeping arrays within half of that limit.
  */
 export const BYTES_PER_PAIR = 80
 
@@ -71,7 +71,7 @@ export class PairBatch {
     return this.offsets[this.mains.length]!
   }
 
-  /** Least size that the batch counts as, however small its pairs are. */
+  /** Minimum size that the batch counts towards its limit, however small its pairs are. */
   get listedBytes(): number {
     return this.mains.length * BYTES_PER_PAIR
   }

@@ -15,7 +15,9 @@ export type ExpiryCause = 'compaction' | 'snapshot' | 'close'
 export const PIN_GRACE_MS = { compaction: 10_000, snapshot: 5000 } as const
 
 export interface PinHolder {
-  /** Time for which the client has taken nothing of a response that is being sent. Undefined without such a response. */
+  /**
+   * Time for which the client has taken nothing of a response that is being sent. Undefined without such a response.
+   */
   readonly idleMs?: number | undefined
   /** Whether a compaction postpones its pass for the pin, instead of waiting. */
   readonly postpones?: boolean
@@ -66,7 +68,7 @@ export class ReadPins {
   }
 
   /**
-   * Resolves once no pin below `revision` blocks `cause` any more. Such pins expire after `GRACE_MS[cause]`. While
+   * Resolves once no pin below `revision` blocks `cause` any more. Such pins expire after `PIN_GRACE_MS[cause]`. While
    * `sparesReaders` returns true, the pin of a response expires only once its client has read nothing for that long.
    */
   releasedBelow(

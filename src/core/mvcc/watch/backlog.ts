@@ -1,8 +1,9 @@
 // Limits the memory that waits for watch clients: unsent responses, collected events, and encoded large revisions.
 //
 // At `bytesMax`, no event is lost and no client waits for another. Instead, responses and stream buffers shrink to
-// `THROTTLED_RESPONSE_BYTES`, and further events are read from the history later. A single event cannot shrink, so a large one
-// borrows memory. When none is left to borrow, streams queue for it, and those whose clients read nothing are ended.
+// `THROTTLED_RESPONSE_BYTES`, and further events are read from the history later. A single event cannot shrink, so a
+// large one borrows memory. When none is left to borrow, streams queue for it, and those whose clients read nothing are
+// ended.
 //
 // A stream whose client keeps up may bypass that queue, with one event at a time. All such events share a reservation
 // of `outputFloorBytes` beyond the limit. Rejected: allowing one event for every empty stream, since thousands of them
@@ -67,7 +68,8 @@ export class WatchOutputBacklog {
   }
 
   /**
-   * Returns the size that a response may have now: `roomyBytes`, but at most `THROTTLED_RESPONSE_BYTES` while the backlog is full.
+   * Returns the size that a response may have now: `roomyBytes`, but at most `THROTTLED_RESPONSE_BYTES` while the
+   * backlog is full.
    */
   allow(roomyBytes: number): number {
     return this.isFull ? Math.min(roomyBytes, THROTTLED_RESPONSE_BYTES) : roomyBytes

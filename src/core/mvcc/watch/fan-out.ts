@@ -35,7 +35,7 @@ class Round {
   readonly scan: HistoryScan<Watcher>
   /** The collected events of each watched range, keyed by its set of watchers; null if one revision has too many. */
   readonly events = new Map<Set<Watcher>, SharedEvent[] | null>()
-  /** Estimated memory of the collected events. It counts in `Backlog.bytes` until the round ends. */
+  /** Estimated memory of the collected events. It counts in `WatchOutputBacklog.bytes` until the round ends. */
   sizeBytes = 0
   readonly #registry: WatcherRegistry
   /** Number of lists in `events` to which the current change was added. */

@@ -21,7 +21,7 @@
 //   the catch-up reads history     12 and 13                     synced            14
 //   publish(14)                    14                            synced            15
 //
-// The test that a watcher has everything and its return to the synced group happen in one call, so no revision can fall
+// One call both checks that a watcher has everything and returns it to the synced group, so no revision can fall
 // between catch-up and fan-out. A compaction at 13 would spare the parked watcher's revisions for a limited time
 // (retained-history.ts). After that the watcher would be cancelled as compacted; it never skips events silently.
 //

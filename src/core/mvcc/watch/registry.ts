@@ -1,5 +1,5 @@
-// Holds all watchers of a hub, and moves them between their states (`WatcherState`). Each state has its own collection,
-// and a watcher is in at most one.
+// Holds all watchers of a hub, and moves them between their states (`WatcherState`). A watcher is in at most one
+// collection, which depends on its state.
 //
 //   from                     to          when
 //   closed (new)             synced      it starts after the newest revision

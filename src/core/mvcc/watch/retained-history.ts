@@ -1,6 +1,6 @@
-// Protects the history that lagging watchers still need from compaction. A reader takes a `HistoryHold` on its revision. For
-// each `HoldCause`, the lowest held revision is pinned in the store. If a compaction has waited too long for that pin,
-// the holds in its way expire.
+// Protects the history that lagging watchers still need from compaction. A reader takes a `HistoryHold` on its
+// revision. For each `HoldCause`, the lowest held revision is pinned in the store. If a compaction has waited too long
+// for that pin, the holds in its way expire.
 
 import type { ExpiryCause, PinHolder } from '../read/read-pins.js'
 import type { WatchSource } from './source.js'

@@ -49,7 +49,8 @@ export interface WatchSource {
   history(from: number, to: number, sub?: number, isWanted?: KeyFilter): HistoryReader
   /**
    * Makes compactions above `revision` wait until the returned function is called. `revision` must still be readable.
-   * `holder` is told when a compaction has waited too long.
+   * `holder` is told when a compaction has waited too long. If it sets `postpones`, only the removal of revisions
+   * waits.
    */
   pinHistory(revision: number, holder: PinHolder): () => void
 }

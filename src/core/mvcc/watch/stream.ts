@@ -96,7 +96,7 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
    * that was already sent, nor below the store's revision at the last progress request.
    */
   #headerRevision = 0
-  /** Bytes in the sink's buffer that this stream has added to `Backlog.bytes`. */
+  /** Bytes in the sink's buffer that this stream has added to `WatchOutputBacklog.bytes`. */
   #heldBytes = 0
   /** Time since which `#heldBytes` has not changed; undefined until the next tick after a change. */
   #unchangedSinceMs: number | undefined
@@ -231,7 +231,7 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
 
   /**
    * Handles a progress request. The response has the watch id -1, and says that all watchers of the stream are up to
-   * date. If one is not, the request gets no response.
+   * date. If one is not, or the stream is full or has no watchers, the request gets no response.
    */
   requestProgress(): void {
     // The answer must cover every write that the client may know of.
@@ -454,7 +454,9 @@ export class HubStream implements WatchMemoryWaiter, EventStream {
     this.#host.callWaiting()
   }
 
-  /** Updates `Backlog.bytes` with this stream's unsent bytes. Returns true if the stream must be throttled. */
+  /**
+   * Updates `WatchOutputBacklog.bytes` with this stream's unsent bytes. Returns true if the stream must be throttled.
+   */
   #countHeld(): boolean {
     const { backlog } = this.#host
     const heldBytes = this.#closed ? 0 : Math.max(0, this.sink.bufferedBytes - this.unpulledBytes)

@@ -34,7 +34,10 @@ export interface BootstrapPlan {
   readonly initialMembers: readonly PeerUrlsKey[]
   /** Number of initial members that the operator expects. SRV records may show fewer. */
   readonly expected: number
-  /** Describes the backup to restore the cluster from. Empty if there is none, and `UNREAD` until it has been read. */
+  /**
+   * Describes the backup to restore the cluster from. Empty if there is none, and `ARCHIVE_UNREAD` until it has been
+   * read.
+   */
   readonly from: string
 }
 

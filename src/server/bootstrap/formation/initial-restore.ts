@@ -63,7 +63,8 @@ export class InitialRestore {
   }
 
   /**
-   * Describes the saved state, for comparison between members. `UNREAD` if there is none, or the archive has changed.
+   * Describes the saved state, for comparison between members. `ARCHIVE_UNREAD` if there is none, or the archive has
+   * changed.
    */
   async describe(): Promise<string> {
     const { clock } = this.#env

@@ -6,9 +6,9 @@ import type { Archive } from '../../../backup/archive/index.js'
 export const REVISION_BUMP = 1_000_000_000
 
 /**
- * Returns the multiple of `BUMP` that raises `revision` at least half a `BUMP` above every revision in the archive,
- * including those after earlier restores. It is rounded so that members which read a growing archive at different times
- * get the same result. The revisions in file names are exact enough for that, and need no decryption.
+ * Returns the multiple of `REVISION_BUMP` that raises `revision` at least half a `REVISION_BUMP` above every revision
+ * in the archive, including those after earlier restores. It is rounded so that members which read a growing archive at
+ * different times get the same result. The revisions in file names are exact enough for that, and need no decryption.
  */
 export const revisionBumpPastArchive = ({ timelines }: Archive, revision: number): number => {
   const highest = timelines.reduce(

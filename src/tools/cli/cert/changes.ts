@@ -1,5 +1,5 @@
-// Writes the files of one run together. New files are created exclusively, so none is overwritten. A replacement goes to
-// PATH.new, and is renamed once all are on the disk, in the order in which they were added. A failure before that
+// Writes the files of one run together. New files are created exclusively, so none is overwritten. A replacement goes
+// to PATH.new, and is renamed once all are on the disk, in the order in which they were added. A failure before that
 // removes everything that was made.
 
 import { closeSync, existsSync, fchmodSync, fsyncSync, lstatSync, mkdirSync, openSync, readdirSync } from 'node:fs'

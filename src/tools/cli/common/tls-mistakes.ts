@@ -14,7 +14,9 @@ const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decr
 const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
 const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
 const OUT_OF_DATE = /certificate has expired or is not yet valid: (it|its CA) (.*)/
-/** Matches the messages of `explainDialError` that are about a certificate, which only a responding server can cause. */
+/**
+ * Matches the messages of `explainDialError` that are about a certificate, which only a responding server can cause.
+ */
 const ANSWERED =
   /^(?:the (?:server's|client) certificate |the CA of the server |the server (?:refuses|requires) )|\bx509: /
 

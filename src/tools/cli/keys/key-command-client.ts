@@ -73,7 +73,7 @@ export class KeyCommandClient {
     return this.call(KVService, KVService.methods.range, messageOf(etcdserverpb.RangeRequest, fields))
   }
 
-  /** @throws NoInspection */
+  /** @throws InspectUnsupported */
   inspect<Req, Res>(method: TypedMethod<Req, Res, 'unary'>, request: Req): Promise<Res> {
     return this.call(InspectService, method, request).catch((error: unknown) => {
       throw hasCode(error, 'UNIMPLEMENTED') ? new InspectUnsupported() : error

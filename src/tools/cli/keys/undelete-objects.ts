@@ -1,4 +1,5 @@
-// Writes planned Kubernetes objects, each only if Kubernetes has no reason to delete it again, and checks that they stay.
+// Writes planned Kubernetes objects, each only if Kubernetes has no reason to delete it again, and checks that they
+// stay.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Key, bytesOfKey } from '../../../base/index.js'

@@ -196,7 +196,9 @@ export async function* keysAt(calls: RetryingCalls, { key, isPrefix }: ChosenKey
   }
 }
 
-/** Yields the keys that existed at a point in time of the archive that `--from` names, in the order of their changes. */
+/**
+ * Yields the keys that existed at a point in time of the archive that `--from` names, in the order of their changes.
+ */
 async function* archivedKeys(
   flags: FlagValues,
   selection: ChosenKeys,

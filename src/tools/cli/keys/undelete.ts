@@ -1,6 +1,6 @@
 // `quorate undelete`: puts deleted keys back. Every transaction writes only if its keys do not exist. So nothing is
-// overwritten, and an interrupted run can be repeated. Keys are written as they are read, each in a revision of its own.
-// Only Kubernetes objects are collected first, because their order matters.
+// overwritten, and an interrupted run can be repeated. Keys are written as they are read, each in a revision of its
+// own. Only Kubernetes objects are collected first, because their order matters.
 
 import { type LeaseId, NO_LEASE, keyOf, quote } from '../../../base/index.js'
 import {

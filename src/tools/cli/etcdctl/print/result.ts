@@ -1,5 +1,5 @@
-// The results that commands pass to a printer. Strings may carry bytes that are not UTF-8 (see `textOf`), so any key is
-// printed unchanged.
+// The results that commands pass to a printer. Strings may carry bytes that are not UTF-8 (see `decodeLosslessText`),
+// so any key is printed unchanged.
 
 import type { Codec } from '../../../../env/index.js'
 import { type etcdserverpb as pb, mvccpb } from '../../../../proto/index.js'
