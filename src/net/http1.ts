@@ -82,7 +82,7 @@ export class HttpServer {
     return server
   }
 
-  /** Replaces the 'data' listener of Node's parser, so that all input passes `ThrottledSocketReader` and `Http1RequestNormalizer` first. */
+  /** Replaces the 'data' listener of Node's parser, so that all input is throttled and normalized first. */
   #readThrough(socket: Socket, server: Server, text: Http1RequestNormalizer, activity: Activity): void {
     const [parse] = socket.listeners('data')
     invariant(parse !== undefined, 'the HTTP server listens for data')

@@ -1,4 +1,4 @@
-export { BackendLocked, BackendNotOpened, LevelBackend, type LevelBackendOptions } from './level-backend.js'
+export { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
 export { levelDirectories } from './level-directories.js'
 export { openLevelCopy } from './level-copy.js'
 export { COPY_DIRECTORY, NoRoomForCopy } from './split-rows.js'

@@ -84,7 +84,7 @@ export class Source {
       for (const task of this.#valuesOf(first).flatMap(withAlias)) yield `json /quorate/journal .waits[].task="${task}"`
     } else if (callee === 'CommandFailed' && second !== undefined) {
       for (const code of this.#valuesOf(second)) yield `exit ${code}`
-    } else if (callee === 'field' && pathOf(call).startsWith(AUDIT)) {
+    } else if (callee === 'jsonFieldText' && pathOf(call).startsWith(AUDIT)) {
       for (const name of this.#valuesOf(first)) yield `audit ${name}`
     } else if (/counter|gauge|histogram|series|summary/i.test(callee)) {
       const name = args.find((arg) => ts.isStringLiteral(arg) && METRIC.test(arg.text))
