@@ -37,8 +37,8 @@ const IDLE_CHECKS = 5
  */
 const SHORTEN_UNITS = 1 / 8
 /**
- * Headroom, in units, that shortening the log must leave, or NOSPACE is raised. With less, writes would at once wait
- * for the next shortening.
+ * Headroom, in units, that writes need to resume after the headroom has run out. If shortening the log leaves less,
+ * NOSPACE is raised. Otherwise writes would resume only to wait for the next shortening.
  */
 const RESUME_UNITS = 1 / 8
 /** Headroom, in units, from which the alarm may be disarmed automatically. */

@@ -7,7 +7,11 @@ import { KeyValueView, etcdserverpb, leaseBytesOf, messageOf, type quoratepb } f
 import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
 import { checkedSnapshot, withSnapshotDiagnosis } from './snapshot-status.js'
 
-/** @throws BboltCorrupt WrongChecksum */
+/**
+ * Computes the usage of the keys under `prefix` in a snapshot file.
+ * @throws WrongChecksum if the checksum does not match, or the file is not a whole snapshot
+ * @throws BboltCorrupt if the database in the file is corrupt
+ */
 export const snapshotUsage = (source: ByteSource, prefix: Key, report: UsageReport): Promise<quoratepb.UsageResponse> =>
   withSnapshotDiagnosis(source, async () => {
     const database = await EtcdDatabase.open((await checkedSnapshot(source)).database)

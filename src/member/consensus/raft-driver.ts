@@ -441,7 +441,10 @@ export class RaftDriver {
     this.#restsUntilMs = this.#clock.monotonicMs() + CATCHING_UP_MS
   }
 
-  /** Keeps later writes from being reported as finished until `last` has settled. */
+  /**
+   * Makes later log writes report completion only after `last` has settled. `last` is the installation of a snapshot,
+   * or a log write that waits for one.
+   */
   #afterInstalling(last: Promise<void>): Promise<void> {
     this.#installing = last
     const forget = (): void => {

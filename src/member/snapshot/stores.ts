@@ -1,13 +1,13 @@
 // Chooses between a member's two store directories. One is in use, and a snapshot is received into the other
 // (store-build.ts). These steps, in this order, make the switch safe against crashes:
 //
-//   receive   rows, each batch synced; last of all RECEIVED_INDEX; the directory synced; then consensus sees the
-//             message
-//   log       the snapshot file and record are durable
-//   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store replaces the old one, which is
-//             removed
+//   receive   Write the rows, and sync each batch. Write the snapshot's index last, under the key RECEIVED_INDEX, so
+//             that the new store has no applied index yet. Sync the directory, then pass the snapshot message to Raft.
+//   log       Make the snapshot file and its WAL record durable.
+//   complete  Rename RECEIVED_INDEX to CONSISTENT_INDEX, the key of the applied index, in one batch. Then switch to the
+//             new store, and remove the old one.
 //
-// If corruption has cost a store its latest commits (docs/internals/storage.md), they are replayed from the log,
+// If a store has lost its latest commits to corruption (docs/internals/storage.md), they are replayed from the log,
 // provided it still has them. A store that cannot be opened is rebuilt from scratch if the log holds every entry.
 //
 // Invariants (stores.test.ts):

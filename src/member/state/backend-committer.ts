@@ -36,7 +36,7 @@ export interface CommitPacing {
   readonly operationsMax: number
   /** Bytes of changes that start a commit at once. */
   readonly bytesMax: number
-  /** Bytes of changes not yet in the backend above which proposals and committed entries wait. */
+  /** Limit on changes that are not in the backend yet. Above it, proposals and committed entries wait. */
   readonly unflushedBytesMax: number
   /** Lowers `unflushedBytesMax` while memory is short. */
   readonly allowance?: MemoryAllowance

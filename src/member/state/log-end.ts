@@ -19,9 +19,12 @@ export function logEndOf(
 }
 
 /**
- * Reports whether a log that ended at `kept` provably has every committed entry of one that ends at `own`. The commit
- * index on a disk may lag, so `kept` has to be as up to date as `own` (Raft paper, section 5.4.1). Its uncommitted
- * entries count only if both logs end in one term: a later leader may have replaced others (Figure 8).
+ * Reports whether the log that ends at `kept` provably has every committed entry of the log that ends at `own`. Two
+ * conditions must hold:
+ * - `kept` is at least as up to date as `own` (Raft paper, section 5.4.1). Comparing commit indexes is not enough,
+ *   because the commit index on a disk may lag.
+ * - `kept` has committed at least as far as `own`, or both logs end in the same term. If the terms differ, a later
+ *   leader may have replaced the uncommitted entries of `kept` (Figure 8).
  */
 export function hasAllAcknowledgedBy(kept: LogEnd, own: LogEnd): boolean {
   const isUpToDate = kept.term > own.term || (kept.term === own.term && kept.index >= own.index)

@@ -98,8 +98,8 @@ export interface RequestKind<Req = object> {
 }
 
 /**
- * Fixed overheads stand for index and page costs (etcd server/storage/quota.go). Deletes cost nothing, so that a full
- * store can be emptied.
+ * The quota check charges each put and lease grant a fixed overhead for index and page space (etcd
+ * server/storage/quota.go). It charges nothing for deletes, so that a full store can be emptied.
  */
 const PUT_OVERHEAD_BYTES = 256
 const LEASE_OVERHEAD_BYTES = 64

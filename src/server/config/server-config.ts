@@ -66,7 +66,10 @@ export type CompactionPolicy =
   | { readonly mode: 'periodic'; readonly periodMs: number }
   | { readonly mode: 'revision'; readonly revisions: number }
 
-/** Discovery of a new cluster's members. Without `srvDomain` and `endpoints`, the flags list them. */
+/**
+ * Settings for discovering the members of a new cluster. If both `srvDomain` and `endpoints` are empty, the members
+ * come from `--initial-cluster`.
+ */
 export interface DiscoveryConfig {
   /** Domain of the SRV records that describe the members. */
   readonly srvDomain: string

@@ -61,7 +61,10 @@ export class EtcdReadableLog implements LogStorage {
     this.#recorded = isCheckpoint || snapshot === undefined ? NO_INDEX : snapshot.index
   }
 
-  /** Index of the last snapshot record; a lower bound after a start from a checkpoint. */
+  /**
+   * Index of the log's last snapshot record. After a start from a checkpoint that index is unknown, so this is
+   * `NO_INDEX` until the next record is written.
+   */
   get recorded(): Index {
     return this.#recorded
   }

@@ -491,7 +491,8 @@ function chargeOf(meters: readonly Meter[]): number {
 
 function divide(limitBytes: number, runtime: number, { maxRequestBytes, audit }: BudgetConfig): MemoryShares {
   const auditBytes = audit?.bufferBytes ?? 0
-  // Buffer sizes that follow from flags are honoured, even if the shares then add up to more than a small limit.
+  // Flags set the size of the audit buffer and the minimum size of the request buffers. A small memory limit does not
+  // reduce these sizes, so the shares may add up to more than the limit.
   const usable = Math.max(limitBytes - runtime - auditBytes, (limitBytes - runtime) / 2)
   const buffers = Object.entries(BUFFERS).map(([holder, [percent, mibMax]]) => {
     const least = OF_REQUESTS.includes(holder as MemoryHolderName) ? 2 * maxRequestBytes : 0

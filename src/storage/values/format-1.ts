@@ -19,8 +19,8 @@ const oldRows = (catalogue: Backend, sliceBytes = SLICE_BYTES): AsyncIterable<Ba
   catalogue.scan('key', EMPTY_BYTES, FILE_ROW_PREFIX, sliceBytes)
 
 /**
- * Returns the format of a store, and whether LevelDB holds rows of format 1: the store's, or those that an interrupted
- * upgrade has left.
+ * Returns the store's format version, and whether LevelDB holds rows of format 1. A store of a newer format can still
+ * have such rows if its upgrade was interrupted.
  * @throws Error for the format of a later release
  */
 export async function detectStoreFormat(

@@ -9,7 +9,7 @@ import type { Chunk } from '../log/chunk-directory.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
-/** Memory of a census for each chunk. */
+/** Memory that `SurvivorCounts` needs per chunk: one element each of `#mains`, `#subs` and `#counts`. */
 export const SURVIVOR_COUNT_BYTES = 8 + 4 + 2
 const STEP_CHUNKS = 8192
 

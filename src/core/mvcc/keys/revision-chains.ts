@@ -192,7 +192,7 @@ export class RevisionChains {
     }
   }
 
-  /** Allocates an empty block that continues with `older`. */
+  /** Allocates an empty block and links it to `older`, the next older block of its chain. */
   #take(size: number, older: number): number {
     const supply = this.#supplies[size]!
     const slot = supply.take()

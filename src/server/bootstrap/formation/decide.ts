@@ -93,7 +93,10 @@ export type ProbeResult =
 
 export type FormationDecision =
   | { readonly kind: 'wait'; readonly why: string }
-  /** Record this cluster on disk, then decide again. `proven` is its token, if a member is sure of it (tokens.ts). */
+  /**
+   * Record this cluster on disk, then decide again. `proven` is the cluster's --initial-cluster-token, if one of its
+   * members has proof of that token (see tokens.ts).
+   */
   | { readonly kind: 'remember'; readonly clusterId: string; readonly proven: string | undefined }
   /** Read the archive that the cluster is restored from. */
   | { readonly kind: 'read' }
