@@ -16,7 +16,7 @@ const RUNNING_MAX = 16
 /** Scans start here to skip the empty key. No client can write that key, but a restore does, to raise the revision. */
 const FIRST_KEY = '\0' as Key
 
-export interface InspectionParts {
+export interface KeyInspectionParts {
   readonly store: Store
   readonly lessor: Pick<Lessor, 'leaseOf'>
   readonly permissions: Pick<Permissions, 'checkRead' | 'readableParts'>
@@ -35,10 +35,10 @@ export class Inspection implements InspectionApi {
     markExceptionsFatal(this)
   }
 
-  readonly #parts: InspectionParts
+  readonly #parts: KeyInspectionParts
   #running = 0
 
-  constructor(parts: InspectionParts) {
+  constructor(parts: KeyInspectionParts) {
     this.#parts = parts
   }
 

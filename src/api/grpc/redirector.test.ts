@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type MethodInfo, type Status, type StreamHandler } from '../../env/index.js'
 import { etcdserverpb, healthpb } from '../../proto/index.js'
-import type { InvokedStream, InvokedUnary } from '../invoker/index.js'
+import type { AdapterStreamCall, AdapterUnaryCall } from '../invoker/index.js'
 import { REDIRECT, Redirector } from './redirector.js'
 import { make } from '#support/api/grpc.js'
 import { HandClock } from '#support/env.js'
@@ -44,7 +44,7 @@ function setUp(redirectsGoClients = true) {
   })
   const unary = (method: string, request: object, call = new Call()): Call => {
     const path = method.includes('/') ? method : `etcdserverpb/${method}`
-    call.isExecuted = !redirector.refuses(info(path), request, call as unknown as InvokedUnary)
+    call.isExecuted = !redirector.refuses(info(path), request, call as unknown as AdapterUnaryCall)
     return call
   }
   const stream = (service: string, call = new Call()): Call => {
@@ -52,7 +52,7 @@ function setUp(redirectsGoClients = true) {
       call.fail(status)
       redirector.onClosed(invoked)
     }
-    const invoked = Object.assign(call, { abort }) as unknown as InvokedStream
+    const invoked = Object.assign(call, { abort }) as unknown as AdapterStreamCall
     const handler = { hasMoreToSend: () => call.hasMoreToSend } as StreamHandler<unknown>
     redirector.onOpened(info(`etcdserverpb.${service}/`), invoked, handler)
     return call

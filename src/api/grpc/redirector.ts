@@ -11,7 +11,7 @@
 // The client repeats a call 100 times at most, and reopens streams without a pause. Each refusal therefore waits first,
 // which keeps a client that finds no better member from spinning or giving up at once.
 
-import type { CallRedirector, InvokedStream, InvokedUnary } from '../invoker/index.js'
+import type { CallRedirector, AdapterStreamCall, AdapterUnaryCall } from '../invoker/index.js'
 import {
   type Clock,
   Code,
@@ -69,8 +69,8 @@ export class Redirector implements CallRedirector {
   readonly #options: RedirectorOptions
   readonly #tasks: TaskQueue
   /** Pending reads and logins. They are safe to repeat, so they are redirected if the member becomes isolated. */
-  readonly #reads = new Set<InvokedUnary>()
-  readonly #streams = new Map<InvokedStream, OpenStream>()
+  readonly #reads = new Set<AdapterUnaryCall>()
+  readonly #streams = new Map<AdapterStreamCall, OpenStream>()
   #timer: Timer | undefined
   #isolatedSinceMs: number | undefined
   #cause: MemberApi['isolation']
@@ -91,7 +91,7 @@ export class Redirector implements CallRedirector {
     this.#timer?.cancel()
   }
 
-  refuses({ service, method }: MethodInfo, request: unknown, call: InvokedUnary): boolean {
+  refuses({ service, method }: MethodInfo, request: unknown, call: AdapterUnaryCall): boolean {
     if (!this.#options.redirectsGoClients && this.#isolatedSinceMs === undefined) return false
     const { isLocal = false, isRead = false } = methodKindOf(service, method, request)
     if (isLocal) return false
@@ -103,17 +103,17 @@ export class Redirector implements CallRedirector {
     return false
   }
 
-  onEnded(call: InvokedUnary): void {
+  onEnded(call: AdapterUnaryCall): void {
     this.#reads.delete(call)
   }
 
-  onOpened({ service }: MethodInfo, call: InvokedStream, handler: StreamHandler<unknown>): void {
+  onOpened({ service }: MethodInfo, call: AdapterStreamCall, handler: StreamHandler<unknown>): void {
     const mayMove = service === WatchService.name || service === LeaseService.name || service === KVService.name
     if (mayMove && this.#follows(call, 'disk'))
       this.#streams.set(call, { handler, service, openedMs: this.#options.clock.monotonicMs() })
   }
 
-  onClosed(call: InvokedStream): void {
+  onClosed(call: AdapterStreamCall): void {
     this.#streams.delete(call)
   }
 
@@ -182,7 +182,7 @@ export class Redirector implements CallRedirector {
     }
   }
 
-  #refuse(call: InvokedUnary): void {
+  #refuse(call: AdapterUnaryCall): void {
     if (call.canceled) return
     this.#options.redirected.inc()
     call.fail(REDIRECT)

@@ -2,8 +2,8 @@ export { type Endpoint, type StreamEndpoint, type UnaryEndpoint, isUnary } from 
 export {
   Invoker,
   type CallRedirector,
-  type InvokedStream,
-  type InvokedUnary,
+  type AdapterStreamCall,
+  type AdapterUnaryCall,
   type InvokerOptions,
   NOT_STARTED,
 } from './invoker.js'

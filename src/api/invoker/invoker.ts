@@ -1,9 +1,9 @@
 // The single entry point to all services. The gRPC transport and every other source of calls is an adapter around an
 // `Invoker`, so that gate, caller, metrics and request log are the same for all of them.
 //
-// An adapter decodes a request, creates the object that the service answers (`InvokedUnary`, `InvokedStream`), and
-// calls `invoke` or `open`. It then reports the progress to the invoker: `received` and `sent` for messages, `answered`
-// when the service has answered a unary call, and `ended` or `closed` once for every call. It reports a call
+// An adapter decodes a request, creates the object that the service answers (`AdapterUnaryCall`, `AdapterStreamCall`),
+// and calls `invoke` or `open`. It then reports the progress to the invoker: `received` and `sent` for messages,
+// `answered` when the service has answered a unary call, and `ended` or `closed` once for every call. It reports a call
 // that it refuses before it has such an object with `refused`.
 
 import {
@@ -57,13 +57,13 @@ interface Invoked extends MeasuredCall {
   onDeadline(): void
 }
 
-export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
+export interface AdapterUnaryCall extends UnaryCall<unknown>, WatchedCall, Invoked {
   startedMs: number
   /** Observer that is told how the call was answered. Set and cleared by the invoker; undefined at first. */
   watcher: ResponseWatcher | undefined
 }
 
-export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {
+export interface AdapterStreamCall extends StreamCall<unknown>, GatedStream, Invoked {
   /** The request of a finite stream such as Snapshot, for `decodeRequest`. Set by the invoker; undefined at first. */
   onlyRequest: unknown
   /** Pauses or resumes requests while the caller is being identified. Independent of the service's `holdRequests`. */
@@ -73,11 +73,11 @@ export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked
 /** Redirects clients to other members. It sees each call after the gate's checks, before the caller is identified. */
 export interface CallRedirector {
   /** Returns true if the redirector will fail the call. The call must then not be passed to its service. */
-  refuses(method: MethodInfo, request: unknown, call: InvokedUnary): boolean
-  onEnded(call: InvokedUnary): void
+  refuses(method: MethodInfo, request: unknown, call: AdapterUnaryCall): boolean
+  onEnded(call: AdapterUnaryCall): void
   /** Registers an open stream, which the redirector may abort at any time until `onClosed`. */
-  onOpened(method: MethodInfo, call: InvokedStream, handler: StreamHandler<unknown>): void
-  onClosed(call: InvokedStream): void
+  onOpened(method: MethodInfo, call: AdapterStreamCall, handler: StreamHandler<unknown>): void
+  onClosed(call: AdapterStreamCall): void
 }
 
 export interface InvokerOptions {
@@ -147,7 +147,7 @@ export class Invoker {
    * Passes the request to the service, or fails the call with the reason for the refusal. `sizeBytes`: size of the
    * encoded request.
    */
-  invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
+  invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: AdapterUnaryCall): void {
     try {
       this.#admit(endpoint, request, sizeBytes, call)
     } catch (error) {
@@ -155,7 +155,7 @@ export class Invoker {
     }
   }
 
-  #admit(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
+  #admit(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: AdapterUnaryCall): void {
     const refusal = this.#gate?.unary(endpoint.info, request, call.metadata)
     if (refusal !== undefined) {
       call.fail(refusal)
@@ -175,7 +175,7 @@ export class Invoker {
       .catch((error: unknown) => call.fail(this.edge.contain(error, call.peer)))
   }
 
-  #handle(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary, caller: Caller): void {
+  #handle(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: AdapterUnaryCall, caller: Caller): void {
     if (!this.#start(endpoint, call, caller)) return
     this.#observer?.received(endpoint.info, sizeBytes)
     call.sizeBytes = sizeBytes
@@ -198,7 +198,7 @@ export class Invoker {
   }
 
   /** Opens the service's handler of a stream. Returns undefined if the call was refused and has ended. */
-  open(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
+  open(endpoint: StreamEndpoint, call: AdapterStreamCall): StreamHandler<unknown> | undefined {
     try {
       return this.#admitStream(endpoint, call)
     } catch (error) {
@@ -207,7 +207,7 @@ export class Invoker {
     }
   }
 
-  #admitStream(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
+  #admitStream(endpoint: StreamEndpoint, call: AdapterStreamCall): StreamHandler<unknown> | undefined {
     const refusal = this.#gate?.openStream(endpoint.info, call.metadata, call)
     if (refusal !== undefined) {
       call.fail(refusal)
@@ -218,7 +218,7 @@ export class Invoker {
     return handler
   }
 
-  #openAdmitted(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
+  #openAdmitted(endpoint: StreamEndpoint, call: AdapterStreamCall): StreamHandler<unknown> | undefined {
     const open = (caller: Caller): StreamHandler<unknown> | undefined => {
       if (!this.#start(endpoint, call, caller)) return undefined
       const limited = this.#limiter?.(endpoint.info, undefined, call, caller)
@@ -240,7 +240,7 @@ export class Invoker {
   }
 
   /** Reports a message received on an open stream. */
-  received({ info, method }: StreamEndpoint, call: InvokedStream, message: unknown, sizeBytes: number): void {
+  received({ info, method }: StreamEndpoint, call: AdapterStreamCall, message: unknown, sizeBytes: number): void {
     this.#observer?.received(info, sizeBytes)
     if (method.endless === true) return this.#load?.record(info, call, 1, sizeBytes, 0, false)
     call.onlyRequest = message
@@ -257,7 +257,7 @@ export class Invoker {
    * Reports the answer of the service, whether or not the client is still connected. `response` is undefined if the
    * call failed with `status`.
    */
-  answered(endpoint: UnaryEndpoint, call: InvokedUnary, response: unknown, status: Status | undefined): void {
+  answered(endpoint: UnaryEndpoint, call: AdapterUnaryCall, response: unknown, status: Status | undefined): void {
     const { watcher } = call
     if (watcher === undefined) return
     call.watcher = undefined
@@ -267,13 +267,13 @@ export class Invoker {
   }
 
   /** Reports the end of a unary call, whatever the reason; refused calls too. */
-  ended({ info }: UnaryEndpoint, call: InvokedUnary, { code }: Status): void {
+  ended({ info }: UnaryEndpoint, call: AdapterUnaryCall, { code }: Status): void {
     this.#redirector?.onEnded(call)
     this.#handled(info, call.startedMs, code)
   }
 
   /** Like `ended`, for a stream. */
-  closed(endpoint: StreamEndpoint, call: InvokedStream, { code }: Status): void {
+  closed(endpoint: StreamEndpoint, call: AdapterStreamCall, { code }: Status): void {
     this.#gate?.closeStream(call)
     this.#redirector?.onClosed(call)
     this.#handled(endpoint.info, call.startedMs, code)

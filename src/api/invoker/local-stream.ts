@@ -16,7 +16,7 @@ import {
   sizeOfPart,
 } from '../../env/index.js'
 import type { StreamEndpoint } from './endpoint.js'
-import type { InvokedStream, Invoker } from './invoker.js'
+import type { AdapterStreamCall, Invoker } from './invoker.js'
 import {
   type LargeResponseOwner,
   type LargeResponseReceiver,
@@ -54,7 +54,10 @@ export interface LocalClientStream<Req> {
   cancel(): void
 }
 
-export class LocalStream extends LocalCall implements InvokedStream, LocalClientStream<unknown>, LargeResponseOwner {
+export class LocalStream
+  extends LocalCall
+  implements AdapterStreamCall, LocalClientStream<unknown>, LargeResponseOwner
+{
   onlyRequest: unknown = undefined
   readonly #invoker: Invoker
   readonly #endpoint: StreamEndpoint

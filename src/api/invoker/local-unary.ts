@@ -10,7 +10,7 @@ import {
   sizeOfPart,
 } from '../../env/index.js'
 import type { UnaryEndpoint } from './endpoint.js'
-import type { InvokedUnary, Invoker } from './invoker.js'
+import type { AdapterUnaryCall, Invoker } from './invoker.js'
 import {
   type LargeResponseOwner,
   type LargeResponseReceiver,
@@ -29,7 +29,7 @@ export interface UnaryReceiver {
   reject(failure: CallFailed): void
 }
 
-export class LocalUnary extends LocalCall implements InvokedUnary, LargeResponseOwner {
+export class LocalUnary extends LocalCall implements AdapterUnaryCall, LargeResponseOwner {
   /** Watcher of the response; set by the invoker. */
   watcher: ResponseWatcher | undefined = undefined
   isPaused = false

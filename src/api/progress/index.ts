@@ -2,11 +2,12 @@
 // too.
 //
 // A member has caught up when it has stored what the cluster had a moment ago. So the test takes two readings: the
-// cluster's newest index (the "mark"), and the member's index `CATCH_UP_MS` later. A lag in entries cannot decide it:
-// under load a healthy member trails by thousands, and in a quiet cluster a stuck one by a single entry.
+// cluster's newest index (the "mark"), and the member's index `MEMBER_CATCH_UP_TIMEOUT_MS` later. A lag in entries
+// cannot decide it: under load a healthy member trails by thousands, and in a quiet cluster a stuck one by a
+// single entry.
 
 /** Time within which a member must store the cluster's newest entry to count as caught up. */
-export const CATCH_UP_MS = 5000
+export const MEMBER_CATCH_UP_TIMEOUT_MS = 5000
 
 /** The indexes of one member at one time. */
 export interface Progress {
@@ -38,9 +39,9 @@ export function missingEntryCount(
   return Math.max(0, goal - Math.max(status?.applied ?? 0, matched ?? 0))
 }
 
-/** Describes a member that still lacks `entries` after `CATCH_UP_MS`. */
+/** Describes a member that still lacks `entries` after `MEMBER_CATCH_UP_TIMEOUT_MS`. */
 export const missingEntriesText = (entries: number): string =>
-  `it lacks ${entries.toLocaleString('en')} ${entries === 1 ? 'entry' : 'entries'} that the cluster had ${CATCH_UP_MS / 1000} s ago. ` +
+  `it lacks ${entries.toLocaleString('en')} ${entries === 1 ? 'entry' : 'entries'} that the cluster had ${MEMBER_CATCH_UP_TIMEOUT_MS / 1000} s ago. ` +
   'If that lasts, check its disk, and whether large packets reach it (MTU)'
 
 /**

@@ -1,6 +1,6 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
-import { CATCH_UP_MS, newestClusterIndex, findDiskStall } from '../progress/index.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS, newestClusterIndex, findDiskStall } from '../progress/index.js'
 import { type ClientLoads, ClientsReader } from './clients.js'
 import { type RatesAndLatencies, MetricsWindow } from './rates-and-latencies.js'
 import {
@@ -114,7 +114,7 @@ export class PageModelLoader {
       const own = isSelf ? { ...statusOfMetrics(metrics, self), stall } : undefined
       return { ...known, status: statuses.get(id) ?? own, ...peerStateFromMetrics(metrics, id) }
     })
-    this.#marks.push({ dueMs: performance.now() + CATCH_UP_MS, index: newestClusterIndex(members) })
+    this.#marks.push({ dueMs: performance.now() + MEMBER_CATCH_UP_TIMEOUT_MS, index: newestClusterIndex(members) })
     return {
       atMs: Date.now(),
       heardMs: newest?.atMs ?? 0,

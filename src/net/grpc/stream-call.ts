@@ -1,6 +1,6 @@
 // A call with a stream of responses, and often of requests.
 
-import type { InvokedStream, StreamEndpoint } from '../../api/invoker/index.js'
+import type { AdapterStreamCall, StreamEndpoint } from '../../api/invoker/index.js'
 import type { CancelCause, Status, StreamHandler, StreamMethod, Steps } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
 import type { Http2Stream, Http2Request } from '../http2/index.js'
@@ -10,7 +10,7 @@ import { GRPC_LIMITS } from './limits.js'
 
 const UNREAD_PIECES_MAX = 1024
 
-export class StreamRpc extends BaseCall implements InvokedStream {
+export class StreamRpc extends BaseCall implements AdapterStreamCall {
   onlyRequest: unknown = undefined
   readonly #endpoint: StreamEndpoint
   readonly #method: StreamMethod<unknown, unknown>

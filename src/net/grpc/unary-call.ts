@@ -1,6 +1,6 @@
 // A call with one request and one response.
 
-import type { InvokedUnary, UnaryEndpoint } from '../../api/invoker/index.js'
+import type { AdapterUnaryCall, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { ResponseWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcStatuses } from './grpc-text.js'
 import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.js'
@@ -12,7 +12,7 @@ import { GRPC_LIMITS } from './limits.js'
 
 const NO_BYTES = new Uint8Array(0)
 
-export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
+export class UnaryRpc extends BaseCall implements AdapterUnaryCall, LargeRequest {
   /** Observer of the call's result, set by the invoker. It may decode the request until it has been told the result. */
   watcher: ResponseWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint

@@ -7,7 +7,7 @@ import { messageOf, quoratepeer } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
 import { ReceivedBatch, type ReceivedFrame, frameCreditCost } from './frames.js'
-import { PeerCode, buildHelloAck, codeText, buildHandshakeHistory } from './handshake.js'
+import { PeerCode, buildHelloAck, codeText, buildOriginAndServedFields } from './handshake.js'
 import type { BatchSource, Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerInstruments } from './peer-metrics.js'
@@ -147,7 +147,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     }
     const ack = buildHelloAck(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
     ack.incarnationId = this.#context.incarnationId
-    this.#reply({ ack: Object.assign(ack, buildHandshakeHistory(this.#context.options, hello.fromId)) })
+    this.#reply({ ack: Object.assign(ack, buildOriginAndServedFields(this.#context.options, hello.fromId)) })
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())
   }
 

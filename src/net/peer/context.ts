@@ -8,7 +8,7 @@ import type { PreparedField } from '../hpack/index.js'
 import { IoBatcher } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
-import { type HandshakeHistory, buildHello } from './handshake.js'
+import { type OriginAndServedFields, buildHello } from './handshake.js'
 import { dialTunnel } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { messageName } from './messages.js'
@@ -141,7 +141,7 @@ export interface NetworkHooks {
    * A handshake with the member, in either direction, was refused because its data has a different origin, as after a
    * restore of only one of the two.
    */
-  onOtherOrigin(id: MemberId, history: HandshakeHistory): void
+  onOtherOrigin(id: MemberId, history: OriginAndServedFields): void
   /** Returns the control lane that the member has opened to us. */
   controlOf(id: MemberId): AcceptedControlLane | undefined
   /** The process `incarnationId` responds at a listed URL of the member. */

@@ -44,16 +44,16 @@ export function buildHello(
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
   hello.maxFrameBytes = PEER_LIMITS.frameBytes
-  return Object.assign(hello, failoverOf(options), buildHandshakeHistory(options, to))
+  return Object.assign(hello, failoverOf(options), buildOriginAndServedFields(options, to))
 }
 
 /** Handshake fields: the origin of the sender's data, and whether it knows that the receiver has served before. */
-export type HandshakeHistory = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
+export type OriginAndServedFields = Pick<quoratepeer.Hello, 'origin' | 'toPast'>
 
-export const buildHandshakeHistory = (
+export const buildOriginAndServedFields = (
   { origin, hasServed }: PeerNetworkOptions,
   to: quoratepeer.Hello['toId'],
-): HandshakeHistory => ({
+): OriginAndServedFields => ({
   origin: origin ?? '',
   toPast: hasServed === undefined ? Past.PAST_UNTOLD : hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE,
 })

@@ -23,7 +23,7 @@ import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admi
 import { AcceptedCallback } from './callback.js'
 import { type NetworkHooks, PeerContext } from './context.js'
 import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
-import { type HandshakeHistory, Past, PeerCode } from './handshake.js'
+import { type OriginAndServedFields, Past, PeerCode } from './handshake.js'
 import { identify } from './identify.js'
 import { Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
@@ -327,7 +327,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkInspector, NetworkHooks
     this.#admitted.goAway(id, PeerCode.INCOMPATIBLE_VERSION)
   }
 
-  onOtherOrigin(id: MemberId, history: HandshakeHistory): void {
+  onOtherOrigin(id: MemberId, history: OriginAndServedFields): void {
     const { options } = this.#context
     const origin = parseOrigin(history.origin)
     const peer = this.#peers.get(id)

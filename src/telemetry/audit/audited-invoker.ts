@@ -7,8 +7,8 @@
 import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
 import {
   type Endpoint,
-  type InvokedStream,
-  type InvokedUnary,
+  type AdapterStreamCall,
+  type AdapterUnaryCall,
   Invoker,
   type InvokerOptions,
   type StreamEndpoint,
@@ -57,7 +57,7 @@ export class AuditedInvoker extends Invoker {
     this.#identify = options.identify
   }
 
-  override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
+  override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: AdapterUnaryCall): void {
     const { info, watch } = endpoint
     if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
       // The request of a plain put is not retained, since pending requests lengthen garbage collections. If the call
@@ -69,12 +69,17 @@ export class AuditedInvoker extends Invoker {
     super.invoke(endpoint, request, sizeBytes, call)
   }
 
-  override answered(endpoint: UnaryEndpoint, call: InvokedUnary, response: unknown, status: Status | undefined): void {
+  override answered(
+    endpoint: UnaryEndpoint,
+    call: AdapterUnaryCall,
+    response: unknown,
+    status: Status | undefined,
+  ): void {
     super.answered(endpoint, call, response, status)
     this.#finish(call, response, status)
   }
 
-  override ended(endpoint: UnaryEndpoint, call: InvokedUnary, status: Status): void {
+  override ended(endpoint: UnaryEndpoint, call: AdapterUnaryCall, status: Status): void {
     super.ended(endpoint, call, status)
     if (status.code === Code.ok) return
     const trail = trailOf(call)
@@ -84,7 +89,7 @@ export class AuditedInvoker extends Invoker {
     } else if (trail.kind === 'read' || trail.kind === 'status') this.#finish(call, undefined, status)
   }
 
-  override closed(endpoint: StreamEndpoint, call: InvokedStream, status: Status): void {
+  override closed(endpoint: StreamEndpoint, call: AdapterStreamCall, status: Status): void {
     super.closed(endpoint, call, status)
     if (call.trail instanceof AuditedStream) call.trail.onClosed(status)
     else this.refused(endpoint, call, status)
@@ -96,7 +101,7 @@ export class AuditedInvoker extends Invoker {
     this.#lines.record(this.#lines.ask(info, request, call, caller), auditOutcomeOf(status), undefined)
   }
 
-  #finish(call: InvokedUnary, response: unknown, status: Status | undefined): void {
+  #finish(call: AdapterUnaryCall, response: unknown, status: Status | undefined): void {
     const trail = trailOf(call)
     if (trail === undefined) return
     call.trail = undefined
@@ -116,7 +121,7 @@ const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Pendi
   changes: undefined,
 })
 
-const trailOf = (call: InvokedUnary): PendingAuditCall | undefined => call.trail as PendingAuditCall | undefined
+const trailOf = (call: AdapterUnaryCall): PendingAuditCall | undefined => call.trail as PendingAuditCall | undefined
 
 /** Wraps the services to capture each call's caller, and passes finished calls to the recorder. */
 class CallLines {
@@ -163,13 +168,13 @@ class CallLines {
     this.#recorder.record(asked, outcome, response, responseRevision(response) || this.#effects.revision, changes)
   }
 
-  // The casts are safe because the invoker passes only `InvokedUnary` and `InvokedStream` calls to the services.
+  // The casts are safe because the invoker passes only `AdapterUnaryCall` and `AdapterStreamCall` to the services.
   #wrap(service: string, method: Method): Method {
     if (method.kind === 'unary') {
       return {
         ...method,
         handle: (request, call, caller) => {
-          const trail = trailOf(call as InvokedUnary)!
+          const trail = trailOf(call as AdapterUnaryCall)!
           trail.head = this.#heads.of(method.name, trail.kind, call, caller)
           trail.isUnauthenticated = this.#effects.isUnauthenticated(caller)
           trail.caller = caller
@@ -186,7 +191,7 @@ class CallLines {
       open: (call, opener) => {
         const ask = (request: unknown, caller: Caller): AuditedRequest => this.ask(info, request, call, caller)
         const stream = new AuditedStream(call, opener, { ask, record: this.record })
-        const invoked = call as InvokedStream
+        const invoked = call as AdapterStreamCall
         invoked.trail = stream
         return stream.open(method)
       },

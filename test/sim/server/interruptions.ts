@@ -4,7 +4,7 @@
 //   forgotten change   a member that has acknowledged a change of members knows it after a kill, without the others
 //   early promotion    a member that joins by itself has every write that is more than 5 s old when it becomes a voter
 
-import { CATCH_UP_MS } from '#src/api/progress/index.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS } from '#src/api/progress/index.js'
 import type { MemberId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { CLUSTER, MAINTENANCE } from './client.js'
@@ -158,7 +158,7 @@ async function delayLearner(op: Operator): Promise<void> {
   // Without this pause it would ask for its vote while the burst is still young.
   const { clock } = learner.process!
   clock.hang()
-  timeline.after(CATCH_UP_MS + 2 * PROMOTION_MS, () => clock.resume())
+  timeline.after(MEMBER_CATCH_UP_TIMEOUT_MS + 2 * PROMOTION_MS, () => clock.resume())
   const isVoter = (): boolean => voter.member!.state.membership.get(learner.member!.id)?.isLearner === false
   const revisionOf = ({ member }: Machine): number => member!.header().revision
   const first = revisionOf(voter)
@@ -167,7 +167,7 @@ async function delayLearner(op: Operator): Promise<void> {
     for (let i = 0; !isVoter(); i++) {
       await write(world, voter, Math.min(i, VALUES), i < VALUES ? VALUE_BYTES : 0)
       const revision = revisionOf(voter)
-      timeline.after(CATCH_UP_MS + PROMOTION_MS, () => (due = revision))
+      timeline.after(MEMBER_CATCH_UP_TIMEOUT_MS + PROMOTION_MS, () => (due = revision))
       if (i >= VALUES) await timeline.sleep(500)
     }
   })()

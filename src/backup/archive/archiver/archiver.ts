@@ -25,7 +25,7 @@ import { LogWriter, type StoredLog } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type ArchiveResumePoint, findResumePoint } from './resume.js'
-import { type ArchivePosition, ArchiverSession, type AuthState, Gap } from './session.js'
+import { type ArchivePosition, ArchiverSession, type AuthState, ArchiveGapError } from './session.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore
@@ -209,7 +209,7 @@ export class Archiver {
     if (gap !== undefined) this.#reportGap(gap)
     const runSession = async (member: Endpoint): Promise<void> => {
       this.#session = new AbortController()
-      if (isLocked()) throw new Gap(this.#locked!.reason)
+      if (isLocked()) throw new ArchiveGapError(this.#locked!.reason)
       await new ArchiverSession({
         member,
         clock,
@@ -238,7 +238,7 @@ export class Archiver {
         onMembers: (urls) => this.#learn(urls),
         onAuth: (auth) => (this.#auth = auth),
       }).run()
-      if (isLocked()) throw new Gap(this.#locked!.reason)
+      if (isLocked()) throw new ArchiveGapError(this.#locked!.reason)
     }
     /** Follows the cluster through one member. A gap is not that member's fault, so it also serves the new timeline. */
     const followAt = async (endpoint: Endpoint): Promise<void> => {
@@ -247,8 +247,8 @@ export class Archiver {
         try {
           await runSession(member)
         } catch (error) {
-          if (signal.aborted || !(error instanceof Gap || isLocked())) throw error
-          this.#reportGap(error instanceof Gap ? error.message : this.#locked!.reason)
+          if (signal.aborted || !(error instanceof ArchiveGapError || isLocked())) throw error
+          this.#reportGap(error instanceof ArchiveGapError ? error.message : this.#locked!.reason)
           position = this.#position = undefined
           if (member.isGiven) this.#proof.restart()
           await pause(clock, GAP_PAUSE_MS, signal)

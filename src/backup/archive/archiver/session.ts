@@ -41,8 +41,8 @@ export interface AuthState {
 }
 
 /** The archive cannot be continued from its position; the message says why. */
-export class Gap extends Error {
-  override readonly name = 'Gap'
+export class ArchiveGapError extends Error {
+  override readonly name = 'ArchiveGapError'
 }
 
 export interface SessionOptions {
@@ -119,7 +119,7 @@ export class ArchiverSession {
 
   /**
    * Resolves when `signal` aborts.
-   * @throws Gap, or the error that ended the connection
+   * @throws ArchiveGapError, or the error that ended the connection
    */
   async run(): Promise<void> {
     const { signal } = this.#options
@@ -145,7 +145,10 @@ export class ArchiverSession {
     this.#onBegun()
   }
 
-  /** Returns the position to watch from. Throws Gap if the cluster has another ID, or is behind the archive. */
+  /**
+   * Returns the position to watch from.
+   * @throws ArchiveGapError if the cluster has another ID, or is behind the archive
+   */
   async #enter(): Promise<ArchivePosition> {
     const { position, newTimeline, lag, leases } = this.#options
     const { cluster, revision } = await this.#readHead()
@@ -157,10 +160,14 @@ export class ArchiverSession {
     }
     const { complete } = position.revisions
     if (position.cluster !== cluster) {
-      throw new Gap(`the endpoints belong to cluster ${cluster}, the archive to cluster ${position.cluster}`)
+      throw new ArchiveGapError(
+        `the endpoints belong to cluster ${cluster}, the archive to cluster ${position.cluster}`,
+      )
     }
     if (revision < complete) {
-      throw new Gap(`the cluster is at revision ${revision}, behind the archive's ${complete}: it was restored`)
+      throw new ArchiveGapError(
+        `the cluster is at revision ${revision}, behind the archive's ${complete}: it was restored`,
+      )
     }
     position.revisions.restart()
     return position
@@ -208,8 +215,9 @@ export class ArchiverSession {
     const { log, metrics, clock } = this.#options
     const before = this.#revisions.complete
     const joined = this.#revisions.take(events, fragment, (changes) => this.#look(changes))
-    if (joined === 'gap') throw new Gap(`events after revision ${this.#revisions.complete} are missing`)
-    if (joined === 'other-history') throw new Gap(`revision ${before} of the cluster is not that of the archive`)
+    if (joined === 'gap') throw new ArchiveGapError(`events after revision ${this.#revisions.complete} are missing`)
+    if (joined === 'other-history')
+      throw new ArchiveGapError(`revision ${before} of the cluster is not that of the archive`)
     const { complete } = this.#revisions
     // A response that only repeats archived events is left out, unless the log has its earlier fragments.
     if (complete === before && !fragment && !this.#isInResponse) return
@@ -340,5 +348,5 @@ export async function readClusterRevision(
 
 const refusal = ({ compactRevision, cancelReason }: etcdserverpb.WatchResponse): Error =>
   compactRevision > 0
-    ? new Gap(`the cluster has compacted its history up to revision ${compactRevision}`)
+    ? new ArchiveGapError(`the cluster has compacted its history up to revision ${compactRevision}`)
     : new Error(`the server refused the watch: ${cancelReason}`)

@@ -2,7 +2,7 @@
 // (docs/internals/membership.md). ../replacement-record.ts describes the stages, and ../plan.ts chooses among the steps
 // of a start.
 
-import { CATCH_UP_MS } from '../../../api/progress/index.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.js'
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { pause } from '../../../env/index.js'
 import type { ServerConfig } from '../../config/index.js'
@@ -172,7 +172,7 @@ export class SelfReplacement {
         return
       }
       // Check the lag here. The leader would promote at 90 % of its index, which in an old cluster can be weeks behind.
-      if (known !== undefined && !(await member.hasCaughtUp(CATCH_UP_MS))) {
+      if (known !== undefined && !(await member.hasCaughtUp(MEMBER_CATCH_UP_TIMEOUT_MS))) {
         eventHistory.waits(
           VOTE,
           member.leader === NO_MEMBER ? errors.noLeader.message : 'this member must catch up first',

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { CATCH_UP_MS } from '../../../api/progress/index.js'
+import { MEMBER_CATCH_UP_TIMEOUT_MS } from '../../../api/progress/index.js'
 import { type CatchUpStatus, pollCatchUpStatus } from './caught-up.js'
 
 /** An index as a function of the time. */
@@ -65,12 +65,17 @@ t.test('judges by time, whether or not the leader reports match indexes', async 
   const cases: [string, Scene, string, number][] = [
     ['an idle cluster', { committed: idle }, 'ok ok ok', 0],
     ['full load at a distance', { committed: busy(0), stored: busy(400) }, 'ok ok ok', 1000],
-    ['just in time', { committed: busy(0), stored: busy(CATCH_UP_MS) }, 'ok ok ok', CATCH_UP_MS],
+    [
+      'just in time',
+      { committed: busy(0), stored: busy(MEMBER_CATCH_UP_TIMEOUT_MS) },
+      'ok ok ok',
+      MEMBER_CATCH_UP_TIMEOUT_MS,
+    ],
     ['slow responses', { committed: busy(0), stored: busy(4900), responseMs: 3000 }, 'ok ok ok', 16_000],
-    ['stuck by one entry', stuck, 'ok ok behind', CATCH_UP_MS],
-    ['moving, but late', { committed: busy(0), stored: busy(6000) }, 'ok ok behind', CATCH_UP_MS],
+    ['stuck by one entry', stuck, 'ok ok behind', MEMBER_CATCH_UP_TIMEOUT_MS],
+    ['moving, but late', { committed: busy(0), stored: busy(6000) }, 'ok ok behind', MEMBER_CATCH_UP_TIMEOUT_MS],
     ['the others suffice', { ...stuck, isEnough: () => true }, 'ok ok behind', 0],
-    ['stuck, and then silent', { ...stuck, third: 'falls silent' }, 'ok ok behind', CATCH_UP_MS],
+    ['stuck, and then silent', { ...stuck, third: 'falls silent' }, 'ok ok behind', MEMBER_CATCH_UP_TIMEOUT_MS],
     ['down', { ...stuck, third: 'down' }, 'ok ok ?', 0],
     ['a stalled leader', { committed: idle, leaderErrors: ['other', STALL] }, 'behind ok ok', 0],
   ]

@@ -1,8 +1,9 @@
-// Polls the members of a cluster until each has caught up with the Raft log, or `CATCH_UP_MS` has passed.
+// Polls the members of a cluster until each has caught up with the Raft log, or `MEMBER_CATCH_UP_TIMEOUT_MS`
+// has passed.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import {
-  CATCH_UP_MS,
+  MEMBER_CATCH_UP_TIMEOUT_MS,
   type Progress,
   missingEntryCount,
   missingEntriesText,
@@ -52,7 +53,7 @@ export async function pollCatchUpStatus(
   const statuses = members.map(({ status }) => status)
   let readings = await readingsOf(members, statuses)
   const mark = newestClusterIndex(readings)
-  const endMs = nowMs() + CATCH_UP_MS
+  const endMs = nowMs() + MEMBER_CATCH_UP_TIMEOUT_MS
   let standings: CatchUpStatus[] = []
   for (let pauseMs = FIRST_PAUSE_MS, isLast = false; ; pauseMs *= 2) {
     const stalls = statuses.map((status) => findDiskStall(status?.errors ?? []))
