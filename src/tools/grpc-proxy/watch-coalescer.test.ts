@@ -443,3 +443,19 @@ t.test('streams end when their watchers would resume in another cluster', async 
   t.same([live.failures, paused.failures], [ended, ended])
   t.same([members.feeds.watcherCount, members.watchCount], [0, 0])
 })
+
+t.test('a paused watcher survives a compaction before its first missed event', async (t) => {
+  const members = new Members()
+  const client = new Client(members, 'ann')
+  client.watch('a')
+  await members.move(5)
+  members.keys.push('b', 'b', 'b')
+  await members.move(5)
+  members.compacted = members.revision
+  client.bufferedBytes = Infinity
+  members.keys.push('a')
+  await members.move(5)
+  client.drain()
+  await members.move(15)
+  t.same(client.watchers.get(0n)?.got, [5, 5])
+})

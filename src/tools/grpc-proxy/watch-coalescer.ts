@@ -189,7 +189,9 @@ export class WatchCoalescer implements WatchLaneOwner {
     const cost = 1 + ((isSplit ? 1 : pieces.length) * sizeBytes) / 1024
     for (const watcher of feed.watchers) {
       if (watcher.next <= last) {
-        const own = watcher.next <= first ? pieces : responsesFromRevision(pieces, watcher.next)
+        // A watcher that is paused now resumes at these events. The quiet revisions before them may be compacted.
+        watcher.next = Math.max(watcher.next, first)
+        const own = watcher.next === first ? pieces : responsesFromRevision(pieces, watcher.next)
         if (watcher.stream.onEvents(watcher, own, last)) watcher.next = last + 1
       }
       yield cost
