@@ -90,3 +90,7 @@ t.test('a learned URL loses TLS if a given endpoint has it, unless it is given t
   ] as const)
     t.equal(isTlsDowngrade(url, given.split(','), prefersTls), loses, `${url} from ${given}, TLS flags: ${prefersTls}`)
 })
+
+t.test('a member is dialed without the blanks around its URL', async (t) => {
+  for (const url of ['https://a:1', 'unix://name:1']) t.same(memberAddress(` ${url} `), memberAddress(url))
+})

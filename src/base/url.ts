@@ -67,7 +67,8 @@ export interface MemberAddress {
 
 /** @throws Error when `url` is not a valid URL of a member. */
 export function memberAddress(url: string): MemberAddress {
-  const address = parseSocketUrl(url)
+  // `member update --peer-urls 'A, B'` stores the blank before B, as in etcd, which trims it when it dials.
+  const address = parseSocketUrl(url.trim())
   if (!address.ok) throw new Error(`not a member's URL: ${url}`)
   const { secure, socket } = address.value
   // Strips an IPv6 zone (`%eth0`), since addresses in certificates have none.
