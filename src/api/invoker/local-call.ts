@@ -99,7 +99,7 @@ export abstract class LocalCall implements ServerCall {
       return false
     }
     this.#signal?.addEventListener('abort', this.#onAbort)
-    if (this.deadlineMs !== undefined) this.#await(this.deadlineMs)
+    if (this.deadlineMs !== undefined) this.#await(this.deadlineMs, this.#clock.monotonicMs())
     return true
   }
 
@@ -112,13 +112,15 @@ export abstract class LocalCall implements ServerCall {
     return true
   }
 
-  #await(deadlineMs: number): void {
-    const leftMs = deadlineMs - this.#clock.monotonicMs()
+  #await(deadlineMs: number, nowMs: number): void {
+    const leftMs = deadlineMs - nowMs
     // The invoker handles deadlines that have already passed.
     if (leftMs <= 0) return
     this.#timer = this.#clock.after(Math.min(leftMs, TIMER_MS_MAX), () => {
-      if (this.#clock.monotonicMs() >= deadlineMs) this.onDeadline()
-      else this.#await(deadlineMs)
+      // Read the clock once: a deadline that passed between two readings would neither end the call nor get a timer.
+      const firedMs = this.#clock.monotonicMs()
+      if (firedMs >= deadlineMs) this.onDeadline()
+      else this.#await(deadlineMs, firedMs)
     })
   }
 

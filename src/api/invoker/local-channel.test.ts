@@ -263,3 +263,14 @@ t.test('a bug in a codec ends the call, and a stream delivers nothing after the 
     t.same(seen, ['contained', 'before', 'contained'], request)
   }
 })
+
+t.test('a call ends at its deadline although its timer fires just before it', async (t) => {
+  const { channel, asked, clock } = setUp()
+  // Timers of Node.js may fire up to a millisecond early.
+  const after = clock.after.bind(clock)
+  clock.after = (delayMs, callback) => after(Math.floor(delayMs), callback)
+  void failureOf(channel.unary(SERVICE, ASK, '', { origin: ORIGIN, deadlineMs: 10.75 }))
+  clock.lookMs = 0.5
+  clock.tick(20)
+  t.same(asked[0]!.canceled, ['deadline'])
+})
