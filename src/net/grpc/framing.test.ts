@@ -81,3 +81,10 @@ t.test('percent-encodes status texts like grpc-go', async (t) => {
   t.equal(percentEncodeStatus('50% ä\n'), '50%25 %C3%A4%0A')
   t.ok(percentEncodeStatus('ä'.repeat(100_000)).length < GRPC_LIMITS.statusTextBytes + 10)
 })
+
+t.test('a status text has no blank at either end, also when it is cut', async (t) => {
+  t.equal(percentEncodeStatus('  unknown service '), '%20 unknown service%20')
+  t.equal(percentEncodeStatus(' '), '%20')
+  const kept = 'x'.repeat(GRPC_LIMITS.statusTextBytes - 1)
+  t.equal(percentEncodeStatus(`${kept} cut`), `${kept}%20`)
+})

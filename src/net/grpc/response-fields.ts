@@ -41,14 +41,17 @@ const PERCENT = 0x25
 export function percentEncodeStatus(text: string): string {
   let plain = text.length <= GRPC_LIMITS.statusTextBytes
   for (let i = 0; i < text.length && plain; i++) plain = isPlain(text.charCodeAt(i))
-  if (plain) return text
+  if (plain) return encodeOuterBlanks(text)
   const bytes = Buffer.from(text, 'utf8')
   let encoded = ''
   for (let i = 0; i < bytes.length && encoded.length < GRPC_LIMITS.statusTextBytes; i++) {
     const byte = bytes[i]!
     encoded += isPlain(byte) ? String.fromCharCode(byte) : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
   }
-  return encoded
+  return encodeOuterBlanks(encoded)
 }
+
+/** A field value must not begin or end with a blank (RFC 9113, section 8.2.1). Node.js drops such a field. */
+const encodeOuterBlanks = (text: string): string => text.replace(/^ | $/g, '%20')
 
 const isPlain = (unit: number): boolean => unit >= 0x20 && unit <= 0x7e && unit !== PERCENT
