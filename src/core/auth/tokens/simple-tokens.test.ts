@@ -40,6 +40,13 @@ t.test("a token has etcd's format, and is the same on every member", async (t) =
   t.equal(await tokens.issue(grant), `${grant.prefix}.12`)
 })
 
+t.test('a login that was made for a JWT gives no simple token', async (t) => {
+  const { tokens } = setUp()
+  tokens.assign({ user: 'root', authRevision: 5, prefix: '', index: 12 })
+  tokens.applied(13)
+  for (const token of ['.12', '.11']) t.equal(tokens.check(token), undefined, token)
+})
+
 t.test('a token survives changes of users and roles, with the current auth revision', async (t) => {
   const { authStore, tokens, authenticate } = setUp()
   const token = await authenticate('u')

@@ -80,6 +80,9 @@ export class SimpleTokens implements AuthTokenProvider {
   }
 
   assign(grant: TokenGrant): void {
+    // A login has no prefix if it was made with another `--auth-token`, on another member or before a restart.
+    // Differs: etcd then accepts a dot and the index as the user's token, which anybody can guess.
+    if (grant.prefix === '') return
     const nowMs = this.#options.clock.monotonicMs()
     this.#makeRoom(nowMs)
     const token = tokenText(grant)
