@@ -40,6 +40,13 @@ t.test('matches hashes created by etcd 3.5', async (t) => {
   }
 })
 
+t.test('ignores bytes after a hash, as Go does', async (t) => {
+  const hasher = new BcryptHasher(4)
+  const [password, hash] = GO_HASHES[2]
+  t.equal(await hasher.matches(password, bytes(`${hash}\n`)), true)
+  t.equal(await hasher.matches('other', bytes(`${hash}\n`)), false)
+})
+
 t.test('a password beyond 72 bytes gets no hash, but matches by its first 72 bytes', async (t) => {
   const hasher = new BcryptHasher(4)
   t.equal(await refusalOf(hasher.hash('x'.repeat(73))), errors.passwordTooLong)

@@ -8,6 +8,9 @@ import { type PasswordHasher, PasswordRefused } from './tokens/api.js'
 /** bcrypt ignores further bytes. As in etcd, a longer password cannot be set, and a login compares only 72 bytes. */
 export const PASSWORD_BYTES_MAX = 72
 
+/** Length of a bcrypt hash. Go ignores further bytes, such as the line break after a hash that a tool has printed. */
+const HASH_BYTES = 60
+
 /** Salt and digest of a dummy hash. Logins of unknown users are checked against it, to take as long as others. */
 const NOBODY = '.'.repeat(53)
 
@@ -50,7 +53,8 @@ export class BcryptHasher implements PasswordHasher {
     return toEtcdBcryptHash((await this.#queued(password, undefined, (bcrypt) => bcrypt.hash(password, this.#cost)))!)
   }
 
-  async matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean> {
+  async matches(password: string, stored: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean> {
+    const hash = stored?.subarray(0, HASH_BYTES)
     const isMatch = await this.#queued(password, gaveUp, async (bcrypt) => {
       const cost = hash === undefined ? undefined : costOf(hash)
       if (hash === undefined || cost === undefined) {
