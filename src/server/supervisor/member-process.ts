@@ -7,6 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { errorText } from '../../base/index.js'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
 import { type Log, WAITING, summarizeLogLine, parseServerLogLine } from './log.js'
@@ -91,7 +92,7 @@ export class MemberProcess {
   async #supervise(): Promise<void> {
     const { signal } = this
     for (let failures = 0; !signal.aborted; failures++) {
-      const { code, reason, servedMs = 0 } = await this.#run()
+      const { code, reason, servedMs = 0 } = await this.#run().catch(failedSpawn)
       if (signal.aborted) return
       // Do not restart a removed member: it would rejoin against the will of the operator who removed it.
       if (code === REMOVED_CODE) throw new Error('the member was removed from its cluster')
@@ -151,6 +152,9 @@ export class MemberProcess {
     return fatal.join('; ') || lastError
   }
 }
+
+/** Counts a process that could not be created as one that failed. The program may lack descriptors only for a moment. */
+const failedSpawn = (error: unknown): Exit => ({ code: 1, reason: errorText(error), servedMs: undefined })
 
 /** Finds `member.js`, the child's entry point: next to the bundled library, or in `bundle/` of a source build. */
 function entryPath(): string {

@@ -1,6 +1,15 @@
 // `startMember` in this process: its defaults, bad input, and a member that cannot go on.
 import { once } from 'node:events'
-import { existsSync, readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmdirSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
@@ -168,6 +177,22 @@ t.test('a member is started again after a crash, and given up if it keeps failin
   matches(t, signal.reason, { message: /^the member has failed 6 times in a row: .*not a directory/i })
   await waitFor('the end of the live map', () => map.signal.aborted)
   t.same(children(), [])
+})
+
+t.test('a restart is tried again if no process could be created', { skip: NOT_LINUX }, async (t) => {
+  const { workbench, start } = await scene(t)
+  // A missing working directory makes `spawn` fail, as a lack of descriptors or memory does.
+  const [before, cwd] = [process.cwd(), workbench.directory()]
+  const logger = ({ fields }: LogLine): void => {
+    if (/spawn .* ENOENT/.test(JSON.stringify(fields))) mkdirSync(cwd)
+  }
+  process.chdir(cwd)
+  const { client, signal } = await start({ logger }).finally(() => process.chdir(before))
+  rmdirSync(cwd)
+  process.kill(children()[0]!, 'SIGKILL')
+  await waitFor('the failed restart', () => existsSync(cwd))
+  t.equal(signal.reason, undefined)
+  await waitFor('a write', () => client.put('a', '').catch(() => signal.aborted))
 })
 
 t.test('a removed member stays down, and its client goes on with the others', async (t) => {
