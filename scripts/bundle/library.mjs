@@ -27,7 +27,7 @@ export async function library(root, options, outside) {
     files: new Map([
       ...code.files,
       [TIME_FILE, timeFile],
-      ['index.cjs', `${versionCheck(root)}${loader.outputFiles[0].text}${LOAD}`],
+      ['index.cjs', `${versionCheck(root)}${ifLoadable(loader.outputFiles[0].text + LOAD, names)}`],
       ['index.js', `import library from './index.cjs'\nexport const {${names} } = library\n`],
     ]),
     inputs: code.inputs,
@@ -40,6 +40,23 @@ const versionCheck = (root) => {
   const needed = parseInt(/\d+/.exec(engines.node)[0], 10)
   return `if (parseInt(process.versions.node, 10) < ${needed}) throw new Error('quorate needs Node.js ${needed} or newer. This is Node.js ' + process.versions.node + '.');\n`
 }
+
+/**
+ * Guards `code` against a bundler that has put it into an ES module, where `require` throws an error that does not name
+ * this package. Each export then fails with advice when it is called.
+ */
+const ifLoadable = (code, names) => `const canRequire = () => { try { return Boolean(require('fs')); } catch { return false; } };
+if (canRequire()) {
+${code}} else {
+  for (const name of ${JSON.stringify(names.match(/\w+/g))}) {
+    module.exports[name] = function () {
+      const error = new Error(name + ' needs the files of the package quorate, which seems to be bundled into this program; exclude it, as with esbuild --external:quorate');
+      if (/^(start|connect)/.test(name)) return Promise.reject(error);
+      throw error;
+    };
+  }
+}
+`
 
 /** Bundlers follow the `require`. When they convert this file to an ES module, `__dirname` is missing. */
 const LOAD = `const plainly = () => require('./library.cjs');

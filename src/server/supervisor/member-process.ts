@@ -153,12 +153,22 @@ export class MemberProcess {
   }
 }
 
-/** Counts a process that could not be created as one that failed. The program may lack descriptors only for a moment. */
+/** Counts a process that could not be created as one that failed. A lack of descriptors may be brief. */
 const failedSpawn = (error: unknown): Exit => ({ code: 1, reason: errorText(error), servedMs: undefined })
 
-/** Finds `member.js`, the child's entry point: next to the bundled library, or in `bundle/` of a source build. */
+/** Returns where `member.js` may be: next to the bundled library, or in `bundle/` of a source build. */
+function entryCandidates(): string[] {
+  try {
+    return ['member.js', '../../../bundle/member.js'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
+  } catch {
+    // The library takes its URL from `__filename`, which is missing if a program has bundled it into an ES module.
+    return []
+  }
+}
+
+/** Finds `member.js`, the child's entry point. */
 function entryPath(): string {
-  const paths = ['member.js', '../../../bundle/member.js'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
+  const paths = entryCandidates()
   // Check for `server.cjs` too: if the program was bundled, its output may have an unrelated `member.js`.
   const found = paths.find((path) => existsSync(path) && existsSync(path.replace(/member\.js$/, 'server.cjs')))
   if (found !== undefined) return found

@@ -3,6 +3,7 @@ import { execFile, execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { build } from 'esbuild'
 import t, { type Test } from 'tap'
 import { type Etcd, startEtcd } from '#src/index.js'
 import { example, examplesOf } from '../../docs/examples.js'
@@ -120,6 +121,33 @@ t.test('bundlers', async (t) => {
       t.match(stderr, /^.*\n.* new EtcdError\(.*\n *\^\n[^]*requested lease not found[^]*LinkedClient\.put/, file)
     }
   })
+})
+
+t.test('`startMember` says that the whole package must not be bundled', async (t) => {
+  const directory = new Workbench(t).directory()
+  symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
+  const contents = `import { EtcdError, startMember } from './bundle/index.js'
+startMember({ dataDir: 'data' }).catch((error) => console.log(error instanceof EtcdError, error.message))`
+  const withRequire = "import { createRequire as create } from 'node:module'; const require = create(import.meta.url)"
+  for (const [file, format, js] of [
+    ['plain.cjs', 'cjs', ''],
+    ['plain.mjs', 'esm', ''],
+    ['with-require.mjs', 'esm', withRequire],
+  ] as const) {
+    await build({
+      stdin: { contents, resolveDir: repositoryRoot },
+      bundle: true,
+      platform: 'node',
+      format,
+      banner: { js },
+      // esbuild refuses to bundle native code.
+      external: ['@node-rs/*', 'classic-level'],
+      outfile: join(directory, file),
+    })
+    const printed = await node(directory, file).catch(String)
+    t.match(printed, /^false startMember needs the files of the package quorate, .*--external:quorate\n$/, file)
+  }
+  t.notOk(existsSync(join(directory, 'data')))
 })
 
 /** Unpacks what `npm pack` makes into the directory's `node_modules`. */
