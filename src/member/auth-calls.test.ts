@@ -247,6 +247,8 @@ t.test('passwords are hashed before they reach the log', async (t) => {
   matches(t, proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: hash })
   await submit(changed({ name: 'x', hashedPassword: 'as sent' }))
   matches(t, proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: 'as sent' })
+  await submit(changed({ name: 'x', hashedPassword: 'aGFz\r\naA==\n' }))
+  t.equal(proposals.pop()!.authUserChangePassword!.hashedPassword, 'aGFzaA==', 'in a form that all releases accept')
 })
 
 t.test('with etcd members, a token names the index before its entry', async (t) => {

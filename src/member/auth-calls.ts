@@ -190,6 +190,9 @@ export class AuthCalls implements MemberAuthApi {
       } else if (changed !== undefined && changed.password !== '') {
         changed.hashedPassword = await this.#hash(changed.password)
         changed.password = ''
+      } else if (changed !== undefined) {
+        // The `base64` tool wraps its output. etcd accepts that, but our state machine does not (see `isBase64`).
+        changed.hashedPassword = changed.hashedPassword.replace(/[\r\n]+/g, '')
       }
     } catch (error) {
       if (error instanceof PasswordRefused) return refusedOutcome(error.status)

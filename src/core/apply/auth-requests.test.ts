@@ -171,6 +171,17 @@ t.test('stores password hashes, and hashes the plain passwords in logs of 3.4', 
   t.equal(passwordOf('bot'), '')
 })
 
+t.test('decodes a hash as earlier releases do, whatever its length', async (t) => {
+  const machine = await prepared()
+  const stored = (hashedPassword: string) =>
+    machine.apply(account.changePassword({ name: 'ann', hashedPassword })).status ??
+    Buffer.from(machine.authStore.user('ann')!.password).toString()
+  for (const text of ['aGFzaA==', 'aGFzaB==']) t.equal(stored(text), 'hash')
+  for (const text of ['aGFzaA', 'aGFz\naA==\n', 'aGFzaA=\n', 'a===', 'aA==aA==', 'aGF ', 'aG-_'])
+    t.equal(stored(text), errors.noPasswordUser)
+  t.ok(stored('YWFh'.repeat(2_500_000)) === 'aaa'.repeat(2_500_000))
+})
+
 t.test('reports a login with the index of its entry; users without password have none', async (t) => {
   const machine = await prepared()
   machine.apply(account.addUser('bot'))

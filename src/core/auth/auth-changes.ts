@@ -71,7 +71,7 @@ function storePassword(
 ): Refusal {
   if (user.options?.noPassword !== true) {
     if (hashedPassword === '' && password !== '') user.password = hashNow(password)
-    else if (BASE64.test(hashedPassword)) user.password = Buffer.from(hashedPassword, 'base64')
+    else if (isBase64(hashedPassword)) user.password = Buffer.from(hashedPassword, 'base64')
     else return errors.noPasswordUser
   }
   authStore.putUser(user)
@@ -79,7 +79,14 @@ function storePassword(
   return undefined
 }
 
-const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
+/**
+ * Differs: etcd skips line breaks. All releases must apply an entry alike, so they are refused here, and the member that
+ * receives the call removes them before it proposes.
+ */
+function isBase64(text: string): boolean {
+  // A pattern that repeats a group of four would overflow the stack for some megabytes.
+  return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text)
+}
 
 /** Grants a role to a user. The role root can be granted without being created: its permissions are implicit. */
 export function grantRole(authStore: AuthStore, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Refusal {
