@@ -17,8 +17,9 @@ import { Workbench } from '../../support/workbench.js'
 /** The defaults are for a machine without other load. */
 const LEAVE = ['leave', '--dial-timeout=10s', '--command-timeout=60s']
 
-const namesAt = async (member: ClusterMember): Promise<string[]> => {
-  const { members } = await member.client.call<MemberListResponse>('Cluster/MemberList', {})
+/** Right after a removal, only a linearizable list is sure to show it at another member. */
+const namesAt = async (member: ClusterMember, linearizable = false): Promise<string[]> => {
+  const { members } = await member.client.call<MemberListResponse>('Cluster/MemberList', { linearizable })
   return members.map(({ name }) => name).sort()
 }
 
@@ -29,7 +30,7 @@ t.test('members leave until one is left, the leader too', async (t) => {
   await cluster.lead(m1)
   const left = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m1.endpoint}`])
   matches(t, left, { code: 0, stdout: 'm1 has left the cluster\n', stderr: '' })
-  t.same(await namesAt(m2), ['m2', 'm3'], 'gone from the list when the command returns')
+  t.same(await namesAt(m2, true), ['m2', 'm3'], 'gone from the list when the command returns')
   matches(t, await m1.exited, { code: 0 }, 'its process ends by itself')
   t.match(m1.log, /leadership transfer finished/)
 
@@ -123,7 +124,7 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   await waitFor('refusals', () => m2.log.split('rejecting member remove').length > 32)
   await m3.start()
   t.equal(await leaving, 0)
-  t.same(await namesAt(m3), ['m1', 'm3'])
+  t.same(await namesAt(m3, true), ['m1', 'm3'])
   matches(t, await m2.exited, { code: 0 })
 })
 
