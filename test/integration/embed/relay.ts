@@ -1,6 +1,7 @@
 // Forwards connections to a server, and can cut them.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import { Transform } from 'node:stream'
+import { freePort } from '../../support/ports.js'
 
 export interface Relay {
   readonly endpoint: string
@@ -23,7 +24,8 @@ export interface Relay {
   close(): void
 }
 
-export const relayTo = (endpoint: string): Promise<Relay> => relayAt('127.0.0.1', 0, endpoint)
+/** The port stays claimed after `close`. Otherwise a client that keeps dialling could reach another test's server. */
+export const relayTo = async (endpoint: string): Promise<Relay> => relayAt('127.0.0.1', await freePort(), endpoint)
 
 export const relayAt = async (host: string, port: number, endpoint: string): Promise<Relay> => {
   let target = new URL(endpoint)
