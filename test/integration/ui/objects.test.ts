@@ -138,8 +138,8 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
     })
     const frames = [...samples, ...damaged.slice(0, 30)].flatMap((value) => [compressed(value), framed(0, value)])
     const values = [...samples, ...damaged, ...frames, compressed(samples[1]!, 10), compressed(samples[1]!, 1000)]
-    const shown = (await browser.read(`import('./ui/readable.js').then(({ readable }) => Promise.all(
-      ${JSON.stringify(values.map((value) => value.toString('base64')))}.map((value) => readable('k', atob(value)))))`)) as {
+    const shown = (await browser.read(`import('./ui/readable.js').then(({ toReadableValue }) => Promise.all(
+      ${JSON.stringify(values.map((value) => value.toString('base64')))}.map((value) => toReadableValue('k', atob(value)))))`)) as {
       masked: string
       open: string
     }[]
