@@ -248,6 +248,11 @@ export class Member implements MemberApi {
     return this.#reads.budget
   }
 
+  /** Memory of the snapshots that clients are saving. */
+  get clientSnapshotBytes(): number {
+    return this.#loop.clientSnapshots.heldBytes
+  }
+
   /** Monotonic start time of the read whose result is being passed to its waiter. */
   get readBeganMs(): number {
     return this.#reads.lastBeganMs

@@ -87,6 +87,22 @@ t.test("a snapshot has the rows of its start in etcd's format, whatever is writt
   t.same([state.openViews, state.observed], [0, 1])
 })
 
+t.test('a running snapshot reports its memory, which grows with the largest value', async (t) => {
+  const { put, snapshots } = await setUp()
+  const mibOfSnapshots = async (count: number): Promise<number> => {
+    const running = Array.from({ length: count }, () => snapshots.read(forever()))
+    for (const blobs of running) await blobs.next()
+    const mib = Math.round(snapshots.heldBytes / 2 ** 20)
+    for (const blobs of running) await blobs.return()
+    return mib
+  }
+  await put('small')
+  t.same([await mibOfSnapshots(1), await mibOfSnapshots(3)], [4, 12])
+  await put('x'.repeat(2 * 2 ** 20))
+  t.equal(await mibOfSnapshots(1), 14)
+  t.equal(snapshots.heldBytes, 0)
+})
+
 t.test('leaving the loop or aborting the signal closes the view at any time', async (t) => {
   const { put, snapshots, state } = await setUp()
   await put('one')

@@ -20,11 +20,10 @@ import { errors } from '../../proto/index.js'
 import type { ClientSnapshotBlob } from '../api.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 
-/**
- * Maximum of concurrent snapshots. Each has its own view of the store, and uses about 5 MiB including the transport's
- * queue.
- */
+/** Maximum of concurrent snapshots. Each has its own view of the store, and its own buffers (`bytesInUse`). */
 const SNAPSHOTS_MAX = 16
+/** Size of one read of the store's scan, unless a row is larger. */
+const READ_BYTES = 1024 * 1024
 /** Bytes of the store to process between two pauses: half a millisecond's work if the values are small. */
 export const SLICE_BYTES = 32 * 1024
 const STORAGE_VERSION = Buffer.from('storageVersion')
@@ -52,7 +51,16 @@ interface SnapshotRead {
   view: BackendView | undefined
   /** Error that ends the snapshot before its next read. */
   ended: ClientSnapshotEnded | undefined
+  /** Size of the largest slice so far. A slice holds at least one row, so it can be far above `SLICE_BYTES`. */
+  sliceBytesMax: number
 }
+
+/**
+ * Estimates the buffers of a snapshot: four reads of the scan, which reads ahead, and three slices on their way into
+ * the file's pages. After a collection, the process holds 4 MiB for a snapshot with values of 5 kB, and 7 with 1 MB.
+ */
+const bytesInUse = ({ sliceBytesMax }: SnapshotRead): number =>
+  4 * Math.max(READ_BYTES, sliceBytesMax) + 3 * sliceBytesMax
 
 export class ClientSnapshots {
   readonly #options: ClientSnapshotsOptions
@@ -61,6 +69,13 @@ export class ClientSnapshots {
 
   constructor(options: ClientSnapshotsOptions) {
     this.#options = options
+  }
+
+  /** Memory of the running snapshots. All of them together can take half of a small container. */
+  get heldBytes(): number {
+    let sizeBytes = 0
+    for (const reader of this.#readers) sizeBytes += bytesInUse(reader)
+    return sizeBytes
   }
 
   /**
@@ -73,7 +88,7 @@ export class ClientSnapshots {
     if (this.#readers.size >= SNAPSHOTS_MAX) throw new ClientSnapshotEnded(errors.tooManyRequests)
     const { clock, duration } = this.#options
     const startedMs = clock.monotonicMs()
-    const reader: SnapshotRead = { view: undefined, ended: undefined }
+    const reader: SnapshotRead = { view: undefined, ended: undefined, sliceBytesMax: 0 }
     const leave = (): void => this.#end(reader, errors.requestCanceled)
     this.#readers.add(reader)
     signal.addEventListener('abort', leave)
@@ -111,7 +126,7 @@ export class ClientSnapshots {
     const { view, snapshot } = await committer.capture()
     reader.view = view
     const source: RowSource = {
-      scan: (bucket, lo, hi) => this.#withPauses(reader, view.scan(bucket, lo, hi, SLICE_BYTES)),
+      scan: (bucket, lo, hi) => this.#withPauses(reader, measured(reader, view.scan(bucket, lo, hi, SLICE_BYTES))),
       hints: () => this.#withPauses(reader, hintsOf(view)),
     }
     const version = await storageVersionOf(source)
@@ -146,6 +161,15 @@ export class ClientSnapshots {
     // Close the view now: the reader may be waiting for a slow client, and the store cannot be removed while the view
     // is open.
     reader.view?.close().catch((error: unknown) => this.#options.logger.warn('failed to close a view', { error }))
+  }
+}
+
+/** Passes the slices on, and notes the size of the largest in `reader`. */
+async function* measured(reader: SnapshotRead, slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice> {
+  for await (const slice of slices) {
+    const sizeBytes = slice.reduce((sum, { value }) => sum + value.length, 0)
+    reader.sliceBytesMax = Math.max(reader.sliceBytesMax, sizeBytes)
+    yield slice
   }
 }
 

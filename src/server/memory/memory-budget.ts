@@ -329,12 +329,13 @@ export class MemoryBudget {
   }
 
   /**
-   * Adds optional memory to the budget that only improves speed: bcrypt threads, and enlarged HTTP/2 windows. It is
-   * reported as `connections`, but does not count towards the clients' maximum, so that it displaces no client.
+   * Adds memory that counts against the limit and is reported as `holder`, but does not count towards that holder's
+   * maximum. Otherwise bcrypt threads and enlarged HTTP/2 windows would keep new clients out, and a snapshot for a slow
+   * client would hold up all other responses.
    */
-  meterSpare(heldBytes: () => number): void {
+  meterApart(holder: 'connections' | 'send_queues', heldBytes: () => number): void {
     this.#ledger.open({ rank: AccountRank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
-    this.meter('connections', heldBytes, () => 0)
+    this.meter(holder, heldBytes, () => 0)
   }
 
   /** Reserves memory for the tombstones of a deletion. This never fails, since deleting keys is how memory is freed. */
