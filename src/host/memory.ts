@@ -20,7 +20,7 @@ export function processMemory(share = 1): ProcessMemory {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
   const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
   const heap = new V8Heap()
-  const [deadBuffers, slack] = [new DeadBufferCollector(heap), new IdleMemoryReclaimer(heap, cpuLimit())]
+  const [deadBuffers, idleMemory] = [new DeadBufferCollector(heap), new IdleMemoryReclaimer(heap, cpuLimit())]
   return {
     get availableBytes() {
       return Math.min(machineBytes, groupBytes)
@@ -33,7 +33,7 @@ export function processMemory(share = 1): ProcessMemory {
     share,
     residentBytes: () => heap.residentBytes(),
     boundDeadBuffers: share === 1 ? deadBuffers.bound.bind(deadBuffers) : undefined,
-    giveBack: share === 1 ? (heldBytes) => slack.giveBack(heldBytes) : undefined,
+    giveBack: share === 1 ? (heldBytes) => idleMemory.giveBack(heldBytes) : undefined,
   }
 }
 

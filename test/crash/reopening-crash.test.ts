@@ -48,10 +48,10 @@ t.test('a kill while LevelDB is reopened loses no row', { skip }, async (t) => {
     const args = [path, round, round % 4 < 2 ? 'open' : 'close', random.below(15)].map(String)
     const child = workbench.spawn(process.execPath, ['--input-type=module', '-e', WRITER, ...args])
     t.same([(await child.exited).signal, child.stderr], ['SIGKILL', ''])
-    const mayLoseJournal = round % 2 === 1
-    for (const name of readdirSync(path)) if (mayLoseJournal && name.endsWith('.log')) rmSync(join(path, name))
-    expected.push(...child.stdout.match(mayLoseJournal ? /(?<=synced ).+/g : /(?<=written ).+/g)!)
-    const level = await LevelBackend.open(path, { mayLoseJournal })
+    const mayLoseLog = round % 2 === 1
+    for (const name of readdirSync(path)) if (mayLoseLog && name.endsWith('.log')) rmSync(join(path, name))
+    expected.push(...child.stdout.match(mayLoseLog ? /(?<=synced ).+/g : /(?<=written ).+/g)!)
+    const level = await LevelBackend.open(path, { mayLoseLog })
     const lost = expected.filter((name) => level.get('meta', Buffer.from(name)) === undefined)
     await level.close()
     t.same(lost, [], `round ${round}`)

@@ -27,7 +27,7 @@ export class Membership {
   #removed = new Set<MemberId>()
   #clusterVersion: string | undefined
   #downgradeTarget: string | undefined
-  #release = NEWEST_ETCD_MINOR
+  #etcdMinorVersion = NEWEST_ETCD_MINOR
 
   constructor(sink: RowSink, learnersMax: number) {
     this.#sink = sink
@@ -46,7 +46,7 @@ export class Membership {
   loadClusterRow(key: Uint8Array, value: Uint8Array): void {
     if (CLUSTER_VERSION.equals(key)) this.#clusterVersion = Buffer.from(value).toString()
     if (DOWNGRADE.equals(key)) this.#downgradeTarget = decodeDowngradeJson(Buffer.from(value).toString())
-    this.#noteRelease()
+    this.#updateEtcdMinorVersion()
   }
 
   /** `major.minor.0`; undefined until the leader has decided it. */
@@ -67,7 +67,7 @@ export class Membership {
    * because the members still run the newer version when the downgrade begins.
    */
   get etcdMinorVersion(): number {
-    return this.#release
+    return this.#etcdMinorVersion
   }
 
   /** Number of voters and learners. */
@@ -148,14 +148,14 @@ export class Membership {
 
   setClusterVersion(version: string): void {
     this.#clusterVersion = version
-    this.#noteRelease()
+    this.#updateEtcdMinorVersion()
     this.#sink.put('cluster', CLUSTER_VERSION, Buffer.from(version))
   }
 
   /** Starts a downgrade; undefined ends it. */
   setDowngrade(target: string | undefined): void {
     this.#downgradeTarget = target
-    this.#noteRelease()
+    this.#updateEtcdMinorVersion()
     this.#sink.put('cluster', DOWNGRADE, Buffer.from(encodeDowngradeJson(target)))
   }
 
@@ -172,14 +172,14 @@ export class Membership {
     this.#removed = next.#removed
     this.#clusterVersion = next.#clusterVersion
     this.#downgradeTarget = next.#downgradeTarget
-    this.#release = next.#release
+    this.#etcdMinorVersion = next.#etcdMinorVersion
   }
 
-  #noteRelease(): void {
+  #updateEtcdMinorVersion(): void {
     // A new cluster has version 3.0 until all of its members answer.
     const decided = minorOf(this.#clusterVersion) || NEWEST_ETCD_MINOR
     const left = this.#downgradeTarget === undefined ? 0 : minorOf(this.#downgradeTarget) + 1
-    this.#release = Math.min(Math.max(decided, left), NEWEST_ETCD_MINOR)
+    this.#etcdMinorVersion = Math.min(Math.max(decided, left), NEWEST_ETCD_MINOR)
   }
 
   #known(id: MemberId): MemberRecord | undefined {

@@ -46,17 +46,17 @@ export const isKeyCheckPending = (verdict: KeyCheckResult): verdict is PendingVe
 export class Permissions {
   readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
-  readonly #release: () => number
+  readonly #etcdMinorVersion: () => number
   /** Cache of each user's permitted ranges. It is cleared when the auth store or `#ordersEnds` changes. */
   readonly #permitted = new TextMap<string, PermittedRanges>()
   #changes = -1
   #ordersEnds = true
 
-  /** `release` returns the minor version of etcd 3 whose permission checks to follow. */
-  constructor(authStore: AuthStore, leases: LeaseKeys, release: () => number) {
+  /** `etcdMinorVersion` returns the minor version of etcd 3 whose permission checks to follow. */
+  constructor(authStore: AuthStore, leases: LeaseKeys, etcdMinorVersion: () => number) {
     this.#authStore = authStore
     this.#leases = leases
-    this.#release = release
+    this.#etcdMinorVersion = etcdMinorVersion
   }
 
   /**
@@ -148,7 +148,7 @@ export class Permissions {
   }
 
   #permittedTo(name: string): PermittedRanges {
-    const ordersEnds = this.#release() >= FIRST_ORDERING_ENDS
+    const ordersEnds = this.#etcdMinorVersion() >= FIRST_ORDERING_ENDS
     if (this.#changes !== this.#authStore.changes || this.#ordersEnds !== ordersEnds) {
       this.#permitted.clear()
       this.#ordersEnds = ordersEnds

@@ -255,7 +255,7 @@ export class DiskDataDir implements DataDir {
       return await this.#surveyStore(directory)
     } catch (error) {
       if (!(error instanceof LevelLogMissing) || !(await this.logReaches(await this.#repairedIndex()))) throw error
-      return this.#surveyStore(directory, { mayLoseJournal: true })
+      return this.#surveyStore(directory, { mayLoseLog: true })
     }
   }
 

@@ -19,7 +19,7 @@ const STEP = 128
 interface SizeLimit {
   readonly resource: 'bytes' | 'keys'
   readonly limit: Limit
-  readonly reserve: PrefixAllowance
+  readonly allowance: PrefixAllowance
 }
 
 interface RateLimit {
@@ -71,7 +71,7 @@ export class PrefixLimits {
         } else {
           limit = new Limit(name, resource, levels, () => meter[resource])
           if (levels.hard < Infinity)
-            check({ resource, limit, reserve: new PrefixAllowance(resource, levels.hard, amounts[resource]) })
+            check({ resource, limit, allowance: new PrefixAllowance(resource, levels.hard, amounts[resource]) })
         }
         this.limits.push(limit)
       }
@@ -101,8 +101,8 @@ export class PrefixLimits {
   measure(periodMs: number): void {
     for (const one of [...this.#checked.values()].flat()) {
       if ('rate' in one) one.rate.measure(periodMs)
-      else if (one.limit.used() < one.limit.levels.hard) one.reserve.clear()
-      else one.reserve.settle(this.#clock.monotonicMs())
+      else if (one.limit.used() < one.limit.levels.hard) one.allowance.clear()
+      else one.allowance.settle(this.#clock.monotonicMs())
     }
   }
 
@@ -170,8 +170,8 @@ export class PrefixLimits {
           if (!one.rate.admitsBeyond(key, purpose, nowMs)) return one.limit.refuse()
           takes.push(() => one.rate.takeBeyond(key, purpose))
         } else {
-          if (!one.reserve.admits(key, demand[one.resource], purpose.shares)) return one.limit.refuse()
-          takes.push(() => one.reserve.take(key, demand[one.resource], nowMs))
+          if (!one.allowance.admits(key, demand[one.resource], purpose.shares)) return one.limit.refuse()
+          takes.push(() => one.allowance.take(key, demand[one.resource], nowMs))
         }
       }
     }

@@ -404,7 +404,7 @@ for (const method of ['sync', 'reclaim'] as const) {
 }
 
 t.test(
-  'without its journal, sync succeeds only with a table and a new journal',
+  'without its log file, sync succeeds only with a table and a new log file',
   { skip: lacks.posixErrors },
   async (t) => {
     for (const blocked of ['log', 'ldb', undefined]) {

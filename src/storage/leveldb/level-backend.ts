@@ -66,7 +66,7 @@ export interface LevelBackendOptions {
    * Opens a store even if LevelDB's log is missing, with the older state of its tables. The log cannot be put back
    * afterwards.
    */
-  readonly mayLoseJournal?: boolean
+  readonly mayLoseLog?: boolean
   /** Called before each repair. A repair may drop the latest batches, which returns the store to an earlier state. */
   readonly onRepair?: (repair: Pick<StoreRepair, 'path' | 'reason'>) => void
 }
@@ -141,7 +141,7 @@ export class LevelBackend implements Backend {
     try {
       await mustBeFree(directory)
       await removeCopy(directory)
-      for (const repair of await checkStore(directory, options.mayLoseJournal)) {
+      for (const repair of await checkStore(directory, options.mayLoseLog)) {
         options.onRepair?.(repair)
         await repair.apply()
       }

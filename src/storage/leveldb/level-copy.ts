@@ -15,14 +15,14 @@ interface CopyOptions {
   /** Directory for the copy, which is emptied first. Default: a new one among the system's temporary files. */
   readonly at?: string
   /** Whether to open the store even if LevelDB's log is missing. Default: true. */
-  readonly mayLoseJournal?: boolean
+  readonly mayLoseLog?: boolean
 }
 
 /**
  * Opens the LevelDB at `path` for reading, through a temporary copy. Closing the result removes the copy.
  * @throws BackendNotOpened, StoreFileCorrupt
  */
-export async function openLevelCopy(path: string, { at, mayLoseJournal = true }: CopyOptions = {}): Promise<Backend> {
+export async function openLevelCopy(path: string, { at, mayLoseLog = true }: CopyOptions = {}): Promise<Backend> {
   const copy = at ?? (await mkdtemp(join(tmpdir(), 'quorate-')))
   const remove = (): Promise<void> => rm(copy, { recursive: true, force: true })
   try {
@@ -32,7 +32,7 @@ export async function openLevelCopy(path: string, { at, mayLoseJournal = true }:
       if (TABLE.test(name)) await linkOrCopyTable(from, to)
       else if (REWRITTEN.test(name)) await copyWhole(from, to)
     }
-    const level = await LevelBackend.open(copy, { syncWrites: false, mayLoseJournal })
+    const level = await LevelBackend.open(copy, { syncWrites: false, mayLoseLog })
     const refuse = (): Promise<void> => Promise.reject(new Error(`${path} is open for reading only`))
     return {
       get: (bucket, key) => level.get(bucket, key),

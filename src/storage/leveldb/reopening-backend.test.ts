@@ -59,7 +59,7 @@ t.test('begins a new MANIFEST after so many syncs, but not under a view or a sca
   await backend.close()
 })
 
-t.test('calls during a reopening keep their order, and a deleted journal loses nothing', onLinux, async (t) => {
+t.test('calls during a reopening keep their order, and a deleted log file loses nothing', onLinux, async (t) => {
   const { backend, remove } = await open(1)
   let seen: unknown[] = []
   whileClosed(() => {

@@ -160,12 +160,12 @@ export class ReopeningBackend implements Backend {
     if (repairs?.length === 0) await this.#reopen(true)
   }
 
-  async #reopen(mayLoseJournal: boolean): Promise<void> {
+  async #reopen(mayLoseLog: boolean): Promise<void> {
     const meta: BackendSlice[] = []
     for await (const slice of this.#level.scan('meta', EMPTY_BYTES, undefined)) meta.push(slice)
     this.#meta = meta.flat()
     await this.#level.close()
-    this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseJournal })
+    this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseLog })
     this.#meta = undefined
   }
 

@@ -110,10 +110,10 @@ const makeStore = async (path: string): Promise<Model> => {
 }
 
 /** Returns the batch whose state the store has; -1 for a state that never existed; a text when it does not open. */
-const openedAt = async (path: string, states: readonly string[], mayLoseJournal = false): Promise<number | string> => {
+const openedAt = async (path: string, states: readonly string[], mayLoseLog = false): Promise<number | string> => {
   let backend: LevelBackend
   try {
-    backend = await LevelBackend.open(path, { mayLoseJournal })
+    backend = await LevelBackend.open(path, { mayLoseLog })
   } catch (error) {
     if (error instanceof StoreFileCorrupt || error instanceof BackendNotOpened) return error.message
     throw error

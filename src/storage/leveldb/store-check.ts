@@ -37,9 +37,9 @@ const FIRST_MANIFEST = 'MANIFEST-000001'
 /**
  * Checks every file in use, and returns the repairs that are needed. Changes nothing. `directory` must exist.
  * @throws StoreFileCorrupt when no repair leads to a state that the store once had; LevelLogMissing unless
- * `mayLoseJournal`.
+ * `mayLoseLog`.
  */
-export const checkStore = async (directory: string, mayLoseJournal = false): Promise<readonly StoreRepair[]> => {
+export const checkStore = async (directory: string, mayLoseLog = false): Promise<readonly StoreRepair[]> => {
   const names = (await readdir(directory)).sort()
   const hasRows = names.some((name) => /^\d+\.(ldb|sst|log)$/.test(name))
   // Without tables and logs, the store is new, or its creation was interrupted.
@@ -47,7 +47,7 @@ export const checkStore = async (directory: string, mayLoseJournal = false): Pro
   const { manifest, repairs } = await findManifest(directory, names)
   const files = await manifestOf(join(directory, manifest))
   await checkTables(directory, names, files)
-  repairs.push(...(await checkLogs(directory, names, files, mayLoseJournal)))
+  repairs.push(...(await checkLogs(directory, names, files, mayLoseLog)))
   if (hasSplitRow(files.tables)) {
     const reason = 'two tables share a key, so a deleted row could return; copying the tables'
     repairs.push({ path: join(directory, manifest), reason, apply: () => repairSplitRows(directory, files) })
@@ -148,7 +148,7 @@ const checkLogs = async (
   directory: string,
   names: readonly string[],
   { logNumber, previousLogNumber }: StoreFiles,
-  mayLoseJournal: boolean,
+  mayLoseLog: boolean,
 ): Promise<StoreRepair[]> => {
   const logs = names
     .filter((name) => /^\d+\.log$/.test(name))
@@ -158,7 +158,7 @@ const checkLogs = async (
     .map(({ name }) => join(directory, name))
   const first = join(directory, `${fileStem(logNumber)}.log`)
   if (logNumber > 0 && !logs.includes(first)) {
-    if (!mayLoseJournal) throw new LevelLogMissing(first, 'missing')
+    if (!mayLoseLog) throw new LevelLogMissing(first, 'missing')
     return [{ path: first, reason: 'missing', apply: () => cutLogs(directory, first, undefined, logs) }]
   }
   let sequence: number | undefined

@@ -93,7 +93,7 @@ export class SalvagedStore {
   static async open(directory: string, options: SalvageStoreOptions): Promise<SalvagedStore> {
     let catalogue: Backend
     try {
-      catalogue = await (options.openCatalogue?.(directory) ?? openLevelCopy(directory, { mayLoseJournal: false }))
+      catalogue = await (options.openCatalogue?.(directory) ?? openLevelCopy(directory, { mayLoseLog: false }))
     } catch (error) {
       const isCorrupt =
         error instanceof StoreFileCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))

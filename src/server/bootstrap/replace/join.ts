@@ -106,17 +106,17 @@ async function newRecord(
 const ownUrls = ({ advertisePeerUrls }: JoinConfig): string[] => urlTexts(advertisePeerUrls).sort()
 
 /** Returns the IDs and peer URLs of the members that share no URL with this one. */
-function othersIn({ members }: { readonly members: readonly Listed[] }, config: JoinConfig): PeerEndpoint[] {
+function othersIn({ members }: { readonly members: readonly MemberPeerUrls[] }, config: JoinConfig): PeerEndpoint[] {
   const own = ownUrls(config)
   const others = members.filter(({ peerUrls }) => !peerUrls.some((url) => own.includes(url)))
   return others.map(({ id, peerUrls }) => ({ id, urls: peerUrls }))
 }
 
-type Listed = Pick<MemberRecord, 'id' | 'peerUrls'>
+type MemberPeerUrls = Pick<MemberRecord, 'id' | 'peerUrls'>
 
 type JoinOutcome =
   /** This member belongs to the cluster, possibly because of an earlier request. */
-  | { readonly kind: 'joined'; readonly members: readonly Listed[] }
+  | { readonly kind: 'joined'; readonly members: readonly MemberPeerUrls[] }
   /** The requested ID was removed from the cluster, so a new one is needed. */
   | { readonly kind: 'removed' }
   /** The request should be repeated later. `silent` means that no member has responded. */

@@ -10,7 +10,7 @@ import { type JournalResponse, eventHistoryAt } from './journal-page.js'
 
 const LOCAL = /^(?:localhost|127\.[\d.]+|\[::1?\]|0\.0\.0\.0)$/
 
-interface Listed {
+interface MemberWithUrls {
   readonly id: bigint
   readonly peerUrls: readonly string[]
   readonly clientUrls: readonly string[]
@@ -19,7 +19,7 @@ interface Listed {
 /** Tells whether any of these /quorate/journal responses reports a working peer connection to the member. */
 export const isReachedByPeers = (
   pages: readonly (JournalResponse | undefined)[],
-  { id }: Pick<Listed, 'id'>,
+  { id }: Pick<MemberWithUrls, 'id'>,
 ): boolean => pages.some((page) => page?.links?.some((link) => link.id === hexId(id) && link.works))
 
 /**
@@ -27,7 +27,7 @@ export const isReachedByPeers = (
  * members, whose ports are tried too.
  */
 export async function clientUrlsOf(
-  member: Listed,
+  member: MemberWithUrls,
   known: readonly string[],
   tls: ClientTls | undefined,
   timeoutMs: number,
@@ -47,7 +47,7 @@ export async function clientUrlsOf(
  * Guesses client URLs from the hosts of the peer URLs. Containers either all listen on the same port, or each on the
  * port that it publishes, so both the `known` ports and the advertised ones are tried.
  */
-function derivedUrls({ peerUrls, clientUrls }: Listed, known: readonly string[]): string[] {
+function derivedUrls({ peerUrls, clientUrls }: MemberWithUrls, known: readonly string[]): string[] {
   const advertised = parsed(clientUrls)
   if (!advertised.every(({ hostname }) => LOCAL.test(hostname))) return []
   const hosts = parsed(peerUrls).flatMap(({ hostname }) => (LOCAL.test(hostname) ? [] : [hostname]))
