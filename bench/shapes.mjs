@@ -6,8 +6,8 @@
 //
 // A contender is etcd, quorate for this build, or the path of an executable. --cold empties the page cache of the data
 // directory before each row. That does not reach the pages that etcd has mapped.
-// --sizes also takes many-large, four times the keys of large; million; and gigabytes: 4 GB, too much for
-// `list-at-once`, which --only must leave out.
+// --sizes also takes many-large, four times the keys of large; million; gigabytes, 4 GB; and many-gigabytes, 8 GB. The
+// last two are too much for `list-at-once`, which --only must leave out.
 // --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -25,6 +25,7 @@ const SIZES = {
   'many-large': { keys: sized(200_000, 1000), bytes: 5000 },
   million: { keys: sized(1_000_000, 1000), bytes: 256 },
   gigabytes: { keys: sized(400_000, 1000), bytes: 10_240 },
+  'many-gigabytes': { keys: sized(800_000, 1000), bytes: 10_240 },
 }
 /** Each lasts until the first linearizable read. */
 const RESTARTS = { 'restart-after-kill': 'SIGKILL', restart: 'SIGTERM' }
@@ -44,13 +45,13 @@ if (!contenders.every((name) => isNamed(name) || existsSync(name))) refuse('--co
 needTools('go', contenders.includes('etcd') && 'etcd 3.7')
 
 const program = buildGoProgram(new Workbench(), 'shapes')
-const titleOf = ({ keys, bytes }) => `${textOf(keys)} keys of ${bytes} bytes: CPU ms / ms / peak MiB`
+const titleOf = ({ keys, bytes }) => `${textOf(keys)} keys of ${bytes} bytes: CPU ms / ms / peak MiB / MiB from disk`
 await compare({ ...options, contenders, setups: sizes.map((size) => ({ ...size, title: titleOf(size) })), measure })
 
 async function measure({ keys, bytes }, contender) {
   const ownFlags = contender === 'etcd' ? [] : wordsOf(options['quorate-flags'])
   const server = new BenchServer(contender === 'etcd' ? 'etcd' : 'quorate', {
-    flags: [`--quota-backend-bytes=${8 * 2 ** 30}`, ...ownFlags],
+    flags: [`--quota-backend-bytes=${16 * 2 ** 30}`, ...ownFlags],
     executable: isNamed(contender) ? undefined : contender,
   })
   try {
@@ -68,7 +69,7 @@ async function measure({ keys, bytes }, contender) {
       .trim()
       .split('\n')
       .map((line) => line.split(' '))
-    const figures = Object.fromEntries(rows.map(([name, ms, cpuMs, mib]) => [name, [cpuMs, ms, mib].map(Number)]))
+    const figures = Object.fromEntries(rows.map(([name, ms, cpuMs, ...mib]) => [name, [cpuMs, ms, ...mib].map(Number)]))
     for (const [name, signal] of Object.entries(RESTARTS).filter(([name]) => name.match(options.only))) {
       await server.stop(signal)
       const ms = await server.start()

@@ -1,6 +1,6 @@
 // Runs many kinds of work on a store whose keys were written in no order, as in every store that has been in use.
-// Prints a line for each: its name, its time and the server's CPU time in ms, and the server's peak of anonymous memory
-// in MiB. bench/shapes.mjs builds and runs it; docs/bench.md describes the work.
+// Prints a line for each: its name, its time and the server's CPU time in ms, and in MiB the server's peak of anonymous
+// memory and its reads from the disk. bench/shapes.mjs builds and runs it; docs/bench.md describes the work.
 package main
 
 import (
@@ -224,7 +224,7 @@ func start(count, workers int, work func(i int)) <-chan struct{} {
 
 // measure is like start, but waits, and prints the figures.
 func measure(name string, count, workers int, work func(i int)) {
-	began, cpuBefore, peakMiB := time.Now(), cpuMs(), 0
+	began, cpuBefore, readBefore, peakMiB := time.Now(), cpuMs(), readBytes(), 0
 	done := start(count, workers, work)
 	for isRunning := true; isRunning; peakMiB = max(peakMiB, anonymousMiB()) {
 		select {
@@ -233,7 +233,7 @@ func measure(name string, count, workers int, work func(i int)) {
 		case <-time.After(sampleEvery):
 		}
 	}
-	fmt.Println(name, time.Since(began).Milliseconds(), cpuMs()-cpuBefore, peakMiB)
+	fmt.Println(name, time.Since(began).Milliseconds(), cpuMs()-cpuBefore, peakMiB, (readBytes()-readBefore)>>20)
 }
 
 func cpuMs() int {
@@ -243,9 +243,14 @@ func cpuMs() int {
 	return tickMs * (must(strconv.Atoi(fields[11])) + must(strconv.Atoi(fields[12])))
 }
 
-func anonymousMiB() int {
-	_, rest, _ := strings.Cut(procFile("status"), "RssAnon:")
-	return must(strconv.Atoi(strings.Fields(rest)[0])) / 1024
+func anonymousMiB() int { return procNumber("status", "RssAnon:") / 1024 }
+
+// readBytes leaves out reads that the page cache has answered.
+func readBytes() int { return procNumber("io", "read_bytes:") }
+
+func procNumber(file, label string) int {
+	_, rest, _ := strings.Cut(procFile(file), label)
+	return must(strconv.Atoi(strings.Fields(rest)[0]))
 }
 
 func procFile(name string) string {
