@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
+import { whileUnreadable } from '#support/host/unreadable.js'
 import { rejects } from '#support/match.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { revocationList } from '#support/net/tls/der-writer.js'
@@ -39,6 +40,15 @@ t.test('reads a list, and again after each change', async (t) => {
   t.match(file.problem(), /no such file or directory/)
   lab.revoke('ca')
   t.equal(file.problem(), undefined)
+})
+
+t.test('a renewed list that could not be read is loaded as soon as it can be', async (t) => {
+  const file = fileWith('renewed', revocationList([1]))
+  await file.serials()
+  writeFileSync(file.path, revocationList([1, 2]))
+  const problem = whileUnreadable(file.path, () => file.problem())
+  t.match(problem, /permission denied/)
+  t.same([...(await file.serials())], ['1', '2'])
 })
 
 t.test('decodes 100,000 entries once, over many turns', async (t) => {

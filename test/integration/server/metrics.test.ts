@@ -76,6 +76,16 @@ t.test('counts all events exactly', async (t) => {
   }
 })
 
+t.test('reports when the check of all values has finished', async (t) => {
+  const startedSeconds = Math.floor(Date.now() / 1000)
+  const server = await new Workbench(t).start('quorate')
+  const checkedSeconds = await waitFor('the first check', async () => {
+    const seconds = (await scrape(server.url)).get('quorate_disk_values_checked_timestamp_seconds')
+    return seconds === 0 ? undefined : seconds
+  })
+  t.ok(startedSeconds <= checkedSeconds && checkedSeconds <= Date.now() / 1000, `Unix time ${checkedSeconds}`)
+})
+
 t.test('callers cannot add series without bound', async (t) => {
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate')
