@@ -26,6 +26,14 @@ type Work<T> = (leadership: Leadership) => Promise<T> | T
 
 export const clientClosingError = (): EtcdError => new EtcdError('CANCELLED', 'the client is closing')
 
+/** A `value` or a `ttl` beyond the server's limit. Its code is also that of a full disk, or of a compaction. */
+const TOO_LARGE = /larger than max|too large/
+
+/** Tells whether a failed campaign may succeed later. NOT_FOUND: the lease or the key was lost during the wait. */
+const mayPass = (error: unknown): boolean =>
+  (isInterruption(error) || hasCode(error, 'NOT_FOUND') || isHistoryLost(error)) &&
+  !TOO_LARGE.test(etcdErrorMessage(error))
+
 /** One call of `lead`. */
 export class LeaderWorkLoop {
   readonly #client: EtcdClient
@@ -65,9 +73,7 @@ export class LeaderWorkLoop {
     for (let failures = 0; !stop.aborted; failures++) {
       const won = await campaign(this.#client, this.#channel, name, value, { ttl, signal: stop }).catch(
         (error: unknown) => {
-          // NOT_FOUND: the lease or the key was lost during the wait.
-          const mayPass = isInterruption(error) || hasCode(error, 'NOT_FOUND') || isHistoryLost(error)
-          if (!stop.aborted && !mayPass) throw error
+          if (!stop.aborted && !mayPass(error)) throw error
         },
       )
       if (won !== undefined) {

@@ -1,6 +1,6 @@
 // `lead`: when its work runs, when it runs again, and what a closing client does with it.
 import type { Test } from 'tap'
-import { EtcdError, type Leadership } from '#src/index.js'
+import { EtcdError, type LeadOptions, type Leadership } from '#src/index.js'
 import { rejects } from '#support/match.js'
 import { waitFor } from '../../support/wait.js'
 import type { Subject } from './subjects.js'
@@ -28,6 +28,13 @@ export const leading = (t: Test, { client }: Subject): void => {
     const otherCondition = () => own.put('a', '', { if: { key: 'a', exists: true } })
     await rejects(t, own.lead('job', otherCondition, { ttl }), { code: 'FAILED_PRECONDITION' })
     await rejects(t, own.lead('job', 'value' as never), { name: 'TypeError' })
+    await queued(0)
+  })
+
+  t.test('a value or a TTL that is too large is refused, not tried for ever', async (t) => {
+    const lead = (options: LeadOptions) => program().lead('job', () => t.fail('the work runs'), options)
+    await rejects(t, lead({ ttl, value: 'x'.repeat(3_000_000) }), { message: /larger than max|request is too large/ })
+    await rejects(t, lead({ ttl: 1e12 }), { message: 'etcdserver: too large lease TTL' })
     await queued(0)
   })
 
