@@ -25,6 +25,7 @@ const SCRIPTS = {
   'kube-controller-manager': 'scripts/install/kubernetes.sh',
   kubectl: 'scripts/install/kubernetes.sh',
   pnpm: 'scripts/install/runtimes.sh',
+  yarn: 'scripts/install/runtimes.sh',
   prometheus: 'scripts/install/operator-tools.sh',
   promtool: 'scripts/install/operator-tools.sh',
   pwsh: 'scripts/install/powershell.sh',

@@ -5,8 +5,10 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { errorText } from '../../base/index.js'
 import { pause } from '../../env/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
@@ -22,6 +24,8 @@ const RECOVERED_MS = 10_000
  * channels of systemd and of `node --watch`.
  */
 const NOT_INHERITED = /^(?:ETCD_.*|NODE_OPTIONS|NODE_UNIQUE_ID|NOTIFY_SOCKET|WATCH_REPORT_DEPENDENCIES)$/i
+/** The line of Node's report of an uncaught exception that names it. The stack and Node's version follow. */
+const UNCAUGHT = /^\w*Error\b/
 
 interface Exit {
   readonly code: number | null
@@ -31,7 +35,7 @@ interface Exit {
 }
 
 export class MemberProcess {
-  readonly #entry = entryPath()
+  readonly #arguments = nodeArguments(entryPath())
   readonly #setup: MemberSetup
   readonly #log: Log
   /** The environment and the working directory are captured now, since the program may change them before a restart. */
@@ -108,7 +112,7 @@ export class MemberProcess {
 
   /** Runs one process to its end. */
   async #run(): Promise<Exit> {
-    const child = (this.#child = spawn(process.execPath, [this.#entry], {
+    const child = (this.#child = spawn(process.execPath, this.#arguments, {
       cwd: this.#cwd,
       env: this.#env,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -137,24 +141,40 @@ export class MemberProcess {
     }
   }
 
-  /** Forwards the child's log until it ends, except for fatal lines. Returns those, or else the last error line. */
+  /**
+   * Forwards the child's log until it ends, except for fatal lines. Returns those, or else an uncaught exception, or
+   * else the last error line.
+   */
   async #readLog({ stderr }: ChildProcess): Promise<string | undefined> {
     const fatal: string[] = []
+    let uncaught: string | undefined
     let lastError: string | undefined
     for await (const text of stderr ? createInterface({ input: stderr }) : []) {
       const line = parseServerLogLine(text)
       const { why } = line.fields
       if (line.message === WAITING && typeof why === 'string') this.#waitsFor = why
+      if (UNCAUGHT.test(text)) uncaught = text
       if (line.level === 'error') lastError = summarizeLogLine(line)
       if (line.level === 'fatal' || line.level === 'panic') fatal.push(summarizeLogLine(line))
       else this.#log(line)
     }
-    return fatal.join('; ') || lastError
+    return fatal.join('; ') || (uncaught ?? lastError)
   }
 }
 
 /** Counts a process that could not be created as one that failed. A lack of descriptors may be brief. */
 const failedSpawn = (error: unknown): Exit => ({ code: 1, reason: errorText(error), servedMs: undefined })
+
+/**
+ * Returns the arguments with which Node.js runs `entry`. Yarn's Plug'n'Play keeps packages in zip files, which Node.js
+ * reads only through Yarn's hooks. The program has those from `NODE_OPTIONS`, which the member does not inherit.
+ */
+function nodeArguments(entry: string): string[] {
+  if (process.versions['pnp'] === undefined) return [entry]
+  const hook = createRequire(entry).resolve('pnpapi')
+  const loader = pathToFileURL(join(dirname(hook), '.pnp.loader.mjs'))
+  return ['--require', hook, ...(existsSync(loader) ? ['--experimental-loader', loader.href] : []), entry]
+}
 
 /** Returns where `member.js` may be: next to the bundled library, or in `bundle/` of a source build. */
 function entryCandidates(): string[] {

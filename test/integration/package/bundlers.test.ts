@@ -150,6 +150,16 @@ startMember({ dataDir: 'data' }).catch((error) => console.log(error instanceof E
   t.notOk(existsSync(join(directory, 'data')))
 })
 
+t.test('`startMember` names a file that is missing in its package', async (t) => {
+  const directory = new Workbench(t).directory()
+  symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
+  cpSync(join(repositoryRoot, 'bundle'), join(directory, 'bundle'), { recursive: true })
+  writeFileSync(join(directory, 'bundle/member.js'), "require('./lost.js')")
+  const started = "require('./bundle/index.cjs').startMember({ dataDir: 'data' })"
+  writeFileSync(join(directory, 'main.cjs'), `${started}.catch((error) => console.log(error.message))`)
+  t.equal(await node(directory, 'main.cjs'), "the member cannot start: Error: Cannot find module './lost.js'\n")
+})
+
 /** Unpacks what `npm pack` makes into the directory's `node_modules`. */
 const packed = async (t: Test, directory: string): Promise<void> => {
   const source = join(repositoryRoot, 'bundle/client')

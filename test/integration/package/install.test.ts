@@ -7,7 +7,7 @@ import { matches } from '#support/match.js'
 import { example } from '../../docs/examples.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { etcdctl } from '../../support/etcdctl.js'
-import { freePort } from '../../support/ports.js'
+import { freePort, freePortPair } from '../../support/ports.js'
 import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { READY_LINE } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
@@ -75,6 +75,25 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
     t.equal(status, 0, stdout + stderr)
     const program = "require('quorate').startEtcd({ dataDir: 'data' }).then((etcd) => etcd.close())"
     matches(t, spawnSync(process.execPath, ['-e', program], options), { status: 0, stderr: /^$/ })
+  })
+
+  await t.test("a member starts from the zip files of Yarn's Plug'n'Play", { skip: missing('yarn') }, async (t) => {
+    const cwd = join(workbench.directory(), 'with a blank')
+    mkdirSync(cwd)
+    writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
+    const env = {
+      ...npmEnvironment,
+      YARN_NPM_REGISTRY_SERVER: npm(cwd, 'config', 'get', 'registry').stdout.trim(),
+      YARN_GLOBAL_FOLDER: join(cwd, 'store'),
+      YARN_ENABLE_TELEMETRY: 'false',
+    }
+    const yarn = (...args: string[]) =>
+      spawnSync(mustFindTool('yarn'), args, { cwd, encoding: 'utf8', env, timeout: NPM_TIMEOUT_MS })
+    const { status, stdout, stderr } = yarn('add', `quorate@file:${join(sources, archive)}`)
+    t.equal(status, 0, stdout + stderr)
+    const options = JSON.stringify({ dataDir: 'data', address: `127.0.0.1:${await freePortPair()}` })
+    const program = `require('quorate').startMember(${options}).then((member) => member.close())`
+    matches(t, yarn('node', '-e', program), { status: 0, stderr: /^$/ })
   })
 
   const directory = workbench.directory()
