@@ -8,9 +8,25 @@ import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
 /** A variable that members inherit. It identifies them even after their program has died. */
-const MARK = 'SERVICE_INSTANCE'
+export const MARK = 'SERVICE_INSTANCE'
 /** A member changes its title once it has loaded. */
 const MEMBER_COMMAND = /member\.js|^etcd\b/
+
+/** Returns the running processes whose variable `MARK` has this value, and whose command line matches. */
+export function markedPids(value: string, command = /./): number[] {
+  const read = (pid: string, file: string): string => {
+    try {
+      return readFileSync(`/proc/${pid}/${file}`, 'utf8')
+    } catch {
+      // The process has ended, or belongs to another user.
+      return ''
+    }
+  }
+  const mark = `${MARK}=${value}\0`
+  return readdirSync('/proc')
+    .filter((pid) => /^\d+$/.test(pid) && command.test(read(pid, 'cmdline')) && read(pid, 'environ').includes(mark))
+    .map(Number)
+}
 
 /** Runs Node.js in a project that has the package. */
 export interface Platform {
@@ -115,20 +131,7 @@ export class Instance {
 
   /** Process ids of the members that this run has started, and that still run. */
   memberPids(): number[] {
-    const mark = `${MARK}=${join(this.#platform.cwd, this.id)}\0`
-    const read = (pid: string, file: string): string => {
-      try {
-        return readFileSync(`/proc/${pid}/${file}`, 'utf8')
-      } catch {
-        // The process has ended, or belongs to another user.
-        return ''
-      }
-    }
-    return readdirSync('/proc')
-      .filter(
-        (pid) => /^\d+$/.test(pid) && MEMBER_COMMAND.test(read(pid, 'cmdline')) && read(pid, 'environ').includes(mark),
-      )
-      .map(Number)
+    return markedPids(join(this.#platform.cwd, this.id), MEMBER_COMMAND)
   }
 
   signalMembers(signal: NodeJS.Signals, pids = this.memberPids()): void {
