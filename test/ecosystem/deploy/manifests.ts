@@ -44,11 +44,15 @@ export interface Manifest {
   }
 }
 
-export const parseManifests = (t: Test, text: string): Manifest[] =>
+export const parseManifests = <T = Manifest>(t: Test, text: string): T[] =>
   parseAllDocuments(text).map((document) => {
     t.same(document.errors, [], 'YAML')
-    return document.toJS() as Manifest
+    return document.toJS() as T
   })
+
+/** Expands `$(NAME)` as Kubernetes does: a name that is not defined stays as it is. */
+export const expanded = (text: string, variables: ReadonlyMap<string, string>): string =>
+  text.replace(/\$\((\w+)\)/g, (all, name: string) => variables.get(name) ?? all)
 
 /** etcd logs this for every member that serves HTTP and gRPC on one port. */
 const SINGLE_PORT = 'Running http and grpc server on single port'
@@ -94,7 +98,7 @@ export const checkMembers = (t: Test, all: readonly Manifest[]): ServerConfig =>
     const pod = `${set?.metadata.name}-${i}`
     const fields: Environment = { POD_NAME: pod, POD_NAMESPACE: 'store', INITIAL_MEMBERS: initialMembers ?? '' }
     const variables = new Map(container?.env?.map(({ name, value }) => [name, value ?? fields[name] ?? '']))
-    const filled = args.map((arg) => arg.replace(/\$\((\w+)\)/g, (all, name: string) => variables.get(name) ?? all))
+    const filled = args.map((arg) => expanded(arg, variables))
     const config = accepted(t, pod, filled, Object.fromEntries(variables))
     t.equal(config.initialCluster.size, PLACES)
     const [url] = config.advertisePeerUrls
