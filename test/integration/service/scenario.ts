@@ -22,6 +22,8 @@ export interface Form {
   /** Whether a blocked loop uses the processor. */
   readonly spins: boolean
   readonly hashes: { readonly count: number; readonly iterations: number }
+  /** Whether the old instances get the longer `peers` after the growth. */
+  readonly deploysPeers: boolean
 }
 
 /** Has the timeouts of `STEADY_LEADER`, so that a busy machine causes no election. Starts take most of its CPU time. */
@@ -34,6 +36,7 @@ export const BRIEF: Form = {
   rounds: 1,
   spins: false,
   hashes: { count: 8, iterations: 100_000 },
+  deploysPeers: false,
 }
 
 /** Has the default timeouts. */
@@ -43,6 +46,7 @@ export const WHOLE: Form = {
   rounds: 3,
   spins: true,
   hashes: { count: 40, iterations: 600_000 },
+  deploysPeers: true,
 }
 
 export async function runScenario(t: Test, workbench: Workbench, platform: Platform, form: Form): Promise<void> {
@@ -133,6 +137,7 @@ export async function runScenario(t: Test, workbench: Workbench, platform: Platf
     t.equal(await termOf(fleet), term)
   })
 
+  const withOldList = fleet.running
   await step('three members grow to five', async (t) => {
     await fleet.start(...(await fleet.addPeers(2)))
     await checkVoters(t, fleet)
@@ -141,6 +146,19 @@ export async function runScenario(t: Test, workbench: Workbench, platform: Platf
   await step('five members outlast the stop of two, and the instances with the old list go on', async (t) => {
     for (const instance of fleet.withMembers.slice(0, 2)) await stop(t, instance)
   })
+
+  if (form.deploysPeers) {
+    await step('the old instances get the longer list, and keep their members', async (t) => {
+      const ids = async () => (await fleet.runs.at(-1)!.ask('members')).map(({ id }) => id).sort()
+      const before = await ids()
+      // The two that were stopped return first, since the cluster cannot lose a third.
+      for (const { child, slot } of withOldList) if (!child.running) await fleet.start(slot)
+      for (const instance of withOldList) if (instance.child.running) await replace(t, fleet, instance)
+      await checkVoters(t, fleet)
+      t.same(await ids(), before, 'none has joined again')
+      await fleet.raftLeader()
+    })
+  }
 
   await t.test('no process is left, and no member has logged an error', async (t) => {
     // The last ones stop without a quorum.
