@@ -2,11 +2,13 @@
 // `startMember`. Only addresses and directories are replaced.
 //
 // Needs: etcdctl 3.7
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import t from 'tap'
+import { startMember } from '#src/index.js'
 import { type Child, cleanEnvironment } from '../support/child.js'
 import { freePortPair } from '../support/ports.js'
+import { frequentCommand } from '../support/quorate-command.js'
 import { findTool, missing, repositoryRoot } from '../support/repository.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -109,6 +111,65 @@ t.test('a single instance needs neither peers nor a secret', async (t) => {
   const app = workbench.spawn(process.execPath, ['app.js'], { cwd: project(workbench), env })
   await waitFor('invoice', () => app.stdout.includes('invoice 1\n'), { detail: () => app.stderr })
   t.same(await app.terminate(), CLEAN_EXIT, app.stderr)
+})
+
+t.test('after all disks are lost, the service continues from its backup', async (t) => {
+  const workbench = new Workbench(t)
+  const cwd = project(workbench)
+  const page = readFileSync(join(repositoryRoot, 'docs/node/service.md'), 'utf8')
+  const [, option] = /`(quorateRestoreFrom: .*?)`/.exec(page)!
+  const here = (text: string): string => text.replace('/mnt/backups/web', 'backups')
+  writeFileSync(join(cwd, 'member.js'), here(FILES['member.js'].replace('startMember({', `$&${option},`)))
+  const printToken = '$&\nconsole.log(`token ${leadership.revision}`)'
+  writeFileSync(join(cwd, 'lead.js'), FILES['lead.js'].replace('(leadership) => {', printToken))
+  mkdirSync(join(cwd, 'backups'))
+  const address = await freeAddress()
+  const PATH = [join(cwd, 'node_modules/.bin'), process.env['PATH']].join(delimiter)
+  const env = {
+    ...cleanEnvironment(),
+    PATH,
+    CLUSTER_SECRET,
+    PEERS: address,
+    ADDRESS: address,
+    DATA_DIR: join(cwd, 'data'),
+  }
+  const start = async (): Promise<Child> => {
+    const app = workbench.spawn(process.execPath, ['app.js'], { cwd, env })
+    workbench.own({ close: () => app.terminate() })
+    await waitFor('invoice', () => printed('invoice', app).length > 0 || !app.running, { detail: () => app.stderr })
+    if (!app.running) throw new Error(`the program has exited: ${app.stderr}`)
+    return app
+  }
+  const shell = (script: string): Child =>
+    workbench.spawn('sh', ['-ec', `${tools.split('\n')[0]}\nexec ${script}`], { cwd, env })
+
+  const lost = await start()
+  const archiver = shell(here(backup))
+  const detail = (): string => archiver.stderr
+  await waitFor('snapshot', () => archiver.stderr.includes('saved a full snapshot'), { detail })
+  const writer = workbench.own(await startMember({ peers: address, secret: CLUSTER_SECRET }))
+  const { revision } = await writer.client.put('settings/greeting', 'welcome')
+  await writer.close()
+  const isArchived = async (): Promise<boolean> => {
+    const { stdout } = await frequentCommand(workbench, [
+      'backup',
+      'list',
+      `--from=${join(cwd, 'backups')}`,
+      '-w',
+      'json',
+    ])
+    return Number(/"lastRevision":(\d+)/.exec(stdout)?.[1]) >= revision
+  }
+  await waitFor('change in the backup', isArchived, { detail, intervalMs: 1000 })
+  await archiver.terminate()
+  await lost.terminate()
+  rmSync(env.DATA_DIR, { recursive: true })
+
+  const restored = await start()
+  t.notMatch(restored.stdout, 'migrated', 'the keys of the snapshot are back')
+  t.same(printed('greeting:', restored), ['welcome'], 'and so is the later change')
+  t.ok(Number(printed('token', restored)[0]) > Number(printed('token', lost).at(-1)), 'the fencing token has grown')
+  t.same(await restored.terminate(), CLEAN_EXIT, restored.stderr)
 })
 
 t.test("the README's lines elect a leader", async (t) => {
