@@ -170,10 +170,20 @@ const failedSpawn = (error: unknown): Exit => ({ code: 1, reason: errorText(erro
  * reads only through Yarn's hooks. The program has those from `NODE_OPTIONS`, which the member does not inherit.
  */
 function nodeArguments(entry: string): string[] {
-  if (process.versions['pnp'] === undefined) return [entry]
-  const hook = createRequire(entry).resolve('pnpapi')
+  const hook = yarnHookOf(entry)
+  if (hook === undefined) return [entry]
   const loader = pathToFileURL(join(dirname(hook), '.pnp.loader.mjs'))
   return ['--require', hook, ...(existsSync(loader) ? ['--experimental-loader', loader.href] : []), entry]
+}
+
+function yarnHookOf(entry: string): string | undefined {
+  if (process.versions['pnp'] === undefined) return undefined
+  try {
+    return createRequire(entry).resolve('pnpapi')
+  } catch {
+    // This package lies outside Yarn's project, as in a global tool that `yarn run` starts.
+    return undefined
+  }
 }
 
 /** Returns where `member.js` may be: next to the bundled library, or in `bundle/` of a source build. */
