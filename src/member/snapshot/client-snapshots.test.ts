@@ -87,7 +87,7 @@ t.test("a snapshot has the rows of its start in etcd's format, whatever is writt
   t.same([state.openViews, state.observed], [0, 1])
 })
 
-t.test('a running snapshot reports its memory, which grows with the largest value', async (t) => {
+t.test('a running snapshot reports its memory, which grows with the values', async (t) => {
   const { put, snapshots } = await setUp()
   const mibOfSnapshots = async (count: number): Promise<number> => {
     const running = Array.from({ length: count }, () => snapshots.read(forever()))

@@ -51,16 +51,15 @@ interface SnapshotRead {
   view: BackendView | undefined
   /** Error that ends the snapshot before its next read. */
   ended: ClientSnapshotEnded | undefined
-  /** Size of the largest slice so far. A slice holds at least one row, so it can be far above `SLICE_BYTES`. */
-  sliceBytesMax: number
+  /** Size of the latest slice. A slice holds at least one row, so it can be far above `SLICE_BYTES`. */
+  sliceBytes: number
 }
 
 /**
  * Estimates the buffers of a snapshot: four reads of the scan, which reads ahead, and three slices on their way into
  * the file's pages. After a collection, the process holds 4 MiB for a snapshot with values of 5 kB, and 7 with 1 MB.
  */
-const bytesInUse = ({ sliceBytesMax }: SnapshotRead): number =>
-  4 * Math.max(READ_BYTES, sliceBytesMax) + 3 * sliceBytesMax
+const bytesInUse = ({ sliceBytes }: SnapshotRead): number => 4 * Math.max(READ_BYTES, sliceBytes) + 3 * sliceBytes
 
 export class ClientSnapshots {
   readonly #options: ClientSnapshotsOptions
@@ -88,7 +87,7 @@ export class ClientSnapshots {
     if (this.#readers.size >= SNAPSHOTS_MAX) throw new ClientSnapshotEnded(errors.tooManyRequests)
     const { clock, duration } = this.#options
     const startedMs = clock.monotonicMs()
-    const reader: SnapshotRead = { view: undefined, ended: undefined, sliceBytesMax: 0 }
+    const reader: SnapshotRead = { view: undefined, ended: undefined, sliceBytes: 0 }
     const leave = (): void => this.#end(reader, errors.requestCanceled)
     this.#readers.add(reader)
     signal.addEventListener('abort', leave)
@@ -164,11 +163,10 @@ export class ClientSnapshots {
   }
 }
 
-/** Passes the slices on, and notes the size of the largest in `reader`. */
+/** Passes the slices on, and notes the size of each in `reader`. */
 async function* measured(reader: SnapshotRead, slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice> {
   for await (const slice of slices) {
-    const sizeBytes = slice.reduce((sum, { value }) => sum + value.length, 0)
-    reader.sliceBytesMax = Math.max(reader.sliceBytesMax, sizeBytes)
+    reader.sliceBytes = slice.reduce((sum, { value }) => sum + value.length, 0)
     yield slice
   }
 }

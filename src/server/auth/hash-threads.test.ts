@@ -17,7 +17,7 @@ function setUp(processors: number) {
   const spareBytes = (): number => memory.spareBytes
   const pool = { hash: async () => 'by the pool', verify: bcrypt.verify }
   const threads = new HashThreads(pool, { processors, clock, spareBytes, logger: silentLogger })
-  memory.meterApart('connections', () => threads.heldBytes)
+  memory.meterSpare(() => threads.heldBytes)
   return { clock, memory, threads }
 }
 

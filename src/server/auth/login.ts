@@ -46,7 +46,7 @@ async function loadBcrypt({ clock, logger, machine, memory }: LoginEnvironment):
   const processors = Math.min(machine.processors.usable, Math.ceil(cpuLimit()))
   const spareBytes = (): number => memory.spareBytes
   const threads = new HashThreads(await import('@node-rs/bcrypt'), { processors, clock, logger, spareBytes })
-  memory.meterApart('connections', () => threads.heldBytes)
+  memory.meterSpare(() => threads.heldBytes)
   return threads
 }
 

@@ -77,6 +77,27 @@ void t.test('memory that a cache would have to give up fits, but is not free', a
   t.ok(account.fits(16 * MIB) && budget.cachePart < 1)
 })
 
+void t.test('caches and queues make way for snapshots that clients save, but keys and clients do not', async (t) => {
+  const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
+  const { large_reads: reads, partial_requests: requests } = budget.accounts
+  let snapshotBytes = 0
+  budget.meterClientSnapshots(() => snapshotBytes)
+  budget.meter('connections', () => 10 * MIB)
+  const after = (sizeBytes: number) => {
+    snapshotBytes = sizeBytes
+    for (let i = 0; i < 50; i++) budget.balance()
+    return {
+      yielding: [budget.cachePart === 1, reads.fits(4 * MIB)],
+      staying: [budget.indexLimit.bytes, budget.hasRoomFor('connection'), requests.fits(4 * MIB)],
+    }
+  }
+  const without = after(0)
+  t.same(without, { yielding: [true, true], staying: [budget.indexMax.bytes, true, true] })
+  t.same(after(200 * MIB), { ...without, yielding: [false, false] })
+  t.equal(budget.heldBy('send_queues'), 200 * MIB)
+  t.same(after(0), without)
+})
+
 void t.test('with plenty of memory every buffer has its full size', async (t) => {
   const sizes = { row_cache: 96 * MIB, row_slots: 32 * MIB, unflushed: 64 * MIB, raft_log: 128 * MIB }
   matches(t, budgetOf({}).shares, { ...sizes, proposals: 256 * MIB, page_lists: 16 * MIB, leveldb: 16 * MIB })

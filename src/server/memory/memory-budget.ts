@@ -108,7 +108,8 @@ export type MemoryShares = Readonly<Record<MemoryHolderName, number>>
 /** Consumers without a fixed part of the limit. Their account, `clients`, uses the memory that the key index leaves. */
 export type ClientMemoryHolder = 'watchers' | 'connections'
 type Cache = 'row_cache' | 'row_slots' | 'page_lists'
-type AccountName = Exclude<MemoryHolderName, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions'
+type AccountName =
+  Exclude<MemoryHolderName, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions' | 'client_snapshots'
 
 interface Meter {
   readonly usedBytes: () => number
@@ -128,6 +129,7 @@ export class MemoryBudget {
   readonly #meters = new Map<MemoryHolderName | ClientMemoryHolder, Meter[]>()
   #resizeCaches: (() => void) | undefined
   #idle: IdleConnections | undefined
+  #clientSnapshotBytes = (): number => 0
   #deletionBalances = 0
   #shortBalances = 0
   /** Size of dead buffers at which a garbage collection is forced: a fixed amount, plus all free memory. */
@@ -226,6 +228,7 @@ export class MemoryBudget {
       key_index: open(AccountRank.stays, 0, index, 'key_index'),
       clients: open(AccountRank.stays, MIB, () => this.#clientBytes() * (1 - OUTPUT_PART), 'watchers', 'connections'),
       deletions: open(AccountRank.refuses, 0, () => this.deletionBytesMax),
+      client_snapshots: open(AccountRank.refuses, 0, () => Infinity),
       snapshots: open(AccountRank.refuses, 0, () => this.twoIndexesMax.bytes, 'snapshots'),
       partial_requests: open(AccountRank.refuses, floors.partial_requests, partial, 'partial_requests'),
       proposals: queue('proposals'),
@@ -329,13 +332,22 @@ export class MemoryBudget {
   }
 
   /**
-   * Adds memory that counts against the limit and is reported as `holder`, but does not count towards that holder's
-   * maximum. Otherwise bcrypt threads and enlarged HTTP/2 windows would keep new clients out, and a snapshot for a slow
-   * client would hold up all other responses.
+   * Adds optional memory to the budget that only improves speed: bcrypt threads, and enlarged HTTP/2 windows. It is
+   * reported as `connections`, but does not count towards the clients' maximum, so that it displaces no client.
    */
-  meterApart(holder: 'connections' | 'send_queues', heldBytes: () => number): void {
+  meterSpare(heldBytes: () => number): void {
     this.#ledger.open({ rank: AccountRank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
-    this.meter(holder, heldBytes, () => 0)
+    this.meter('connections', heldBytes, () => 0)
+  }
+
+  /**
+   * Adds the snapshots that clients save to the budget, and reports them as `send_queues`. They count only as a
+   * reservation, so caches and queues make way for them, but keys and clients do not: a client that stops reading its
+   * snapshot would otherwise get those refused for as long as it stays.
+   */
+  meterClientSnapshots(heldBytes: () => number): void {
+    this.#clientSnapshotBytes = heldBytes
+    this.meter('send_queues', heldBytes, () => 0)
   }
 
   /** Reserves memory for the tombstones of a deletion. This never fails, since deleting keys is how memory is freed. */
@@ -354,6 +366,7 @@ export class MemoryBudget {
     this.closeIdleFor('watcher')
     for (const name of ['key_index', 'partial_requests', 'clients'] as const)
       accounts[name].claim(accounts[name].terms.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
+    accounts.client_snapshots.claim(this.#clientSnapshotBytes())
     if (this.#deletionBalances > 0 && --this.#deletionBalances === 0) accounts.deletions.release()
     this.#ledger.balance()
     this.#boundGarbage()

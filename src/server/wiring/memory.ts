@@ -82,7 +82,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('page_lists', () => store.aheadBytes)
   budget.meter('large_reads', () => member.largeReads.heldBytes)
   budget.meter('send_queues', () => member.largeReads.wholeBytes)
-  budget.meterApart('send_queues', () => member.clientSnapshotBytes)
+  budget.meterClientSnapshots(() => member.clientSnapshotBytes)
   budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
   budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
@@ -103,7 +103,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
 
 export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LazyGateway | undefined): void {
   budget.meter('connections', () => grpc.connectionBytes)
-  budget.meterApart('connections', () => grpc.raisedBytes)
+  budget.meterSpare(() => grpc.raisedBytes)
   budget.meter(
     'send_queues',
     () => grpc.queuedBytes,
