@@ -27,7 +27,7 @@ const STEPS = [
   [2, `outages --application go ${REDIRECT}`, '--rounds 1 --seconds 20', 'cut-leader,cut-follower'],
   [14, 'disks', '', 'leader,follower,cheap,maintenance'],
   [9, 'catch-up', '--gb 1 --memory-mib 1024'],
-  [12, 'shapes', '--sizes large,many-large'],
+  [12, 'shapes', '--sizes large,many-large --together'],
   [10, 'capacity', '--loads keys'],
   [1, 'embedded', '--rounds 5'],
   [1, 'replicas'],

@@ -2,16 +2,19 @@
 // Prints Markdown tables of the server's CPU time and memory; docs/bench.md has the method. Needs Go:
 //
 //   npm run bench -- shapes [--rounds 1] [--contender etcd,quorate] [--sizes small,large] [--only REGEXP]
-//                           [--quorate-flags=...] [--cold] [--record FILE]
+//                           [--quorate-flags=...] [--cold] [--together] [--record FILE]
 //
 // A contender is etcd, quorate for this build, or the path of an executable. --cold empties the page cache of the data
 // directory before each row. That does not reach the pages that etcd has mapped.
+// --together starts each row on all contenders at once, so that a noisy machine slows them alike. Compare only their CPU
+// times then.
 // --sizes also takes many-large, four times the keys of large; million; gigabytes, 4 GB; and many-gigabytes, 8 GB. The
 // last two are too much for `list-at-once`, which --only must leave out.
 // --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
-import { execFile } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { promisify } from 'node:util'
+import { createInterface } from 'node:readline'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { BenchServer } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
@@ -37,6 +40,7 @@ const options = readOptions({
   only: '',
   'quorate-flags': '',
   cold: false,
+  together: false,
 })
 const sizes = choices(options, 'sizes', Object.keys(SIZES)).map((name) => SIZES[name])
 const contenders = options.contender.split(',')
@@ -46,38 +50,69 @@ needTools('go', contenders.includes('etcd') && 'etcd 3.7')
 
 const program = buildGoProgram(new Workbench(), 'shapes')
 const titleOf = ({ keys, bytes }) => `${textOf(keys)} keys of ${bytes} bytes: CPU ms / ms / peak MiB / MiB from disk`
-await compare({ ...options, contenders, setups: sizes.map((size) => ({ ...size, title: titleOf(size) })), measure })
+await compare({
+  ...options,
+  contenders,
+  setups: sizes.map((size) => ({ ...size, title: titleOf(size) })),
+  measure: async (size, contender) =>
+    options.together ? measure(size, contenders) : (await measure(size, [contender]))[0],
+})
 
-async function measure({ keys, bytes }, contender) {
-  const ownFlags = contender === 'etcd' ? [] : wordsOf(options['quorate-flags'])
-  const server = new BenchServer(contender === 'etcd' ? 'etcd' : 'quorate', {
-    flags: [`--quota-backend-bytes=${16 * 2 ** 30}`, ...ownFlags],
-    executable: isNamed(contender) ? undefined : contender,
+/** Returns the figures of each of these contenders, whose servers run at the same time. */
+async function measure(size, names) {
+  const servers = names.map((name) => {
+    const ownFlags = name === 'etcd' ? [] : wordsOf(options['quorate-flags'])
+    return new BenchServer(name === 'etcd' ? 'etcd' : 'quorate', {
+      flags: [`--quota-backend-bytes=${16 * 2 ** 30}`, ...ownFlags],
+      executable: isNamed(name) ? undefined : name,
+    })
   })
+  const allReady = barrierOf(servers.length)
+  const ended = new AbortController()
   try {
-    await server.start()
-    const { stdout } = await promisify(execFile)(program, [
-      `-endpoint=http://127.0.0.1:${server.port}`,
-      `-pid=${server.pid}`,
-      `-keys=${keys}`,
-      `-bytes=${bytes}`,
-      `-scale=${sized(1, 0.005)}`,
-      `-only=${options.only}`,
-      `-evict=${options.cold ? server.dataDir : ''}`,
-    ])
-    const rows = stdout
-      .trim()
-      .split('\n')
-      .map((line) => line.split(' '))
-    const figures = Object.fromEntries(rows.map(([name, ms, cpuMs, ...mib]) => [name, [cpuMs, ms, ...mib].map(Number)]))
-    for (const [name, signal] of Object.entries(RESTARTS).filter(([name]) => name.match(options.only))) {
-      await server.stop(signal)
-      const ms = await server.start()
-      figures[name] = [1000 * server.cpuSeconds(), ms, server.memory().ownMib]
-    }
-    await server.stop()
-    return { ...figures, 'data directory, MiB': server.diskMib() }
+    return await Promise.all(servers.map((server) => measureOne(size, server, allReady, ended.signal)))
   } finally {
-    await server.close()
+    ended.abort()
+    for (const server of servers) await server.close()
   }
+}
+
+async function measureOne({ keys, bytes }, server, allReady, signal) {
+  await server.start()
+  const args = [
+    `-endpoint=http://127.0.0.1:${server.port}`,
+    `-pid=${server.pid}`,
+    `-keys=${keys}`,
+    `-bytes=${bytes}`,
+    `-scale=${sized(1, 0.005)}`,
+    `-only=${options.only}`,
+    `-evict=${options.cold ? server.dataDir : ''}`,
+    '-paced',
+  ]
+  const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'], signal })
+  const exited = once(child, 'exit').catch(() => [])
+  const figures = {}
+  for await (const line of createInterface({ input: child.stdout })) {
+    const [name, ms, cpuMs, ...mib] = line.split(' ')
+    if (name === 'ready') await allReady().then(() => child.stdin.write('\n'))
+    else figures[name] = [cpuMs, ms, ...mib].map(Number)
+  }
+  if ((await exited)[0] !== 0) throw new Error(`the load failed after the row ${Object.keys(figures).at(-1)}`)
+  for (const [name, stopSignal] of Object.entries(RESTARTS).filter(([name]) => name.match(options.only))) {
+    await allReady()
+    await server.stop(stopSignal)
+    const ms = await server.start()
+    figures[name] = [1000 * server.cpuSeconds(), ms, server.memory().ownMib]
+  }
+  await server.stop()
+  return { ...figures, 'data directory, MiB': server.diskMib() }
+}
+
+/** Returns a function whose calls resolve in groups of `count`. */
+function barrierOf(count) {
+  const waiting = []
+  return () =>
+    new Promise((resolve) => {
+      if (waiting.push(resolve) === count) for (const release of waiting.splice(0)) release()
+    })
 }

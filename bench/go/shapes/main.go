@@ -45,6 +45,7 @@ var (
 	only     = flag.String("only", "", "regular expression for the names to run")
 	evict    = flag.String("evict", "", "directory whose files leave the page cache before each kind of work")
 	isLoaded = flag.Bool("loaded", false, "the server has the keys already")
+	isPaced  = flag.Bool("paced", false, `before each kind of work, print "ready" and wait for a line of input`)
 
 	ctx  = context.Background()
 	text = make([]byte, 2<<20)
@@ -224,6 +225,10 @@ func start(count, workers int, work func(i int)) <-chan struct{} {
 
 // measure is like start, but waits, and prints the figures.
 func measure(name string, count, workers int, work func(i int)) {
+	if *isPaced {
+		fmt.Println("ready")
+		must(fmt.Scanln())
+	}
 	began, cpuBefore, readBefore, peakMiB := time.Now(), cpuMs(), readBytes(), 0
 	done := start(count, workers, work)
 	for isRunning := true; isRunning; peakMiB = max(peakMiB, anonymousMiB()) {
