@@ -45,6 +45,8 @@ export interface Deployment {
 
 /** Holders of the member's ledger that keep data for later, not for a client. */
 const CACHES = /^(runtime|unflushed|key_index|raft_log|row_cache|row_slots|leveldb)$/
+/** The proxy's health checks have deadlines of 1 and 3 s, which a busy machine can miss. Only these are repeated. */
+const PROBE_WAS_LATE = /GET ERROR:context deadline exceeded|WATCH TIMEOUT/
 
 export async function deploy(workbench: Workbench): Promise<Deployment> {
   const lab = workbench.own(new CertificateLab())
@@ -65,7 +67,7 @@ export async function deploy(workbench: Workbench): Promise<Deployment> {
   ]
   const agent = new http.Agent({ keepAlive: true })
   workbench.own({ close: () => agent.destroy() })
-  const call = (url: URL, path: string, body?: string): Promise<string> =>
+  const send = (url: URL, path: string, body?: string): Promise<http.IncomingMessage> =>
     new Promise((resolve, reject) => {
       const method = body === undefined ? 'GET' : 'POST'
       const options = { path, method, signal: AbortSignal.timeout(HANG_MS) }
@@ -74,12 +76,18 @@ export async function deploy(workbench: Workbench): Promise<Deployment> {
         url.protocol === 'http:'
           ? http.request(url, { ...options, agent: url !== archive && agent })
           : https.request(url, { ...options, ca, agent: false })
-      request.on('response', (response) => {
-        if (response.statusCode === 200) resolve(text(response))
-        else reject(new Error(`${url.origin}${path}: status ${response.resume().statusCode}`))
-      })
-      request.on('error', reject).end(body)
+      request.on('response', resolve).on('error', reject).end(body)
     })
+  const call = async (url: URL, path: string, body?: string): Promise<string> => {
+    const { page } = await waitFor(`${url.origin}${path}`, async () => {
+      const response = await send(url, path, body)
+      const page = await text(response)
+      if (response.statusCode === 200) return { page }
+      if (!PROBE_WAS_LATE.test(page)) throw new Error(`${url.origin}${path}: status ${response.statusCode}, ${page}`)
+      return undefined
+    })
+    return page
+  }
   /** `pages` are asked until they succeed, so that the process has its own connections; the last is the cheapest. */
   const start = async (name: string, args: string[], url: URL, pages: string[]): Promise<Subject> => {
     const child = workbench.spawn(...programWith(args))
