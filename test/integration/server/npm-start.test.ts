@@ -8,6 +8,7 @@ import { isListening, freePort } from '../../support/ports.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { MARK, markedPids } from '../service/fleet.js'
 
 const childOf = (parent: number): number | undefined =>
   readdirSync('/proc')
@@ -70,7 +71,12 @@ for (const [name, end] of ENDS) {
 
 t.test('on a terminal, the start ends with a command that works', { skip: missing('script') }, async (t) => {
   const { client, flags } = await memberFlags(new Workbench(t))
-  const terminal = spawn('script', ['-qec', `npm start -- ${flags.join(' ')}`, '/dev/null'], { cwd: repositoryRoot })
+  const mark = flags.join()
+  const env = { ...process.env, [MARK]: mark }
+  const terminal = spawn('script', ['-qec', `npm start -- ${flags.join(' ')}`, '/dev/null'], {
+    cwd: repositoryRoot,
+    env,
+  })
   let screen = ''
   terminal.stdout.setEncoding('utf8').on('data', (text: string) => (screen += text))
   const suggestion = new RegExp(`^quorate is ready\\. .* try: (.*:${client})\r\n`, 'm')
@@ -80,6 +86,7 @@ t.test('on a terminal, the start ends with a command that works', { skip: missin
     t.equal(execSync(command, { cwd: repositoryRoot, encoding: 'utf8' }), 'OK\n')
   } finally {
     terminal.stdin.write('\x03') // Ctrl-C
-    await waitFor('the end of the server', async () => !(await isListening(client)))
+    // The server still writes its store after it has closed its port, so its directory cannot be removed yet.
+    await waitFor('the end of all processes', () => markedPids(mark).length === 0, { intervalMs: 100 })
   }
 })
