@@ -22,6 +22,9 @@ t.setTimeout(0)
 
 /** Small logs in memory: a member that is away for long gets a snapshot, and its log starts there. */
 const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--max-snapshots=1', '--backend-batch-limit=50']
+/** More than `--snapshot-count` and `--snapshot-catchup-entries`. */
+const WRITES = 120
+const BURST_WRITERS = 40
 
 const filesOf = ({ dataDir }: ClusterMember, directory: string, pattern: RegExp): string[] =>
   readdirSync(join(dataDir, 'member', directory))
@@ -124,12 +127,22 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   const foreign = foreignInMember(directoriesIn(join(third.dataDir, 'member')))
   await plant(nodeFileSystem(), foreign)
-  const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20 })
-  const writer = workbench.own(ledger.startWriting([first, second]))
+  const ledger = new Ledger({ valueBytes: 500, timeoutMs: 5000, pauseMs: 100 })
+  const startWriter = () => workbench.own(ledger.startWriting([first, second]))
+  // One writer continues throughout. The others would only use up the processor while the test waits for a member.
+  const writer = startWriter()
+  const underLoad = async (work: () => Promise<void>): Promise<void> => {
+    const others = Array.from({ length: BURST_WRITERS }, startWriter)
+    await work()
+    await Promise.all(others.map((other) => other.close()))
+  }
   for (const [what, damage] of Object.entries(DAMAGE)) {
     const startedMs = Date.now()
-    await ledger.progress(300)
-    await third.kill()
+    await underLoad(async () => {
+      await ledger.progress(WRITES)
+      await third.kill()
+      await ledger.progress(WRITES)
+    })
     await damage(third)
     await third.start()
     await healed(first)
@@ -140,7 +153,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   }
   // Twice in a row: with such a log a member must not vote, however recent its last rebuild was.
   for (const _ of [1, 2]) {
-    await comeBackWithOldCopy(third, () => ledger.progress(300))
+    await comeBackWithOldCopy(third, () => underLoad(() => ledger.progress(WRITES)))
     t.equal((await third.exited).code, 1, 'a supervisor starts it again')
     t.match(third.log, /entries were lost/)
     await third.start()
