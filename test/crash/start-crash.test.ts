@@ -7,7 +7,8 @@ import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { type ServerConfig, loadConfig } from '#src/server/config/index.js'
 import { keyFileText, testKey } from '#support/storage/encryption.js'
-import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
+import { type BackendRow, BUCKETS, type FileHandle, KeyRefused, silentLogger } from '#src/env/index.js'
+import type { MemoryBackend } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
 import { rejects } from '#support/match.js'
 import { processMemory } from '#src/host/index.js'
@@ -44,6 +45,8 @@ const KEYS = '--quorate-encryption-keys=/keys/file'
 const WAL_DIR = '--wal-dir=/log'
 const ENTRIES = 8
 const MEMORY = processMemory()
+/** Number of times that a scene is set, each followed by another loss of unsynced data. The moments get copies. */
+const ORIGINALS = 8
 
 /** Returns etcd's database after `applied` entries, each of which has put one key. */
 const databaseAt = (applied: number): Promise<Buffer> =>
@@ -60,14 +63,63 @@ const databaseAt = (applied: number): Promise<Buffer> =>
 
 const [OLDER, NEWER] = [await databaseAt(4), await databaseAt(6)]
 
+class Disk extends SimFileSystem {
+  /** Numbers of the operations since the last crash that need space. A full disk lets all others pass. */
+  readonly needSpace = new Set<number>()
+
+  override crash(options: SimFileSystemOptions): void {
+    super.crash(options)
+    this.needSpace.clear()
+  }
+
+  override copy(from: string, to: string): Promise<void> {
+    return this.#noting(() => super.copy(from, to))
+  }
+
+  override async open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle> {
+    const file = await (how === 'create' ? this.#noting(() => super.open(path, how)) : super.open(path, how))
+    return {
+      ...file,
+      write: (...args) => this.#noting(() => file.write(...args)),
+      writeDurably: (...args) => this.#noting(() => file.writeDurably(...args)),
+    }
+  }
+
+  #noting<T>(operation: () => T): T {
+    this.needSpace.add(this.operations + 1)
+    return operation()
+  }
+}
+
+async function copyTree(from: Disk, to: Disk, path = ''): Promise<void> {
+  const names = await from.list(path).catch(() => undefined)
+  if (names === undefined) {
+    const file = await to.open(path, 'create')
+    await file.writeDurably(from.content(path), 0)
+    return file.close()
+  }
+  await to.makeDirectory(path)
+  for (const name of names) await copyTree(from, to, `${path}/${name}`)
+  await to.syncDirectory(path)
+}
+
 class Machine {
-  readonly fs = new SimFileSystem({ random: seededRandom(1) })
+  readonly fs = new Disk({ random: seededRandom(1) })
   freeBytes = Infinity
   /** Steps of the last start. */
   steps: string[] = []
   /** Paths of the operator's files. */
   foreign: readonly string[] = []
-  readonly catalogue = simCatalogues(this.fs)
+  readonly #catalogues: MemoryBackend[] = []
+  readonly catalogue = simCatalogues(this.fs, this.#catalogues)
+
+  /** Returns a machine with the same data, all of it durable. */
+  async copy(): Promise<Machine> {
+    const copy = new Machine()
+    await copyTree(this.fs, copy.fs)
+    copy.#catalogues.push(...this.#catalogues.map((rows) => rows.crashed(rows.batches.length)))
+    return copy
+  }
 
   /** Starts as a server does, and returns a text with all of the member's state. */
   async start(flags: readonly string[]): Promise<string> {
@@ -204,11 +256,18 @@ const SCENES: Readonly<Record<string, Scene>> = {
 const foreignOf = (flags: readonly string[]): string[] =>
   foreignInMember(flags.includes(WAL_DIR) ? { ...PLACES, walDir: '/log' } : PLACES)
 
-async function machineOf({ set, flags }: Scene, options: SimFileSystemOptions): Promise<Machine> {
+async function originalOf({ set }: Scene, seed: number): Promise<Machine> {
   const machine = new Machine()
   await machine.fs.makeDirectory('/keys')
   await writeTextAtomically(machine.fs, '/keys', 'file', keyFileText(testKey('a')))
   await set(machine)
+  machine.fs.crash({ random: seededRandom(seed) })
+  return machine
+}
+
+/** Returns a copy of `original` with the faults of `options`, and sometimes with files of the operator. */
+async function machineOf(original: Machine, { flags }: Scene, options: SimFileSystemOptions): Promise<Machine> {
+  const machine = await original.copy()
   if (options.random.below(7) === 0) machine.foreign = foreignOf(flags)
   await plant(machine.fs, machine.foreign)
   machine.fs.crash(options)
@@ -222,17 +281,24 @@ for (const [name, scene] of Object.entries(SCENES)) {
   t.test(name, async (t) => {
     const { flags } = scene
     const plainFlags = flags.filter((flag) => flag !== KEYS)
-    const healthy = await machineOf(scene, { random: seededRandom(1) })
+    const healthy = await machineOf(await originalOf(scene, 1), scene, { random: seededRandom(1) })
     const expected = await healthy.start(flags)
     t.equal(healthy.steps.join(', '), `${scene.steps}, open`)
     const problems: string[] = []
     const counts = { moments: 0, plainAgain: 0 }
+    const moments = {
+      crashAt: Array.from({ length: healthy.fs.operations }, (_, i) => i + 1),
+      fullAt: healthy.fs.needSpace,
+    }
     for (const seed of seedsToRun(1)) {
+      const originals: Machine[] = []
+      for (let i = 0; i < ORIGINALS; i++) originals.push(await originalOf(scene, seed * ORIGINALS + i))
       for (const fault of ['crashAt', 'fullAt'] as const) {
-        for (let at = 1; at <= healthy.fs.operations; at++, counts.moments++) {
+        for (const at of moments[fault]) {
+          counts.moments++
           const random = seededRandom(seed * 1000 + at)
           const note = (problem: unknown): unknown => problems.push(`seed ${seed}, ${fault} ${at}: ${String(problem)}`)
-          const machine = await machineOf(scene, { random, [fault]: at })
+          const machine = await machineOf(random.pick(originals), scene, { random, [fault]: at })
           const check = (state: string): unknown => state === expected || note(`${state} instead of ${expected}`)
           await machine.start(flags).then(check, (error: unknown) => isFault(error) || note(error))
           machine.fs.crash({ random })
@@ -266,7 +332,7 @@ async function filesOf(fs: SimFileSystem, path = '/data'): Promise<string[]> {
 t.test('a step without enough space names the path and the bytes, and changes nothing', async (t) => {
   for (const [name, scene] of Object.entries(SCENES)) {
     if (!/import|upgrade|encrypt/.test(scene.steps)) continue
-    const machine = await machineOf(scene, { random: seededRandom(1) })
+    const machine = await machineOf(await originalOf(scene, 1), scene, { random: seededRandom(1) })
     const before = await filesOf(machine.fs)
     machine.freeBytes = 1000
     const error = {
