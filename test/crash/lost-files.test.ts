@@ -29,9 +29,12 @@ const random = seededRandom()
 /** Each case costs a start, so only the files with data get both faults in one run. */
 const faultsOf = (kind: string) => ([JOURNAL, ...NEEDED].includes(kind) ? FAULTS : [random.pick(FAULTS)])
 
-async function call<T>({ endpoint }: Server, name: string, request: object = {}): Promise<T> {
-  const client = new GrpcClient(endpoint)
-  return client.call<T>(name, request).finally(() => client.close())
+/** One client for each process: an older one would back off before it dials a restarted member. */
+const clients = new WeakMap<Server['exited'], GrpcClient>()
+
+function call<T>({ endpoint, exited }: Server, name: string, request: object = {}): Promise<T> {
+  if (!clients.has(exited)) clients.set(exited, workbench.own(new GrpcClient(endpoint)))
+  return clients.get(exited)!.call<T>(name, request)
 }
 
 let lastId = 0
