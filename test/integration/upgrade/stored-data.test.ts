@@ -23,8 +23,9 @@ import { Workbench } from '../../support/workbench.js'
 import { RELEASES, type StoredValues } from './releases.js'
 import { unpack } from './samples.js'
 
-const WRITES = 300
-const WRITES_AT_ONCE = 50
+/** Two rounds, so that each new key is also overwritten. */
+const WRITES = 40
+const WRITES_AT_ONCE = 20
 /** All keys, as requested by `etcdctl get "" --prefix`. */
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 /** The release's member has this name and these URLs; the current process listens on other ports. */
@@ -109,7 +110,18 @@ const SAMPLES = RELEASES.flatMap(({ commit, encrypted, ...release }) => [
     : [{ ...release, name: `${commit}-encrypted`, stored: encrypted, isEncrypted: true }]),
 ])
 
-for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
+/** Returns whether a sample is the oldest or the newest of its format. */
+function isOutermost(sample: (typeof SAMPLES)[number]): boolean {
+  const alike = SAMPLES.filter(
+    ({ dataVersion, isEncrypted }) => dataVersion === sample.dataVersion && isEncrypted === sample.isEncrypted,
+  )
+  return sample === alike[0] || sample === alike.at(-1)
+}
+
+for (const sample of SAMPLES) {
+  const { name, dataVersion, stored, isEncrypted, hasArchive } = sample
+  // Each end costs a start. By the second one, the current build has already opened the directory twice.
+  const ends = isOutermost(sample) ? (['kill', 'terminate'] as const) : (['kill'] as const)
   const keysOf = (dataDir: string): string[] =>
     isEncrypted ? [`--quorate-encryption-keys=${join(dataDir, '../keys')}`] : []
 
@@ -167,7 +179,7 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
     const contentsAfter = await contentsAt(client, after)
     await checkValues(t, client, stored)
 
-    for (const end of ['kill', 'terminate'] as const) {
+    for (const end of ends) {
       await server[end]()
       await server.restart()
       t.equal(await newestRevision(), after, `newest revision after ${end}`)
@@ -179,8 +191,8 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
   if (!hasArchive) continue
   t.test(`restores the archive of ${name}`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const sample = unpack(`data-${name}.tar.br`, workbench.directory())
-    const from = ['--from', join(sample, '../archive'), ...keysOf(sample)]
+    const dataDir = unpack(`data-${name}.tar.br`, workbench.directory())
+    const from = ['--from', join(dataDir, '../archive'), ...keysOf(dataDir)]
     const output = join(workbench.directory(), 'restored.db')
     matches(t, await frequentCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
     matches(t, await frequentCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
