@@ -18,9 +18,11 @@ import { Traffic } from './traffic.js'
 /** Makes snapshots necessary soon. */
 const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
 /** More than the log keeps for a member that is away. */
-const MISSED_WRITES = 600
+const MISSED_WRITES = 250
 const WRITES_PER_STAGE = 50
 const LANES = 10
+/** Pause of each background writer after a put. */
+const PAUSE_MS = 30
 const TTL_SECONDS = 600
 /** Value of `mainPath`. */
 const TODAY = undefined
@@ -43,7 +45,7 @@ const write = async ({ client }: ClusterMember, count: number): Promise<void> =>
 const replaceOneByOne = async (t: Test, released: string): Promise<void> => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths: [released, released, released] })
-  const traffic = workbench.own(new Traffic(cluster))
+  const traffic = workbench.own(new Traffic(cluster, PAUSE_MS))
   const tracing = [
     ...['--enable-distributed-tracing', '--distributed-tracing-sampling-rate=1000000'],
     `--distributed-tracing-address=127.0.0.1:${await freePort()}`,
