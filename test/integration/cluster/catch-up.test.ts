@@ -6,7 +6,7 @@
 // Runs: long
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
-import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
+import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
 import type { Stream } from '../../support/grpc-client.js'
 import type { PutResponse, WatchResponse } from '../../support/messages.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -15,13 +15,16 @@ import { Workbench } from '../../support/workbench.js'
 /** Flag names that both etcd 3.5 and quorate know. */
 const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
 const VALUE = seededRandom().bytes(2048)
-/** More than the log keeps for a member, and a value for every key. */
-const WRITES = 600
+/** More than the log keeps for a member. */
+const WRITES_BEYOND_LOG = 250
 /** More than may be in flight to a paused member, if few of them share a message. */
 const WRITES_IN_PAUSE = 2500
 const KEYS = 500
 
-t.jobs = 3
+// The cases share a cluster. The first one watches from the first write on, and the second compacts.
+const cluster = await new Workbench(t).startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
+const first = cluster.member('m1')
+t.beforeEach(() => cluster.lead(first))
 
 /** Writes puts, deletes and a compaction; returns the last revision. */
 const write = async (member: ClusterMember, count: number, lanes = 16): Promise<number> => {
@@ -43,7 +46,7 @@ const write = async (member: ClusterMember, count: number, lanes = 16): Promise<
 
 const installed = (member: ClusterMember): boolean => member.log.includes('applied snapshot')
 
-const sameOn = async (t: Test, cluster: Cluster, revision: number, among = cluster.running): Promise<void> => {
+const sameOn = async (t: Test, revision: number, among = cluster.running): Promise<void> => {
   const hashes = await cluster.hashes(among)
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'the same store on all members')
   t.ok(hashes.every(({ header }) => Number(header.revision) >= revision))
@@ -71,61 +74,8 @@ const watchAll = async (member: ClusterMember, fromRevision: number): Promise<St
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, i) => from + i)
 
-t.test('a member that was stopped gets a snapshot and then the log', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
-  const [first, lagging] = [cluster.member('m1'), cluster.member('m3')]
-  await cluster.lead(first)
-  const before = await write(first, 50)
-  await cluster.hashes()
-  await lagging.kill()
-  const middle = await write(first, WRITES)
-  await first.client.call('KV/Compact', { revision: String(before + 10), physical: true })
-  await lagging.start()
-  const last = await write(first, 50)
-  await sameOn(t, cluster, last)
-  t.ok(installed(lagging), 'it was a snapshot')
-  // A client that returns to this member continues from its last revision.
-  const stream = await watchAll(lagging, before + 11)
-  t.same(await revisionsUpTo(stream, last), range(before + 11, last), 'a watch resumed there sees every revision once')
-  stream.cancel()
-  t.ok(middle < last)
-
-  await lagging.kill()
-  await lagging.start()
-  await sameOn(t, cluster, last)
-})
-
-t.test('a new and empty member gets a snapshot', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
-  const first = cluster.member('m1')
-  await cluster.lead(first)
-  await write(first, WRITES)
-  const old = [...cluster.members]
-  const [voter, learner] = [await cluster.join(first, old), await joinAsLearner(cluster, first, old)]
-  const last = await write(first, 50)
-  await sameOn(t, cluster, last, [...old, voter])
-  t.ok(installed(voter), 'the voter got a snapshot')
-  t.equal((await learner.status(HANG_MS))?.isLearner, true)
-  // A learner returns no hash.
-  const ID = await learner.id()
-  await waitFor('the promotion', async () => (await first.client.attempt('Cluster/MemberPromote', { ID })).ok)
-  t.ok(installed(learner), 'the learner got a snapshot')
-  for (const [i, member] of [voter, learner].entries()) {
-    await member.client.call('KV/Put', { key: Buffer.from(`by a new one ${i}`), value: VALUE })
-  }
-  await sameOn(t, cluster, last + 2)
-})
-
-const joinAsLearner = (cluster: Cluster, by: ClusterMember, old: readonly ClusterMember[]): Promise<ClusterMember> =>
-  cluster.join(by, [...old, cluster.member('m4')], true)
-
 t.test('watchers of a paused member see every revision once', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
-  const [first, still] = [cluster.member('m1'), cluster.member('m3')]
-  await cluster.lead(first)
+  const still = cluster.member('m3')
   const before = await write(first, 50)
   await cluster.hashes()
   const [live, past, future] = [
@@ -141,6 +91,47 @@ t.test('watchers of a paused member see every revision once', async (t) => {
   t.same(await revisionsUpTo(past, last), range(before + 1, last), 'the one that started in the past')
   t.same(await revisionsUpTo(future, last), range(before + 100, last), 'the one that waited for a revision to come')
   t.ok(await waitFor('the snapshot', () => installed(still)), 'it was a snapshot')
-  await sameOn(t, cluster, last)
+  await sameOn(t, last)
   for (const stream of [live, past, future]) stream.cancel()
+})
+
+t.test('a member that was stopped gets a snapshot and then the log', async (t) => {
+  const lagging = cluster.member('m3')
+  const before = await write(first, 50)
+  await cluster.hashes()
+  await lagging.kill()
+  const middle = await write(first, WRITES_BEYOND_LOG)
+  await first.client.call('KV/Compact', { revision: String(before + 10), physical: true })
+  await lagging.start()
+  const last = await write(first, 50)
+  await sameOn(t, last)
+  t.ok(installed(lagging), 'it was a snapshot')
+  // A client that returns to this member continues from its last revision.
+  const stream = await watchAll(lagging, before + 11)
+  t.same(await revisionsUpTo(stream, last), range(before + 11, last), 'a watch resumed there sees every revision once')
+  stream.cancel()
+  t.ok(middle < last)
+
+  await lagging.kill()
+  await lagging.start()
+  await sameOn(t, last)
+})
+
+t.test('a new and empty member gets a snapshot', async (t) => {
+  await write(first, WRITES_BEYOND_LOG)
+  const old = [...cluster.members]
+  const voter = await cluster.join(first, old)
+  const learner = await cluster.join(first, [...old, voter], true)
+  const last = await write(first, 50)
+  await sameOn(t, last, [...old, voter])
+  t.ok(installed(voter), 'the voter got a snapshot')
+  t.equal((await learner.status(HANG_MS))?.isLearner, true)
+  // A learner returns no hash.
+  const ID = await learner.id()
+  await waitFor('the promotion', async () => (await first.client.attempt('Cluster/MemberPromote', { ID })).ok)
+  t.ok(installed(learner), 'the learner got a snapshot')
+  for (const [i, member] of [voter, learner].entries()) {
+    await member.client.call('KV/Put', { key: Buffer.from(`by a new one ${i}`), value: VALUE })
+  }
+  await sameOn(t, last + 2)
 })
