@@ -190,8 +190,10 @@ t.test('ids equal those of real etcd for the same flags', (t) =>
       [1, 'one'],
       [5, ''],
     ] as const) {
-      const members = cluster.members.slice(0, size)
-      const initialCluster = cluster.initialCluster(members)
+      const listed = cluster.members.slice(0, size)
+      const initialCluster = cluster.initialCluster(listed)
+      // A quorum lists the ids of all members. Every other one starts, including the first and the last.
+      const members = listed.filter((_, i) => i % 2 === 0)
       for (const member of members) member.launch({ state: 'new', token, initialCluster })
       await Promise.all(members.map((member) => member.ready()))
       await Promise.all(members.map((member) => member.id()))
