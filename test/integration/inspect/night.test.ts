@@ -12,6 +12,8 @@ import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.js'
 const PATIENT = { intervalMs: 200 }
 const PODS = 300
 const WRITERS = 32
+/** Pause of a flooding writer after a refusal, and while no check needs its full pace. */
+const PAUSE_MS = 400
 const podAt = (i: number): string => `/registry/pods/ns-${i % 5}/pod-${i}`
 
 const workbench = new Workbench(t)
@@ -33,7 +35,7 @@ await fill(apiserver, 200, (i) => `/registry/secrets/ns-${i % 5}/secret-${i}`, '
 
 let isNight = true
 const others = { calls: 0, errors: [] as unknown[] }
-const flood = { written: 0, refusals: new Set<string>(), stopped: new Set<number>() }
+const flood = { isPaced: false, written: 0, refusals: new Set<string>(), stopped: new Set<number>() }
 const repeat = async (pauseMs: number, call: (i: number) => Promise<unknown>): Promise<void> => {
   for (let i = 0; isNight; i++, await delay(pauseMs))
     await call(i).then(
@@ -61,11 +63,14 @@ for (let i = 0; i < WRITERS; i++) {
     (async () => {
       while (isNight) {
         await controller.put(`/registry/events/ns-0/event-${events++}`, 'e'.repeat(1000), { lease }).then(
-          () => flood.written++,
+          async () => {
+            flood.written++
+            if (flood.isPaced) await delay(PAUSE_MS)
+          },
           (error: Error & { code: string }) => {
             flood.refusals.add(`${error.code} ${error.message}`)
             flood.stopped.add(i)
-            return delay(50)
+            return delay(PAUSE_MS)
           },
         )
       }
@@ -79,7 +84,11 @@ await waitFor('a flood', () => flood.written > 1200, {
 })
 
 await t.test('top and du name the flood first', async (t) => {
-  const top = await operator.json<ClusterActivity>('top', '--once')
+  const [top, text] = await Promise.all([
+    operator.json<ClusterActivity>('top', '--once'),
+    operator.run('top', '--once'),
+  ])
+  flood.isPaced = true
   matches(t, top.clients[0], {
     client: { user: 'controller', address: '127.0.0.1', agent: /^grpc-node/ },
     prefix: '/registry/events/',
@@ -93,7 +102,6 @@ await t.test('top and du name the flood first', async (t) => {
     top.members.map(({ problem, memory }) => [problem, memory.some(({ name }) => name === 'key_index')]),
     Array(3).fill(['', true]),
   )
-  const text = await operator.run('top', '--once')
   t.match(text, /^3 of 3 members: .*\n\n.*CLIENT.*\n.* controller@127\.0\.0\.1 .* \/registry\/events\/\n/)
   t.comment(text)
   const { prefixes } = await operator.json<Du>('du', '/registry/')
@@ -122,6 +130,7 @@ await t.test('a limit stops it', async (t) => {
   t.notMatch(metrics, /\/registry/)
 
   // The offender's own deletion passes. The flood then fills the prefix again, and overshoots by its writes in flight.
+  flood.isPaced = false
   await controller.deletePrefix('/registry/events/')
   await waitFor('a full prefix', () => flood.written >= written + 1000, PATIENT)
   await allRefused()
