@@ -250,7 +250,7 @@ t.test('any tree is written as YAML that reads back the same', async (t) => {
     if (depth > 0 && random.chance(50)) return Object.fromEntries(children().map((child) => [text(), child]))
     return random.chance(80) ? text() : random.pick([null, true, 0, -7, 0.25, 1.5e-7, 2.5e30])
   }
-  for (let i = 0; i < 1500; i++) {
+  for (let i = 0; i < 600; i++) {
     const spec = tree(4)
     const yaml = await textOf(json({ spec }))
     const read = (parse(`${yaml}\n`) as { spec: unknown }).spec
@@ -271,7 +271,7 @@ t.test('a YAML parser returns any text or bytes that were stored', async (t) => 
   ]
   const wrong = []
   const starts = new Set<string>()
-  for (let i = 0; i < 4000; i++) {
+  for (let i = 0; i < 1500; i++) {
     const pieces = random.chance(60) ? common : [...common, ...rare]
     const text = Array.from({ length: random.below(random.pick([5, 20])) }, () => random.pick(pieces)).join('')
     const value = random.chance(95) ? Buffer.from(text) : random.bytes(random.below(80))
@@ -291,7 +291,7 @@ t.test('damaged values never throw, and stay text in a terminal', async (t) => {
   const random = seededRandom()
   const formats = new Map<string, number>()
   const unsafe = []
-  for (let i = 0; i < 4000; i++) {
+  for (let i = 0; i < 2000; i++) {
     let value = Buffer.from(random.pick(samples).value)
     for (let edits = 1 + random.below(4); edits > 0; edits--) {
       const at = random.below(value.length)

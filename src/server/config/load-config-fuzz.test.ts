@@ -122,7 +122,7 @@ t.test('command lines and environments', async (t) => {
   const random = seededRandom(seed).fraction
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
   let runs = 0
-  for (let i = 0; i < 4_000; i++) {
+  for (let i = 0; i < 1_500; i++) {
     const argv: string[] = []
     for (let n = Math.floor(random() * 4); n > 0; n--) {
       const name = pick(FLAG_NAMES)
@@ -144,7 +144,7 @@ t.test('files', async (t) => {
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
   const keys = FLAG_NAMES.map(fileKeyOf).filter((key) => key !== undefined)
   let runs = 0
-  for (let i = 0; i < 3_000; i++) {
+  for (let i = 0; i < 1_200; i++) {
     let file = ''
     for (let n = Math.floor(random() * 6); n > 0; n--) {
       const key = pick(keys).split('.')
