@@ -1,11 +1,14 @@
 // Members return to nearly full disks and to a reached quota (server/absences.ts).
 //
 // Runs: long, computing
-import { seedsToRun } from '#support/base.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { ABSENCES, playAbsence } from './server/absences.js'
 
+/** Together they draw both places of the log, and both round-trip times. */
+const FIXED_SEEDS = [2, 3]
+
 const results = new Map<string, readonly string[]>()
-for (const seed of seedsToRun(3))
+for (const seed of hasFixedSeeds() ? FIXED_SEEDS : seedsToRun(3))
   for (const name of Object.keys(ABSENCES) as (keyof typeof ABSENCES)[])
     results.set(`${name}, seed ${seed}`, await playAbsence(name, seed))
 

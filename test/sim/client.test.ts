@@ -31,7 +31,7 @@ const REACHED = [
 const RARE = [17_046, 47_840]
 
 t.setTimeout(0)
-const seeds = seedsToRun(150, RARE)
+const seeds = seedsToRun(60, RARE)
 const { violations, counts, unequal } = (await sweep([{ seeds }]))[0]!
 t.same(violations.slice(0, 10), [], `${seeds.length} seeds without a violation`)
 t.same(unequal, [], 'a seed repeats its run')

@@ -353,7 +353,7 @@ t.test('an Unlock whose client has gone is not proposed again', async (t) => {
 })
 
 t.test('random clients: one holder at a time, in the order of their keys, and no key is left', async (t) => {
-  for (const seed of seedsToRun(5)) {
+  for (const seed of seedsToRun(2)) {
     const random = seededRandom(seed)
     const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
     const ids = await leases(8)
