@@ -56,6 +56,6 @@ export const UNSLICED: Readonly<Record<string, readonly [Kind, () => () => void]
   'searches the index at once': ['search for gone keys', unsliced(IndexReader.prototype, 'keysSteps')],
   'counts a prefix at once': ['count for a new limit', unsliced(PrefixMeters.prototype, 'countSteps')],
   'compacts at once': ['compaction', withArgument(TASK_QUEUE, 'runAsync', withoutPauses)],
-  'sends a huge revision at once': ['watched delete', withArgument(StepCost.prototype, 'add', () => 0)],
   'reads cold rows with blocking calls': ['list', () => replace(ReadBackOff.prototype, 'begin', () => () => true)],
+  'sends a huge revision at once': ['watched delete', withArgument(StepCost.prototype, 'add', () => 0)],
 }

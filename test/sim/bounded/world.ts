@@ -40,6 +40,8 @@ export class World {
   #client!: SimClient
   #isRunning = false
   #hasKeys = false
+  /** Whether the events that wrote the keys are not compacted. */
+  #hasHistory = false
   #hasLeases = false
 
   private constructor(seed: number) {
@@ -86,7 +88,7 @@ export class World {
 
   async #run(kinds: readonly Kind[], beside?: () => unknown): Promise<number> {
     const { meter, cluster } = this
-    await this.#fill(kinds.some((kind) => NEED_LEASES.includes(kind)))
+    await this.#fill(kinds)
     this.#isRunning = true
     let longestMs = 0
     const renewing = async (): Promise<void> => {
@@ -218,8 +220,7 @@ export class World {
     },
     hash: () => this.#client.call('HashKV', new pb.HashKVRequest()),
     compaction: () => {
-      // The watchers of history need the keys written again.
-      this.#hasKeys = false
+      this.#hasHistory = false
       const { revision } = this.#node.state.store
       return this.#client.call('Compact', make(pb.CompactionRequest, { revision, physical: true }))
     },
@@ -259,9 +260,12 @@ export class World {
     if (stream.ended) throw new Error(stream.ended)
   }
 
-  async #fill(needsLeases: boolean): Promise<void> {
+  /** Writes the data that these requests need, unless it is still there. */
+  async #fill(kinds: readonly Kind[]): Promise<void> {
+    const needsLeases = kinds.includes('list of leases')
     const requests: pb.InternalRaftRequest[] = []
-    if (!this.#hasKeys) {
+    if (!this.#hasKeys || (!this.#hasHistory && kinds.includes('watch of history'))) {
+      this.#hasKeys = this.#hasHistory = true
       if (!this.#node.state.lessor.has(BIG_LEASE)) requests.push(request.grant(BIG_LEASE, 1e6))
       // Runs of keys in no order, so that a list needs rows from everywhere.
       const put = (n: number): pb.RequestOp =>
@@ -277,7 +281,6 @@ export class World {
     }
     for (let i = 0; needsLeases && !this.#hasLeases && i < SIZES.leases; i++)
       requests.push(request.grant(BigInt(10 + i), 1e6 + this.#random.below(1e6)))
-    this.#hasKeys = true
     this.#hasLeases ||= needsLeases
     await this.#write(requests)
     await this.cluster.drive(this.#node.member.commitBackend())
@@ -291,8 +294,6 @@ export class World {
 }
 
 export type Kind = keyof World['requests']
-
-const NEED_LEASES: readonly Kind[] = ['list of leases']
 
 type WatchFields = Parameters<typeof make<pb.WatchCreateRequest>>[1]
 
