@@ -166,7 +166,7 @@ class Programs {
 
   /** Returns the output. A failure has none, so its names are reported as missing. */
   async #run(command: string, ...args: string[]): Promise<string> {
-    return (await quorateCommand(this.#workbench, [...command.split(' '), ...args])).stdout
+    return (await this.#thread.run({ args: [...command.split(' '), ...args] })).stdout
   }
 
   #start(command: string, ...args: string[]): Child {
