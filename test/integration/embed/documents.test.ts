@@ -88,7 +88,9 @@ const directoryWithPackage = (t: Test, others: 'runners' | readonly string[]): s
 t.jobs = 3
 
 const [settings = ''] = examplesOf('docs/node/embedding.md', 'json')
-for (const compiler of ['typescript', 'typescript-native']) {
+/** Checking all declarations would take most of the slow compiler's time. package/programs.ts has it check ours. */
+const COMPILERS = { typescript: ['--noEmit', '--skipLibCheck'], 'typescript-native': ['--noEmit'] }
+for (const [compiler, flags] of Object.entries(COMPILERS)) {
   t.test(`all compile with ${compiler}`, { buffered: true }, async (t) => {
     const directory = directoryWithPackage(t, hasRunners ? 'runners' : ['@types', 'etcd3'])
     writeFileSync(join(directory, 'tsconfig.json'), settings)
@@ -98,14 +100,14 @@ for (const compiler of ['typescript', 'typescript-native']) {
     const inner = withClient(directory)
     for (const [i, text] of texts.entries()) writeFileSync(join(inner, `example-${i + 1}.mts`), text)
     const tsc = join(repositoryRoot, 'node_modules', compiler, 'bin/tsc')
-    const { stdout } = await run(process.execPath, [tsc, '--noEmit'], { cwd: directory, timeout: TIMEOUT_MS }).catch(
+    const { stdout } = await run(process.execPath, [tsc, ...flags], { cwd: directory, timeout: TIMEOUT_MS }).catch(
       (error: Error & { stdout: string }) => ({ stdout: error.message + error.stdout }),
     )
     t.equal(stdout, '')
   })
 }
 
-for (const [i, text] of [...scripts, ...released].entries()) {
+for (const [i, text] of [...new Set([...scripts, ...released])].entries()) {
   const { name, file, command } = RUNNERS.find(({ uses }) => uses.test(text))!
   const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/install/test-runners.sh gets it)`
   t.test(`example ${i + 1} runs with ${name}`, { skip, buffered: true }, async (t) => {

@@ -133,7 +133,8 @@ export async function testPrograms(t: Test, directory: string): Promise<void> {
     write('types/program.mts', TYPES)
     write('types/commonjs.cts', COMMONJS_TYPES)
     const strict = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true }
-    const common = { ...strict, target: 'es2022', noEmit: true, types: ['node'] }
+    // The package's declarations are checked, but not the compiler's own.
+    const common = { ...strict, target: 'es2022', noEmit: true, skipDefaultLibCheck: true, types: ['node'] }
     const setups = [
       { module: 'node16', files: ['program.mts', 'commonjs.cts'] },
       { module: 'nodenext', files: ['program.mts', 'commonjs.cts'] },
