@@ -7,7 +7,7 @@ import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { type ServerConfig, loadConfig } from '#src/server/config/index.js'
 import { keyFileText, testKey } from '#support/storage/encryption.js'
-import { type BackendRow, BUCKETS, type FileHandle, KeyRefused, silentLogger } from '#src/env/index.js'
+import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
 import type { MemoryBackend } from '#support/core/mvcc.js'
 import { HandClock } from '#support/env.js'
 import { rejects } from '#support/match.js'
@@ -63,35 +63,7 @@ const databaseAt = (applied: number): Promise<Buffer> =>
 
 const [OLDER, NEWER] = [await databaseAt(4), await databaseAt(6)]
 
-class Disk extends SimFileSystem {
-  /** Numbers of the operations since the last crash that need space. A full disk lets all others pass. */
-  readonly needSpace = new Set<number>()
-
-  override crash(options: SimFileSystemOptions): void {
-    super.crash(options)
-    this.needSpace.clear()
-  }
-
-  override copy(from: string, to: string): Promise<void> {
-    return this.#noting(() => super.copy(from, to))
-  }
-
-  override async open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle> {
-    const file = await (how === 'create' ? this.#noting(() => super.open(path, how)) : super.open(path, how))
-    return {
-      ...file,
-      write: (...args) => this.#noting(() => file.write(...args)),
-      writeDurably: (...args) => this.#noting(() => file.writeDurably(...args)),
-    }
-  }
-
-  #noting<T>(operation: () => T): T {
-    this.needSpace.add(this.operations + 1)
-    return operation()
-  }
-}
-
-async function copyTree(from: Disk, to: Disk, path = ''): Promise<void> {
+async function copyTree(from: SimFileSystem, to: SimFileSystem, path = ''): Promise<void> {
   const names = await from.list(path).catch(() => undefined)
   if (names === undefined) {
     const file = await to.open(path, 'create')
@@ -104,7 +76,7 @@ async function copyTree(from: Disk, to: Disk, path = ''): Promise<void> {
 }
 
 class Machine {
-  readonly fs = new Disk({ random: seededRandom(1) })
+  readonly fs = new SimFileSystem({ random: seededRandom(1) })
   freeBytes = Infinity
   /** Steps of the last start. */
   steps: string[] = []
@@ -281,15 +253,19 @@ for (const [name, scene] of Object.entries(SCENES)) {
   t.test(name, async (t) => {
     const { flags } = scene
     const plainFlags = flags.filter((flag) => flag !== KEYS)
-    const healthy = await machineOf(await originalOf(scene, 1), scene, { random: seededRandom(1) })
+    const needSpace: number[] = []
+    const options = { random: seededRandom(1), onSpaceNeeded: (operation: number) => void needSpace.push(operation) }
+    const healthy = await machineOf(await originalOf(scene, 1), scene, options)
     const expected = await healthy.start(flags)
     t.equal(healthy.steps.join(', '), `${scene.steps}, open`)
     const problems: string[] = []
     const counts = { moments: 0, plainAgain: 0 }
     const moments = {
       crashAt: Array.from({ length: healthy.fs.operations }, (_, i) => i + 1),
-      fullAt: healthy.fs.needSpace,
+      // A full disk lets all other operations pass.
+      fullAt: needSpace,
     }
+    t.ok(needSpace.length > 0, 'the start needs space')
     for (const seed of seedsToRun(1)) {
       const originals: Machine[] = []
       for (let i = 0; i < ORIGINALS; i++) originals.push(await originalOf(scene, seed * ORIGINALS + i))

@@ -200,6 +200,8 @@ export interface SimFileSystemOptions {
   readonly failAt?: number
   /** Number of the operation from which on all that need space fail with ENOSPC. */
   readonly fullAt?: number
+  /** Receives the number of each operation that needs space. */
+  readonly onSpaceNeeded?: (operation: number) => void
   /** Number of the operation at which the machine stops. */
   readonly crashAt?: number
 }
@@ -511,6 +513,7 @@ export class SimFileSystem implements FileSystem {
       if (random.below(2) === 0) half?.()
     }
     if (this.#stopped) throw new SimCrashed(`operation ${number}`)
+    if (needsSpace) this.#options.onSpaceNeeded?.(number)
     if (needsSpace && number >= fullAt) throw failure('ENOSPC', `operation ${number}`)
     if (number === failAt) {
       if (random.below(2) === 0) half?.()
