@@ -26,16 +26,18 @@ const cluster = await new Workbench(t).startCluster({ size: 3, flags: [...STEADY
 const first = cluster.member('m1')
 t.beforeEach(() => cluster.lead(first))
 
-/** Writes puts, deletes and a compaction; returns the last revision. */
+/** Writes puts and deletions; returns the last revision. */
 const write = async (member: ClusterMember, count: number, lanes = 16): Promise<number> => {
   let revision = 0
   let next = 0
   const lane = async (): Promise<void> => {
     while (next < count) {
       const number = next++
-      const key = Buffer.from(`key/${number % KEYS}`)
-      const method = number % 10 === 9 ? 'KV/DeleteRange' : 'KV/Put'
-      const request = number % 10 === 9 ? { key } : { key, value: VALUE }
+      const isDeletion = number % 10 === 9
+      // A deletion takes a key that was put well before, since the latest puts may still be in flight.
+      const key = Buffer.from(`key/${(isDeletion ? number - 29 : number) % KEYS}`)
+      const method = isDeletion ? 'KV/DeleteRange' : 'KV/Put'
+      const request = isDeletion ? { key } : { key, value: VALUE }
       const { header } = await member.client.call<PutResponse>(method, request)
       revision = Math.max(revision, Number(header.revision))
     }
