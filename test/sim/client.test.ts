@@ -29,9 +29,11 @@ const REACHED = [
  * repeats after a restore. src/client/channel/renewals.test.ts covers the second, a deposed leader that refuses a renewal.
  */
 const RARE = [17_046, 47_840]
+/** Its slow link carries one event three times, because the client is just replacing a watcher. */
+const REPLACES_WATCHER = 298_316_140
 
 t.setTimeout(0)
-const seeds = seedsToRun(60, RARE)
+const seeds = seedsToRun(60, [...RARE, REPLACES_WATCHER])
 const { violations, counts, unequal } = (await sweep([{ seeds }]))[0]!
 t.same(violations.slice(0, 10), [], `${seeds.length} seeds without a violation`)
 t.same(unequal, [], 'a seed repeats its run')

@@ -28,6 +28,8 @@ const RECOVERY_MS = 60_000
 const RUN_MS_MAX = 900_000
 /** Time for a message without a fault, with a wide margin. */
 const MOMENT_MS = 1_000
+/** Time for each response with events on a slow link. */
+const SLOW_MS = 25_000
 const CLIENTS = 2
 /** A viewer has a map, a watch and an observer. */
 const WATCHERS_PER_VIEWER = 3
@@ -202,10 +204,12 @@ export class World {
     const key = `${CONFIG}over the slow link`
     // An event of the previous phase would take its time too.
     await this.timeline.sleep(MOMENT_MS)
-    this.#network.slowMs = 25_000
+    this.#network.slowMs = SLOW_MS
     await this.#admin.put(key, '')
     const missing = (): boolean => this.#viewers.some(({ map }) => !map!.has(key))
-    await this.#eventually(() => (missing() ? 'a slow response does not arrive' : undefined))
+    // The map and the watch each get the event, and get it twice while the client is replacing their watchers.
+    const limitMs = 4 * SLOW_MS + MOMENT_MS
+    await this.#eventually(() => (missing() ? 'a slow response does not arrive' : undefined), limitMs)
     this.#network.slowMs = 0
     await this.#checkViews()
   }
