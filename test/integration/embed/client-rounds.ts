@@ -1,5 +1,5 @@
 // Run by leaks.test.ts in a separate process: a client opens and closes everything it has, over and over, while its
-// server is killed and its connections are cut. Prints what is left.
+// server is killed. With 50 or more ROUNDS, its connections are also cut. Prints what is left.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeHeapSnapshot } from 'node:v8'
