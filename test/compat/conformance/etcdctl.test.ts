@@ -6,14 +6,15 @@
 // Runs: long
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import { mkdirSync } from 'node:fs'
-import t from 'tap'
-import type { EtcdctlVersion } from '../../support/etcdctl.js'
+import t, { type Test } from 'tap'
+import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing } from '../../support/repository.js'
 import { type Server, subjectKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { deliberateDifferences } from './allowed-differences.js'
 import { compareSteps, partyDirectory, Party, storageVersionSet } from './runner.js'
+import type { Topic } from './step.js'
 import { topics } from './topics/index.js'
 
 const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.7']
@@ -24,16 +25,32 @@ const statusOf = async ({ url }: Server): Promise<object> =>
 let compared = 0
 const used = new Map<string, number>()
 
-for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
-  if (!name.includes(process.env.TOPIC ?? '')) continue
+type Servers = Record<'reference' | 'subject', Server>
+
+async function startServers(workbench: Workbench, flags: readonly string[] = []): Promise<Servers> {
+  const servers = await workbench.startBoth({ version: '3.7', flags: [...QUICK_START, ...flags] })
+  await Promise.all(Object.values(servers).map((server) => storageVersionSet(() => statusOf(server))))
+  return servers
+}
+
+async function withoutKeys(servers: Servers): Promise<Servers> {
+  for (const { endpoint } of Object.values(servers)) {
+    const { code, stderr } = await etcdctl(endpoint, ['del', '', '--prefix'])
+    if (code !== 0) throw new Error(stderr)
+  }
+  return servers
+}
+
+/** Adds a test for each client of the topic. */
+function testTopic(t: Test, topic: Topic, serversFor: (workbench: Workbench) => Promise<Servers>): void {
+  const { name, steps, clients = DEFAULT_CLIENTS } = topic
   for (const version of clients) {
     const skip = missing(`etcdctl ${version}`)
     t.test(`${name} (etcdctl ${version})`, { skip }, async (t) => {
       const workbench = new Workbench(t)
-      const servers = await workbench.startBoth({ version: '3.7', flags: [...QUICK_START, ...flags] })
-      await Promise.all(Object.values(servers).map((server) => storageVersionSet(() => statusOf(server))))
+      const servers = await serversFor(workbench)
       const directory = workbench.directory()
-      const party = (side: 'reference' | 'subject'): Party => {
+      const party = (side: keyof Servers): Party => {
         const own = partyDirectory(directory, side)
         mkdirSync(own)
         return new Party(servers[side], version, own)
@@ -46,6 +63,19 @@ for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
       }
     })
   }
+}
+
+const wanted = topics.filter(({ name }) => name.includes(process.env.TOPIC ?? ''))
+const sharing = wanted.filter(({ sharesServers }) => sharesServers === true)
+
+if (sharing.length > 0) {
+  t.test('topics on shared servers', async (t) => {
+    const servers = await startServers(new Workbench(t))
+    for (const topic of sharing) testTopic(t, topic, () => withoutKeys(servers))
+  })
+}
+for (const topic of wanted) {
+  if (!sharing.includes(topic)) testTopic(t, topic, (workbench) => startServers(workbench, topic.flags))
 }
 
 t.teardown(() => {

@@ -44,9 +44,14 @@ export type Step = string | Command | Session | Repetition
 export interface Topic {
   readonly name: string
   readonly steps: readonly Step[]
-  /** Clients that run the topic, each on fresh servers; default: only 3.7. */
+  /** Clients that run the topic, each on a store without keys; default: only 3.7. */
   readonly clients?: readonly EtcdctlVersion[]
   readonly flags?: readonly string[]
+  /**
+   * Lets the topic run on servers that other such topics have used, which saves two starts. It must have no `flags`,
+   * name no revision, list no leases or roles, compare no hash, and leave members, alarms and authentication unchanged.
+   */
+  readonly sharesServers?: boolean
   /** Set if etcd's own output in a cluster differs from run to run. */
   readonly isForOneMember?: boolean
 }

@@ -162,6 +162,7 @@ export const authTopics: readonly Topic[] = [
   },
   {
     name: 'auth: narrowing one of two ranges with the same start key',
+    sharesServers: true,
     steps: [
       'role add narrowed',
       'role grant-permission narrowed read k',

@@ -5,6 +5,7 @@ import type { Topic } from '../step.js'
 export const coordinationTopics: readonly Topic[] = [
   {
     name: 'lock and elect',
+    sharesServers: true,
     clients: ['3.7', '3.4'],
     steps: [
       'lock mutex echo locked',
@@ -23,7 +24,7 @@ export const coordinationTopics: readonly Topic[] = [
   },
   {
     name: 'mirror and check without work',
-    clients: ['3.7', '3.4'],
+    sharesServers: true,
     steps: ['make-mirror', 'check perf --load=none', 'check datascale --load=none', 'check'],
   },
 ]

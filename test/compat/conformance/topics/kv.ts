@@ -8,6 +8,7 @@ const fill = ['put a 1', 'put b 2', 'put c 3', 'put b 4', 'put d/1 z', 'put d/2 
 export const kvTopics: readonly Topic[] = [
   {
     name: 'put and get one key',
+    sharesServers: true,
     clients: BOTH,
     steps: [
       'get missing',
@@ -80,7 +81,7 @@ export const kvTopics: readonly Topic[] = [
   },
   {
     name: 'get sorted',
-    clients: BOTH,
+    sharesServers: true,
     steps: [
       ...fill,
       ...['KEY', 'CREATE', 'MODIFY', 'VALUE', 'VERSION'].flatMap((target) => [
@@ -96,6 +97,7 @@ export const kvTopics: readonly Topic[] = [
   },
   {
     name: 'del',
+    sharesServers: true,
     clients: BOTH,
     steps: [
       ...fill,
@@ -120,6 +122,7 @@ export const kvTopics: readonly Topic[] = [
   },
   {
     name: 'keys of leases, keys only',
+    sharesServers: true,
     steps: [
       { run: 'lease grant 1000', save: { LEASE: /lease (\w+) granted/ } },
       'put leased/1 v1 --lease=$LEASE',
@@ -136,6 +139,7 @@ export const kvTopics: readonly Topic[] = [
   },
   {
     name: 'sizes',
+    sharesServers: true,
     steps: [
       { run: 'put medium', stdin: 'm'.repeat(1_000_000) },
       'get medium -w json',

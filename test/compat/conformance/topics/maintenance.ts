@@ -114,6 +114,7 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'members',
+    sharesServers: true,
     clients: ['3.7', '3.4'],
     steps: [
       'member list',
@@ -133,6 +134,7 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'changes of members',
+    sharesServers: true,
     clients: ['3.7', '3.4'],
     steps: [
       'member remove 1234',
@@ -164,6 +166,7 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'snapshot',
+    sharesServers: true,
     steps: [
       ...writes,
       'snapshot save $DIRECTORY/saved.db',

@@ -51,6 +51,7 @@ export const txnTopics: readonly Topic[] = [
   },
   {
     name: 'txn, typed in',
+    sharesServers: true,
     steps: [
       { run: 'txn -i', stdin: 'version("foo") = "0"\n\nput foo bar\nget foo\n\nget foo\n\n' },
       { run: 'txn --interactive', stdin: 'version("foo") = "0"\n\nput foo bar\n\nget foo\n\n' },
