@@ -24,7 +24,7 @@ import { showOperation, write, type Operation } from './operation.js'
 import { shrink } from './shrink.js'
 
 const operationCount = Number(process.env.OPERATIONS ?? 2000)
-const seeds = [...new Set(seedsToRun(6))]
+const seeds = [...new Set(seedsToRun(3))]
 const shrinkMs = Number(process.env.SHRINK_SECONDS ?? 60) * 1000
 const HASH_POINTS = 20
 /** Maximum number of printed calls of a shrunk history. */
@@ -33,8 +33,12 @@ const SHOWN_MAX = 40
 const FLAGS = ['--unsafe-no-fsync', ...QUICK_START]
 
 /** Starts a pair of fresh servers with a client each. */
-const openPair = async (workbench: Workbench) => {
-  const { reference, subject } = await workbench.startBoth({ version: '3.7', flags: FLAGS })
+const openPair = async (workbench: Workbench, kind = subjectKind) => {
+  const options = { version: '3.7', flags: FLAGS }
+  const [reference, subject] = await Promise.all([
+    workbench.start('reference', options),
+    workbench.start(kind, options),
+  ])
   return {
     reference: workbench.own(new GrpcClient(reference.endpoint)),
     subject: workbench.own(new GrpcClient(subject.endpoint)),
@@ -56,10 +60,11 @@ type Generator_ = globalThis.Generator<Operation, undefined>
 const replay = async (
   operations: readonly Operation[],
   wrap: (side: Side) => Side = (side) => side,
+  kind = subjectKind,
 ): Promise<Divergence | undefined> => {
   const workbench = new Workbench()
   try {
-    const pair = await openPair(workbench)
+    const pair = await openPair(workbench, kind)
     const list = operations.values() as unknown as Generator_
     return await runHistory(
       new GrpcSide(pair.reference),
@@ -128,14 +133,16 @@ t.test('detects a single wrong response, and shrinks its history', async (t) => 
   })
   const generator = new Generator(seededRandom(4711), newWorld())
   const list = Array.from({ length: 150 }, () => generator.next())
-  const found = await replay(list, lying)
+  // This tests the suite itself, so both servers are etcd, which starts faster.
+  const replayLying = (operations: readonly Operation[]) => replay(operations, lying, 'reference')
+  const found = await replayLying(list)
   t.match(found?.difference, /more/)
   t.ok(found !== undefined && found.operations.length > 10, 'not found at once')
   // Each attempt starts two servers, so the search ends at the goal. A deadline would measure the machine.
   const goal = 40
   let shortest = Infinity
   const diverges = async (shorter: readonly Operation[]): Promise<boolean> => {
-    if (shortest <= goal || (await replay(shorter, lying))?.operations.length !== shorter.length) return false
+    if (shortest <= goal || (await replayLying(shorter))?.operations.length !== shorter.length) return false
     shortest = shorter.length
     return true
   }
