@@ -5,7 +5,13 @@
 import t, { type Test } from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
+import type {
+  HashKVResponse,
+  LeaseGrantResponse,
+  LeaseKeepAliveResponse,
+  LeaseTimeToLiveResponse,
+  RangeResponse,
+} from '../../support/messages.js'
 import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
 import { type ServerKind, subjectKind } from '../../support/server.js'
@@ -14,10 +20,10 @@ import { Workbench } from '../../support/workbench.js'
 import { Traffic } from '../../integration/upgrade/traffic.js'
 
 const VERSIONS = (process.env.VERSIONS ?? '3.7').split(',') as ReferenceVersion[]
-const WRITES_PER_STAGE = 100
+const WRITES_PER_STAGE = 20
 const TTL_SECONDS = 600
-/** With snapshots of the log, the other program needs the database too. */
-const FLAGS = ['--snapshot-count=500']
+/** One snapshot of the log for each replacement, at least. The other program then needs the database too. */
+const FLAGS = [`--snapshot-count=${5 * WRITES_PER_STAGE}`]
 const RENEWAL_PAUSE_MS = 100
 const RENEWAL_TIMEOUT_MS = 2_000
 
@@ -80,6 +86,21 @@ class RenewedLease {
   }
 }
 
+/** Returns each member's hash at one recent revision. Under load, their newest revisions are seldom equal. */
+async function recentHashes({ members }: Cluster): Promise<number[]> {
+  const answer = <T>({ name, client }: ClusterMember, method: string, request: object): Promise<T> =>
+    waitFor(`${method} at ${name}`, async () => {
+      const outcome = await client.attempt<T>(method, request)
+      return outcome.ok && outcome.value
+    })
+  const { revision } = (await answer<RangeResponse>(members[0]!, 'KV/Range', { key: Buffer.from('leased') })).header
+  // A member refuses the revision until it has applied it.
+  const hashes = await Promise.all(
+    members.map((member) => answer<HashKVResponse>(member, 'Maintenance/HashKV', { revision })),
+  )
+  return hashes.map(({ hash }) => hash)
+}
+
 async function replaceEach(
   t: Test,
   cluster: Cluster,
@@ -94,8 +115,7 @@ async function replaceEach(
     await member.start({ kind })
     t.equal(await member.id(), id, `${member.name} continues as ${kind}`)
     await Promise.all([traffic.progress(cluster.members, WRITES_PER_STAGE), lease.progress()])
-    const hashes = await cluster.hashes()
-    t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes on all members')
+    t.equal(new Set(await recentHashes(cluster)).size, 1, 'equal hashes on all members')
   }
 }
 
