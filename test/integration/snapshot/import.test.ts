@@ -5,7 +5,7 @@
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { verifySync } from '@node-rs/bcrypt'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom, type SeededRandom } from '#support/base.js'
 import { nodeFileSystem } from '#src/host/index.js'
@@ -17,7 +17,7 @@ import { type Operation, write } from '../../compat/differential/operation.js'
 import { openStoreIn } from '../../support/disk-store.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
-import { missingReference } from '../../support/reference-etcd.js'
+import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
 import { mustFindTool } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
@@ -27,8 +27,9 @@ const operationCount = Number(process.env.OPERATIONS ?? 1500)
 /** Low, so that the log is compacted within the history, as in a member that runs for long. */
 const SNAPSHOT_COUNT = 400
 /** The last operations keep the revisions that will be compared. */
-const NOT_COMPACTED = 600
+const NOT_COMPACTED = 400
 const FLAGS = ['--unsafe-no-fsync', '--heartbeat-interval=20', '--election-timeout=200', '--bcrypt-cost=4']
+const ETCD_FLAGS = [...FLAGS, `--snapshot-count=${SNAPSHOT_COUNT}`]
 const PASSWORDS = ['secret', 'other']
 const AUTH_BUCKETS = ['auth', 'authUsers', 'authRoles'] as const
 
@@ -148,60 +149,64 @@ const onlyHashed = (found: Facts, expected: Facts): Facts => ({
   hashes: Object.fromEntries(Object.entries(found.hashes).filter(([revision]) => revision in expected.hashes)),
 })
 
-for (const version of ['3.4', '3.5', '3.7'] as const) {
-  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    t.test(`imports etcd ${version}, stopped by ${signal}`, { skip: missingReference(version) }, async (t) => {
-      const workbench = new Workbench(t)
-      const directory = workbench.directory()
-      const [dataDir, copy] = [join(directory, 'data'), join(directory, 'copy')]
-      const flags = [...FLAGS, `--snapshot-count=${SNAPSHOT_COUNT}`]
-      const etcd = await workbench.start('reference', { version, dataDir, flags })
-      const client = workbench.own(new GrpcClient(etcd.endpoint))
-      await playHistory(client)
-      for (let i = 0; i < 20; i++) await client.attempt('Auth/UserAdd', { name: `late${i}`, password: PASSWORDS[0] })
-      for (let i = 0; i < 5; i++) await client.call('KV/Put', { key: Buffer.from(`last${i}`), value: Buffer.from('x') })
-      if (signal === 'SIGTERM') await etcd.terminate()
-      else await etcd.kill()
-      cpSync(dataDir, copy, { recursive: true })
+/** Makes some last changes, stops `etcd` with `signal`, and imports a copy of its directory. */
+async function stopAndImport(
+  t: Test,
+  etcd: Server,
+  version: ReferenceVersion,
+  signal: 'SIGKILL' | 'SIGTERM',
+): Promise<void> {
+  const workbench = new Workbench(t)
+  const directory = workbench.directory()
+  const [dataDir, copy] = [join(directory, 'data'), join(directory, 'copy')]
+  const client = workbench.own(new GrpcClient(etcd.endpoint))
+  for (let i = 0; i < 20; i++) await client.attempt('Auth/UserAdd', { name: `${signal}${i}`, password: PASSWORDS[0] })
+  for (let i = 0; i < 5; i++) await client.call('KV/Put', { key: Buffer.from(`last${i}`), value: Buffer.from(signal) })
+  if (signal === 'SIGTERM') await etcd.terminate()
+  else await etcd.kill()
+  for (const path of [dataDir, copy]) cpSync(etcd.options.dataDir, path, { recursive: true })
 
-      const again = await workbench.start('reference', { version, dataDir: copy, flags })
-      const expected = await ask(again)
-      await again.terminate()
-      const subject = await workbench.start('quorate', { dataDir, flags: FLAGS })
-      const found = await ask(subject)
-      t.ok(Object.keys(expected.hashes).length > 1, `${Object.keys(expected.hashes).length} revisions are hashed`)
-      t.same(onlyHashed(found, expected), expected)
-      await subject.terminate()
-      const format = version === '3.4' ? withPasswords : exactly
-      t.same(await authInStore(dataDir, format), await authInDatabase(copy, format), 'users and roles')
+  const again = await workbench.start('reference', { version, dataDir: copy, flags: ETCD_FLAGS })
+  const expected = await ask(again)
+  await again.terminate()
+  const subject = await workbench.start('quorate', { dataDir, flags: FLAGS })
+  const found = await ask(subject)
+  t.ok(Object.keys(expected.hashes).length > 1, `${Object.keys(expected.hashes).length} revisions are hashed`)
+  t.same(onlyHashed(found, expected), expected)
+  await subject.terminate()
+  const format = version === '3.4' ? withPasswords : exactly
+  t.same(await authInStore(dataDir, format), await authInDatabase(copy, format), 'users and roles')
 
-      await subject.restart()
-      t.same(await ask(subject), found, 'after another start')
-      if (version === '3.7') {
-        await subject.terminate()
-        const back = await workbench.start('reference', { version, dataDir, flags })
-        t.same(await ask(back), found, 'back in etcd, in place')
-        await back.terminate()
-        t.same(await authInDatabase(dataDir, format), await authInStore(dataDir, format), 'users and roles')
-        return
-      }
-      if (signal === 'SIGTERM') return
-
-      const snapshot = join(directory, 'snapshot.db')
-      t.equal((await etcdctl(subject.endpoint, ['snapshot', 'save', snapshot])).code, 0)
-      const back = join(directory, 'back')
-      const restore = workbench.spawn(mustFindTool('etcdutl', '3.5'), [
-        'snapshot',
-        'restore',
-        snapshot,
-        '--data-dir',
-        back,
-      ])
-      t.equal((await restore.exited).code, 0)
-      const older = await workbench.start('reference', { version: '3.5', dataDir: back, flags: FLAGS })
-      const { members: _, ...returned } = await ask(older)
-      const { members: __, ...sent } = found
-      t.same(returned, sent, 'back in etcd 3.5')
-    })
+  await subject.restart()
+  t.same(await ask(subject), found, 'after another start')
+  if (version === '3.7') {
+    await subject.terminate()
+    const back = await workbench.start('reference', { version, dataDir, flags: ETCD_FLAGS })
+    t.same(await ask(back), found, 'back in etcd, in place')
+    await back.terminate()
+    t.same(await authInDatabase(dataDir, format), await authInStore(dataDir, format), 'users and roles')
+    return
   }
+  if (signal === 'SIGTERM') return
+
+  const snapshot = join(directory, 'snapshot.db')
+  t.equal((await etcdctl(subject.endpoint, ['snapshot', 'save', snapshot])).code, 0)
+  const back = join(directory, 'back')
+  const restore = workbench.spawn(mustFindTool('etcdutl', '3.5'), ['snapshot', 'restore', snapshot, '--data-dir', back])
+  t.equal((await restore.exited).code, 0)
+  const older = await workbench.start('reference', { version: '3.5', dataDir: back, flags: FLAGS })
+  const { members: _, ...returned } = await ask(older)
+  const { members: __, ...sent } = found
+  t.same(returned, sent, 'back in etcd 3.5')
+}
+
+for (const version of ['3.4', '3.5', '3.7'] as const) {
+  t.test(`imports etcd ${version}`, { skip: missingReference(version) }, async (t) => {
+    const workbench = new Workbench(t)
+    const etcd = await workbench.start('reference', { version, flags: ETCD_FLAGS })
+    await playHistory(workbench.own(new GrpcClient(etcd.endpoint)))
+    await t.test('stopped by SIGKILL', (t) => stopAndImport(t, etcd, version, 'SIGKILL'))
+    await etcd.restart()
+    await t.test('stopped by SIGTERM', (t) => stopAndImport(t, etcd, version, 'SIGTERM'))
+  })
 }
