@@ -6,10 +6,10 @@ import { execFile } from 'node:child_process'
 import { chownSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import t, { type Test } from 'tap'
+import t from 'tap'
 import { matches } from '#support/match.js'
 import { STEADY_LEADER } from '../../support/cluster.js'
-import { etcdctl } from '../../support/etcdctl.js'
+import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import {
   type HashKVResponse,
@@ -18,13 +18,12 @@ import {
   type StatusResponse,
 } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
 import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
-import { cleanEnvironment } from '../../support/child.js'
 import { findTool } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { programWith } from '../../support/program.js'
 
 const KEYS = 400
 const LANES = 4
@@ -33,14 +32,17 @@ const OTHER_USER = 4242
 const run = promisify(execFile)
 const skip = missingReference('3.4') || missingReference('3.5')
 
-const quorate = (...args: string[]) => run(...programWith(args), { env: cleanEnvironment() })
+const shared = new Workbench(t)
 
-/** Returns how `command` ended. */
-const failureOf = async (command: Promise<unknown>): Promise<{ code: number; stderr: string }> =>
-  command.then(
-    () => ({ code: 0, stderr: '' }),
-    (error: unknown) => error as { code: number; stderr: string },
-  )
+/** Runs a command that may fail. */
+const attempt = (...args: string[]): Promise<CommandResult> => frequentCommand(shared, args)
+
+/** @throws when the command fails. */
+const quorate = async (...args: string[]): Promise<CommandResult> => {
+  const result = await attempt(...args)
+  if (result.code !== 0) throw new Error(`quorate ${args.join(' ')}: exit code ${result.code}\n${result.stderr}`)
+  return result
+}
 
 /** Makes puts, deletes and transactions until it is stopped, which returns the last revision. */
 const writing = (client: GrpcClient, lease: string): (() => Promise<number>) => {
@@ -81,8 +83,7 @@ interface Filled {
   readonly compacted: number
 }
 
-const fill = async (t: Test): Promise<Filled & { readonly workbench: Workbench }> => {
-  const workbench = new Workbench(t)
+const fill = async (workbench: Workbench): Promise<Filled> => {
   const server = await workbench.start('quorate')
   const client = workbench.own(new GrpcClient(server.endpoint))
   const { ID: lease } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: '5000' })
@@ -96,8 +97,11 @@ const fill = async (t: Test): Promise<Filled & { readonly workbench: Workbench }
     const { storageVersion } = await client.call<{ storageVersion: string }>('Maintenance/Status')
     return storageVersion !== ''
   })
-  return { workbench, server, client, lease, compacted }
+  return { server, client, lease, compacted }
 }
+
+/** One server for all tests that need a history. The last of them stops it. */
+const filled = await fill(shared)
 
 const restoredBy: Record<string, (args: string[]) => Promise<unknown>> = {
   etcdutl: (args) => run(findTool('etcdutl', '3.5')!, ['snapshot', 'restore', ...args]),
@@ -105,7 +109,8 @@ const restoredBy: Record<string, (args: string[]) => Promise<unknown>> = {
 }
 
 t.test('saves under load with each client, restores with each tool, serves with etcd', { skip }, async (t) => {
-  const { workbench, server, client, lease, compacted } = await fill(t)
+  const workbench = new Workbench(t)
+  const { server, client, lease, compacted } = filled
   const dir = workbench.directory()
   const stop = writing(client, lease)
   const files = ['3.4', '3.5', 'quorate'].map((name) => join(dir, `${name}.db`))
@@ -212,7 +217,8 @@ t.test('followers and learners serve snapshots too', { skip }, async (t) => {
 })
 
 t.test('refuses an invalid restore, and leaves nothing that looks complete', { skip }, async (t) => {
-  const { workbench, server } = await fill(t)
+  const workbench = new Workbench(t)
+  const { server } = filled
   const dir = workbench.directory()
   const file = join(dir, 'good.db')
   await quorate('snapshot', 'save', `--endpoints=${server.endpoint}`, file)
@@ -223,7 +229,7 @@ t.test('refuses an invalid restore, and leaves nothing that looks complete', { s
   const plain = join(dir, 'plain.db')
   writeFileSync(plain, bytes.subarray(0, -32))
   const dataDir = join(dir, 'data')
-  const restore = (...args: string[]) => failureOf(quorate('snapshot', 'restore', `--data-dir=${dataDir}`, ...args))
+  const restore = (...args: string[]) => attempt('snapshot', 'restore', `--data-dir=${dataDir}`, ...args)
   for (const [args, code, text] of [
     [[], 128, /snapshot restore requires exactly one argument/],
     [[join(dir, 'none.db')], 1, /open .*none\.db: no such file or directory/],
@@ -240,17 +246,20 @@ t.test('refuses an invalid restore, and leaves nothing that looks complete', { s
     t.notOk(existsSync(join(dataDir, 'member')))
   }
   t.equal((await restore(file)).code, 0, 'the same place still serves')
-  t.match((await restore(file)).stderr, /data-dir ".*" not empty or could not be read/)
+  const again = await restore(file)
+  t.not(again.code, 0)
+  t.match(again.stderr, /data-dir ".*" not empty or could not be read/)
 
-  const unreachable = await failureOf(
-    quorate('snapshot', 'save', `--endpoints=127.0.0.1:${await freePort()}`, '--dial-timeout=300ms', join(dir, 'x.db')),
-  )
+  // As a process, which must exit although it has no connection.
+  const nowhere = [`--endpoints=127.0.0.1:${await freePort()}`, '--dial-timeout=300ms']
+  const unreachable = await quorateCommand(workbench, ['snapshot', 'save', ...nowhere, join(dir, 'x.db')])
   t.equal(unreachable.code, 5)
   t.notOk(existsSync(join(dir, 'x.db.part')))
 })
 
 t.test('a restored log goes to a --wal-dir that exists, at the restore or at the first start', { skip }, async (t) => {
-  const { workbench, server, client, lease } = await fill(t)
+  const workbench = new Workbench(t)
+  const { server, client, lease } = filled
   await client.call('KV/Put', { key: Buffer.from('last'), value: Buffer.from('v'), lease })
   const dir = workbench.directory()
   const file = join(dir, 'saved.db')
@@ -282,7 +291,7 @@ t.test('saves from servers with TLS and with users, and explains failures', { sk
   const save = (...args: string[]) => quorate('snapshot', 'save', file, ...args)
   const certificate = join(secure.options.dataDir, 'fixtures/client/cert.pem')
   t.match((await save(`--endpoints=${secure.endpoint}`, `--cacert=${certificate}`)).stdout, /^Snapshot saved at /)
-  const stranger = await failureOf(save(`--endpoints=${secure.url}`))
+  const stranger = await quorateCommand(workbench, ['snapshot', 'save', file, `--endpoints=${secure.url}`])
   t.equal(stranger.code, 5)
   t.match(stranger.stderr, /x509: certificate signed by unknown authority/)
 
@@ -294,8 +303,14 @@ t.test('saves from servers with TLS and with users, and explains failures', { sk
     const endpoints = `--endpoints=${etcd.clientUrl}`
     t.match((await save(endpoints, '--user=root:secret')).stdout, /^Snapshot saved at /)
     t.match((await save(endpoints, '--user=root', '--password=secret')).stdout, /^Snapshot saved at /)
-    t.match((await failureOf(save(endpoints, '--user=root:wrong'))).stderr, /invalid user ID or password/)
-    t.match((await failureOf(save(endpoints))).stderr, /user name is empty/)
+    for (const [user, text] of [
+      [['--user=root:wrong'], /invalid user ID or password/],
+      [[], /user name is empty/],
+    ] as const) {
+      const refused = await attempt('snapshot', 'save', file, endpoints, ...user)
+      t.not(refused.code, 0)
+      t.match(refused.stderr, text)
+    }
     t.match((await quorate('snapshot', 'status', file)).stdout, /^[0-9a-f]+, 0, 0, \d+ kB, \n$/)
   } finally {
     await etcd.stop('SIGTERM')
@@ -303,14 +318,15 @@ t.test('saves from servers with TLS and with users, and explains failures', { sk
 })
 
 t.test("verify reads quorate's data directories, and reports corruption", { skip }, async (t) => {
-  const { server, client } = await fill(t)
+  const { server, client } = filled
   const { dataDir } = server.options
-  const running = await failureOf(quorate('verify', `--data-dir=${dataDir}`))
+  const running = await attempt('verify', `--data-dir=${dataDir}`)
   t.equal(running.code, 1)
   t.match(running.stderr, /2 of 2 parts could not be verified/)
   const { hash, header } = await client.call<HashKVResponse>('Maintenance/HashKV', {})
   await server.terminate()
-  const verify = () => quorate('verify', `--data-dir=${dataDir}`, '-w', 'json')
+  const args = ['verify', `--data-dir=${dataDir}`, '-w', 'json']
+  const verify = () => quorate(...args)
   const [log, store] = JSON.parse((await verify()).stdout) as Record<string, unknown>[]
   matches(t, log, { part: 'log', ok: true, segments: 1 })
   matches(t, store, { part: 'store', ok: true, revision: Number(header.revision), hashKv: hash, members: 1 })
@@ -330,12 +346,9 @@ t.test("verify reads quorate's data directories, and reports corruption", { skip
   const segment = join(dataDir, 'member/wal/0000000000000000-0000000000000000.wal')
   const bytes = readFileSync(segment)
   writeFileSync(segment, Buffer.from(bytes).fill(0x55, 2000, 2003))
-  const damaged = await failureOf(verify())
+  const damaged = await attempt(...args)
   t.equal(damaged.code, 1)
-  t.match(
-    (damaged as unknown as { stdout: string }).stdout,
-    /"part":"log","ok":false,"problem":".*0000\.wal: .* at offset/,
-  )
+  t.match(damaged.stdout, /"part":"log","ok":false,"problem":".*0000\.wal: .* at offset/)
   writeFileSync(segment, bytes)
   await verify()
 })
