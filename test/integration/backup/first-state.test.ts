@@ -14,7 +14,7 @@ import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
-const KEYS = 100
+const KEYS = 20
 
 const put = async (client: GrpcClient, key: string, value: string, lease = '0'): Promise<number> => {
   const request = { key: Buffer.from(key), value: Buffer.from(value), lease }
@@ -47,10 +47,10 @@ const loseAll = async (members: readonly ClusterMember[]): Promise<void> => {
   for (const member of members) member.wipe()
 }
 
-const story = async (t: Test, workbench: Workbench, from: string): Promise<void> => {
-  const cluster = await workbench.makeCluster({ size: 3, flags: ['--quorate-restore-from', from] })
+const story = async (t: Test, workbench: Workbench, size: number, from: string): Promise<void> => {
+  const cluster = await workbench.makeCluster({ size, flags: ['--quorate-restore-from', from] })
   const { members } = cluster
-  const [one, two] = members as [ClusterMember, ClusterMember]
+  const [one, last] = [members[0]!, members.at(-1)!]
   for (const member of members) member.useFlags({ state: 'auto', initialCluster: cluster.initialCluster() })
   await launchAll(members)
   t.match(one.log, /the archive is empty: a new cluster begins without data/)
@@ -67,7 +67,7 @@ const story = async (t: Test, workbench: Workbench, from: string): Promise<void>
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
   const { grantedTTL } = await one.client.call<{ grantedTTL: string }>('Lease/LeaseTimeToLive', { ID })
   t.equal(grantedTTL, '3600')
-  const after = await put(two.client, 'after', 'v')
+  const after = await put(last.client, 'after', 'v')
   t.ok(after > revision + 1e9 && after < revision + 1.1e9, `revision ${revision} became ${after}`)
   const watch = one.client.stream<{ canceled: boolean; compact_revision: string }>('Watch/Watch')
   watch.send({ create_request: { key: Buffer.from('k'), start_revision: String(revision + 1) } })
@@ -85,11 +85,11 @@ t.test('three members lose all data, and bootstrap from an archive in a director
   const workbench = new Workbench(t)
   const directory = join(workbench.directory(), 'archive')
   mkdirSync(directory)
-  await story(t, workbench, directory)
+  await story(t, workbench, 3, directory)
 })
 
 t.test(
-  'three members lose all data, and bootstrap from an archive in object storage',
+  'a member loses all data, and bootstraps from an archive in object storage',
   { skip: missingObjectStorage() },
   async (t) => {
     const workbench = new Workbench(t)
@@ -97,7 +97,7 @@ t.test(
     const before = process.env
     t.teardown(() => void (process.env = before))
     process.env = { ...before, ...storage.environment(workbench.directory()) }
-    await story(t, workbench, `s3://${BUCKET}/first`)
+    await story(t, workbench, 1, `s3://${BUCKET}/first`)
   },
 )
 

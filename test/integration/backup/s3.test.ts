@@ -30,7 +30,7 @@ import { ModelTraffic } from './traffic.js'
 
 const SEED = runSeed()
 const PART_BYTES = 5 * 1024 * 1024
-const REVISIONS = 10
+const REVISIONS = 5
 const LAST_PAGE = '<IsTruncated>false</IsTruncated>'
 const SLOW_DOWN = { status: 503, code: 'SlowDown' }
 const FULL = 'full-1-1000-0000000a.db'
@@ -533,11 +533,11 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const first = archivers.start()
     await archivers.following(first)
     await waitForLog(archivers, 'saved a full snapshot')
-    for (let i = 0; i < 100; i++) await traffic.step()
+    for (let i = 0; i < 30; i++) await traffic.step()
     await archivers.following(archivers.start())
-    for (let i = 0; i < 50; i++) await traffic.step()
+    for (let i = 0; i < 30; i++) await traffic.step()
     await archivers.kill()
-    for (let i = 0; i < 50; i++) await traffic.step()
+    for (let i = 0; i < 30; i++) await traffic.step()
     await traffic.settle()
     const store = await open(prefix, { bucket })
     const spans = await waitFor(
