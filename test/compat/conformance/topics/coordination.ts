@@ -25,6 +25,7 @@ export const coordinationTopics: readonly Topic[] = [
   {
     name: 'mirror and check without work',
     sharesServers: true,
+    clients: ['3.7', '3.4'],
     steps: ['make-mirror', 'check perf --load=none', 'check datascale --load=none', 'check'],
   },
 ]

@@ -82,6 +82,7 @@ export const kvTopics: readonly Topic[] = [
   {
     name: 'get sorted',
     sharesServers: true,
+    clients: BOTH,
     steps: [
       ...fill,
       ...['KEY', 'CREATE', 'MODIFY', 'VALUE', 'VERSION'].flatMap((target) => [
