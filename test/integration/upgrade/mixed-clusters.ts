@@ -21,8 +21,6 @@ const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entr
 const MISSED_WRITES = 250
 const WRITES_PER_STAGE = 50
 const LANES = 10
-/** Pause of each background writer after a put. */
-const PAUSE_MS = 30
 const TTL_SECONDS = 600
 /** Value of `mainPath`. */
 const TODAY = undefined
@@ -45,7 +43,7 @@ const write = async ({ client }: ClusterMember, count: number): Promise<void> =>
 const replaceOneByOne = async (t: Test, released: string): Promise<void> => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths: [released, released, released] })
-  const traffic = workbench.own(new Traffic(cluster, PAUSE_MS))
+  const traffic = workbench.own(new Traffic(cluster))
   const tracing = [
     ...['--enable-distributed-tracing', '--distributed-tracing-sampling-rate=1000000'],
     `--distributed-tracing-address=127.0.0.1:${await freePort()}`,

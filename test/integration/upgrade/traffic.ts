@@ -18,14 +18,13 @@ const changeOf = ({ key, value, mod_revision }: KeyValue): string =>
 
 export class Traffic {
   readonly #cluster: Cluster
-  readonly #ledger: Ledger
+  readonly #ledger = new Ledger({ lanes: 2, pauseMs: 30 })
   readonly #watchers: Watcher[]
   readonly #writers: ReadonlyMap<ClusterMember, BackgroundWriter>
 
   /** Writes and watches through every member of a cluster with an empty store. */
-  constructor(cluster: Cluster, pauseMs = 5) {
+  constructor(cluster: Cluster) {
     this.#cluster = cluster
-    this.#ledger = new Ledger({ lanes: 2, pauseMs })
     this.#watchers = cluster.members.map((_, i) => new Watcher(cluster, i))
     this.#writers = new Map(
       cluster.members.map((member) => [member, this.#ledger.startWritingWith((pair) => this.#put(member, pair))]),
