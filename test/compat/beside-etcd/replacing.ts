@@ -1,7 +1,7 @@
 // The steps of docs/operating/migration.md, "Member by member".
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { CommandResult } from '../../support/etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
+import { frequentCommand } from '../../support/quorate-command.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
@@ -11,7 +11,7 @@ const LONG = { timeoutMs: HANG_MS, intervalMs: 1000 }
 async function check(workbench: Workbench, member: ClusterMember, isExpected: (result: CommandResult) => boolean) {
   const args = ['status', `--endpoints=${member.endpoint}`, `--before-replacing=${member.name}`]
   let last: CommandResult | undefined
-  const run = async () => isExpected((last = await quorateCommand(workbench, args)))
+  const run = async () => isExpected((last = await frequentCommand(workbench, args)))
   await waitFor(`the check of ${member.name}`, run, { ...LONG, detail: () => `\n${last?.stdout}${last?.stderr}` })
 }
 
