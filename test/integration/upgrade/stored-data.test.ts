@@ -24,7 +24,8 @@ import { RELEASES, type StoredValues } from './releases.js'
 import { unpack } from './samples.js'
 
 /** Two rounds, so that each new key is also overwritten. */
-const WRITES = 40
+const FEW_WRITES = 40
+const MANY_WRITES = 300
 const WRITES_AT_ONCE = 20
 /** All keys, as requested by `etcdctl get "" --prefix`. */
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
@@ -122,6 +123,7 @@ for (const sample of SAMPLES) {
   const { name, dataVersion, stored, isEncrypted, hasArchive } = sample
   // Each end costs a start. By the second one, the current build has already opened the directory twice.
   const ends = isOutermost(sample) ? (['kill', 'terminate'] as const) : (['kill'] as const)
+  const writes = isOutermost(sample) ? MANY_WRITES : FEW_WRITES
   const keysOf = (dataDir: string): string[] =>
     isEncrypted ? [`--quorate-encryption-keys=${join(dataDir, '../keys')}`] : []
 
@@ -164,7 +166,7 @@ for (const sample of SAMPLES) {
       )
     }
 
-    for (let done = 0; done < WRITES; done += WRITES_AT_ONCE) {
+    for (let done = 0; done < writes; done += WRITES_AT_ONCE) {
       const puts = Array.from({ length: WRITES_AT_ONCE }, (_, i) =>
         client.call<PutResponse>('KV/Put', { key: Buffer.from(`new/${i}`), value: Buffer.from(`value ${done + i}`) }),
       )
@@ -175,7 +177,7 @@ for (const sample of SAMPLES) {
         'each write gets one of the next revisions',
       )
     }
-    const after = stored.revision + WRITES
+    const after = stored.revision + writes
     const contentsAfter = await contentsAt(client, after)
     await checkValues(t, client, stored)
 
