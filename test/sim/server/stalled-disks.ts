@@ -140,9 +140,17 @@ export async function stallAgain(trial: Trial): Promise<void> {
     trial.fail('endless lease', 'the lease of a dead client outlives the stalls')
 }
 
+/** Ends the misses of the page cache for the rest of the run: a read that needs a stalled disk can only wait. */
+async function warmPageCaches({ world, voters }: Trial): Promise<void> {
+  for (const { disks } of voters) disks.onReadNow = undefined
+  // After a miss, `ReadBackOff` sends reads to the disk for up to 256 times the miss' 10 ms.
+  await world.timeline.sleep(3000)
+}
+
 export async function stallAll(trial: Trial): Promise<void> {
   const { world, voters } = trial
   const { timeline, random } = world
+  if (world.scenario.features.has('cold rows')) await warmPageCaches(trial)
   const watches = voters.map((to) => watchAt(trial, to, 9000))
   await timeline.sleep(200)
   // No quorum can write. Reads and renewals go on (failover.md, "A slow disk").
