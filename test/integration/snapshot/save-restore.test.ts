@@ -309,7 +309,7 @@ t.test('saves from servers with TLS and with users, and explains failures', { sk
     ] as const) {
       const refused = await attempt('snapshot', 'save', file, endpoints, ...user)
       t.not(refused.code, 0)
-      t.match(refused.stderr, text)
+      matches(t, refused, { stderr: text })
     }
     t.match((await quorate('snapshot', 'status', file)).stdout, /^[0-9a-f]+, 0, 0, \d+ kB, \n$/)
   } finally {
