@@ -45,8 +45,10 @@ build() {
     export GOFLAGS=-mod=mod
     go mod init reference
     go get "go.etcd.io/etcd/server/v3@$module" "go.etcd.io/etcd/etcdctl/v3@$module" "go.etcd.io/etcd/etcdutl/v3@$module"
-    # -w leaves out the tables for debuggers, which take much of the linker's time.
-    for name in etcdutl etcdctl server; do go build -ldflags=-w -o "$work/$name" "go.etcd.io/etcd/$name/v3"; done
+    # The tables for debuggers take much time to compile and link. The standard library keeps its default flags, or
+    # every other Go program would compile it again.
+    flags=(-gcflags=all=-dwarf=false -gcflags=std= -ldflags=-w)
+    for name in etcdutl etcdctl server; do go build "${flags[@]}" -o "$work/$name" "go.etcd.io/etcd/$name/v3"; done
   ) || { echo "reference-etcd: building etcd $version failed" >&2; return 1; }
   mv "$work/etcdctl" "$work/etcdutl" "$dir"
   mv "$work/server" "$dir/etcd"
