@@ -37,6 +37,18 @@ const startArchiver = async (workbench: Workbench, { endpoint }: ClusterMember, 
   return archivers
 }
 
+/** Events lack the TTL of their lease. Until the archiver has asked for it, a restore gives the lease a minute. */
+const waitForLeaseIn = async (workbench: Workbench, from: string): Promise<void> => {
+  let summary = ''
+  const hasLease = async (): Promise<boolean> => {
+    const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'snapshot')]
+    const { stdout, stderr } = await quorateCommand(workbench, args)
+    summary = stdout + stderr
+    return summary.includes(' 1 leases, ') && !summary.includes('before their TTL was recorded')
+  }
+  await waitFor('the TTL in the archive', hasLease, { detail: () => summary })
+}
+
 const launchAll = (members: readonly ClusterMember[]): Promise<unknown> => {
   for (const member of members) member.launch()
   return Promise.all(members.map((member) => member.ready()))
@@ -58,6 +70,7 @@ const story = async (t: Test, workbench: Workbench, size: number, from: string):
   const { ID } = await one.client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: '3600' })
   let revision = await put(one.client, 'leased', 'v', ID)
   for (let i = 0; i < KEYS; i++) revision = await put(one.client, `key ${i}`, `value ${i}`)
+  await waitForLeaseIn(workbench, from)
   // It stores what it has seen before it ends.
   await archivers.stop()
 
