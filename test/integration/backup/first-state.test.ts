@@ -69,8 +69,8 @@ const story = async (t: Test, workbench: Workbench, size: number, from: string):
   const archivers = await startArchiver(workbench, one, from)
   const { ID } = await one.client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: '3600' })
   let revision = await put(one.client, 'leased', 'v', ID)
-  for (let i = 0; i < KEYS; i++) revision = await put(one.client, `key ${i}`, `value ${i}`)
   await waitForLeaseIn(workbench, from)
+  for (let i = 0; i < KEYS; i++) revision = await put(one.client, `key ${i}`, `value ${i}`)
   // It stores what it has seen before it ends.
   await archivers.stop()
 
