@@ -1,0 +1,24 @@
+// The store of the witness: small objects that are changed by conditional writes (docs/internals/witness.md).
+
+export interface StoredObject {
+  /** Owned. */
+  readonly bytes: Uint8Array
+  /** Names this content, as an ETag does. Opaque. */
+  readonly tag: string
+}
+
+/**
+ * Each call sends its request once, and is never repeated by the store. It rejects with a message that names the cause
+ * to an operator, and soon after `signal` aborts. A `swap` that rejects may still take effect, also much later.
+ */
+export interface WitnessStore {
+  /** The location without secrets, for messages. */
+  readonly url: string
+  /** Resolves to undefined if the object does not exist. `name` is relative to the location. */
+  read(name: string, signal: AbortSignal): Promise<StoredObject | undefined>
+  /**
+   * Writes `bytes` if the object still has `tag`; with an undefined `tag`, if it does not exist. Resolves to false if
+   * the store refuses the condition.
+   */
+  swap(name: string, tag: string | undefined, bytes: Uint8Array, signal: AbortSignal): Promise<boolean>
+}
