@@ -30,6 +30,8 @@ const SCRIPTS = {
   promtool: 'scripts/install/operator-tools.sh',
   pwsh: 'scripts/install/powershell.sh',
   moto_server: 'scripts/install/moto.sh',
+  minio: 'scripts/install/kubernetes.sh',
+  rclone: 'scripts/install/kubernetes.sh',
   weed: 'scripts/install/kubernetes.sh',
 }
 
