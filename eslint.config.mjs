@@ -59,6 +59,7 @@ const shellFiles = [
   'src/storage/*.ts',
   'src/telemetry/metrics/**',
   'src/net/**',
+  'src/s3/**',
   'src/trust/**',
   'src/api/http/**',
   'src/api/json/**',

@@ -26,7 +26,7 @@ import { grpcClient } from './bundle/grpc.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
 import { LATE_PACKAGES, otherLatePackages, packages } from './bundle/packages.mjs'
 import { positionsOf } from './bundle/positions.mjs'
-import { PARTS, SCRIPTS, fromScripts, script } from './bundle/script.mjs'
+import { PARTS, SCRIPTS, WITNESS, fromScripts, script } from './bundle/script.mjs'
 import { bundledInputs, thirdPartyFiles } from './bundle/third-party.mjs'
 import { TIME_BANNER, timeDefines } from './bundle/time.mjs'
 import { typesOf } from './bundle/types.mjs'
@@ -59,9 +59,10 @@ async function bundle() {
     logLevel: 'warning',
     define: buildDefines(stamp),
   }
-  const [server, etcdctl, forPrograms, ...results] = await Promise.all([
+  const [server, etcdctl, witness, forPrograms, ...results] = await Promise.all([
     script(root, options, outside, SCRIPTS.server, 'server'),
     script(root, { ...options, isLate: true, plugins: [grpcClient] }, outside, SCRIPTS.etcdctl, 'etcdctl'),
+    script(root, { ...options, isLate: true, define: timeDefines, banner: TIME_BANNER }, outside, WITNESS, 'witness'),
     library(root, options, outside),
     build({
       ...options,
@@ -94,6 +95,8 @@ async function bundle() {
   const files = new Map([...server.files, ['server.cjs.positions', positionsOf(server.map)], ...forPrograms.files])
   for (const [name, text] of [...etcdctl.files, ['etcdctl.cjs.positions', positionsOf(etcdctl.map)]])
     files.set(name, text)
+  for (const [name, text] of [...witness.files, ['witness.cjs.positions', positionsOf(witness.map)]])
+    files.set(name, text)
   for (const { path, contents, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
     if (path.endsWith('.map')) files.set(`${basename(path, '.map')}.positions`, positionsOf(text))
     else files.set(basename(path), contents)
@@ -102,6 +105,7 @@ async function bundle() {
     ...results.flatMap(({ metafile }) => bundledInputs(metafile)),
     ...server.inputs,
     ...etcdctl.inputs,
+    ...witness.inputs,
     ...forPrograms.inputs,
   ]
   for (const [name, text] of thirdPartyFiles(root, inputs)) files.set(name, text)

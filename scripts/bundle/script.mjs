@@ -15,6 +15,9 @@ export const PARTS = new Map([
   ['./src/kubernetes/readable.js', 'kubernetes'],
 ])
 
+/** The store of the witness, with the AWS SDK. It is a script and not one of `PARTS`, since the library loads it too. */
+export const WITNESS = 'src/s3/witness-store.ts'
+
 /** Creates the URL of the file on first use, because `URL` is slow to load. */
 const IMPORT_META = `const $import = { get url() { return require('node:url').pathToFileURL(__filename).href } };`
 
@@ -48,7 +51,10 @@ export async function script(root, { banner = '', define, isLate, plugins = [], 
 
 const parts = (root) => ({
   name: 'parts',
-  setup({ onResolve }) {
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /\/s3\/witness-store\.js$/ }, () => ({ path: WITNESS, namespace: 'witness' }))
+    onResolve({ filter: /./, namespace: 'witness' }, ({ path }) => ({ path, external: true }))
+    onLoad({ filter: /./, namespace: 'witness' }, () => ({ contents: `module.exports = require('./witness.cjs')` }))
     onResolve({ filter: /./ }, ({ path, kind, resolveDir }) => {
       if (kind !== 'dynamic-import') return undefined
       const name = PARTS.get(`./${relative(root, join(resolveDir, path)).replaceAll('\\', '/')}`)

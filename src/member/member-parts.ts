@@ -15,6 +15,7 @@ import type {
   PeerNetwork,
   PlanDatabaseFile,
   Random,
+  WitnessStore,
 } from '../env/index.js'
 import type { Lessor } from '../core/lease/index.js'
 import type { Store } from '../core/mvcc/index.js'
@@ -115,6 +116,8 @@ export interface MemberParts extends LoadedState {
   readonly backend: Backend
   /** Connections to the other members. Owned by the caller, who passes their messages to `Member.receiver`. */
   readonly network: PeerNetwork<raftpb.Message>
+  /** Store of the witness; undefined without `--quorate-witness`. Owned by the caller, who closes it after the member. */
+  readonly witnessStore?: WitnessStore | undefined
   readonly membershipData: (membership: Membership) => Uint8Array
   /** Plans the database file of snapshots for clients. */
   readonly planDatabaseFile: PlanDatabaseFile

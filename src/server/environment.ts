@@ -14,6 +14,7 @@ import type {
   Random,
   Resolver,
   Service,
+  WitnessStore,
 } from '../env/index.js'
 import type { Directories } from '../host/index.js'
 import type { Member, MemberOptions, MemberParts } from '../member/index.js'
@@ -94,6 +95,8 @@ export interface ServerEnvironment {
   readonly sockets?: Sockets
   readonly openCatalogue?: DiskStoreOptions['openCatalogue']
   readonly bcrypt?: () => Promise<Bcrypt>
+  /** Replaces the bucket that `--quorate-witness` names. Called at each start with that flag; the caller owns the store. */
+  readonly witnessStore?: (url: string) => WitnessStore
   /** Wraps the check that admits clients' calls. An embedded member uses it to track and cut watch streams. */
   readonly outerGate?: (gate: CallGate) => CallGate
   readonly directories: Directories

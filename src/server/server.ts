@@ -2,7 +2,8 @@
 // place that knows all other modules.
 
 import { FIRST_AUTH_REVISION } from '../core/auth/index.js'
-import { type MemberId, hexId } from '../base/index.js'
+import { type MemberId, hexId, parseS3Url } from '../base/index.js'
+import type { WitnessStore } from '../env/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
@@ -97,13 +98,14 @@ export class Server {
     reportBudget(env)
     const tracing = resources.use(await openTracing(config, env))
     const audit = resources.use(await openAudit(config, env))
+    const witnessStore = await openWitnessStore(config, env, resources)
     const login = await openLogin(
       config,
       env,
       () => this.#wiring?.member.state.authStore.revision ?? FIRST_AUTH_REVISION,
     )
     resources.use(login.tokens)
-    const context = { ...early, config, dial, tracing, audit, limits }
+    const context = { ...early, config, dial, tracing, audit, limits, witnessStore }
 
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
@@ -244,6 +246,22 @@ async function openTracing(config: ServerConfig, env: ServerEnvironment): Promis
   logger.info('distributed tracing setup enabled')
   const serverVersion = SERVER_VERSION
   return new Tracing({ address, serviceName, instanceId, samplesPerMillion, serverVersion, clock, random, logger })
+}
+
+/**
+ * Loads the store of the witness now, so that no failover waits for its code. Sends no request, since neither the
+ * bucket nor credentials may hold up a start. Without a witness, returns undefined and loads nothing.
+ */
+async function openWitnessStore(
+  { witnessUrl }: ServerConfig,
+  env: ServerEnvironment,
+  resources: Resources,
+): Promise<WitnessStore | undefined> {
+  const location = parseS3Url(witnessUrl)
+  if (location === undefined) return undefined
+  if (env.witnessStore !== undefined) return env.witnessStore(witnessUrl)
+  const { S3WitnessStore } = await import('../s3/witness-store.js')
+  return resources.use(new S3WitnessStore(location, env.logger))
 }
 
 /**

@@ -3,6 +3,7 @@
 import type { Audit } from '../telemetry/audit/index.js'
 import type { ServerConfig } from './config/index.js'
 import type { MonitoringDeps } from '../api/http/index.js'
+import type { WitnessStore } from '../env/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
 import type { PeerDialTls } from '../net/index.js'
 import type { DataDir } from './bootstrap/data-dir.js'
@@ -31,6 +32,8 @@ export interface StartContext {
   readonly tracing: Tracing | undefined
   /** Audit log; undefined when it is disabled. */
   readonly audit: Audit | undefined
+  /** Store of the witness; undefined without `--quorate-witness`. */
+  readonly witnessStore: WitnessStore | undefined
   /** Limits by prefix and client; undefined without a limits file. */
   readonly limits: Limits | undefined
   /** Takes ownership of all that a stage opens, and closes it in reverse order. */

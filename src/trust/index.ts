@@ -13,6 +13,7 @@ export {
   withGoKeySizes,
 } from './sockets.js'
 export { systemCas } from './system-cas.js'
+export { type Warn, readCaBundle, readCertAndKey } from './tls-files.js'
 export { type TlsInput, tlsInput } from './tls-input.js'
 export { certificateValidityProblem } from './validity.js'
 export { TrustedCas, certificatesIn, forbiddenHost } from './verify.js'

@@ -27,6 +27,7 @@ const shell = [
   ...telemetry,
   'server/config',
   'kubernetes',
+  's3',
 ]
 
 /** Module -> modules that it may import. A file belongs to the innermost module that contains it. */
@@ -60,8 +61,9 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'telemetry/audit': [...basics, 'core/mvcc', 'api/invoker', 'member', 'host'],
   'telemetry/activity': [...basics, 'core/mvcc'],
   client: [...basics, 'trust'],
+  s3: ['base', 'env', 'files', 'host', 'trust', 'net', 'client'],
   'backup/snapshot': [...core, 'member', ...storage],
-  'backup/archive': [...basics, ...storage, 'files', 'api/status', 'client', 'backup/snapshot'],
+  'backup/archive': [...basics, ...storage, 's3', 'api/status', 'client', 'backup/snapshot'],
   server: [...shell, 'api/progress', 'server/import', 'server/discovery', 'server/limits'],
   'server/limits': [
     ...basics,
@@ -112,6 +114,7 @@ const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   'server/supervisor/messages.js',
   'net/http-client.js',
   'backup/archive/s3/index.js',
+  's3/witness-store.js',
 ])
 
 interface Import {

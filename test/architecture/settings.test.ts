@@ -35,6 +35,7 @@ const audited = (...flags: string[]): string[] => ['output=file', ...flags].map(
 
 /** Flags that need other flags with them. */
 const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
+  'quorate-witness': ['--quorate-witness=s3://bucket/prefix'],
   'quorate-accept-loss': ['--quorate-accept-loss=1f'],
   'quorate-restore-id': [
     '--quorate-restore-from=/archive',

@@ -5,19 +5,35 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { AmazonRules } from './amazon-rules.js'
-import { cleanEnvironment } from './child.js'
+import { type Child, cleanEnvironment } from './child.js'
 import { freePort } from './ports.js'
 import { missing, mustFindTool } from './repository.js'
 import { waitFor } from './wait.js'
 import type { Workbench } from './workbench.js'
 
 export const BUCKET = 'backups'
-const KEYS = { accessKeyId: 'key', secretAccessKey: 'secret' }
+/** MinIO demands a secret of eight characters. */
+const KEYS = { accessKeyId: 'key', secretAccessKey: 'secret-key' }
 
 /** `cut`: half of the real response. `code`: an error code of S3. */
 export type Fault = 'cut' | { readonly status: number; readonly code?: string; readonly body?: string }
 
 export const missingObjectStorage = (): string | false => missing('moto_server')
+
+/** Like `ObjectStorage.environment`, for any server at `url`. */
+export function storageEnvironment(url: string, directory: string): Record<string, string> {
+  return {
+    ...awsFree(cleanEnvironment()),
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_ENDPOINT_URL: url,
+    AWS_ENDPOINT_URL_S3: url,
+    AWS_ENDPOINT_URL_STS: url,
+    AWS_CONFIG_FILE: join(directory, 'config'),
+    AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
+    AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
+  }
+}
 
 export class ObjectStorage {
   /** Received requests: method, path with query, authorization. */
@@ -74,7 +90,36 @@ export class ObjectStorage {
       AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
       AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
     }
-    const child = workbench.spawn(mustFindTool('weed'), args, { env })
+    return ObjectStorage.#inFrontOf(workbench, port, workbench.spawn(mustFindTool('weed'), args, { env }))
+  }
+
+  /** Needs the tool `minio`. */
+  static async startMinio(workbench: Workbench): Promise<ObjectStorage> {
+    const [port, home] = [await freePort(), workbench.directory()]
+    const env = {
+      ...awsFree(cleanEnvironment()),
+      HOME: home,
+      MINIO_ROOT_USER: KEYS.accessKeyId,
+      MINIO_ROOT_PASSWORD: KEYS.secretAccessKey,
+      MINIO_BROWSER: 'off',
+      // It would ask the internet for a newer release.
+      MINIO_UPDATE: 'off',
+    }
+    const args = ['server', `--address=127.0.0.1:${port}`, workbench.directory()]
+    return ObjectStorage.#inFrontOf(workbench, port, workbench.spawn(mustFindTool('minio'), args, { env }))
+  }
+
+  /** Starts a server that ignores the conditions of writes. Needs the tool `rclone`. */
+  static async startRclone(workbench: Workbench): Promise<ObjectStorage> {
+    const port = await freePort()
+    const env = { ...awsFree(cleanEnvironment()), HOME: workbench.directory() }
+    const key = `--auth-key=${KEYS.accessKeyId},${KEYS.secretAccessKey}`
+    const args = ['serve', 's3', `--addr=127.0.0.1:${port}`, key, workbench.directory()]
+    return ObjectStorage.#inFrontOf(workbench, port, workbench.spawn(mustFindTool('rclone'), args, { env }))
+  }
+
+  /** Starts the proxy for a server that is starting, and creates the bucket. */
+  static async #inFrontOf(workbench: Workbench, port: number, child: Child): Promise<ObjectStorage> {
     const storage = workbench.own(new ObjectStorage(port))
     await new Promise<void>((resolve) => storage.#server.listen(0, '127.0.0.1', resolve))
     // It verifies signatures.
@@ -91,7 +136,7 @@ export class ObjectStorage {
         () => true,
         () => false,
       )
-    await waitFor('a bucket', create, { intervalMs: 1000, detail: () => child.stderr })
+    await waitFor('a bucket', create, { intervalMs: 250, detail: () => child.stderr })
     client.destroy()
     return storage
   }
@@ -105,17 +150,7 @@ export class ObjectStorage {
    * test writes them.
    */
   environment(directory: string): Record<string, string> {
-    return {
-      ...awsFree(cleanEnvironment()),
-      AWS_EC2_METADATA_DISABLED: 'true',
-      AWS_ENDPOINT_URL: this.url,
-      AWS_ENDPOINT_URL_S3: this.url,
-      AWS_ENDPOINT_URL_STS: this.url,
-      AWS_CONFIG_FILE: join(directory, 'config'),
-      AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
-      AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
-      AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
-    }
+    return storageEnvironment(this.url, directory)
   }
 
   close(): void {

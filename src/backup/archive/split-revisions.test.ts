@@ -9,7 +9,7 @@ import { findResumePoint } from './archiver/resume.js'
 import { verifyArchive } from './inspect.js'
 import { fullSnapshotName, logName } from './names.js'
 import { encodeRecord, encodeStartRecord, RecordKind } from './records.js'
-import { explainS3Error } from './s3/errors.js'
+import { explainS3Error } from '../../s3/errors.js'
 
 const TIMELINE = '0000000a'
 const KEYS = ['a', 'b', 'c']

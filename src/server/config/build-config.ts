@@ -95,6 +95,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLogLine[]): Serve
       : undefined,
     encryptionKeys: settings.get('quorate-encryption-keys'),
     etcdDatabaseMs: etcdDatabaseMs(settings)!,
+    witnessUrl: settings.get('quorate-witness'),
     restoreFrom: settings.get('quorate-restore-from'),
     restoreToTimeMs: restoreTo.ok ? restoreTo.value : undefined,
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),

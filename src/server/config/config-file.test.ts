@@ -257,6 +257,9 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   for (const place of ['s3://', 's3://bucket//a', 'gs://bucket']) {
     t.match(errorOf({ file: restore + place }), /must be a directory or s3:\/\/bucket\/prefix$/)
   }
+  t.equal(mustRun({ file: 'quorate-witness: s3://bucket/a/' }).config.witnessUrl, 's3://bucket/a/')
+  for (const place of ['s3://', 's3://bucket//a', 'https://bucket', '/directory', 's3://key:secret@bucket'])
+    t.match(errorOf({ argv: [`--quorate-witness=${place}`] }), /^--quorate-witness must be s3:\/\/bucket\/prefix; /)
   t.equal(errorOf({ file: 'feature-gates: Foo=true' }), 'unrecognized feature gate: Foo')
   t.equal(errorOf({ file: 'heartbeat-interval: 0' }), '--heartbeat-interval must be >0 (set to 0ms)')
   t.equal(mustRun({ file: 'self-signed-cert-validity: 0' }).config.tls.selfSignedValidityYears, 1)

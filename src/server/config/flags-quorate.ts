@@ -58,6 +58,12 @@ export const quorateFlags = {
     WORKS,
     'The healthy voter with the highest priority leads. Needs fast failover on all voters.',
   ),
+  'quorate-witness': row(
+    'string',
+    '',
+    WORKS,
+    'Location of a witness, s3://bucket/prefix, with which either of two voters goes on when the other fails.',
+  ),
   'quorate-redirect-clients': row(
     'bool',
     'false',

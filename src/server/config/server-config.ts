@@ -172,6 +172,8 @@ export interface ServerConfig {
   readonly readReplica: { readonly lagMaxMs: number } | undefined
   /** Directory or URL of the archive that a new cluster bootstraps from; empty for none. */
   readonly restoreFrom: string
+  /** `s3://bucket/prefix`; empty without a witness. */
+  readonly witnessUrl: string
   /** Point in time to restore, in milliseconds since 1970; undefined for the newest state. */
   readonly restoreToTimeMs: number | undefined
   /** Path of the key file; empty for no encryption at rest. */

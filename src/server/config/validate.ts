@@ -1,6 +1,6 @@
 // Rules that combine several flags, in etcd's order and words. The first broken rule is reported.
 
-import { formatDuration, parsePointInTime } from '../../base/index.js'
+import { formatDuration, parsePointInTime, parseS3Url } from '../../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { validateAuditFlags } from './audit-config.js'
 import { validateEtcdDatabaseFlag } from './etcd-database.js'
@@ -33,6 +33,7 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: D
   compactionModeRule(settings) ??
   absenceRule(settings) ??
   replicaRules(settings) ??
+  witnessRule(settings) ??
   tracingRule(settings) ??
   validateAuditFlags(settings) ??
   validateMemoryLimit(settings) ??
@@ -138,7 +139,7 @@ const restoreRule = (settings: Settings): string | undefined => {
       return '--quorate-restore-to-time contradicts --quorate-restore-max-age'
   }
   if (from === '') return undefined
-  if (/^\w+:\/\//.test(from) && !/^s3:\/\/[\w.-]+(?:\/[^/]+)*\/?$/.test(from)) {
+  if (/^\w+:\/\//.test(from) && parseS3Url(from) === undefined) {
     return `--quorate-restore-from is ${quote(from)}, but must be a directory or s3://bucket/prefix`
   }
   const state = settings.get('initial-cluster-state')
@@ -149,6 +150,13 @@ const restoreRule = (settings: Settings): string | undefined => {
   return state === 'new' && !isFound && (!cluster.ok || cluster.value.size < 2)
     ? undefined
     : '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
+}
+
+/** The message omits the value, since a wrong URL may hold a password. */
+const witnessRule = (settings: Settings): string | undefined => {
+  const url = settings.get('quorate-witness')
+  if (url === '' || parseS3Url(url) !== undefined) return undefined
+  return '--quorate-witness must be s3://bucket/prefix; for a store other than Amazon S3, also set AWS_ENDPOINT_URL_S3'
 }
 
 const timingRules = (settings: Settings): string | undefined => {

@@ -232,6 +232,8 @@ export interface FlagOptions {
   readonly quorateFastFailover?: boolean | undefined
   /** The healthy voter with the highest priority leads. Needs fast failover on all voters. Default: `0`. */
   readonly quorateLeaderPriority?: number | undefined
+  /** Location of a witness, s3://bucket/prefix, with which either of two voters goes on when the other fails. */
+  readonly quorateWitness?: string | undefined
   /** While this member reaches no quorum or its disk keeps it behind, make Go clients repeat their calls and reopen their streams at other endpoints. Default: `false`. */
   readonly quorateRedirectClients?: boolean | undefined
   /** Remove a member that has been unreachable for this long, if at least three healthy voters remain. 0 disables it. Default: `0s`. */

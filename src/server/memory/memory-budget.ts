@@ -18,6 +18,8 @@ const MIB = 1024 * 1024
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 /** Memory of Node.js itself, with compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
+/** Memory of the witness's S3 client, with its code and TLS. */
+const WITNESS_BYTES = 16 * MIB
 /** Size of V8's young generation, included in `NODE_BYTES`. It is cut to half of `GARBAGE_PART` if that is less. */
 const YOUNG_BYTES = 16 * MIB
 /**
@@ -118,6 +120,7 @@ interface Meter {
 
 export type BudgetConfig = Pick<ServerConfig, 'memoryLimitBytes' | 'maxRequestBytes'> & {
   readonly audit: { readonly bufferBytes: number } | undefined
+  readonly witnessUrl?: string
 }
 
 export class MemoryBudget {
@@ -455,7 +458,8 @@ function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) 
   const garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
   const highestBytes = Math.max(limitBytes, earlierBytes)
   const unshrunkBytes = Math.min(Math.floor((highestBytes - limitBytes) * UNSHRUNK.part), UNSHRUNK.bytesMax)
-  const shares = divide(limitBytes, NODE_BYTES + garbageBytes + unshrunkBytes, config)
+  const programBytes = NODE_BYTES + (config.witnessUrl ? WITNESS_BYTES : 0)
+  const shares = divide(limitBytes, programBytes + garbageBytes + unshrunkBytes, config)
   // Embedded members together get half of the process's memory, hence the factor 2: a single one may plan with the
   // whole heap, and several divide it. The rest of the heap, for garbage, is common to all.
   const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)

@@ -65,7 +65,7 @@ export async function openDataDir(
 /** Completes the configuration with the bound ports and with the members that SRV records name. */
 export async function findMembers(
   given: ServerConfig,
-  context: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits'>,
+  context: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits' | 'witnessStore'>,
 ): Promise<Pick<StartContext, 'config' | 'dial'>> {
   const { env, dataDir, ports, report, eventHistory } = context
   const hasLog = await dataDir.hasLog()

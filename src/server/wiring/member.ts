@@ -371,6 +371,7 @@ export class MemberWiring {
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),
       network,
+      witnessStore: this.#context.witnessStore,
       login,
       versionMark,
       storage: database,

@@ -18,7 +18,7 @@ import {
   textFlag,
   wrongFlagText,
 } from './common/flags.js'
-import { readCertAndKey } from './common/tls-files.js'
+import { readCertAndKey } from '../../trust/index.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { withProgramName } from './common/program.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'

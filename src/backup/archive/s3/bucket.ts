@@ -15,9 +15,8 @@ import {
 import { Upload } from '@aws-sdk/lib-storage'
 import type { ByteSource } from '../../../storage/index.js'
 import type { ArchiveFile } from '../store.js'
-import { hasStatus, explainS3Error } from './errors.js'
+import { hasStatus, explainS3Error, requireWriteConfirmation } from '../../../s3/index.js'
 import { listObjects, listUploads } from './listing.js'
-import { requireWriteConfirmation } from './receipts.js'
 
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */

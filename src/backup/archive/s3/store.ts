@@ -7,7 +7,7 @@ import { JoinedFiles } from '../joined-files.js'
 import { isArchiveName } from '../names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
 import type { S3Bucket } from './bucket.js'
-import { hasStatus } from './errors.js'
+import { hasStatus } from '../../../s3/index.js'
 import { BucketLog, LogPartRemover } from './log.js'
 
 /** Size and age at which the next log starts. A log is in memory until then. */

@@ -5,13 +5,13 @@ import { access, constants } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { type ArchiveStore, DirectoryStore, SealedStore } from '../../../backup/archive/index.js'
 import type { S3Store } from '../../../backup/archive/s3/index.js'
+import { parseS3Url } from '../../../base/index.js'
 import type { Logger } from '../../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
 import { encryptionKeysFromFlags } from '../common/encryption-keys.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { type Flag, type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import { readCaBundle } from '../common/tls-files.js'
 
 const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
 export const FROM_FLAG: Flag = textFlag('from', '', HELP)
@@ -87,26 +87,16 @@ const pathOf = (flags: FlagValues, name: string): string => {
 export const withoutSlash = (path: string): string => (path.length > 1 && path !== S3 ? path.replace(/\/+$/, '') : path)
 
 const openS3 = async (flag: string, url: string, writer: string | undefined, logger?: Logger): Promise<S3Store> => {
-  const [bucket = '', ...prefix] = url.slice(S3.length).split('/')
-  if (!/^[\w.-]+$/.test(bucket) || prefix.includes('')) {
-    throw badArguments(`--${flag}: ${url} is not of the form s3://bucket/prefix`)
-  }
-  const { AWS_CA_BUNDLE: caFile, AWS_REGION, AWS_DEFAULT_REGION } = process.env
-  // Silence the SDK's warning about the Node.js version, which is meant for developers and not for operators.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
-  const [{ connectS3, S3Bucket, S3Store }, { s3HttpAgents }] = await Promise.all([
+  const location = parseS3Url(url)
+  if (location === undefined) throw badArguments(`--${flag}: ${url} is not of the form s3://bucket/prefix`)
+  const [{ connectS3, S3Bucket, S3Store }, { s3Environment }] = await Promise.all([
     import('../../../backup/archive/s3/index.js'),
-    import('./agents.js'),
+    import('../../../s3/index.js'),
   ])
   const fs = nodeFileSystem()
-  const client = await connectS3({
-    wallMs: () => systemClock.wallMs(),
-    bucket,
-    region: AWS_REGION || AWS_DEFAULT_REGION || undefined,
-    agents: s3HttpAgents(caFile ? readCaBundle(caFile) : undefined),
-  })
+  const client = await connectS3({ ...s3Environment(), bucket: location.bucket })
   return new S3Store({
-    bucket: new S3Bucket({ client, bucket, prefix: prefix.join('/') }),
+    bucket: new S3Bucket({ client, ...location }),
     fs,
     temporaryDirectory: await temporaryDirectory(),
     id: writer ?? randomBytes(4).toString('hex'),

@@ -5,7 +5,7 @@ import { errorText } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
 import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
 import { badArguments } from './run.js'
-import { type Warn, readCaBundle, readCertAndKey } from './tls-files.js'
+import { type Warn, readCaBundle, readCertAndKey } from '../../../trust/index.js'
 
 /** All connection flags except the endpoints and the keepalive interval. */
 export const CONNECTION_FLAGS: readonly Flag[] = [

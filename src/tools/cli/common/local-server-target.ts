@@ -4,7 +4,7 @@ import type { Endpoints } from '../../../client/index.js'
 import { localServerCertAndKey, localServerUrl } from '../health.js'
 import { type CliConnectionOptions, connectionFromFlags, openEndpoints, commandTimeoutMs } from './connection.js'
 import type { FlagValues } from './flags.js'
-import { readCaBundle } from './tls-files.js'
+import { readCaBundle } from '../../../trust/index.js'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
 const TLS_FLAGS = ['cacert', 'cert', 'insecure-skip-tls-verify']

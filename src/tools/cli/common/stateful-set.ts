@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net'
 import { errorText, decodeTextFile } from '../../../base/index.js'
 import { readOperatorFile } from '../../../files/index.js'
 import { httpGet } from '../../../net/http-client.js'
-import { readCaBundle } from './tls-files.js'
+import { readCaBundle } from '../../../trust/index.js'
 
 /** Directory that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'

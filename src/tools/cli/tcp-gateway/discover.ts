@@ -5,9 +5,8 @@ import { errorText } from '../../../base/index.js'
 import { joinHostPort, quote } from '../../../server/config/index.js'
 import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
 import { socketLookup } from '../../../net/index.js'
-import { connectTrusted } from '../../../trust/index.js'
+import { connectTrusted, readCaBundle } from '../../../trust/index.js'
 import type { FlagValues } from '../common/flags.js'
-import { readCaBundle } from '../common/tls-files.js'
 
 export interface DiscoveryOptions {
   readonly domain: string

@@ -1,7 +1,7 @@
-// Reads the CAs, certificates and keys of commands.
+// Reads the CAs, certificates and keys that a command or a variable names.
 
-import { readOperatorFileSync } from '../../../files/index.js'
-import { type TlsInput, tlsInput } from '../../../trust/index.js'
+import { readOperatorFileSync } from '../files/index.js'
+import { type TlsInput, tlsInput } from './tls-input.js'
 
 export type Warn = (text: string) => void
 

@@ -2,43 +2,45 @@
 // and each goes through the proxy that the environment names for its server.
 
 import { once } from 'node:events'
-import type { ClientRequest, Agent as HttpAgent } from 'node:http'
+import type { AgentOptions, ClientRequest, Agent as HttpAgent } from 'node:http'
 import { isIPv6 } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { Agent, type AgentConnectOpts } from 'agent-base'
 import { HttpProxyAgent } from 'http-proxy-agent'
 import { HttpsProxyAgent } from 'https-proxy-agent'
-import { proxyFor } from '../../../client/index.js'
-import { withTcpProbes } from '../../../host/index.js'
-import { plainAgent, secureAgent } from '../../../net/index.js'
-import {
-  type ServerVerifyOptions,
-  serverCertificateError,
-  systemCas,
-  deferredVerifyOptions,
-} from '../../../trust/index.js'
+import { proxyFor, withCombinedSignal } from '../client/index.js'
+import { withTcpProbes } from '../host/index.js'
+import { plainAgent, secureAgent } from '../net/index.js'
+import { type ServerVerifyOptions, serverCertificateError, systemCas, deferredVerifyOptions } from '../trust/index.js'
 
 /** Returns the agents for HTTP and HTTPS. If `ca` is given, they trust it instead of the system's CAs. */
 export const s3HttpAgents = (
   ca: Uint8Array | undefined,
+  options?: AgentOptions,
 ): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
-  httpAgent: new RoutedAgent(false, undefined),
-  httpsAgent: new RoutedAgent(true, ca && Buffer.from(ca)),
+  httpAgent: new RoutedAgent(false, undefined, options),
+  httpsAgent: new RoutedAgent(true, ca && Buffer.from(ca), options),
 })
 
 const SETTINGS = { keepAlive: true, maxSockets: 50 }
+/** Time for a proxy to open a tunnel. Giving up a request does not end that wait, so its socket would stay for ever. */
+const TUNNEL_TIMEOUT_MS = 20_000
 
 class RoutedAgent extends Agent {
   readonly #isSecure: boolean
   readonly #ca: Buffer | undefined
+  readonly #settings: AgentOptions
   readonly #direct: HttpAgent
   #proxied: Agent | undefined
 
-  constructor(isSecure: boolean, ca: Buffer | undefined) {
-    super()
+  constructor(isSecure: boolean, ca: Buffer | undefined, options?: AgentOptions) {
+    // Without `keepAlive` here, every request asks the server to close its connection.
+    super(options)
+    const settings = { ...SETTINGS, ...options }
     this.#isSecure = isSecure
     this.#ca = ca
-    this.#direct = isSecure ? secureAgent({ ...SETTINGS, ca }) : plainAgent(undefined, SETTINGS)
+    this.#settings = settings
+    this.#direct = isSecure ? secureAgent({ ...settings, ca }) : plainAgent(undefined, settings)
   }
 
   override isSecureEndpoint(): boolean {
@@ -49,12 +51,15 @@ class RoutedAgent extends Agent {
     const proxy = proxyFor(`${this.#isSecure ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`)
     if (proxy === undefined) return this.#direct
     if (!/^https?:$/.test(proxy.protocol)) throw new Error(`the proxy ${proxy.host} has to speak HTTP`)
-    return (this.#proxied ??= this.#isSecure ? new TunnelAgent(proxy, this.#ca) : new ForwardingAgent(proxy, SETTINGS))
+    return (this.#proxied ??= this.#isSecure
+      ? new TunnelAgent(proxy, this.#ca, this.#settings)
+      : new ForwardingAgent(proxy, this.#settings))
   }
 
   override destroy(): void {
     this.#direct.destroy()
     this.#proxied?.destroy()
+    this.#proxied = undefined
     super.destroy()
   }
 }
@@ -68,17 +73,31 @@ class ForwardingAgent extends HttpProxyAgent<string> {
 /** Reports a proxy's refusal as an error, so that its error page is not mistaken for a response of the store. */
 class TunnelAgent extends HttpsProxyAgent<string> {
   readonly #ca: Buffer | undefined
+  readonly #destroyed = new AbortController()
 
-  constructor(proxy: URL, ca: Buffer | undefined) {
+  constructor(proxy: URL, ca: Buffer | undefined, settings: AgentOptions) {
     // These CAs are for the proxy itself: if it is reached by HTTPS, Node.js verifies its certificate.
     super(proxy, {
-      ...SETTINGS,
+      ...settings,
       ca: ca ?? (proxy.protocol === 'https:' ? systemCas().all.anchors.map(String) : undefined),
     })
     this.#ca = ca
   }
 
-  override async connect(request: ClientRequest, options: AgentConnectOpts) {
+  override connect(request: ClientRequest, options: AgentConnectOpts) {
+    return withCombinedSignal([this.#destroyed.signal, AbortSignal.timeout(TUNNEL_TIMEOUT_MS)], (signal) => {
+      // The base class creates its socket from these options, before its first wait.
+      Object.assign(this.connectOpts, { signal })
+      return this.#tunnel(request, options)
+    })
+  }
+
+  override destroy(): void {
+    this.#destroyed.abort()
+    super.destroy()
+  }
+
+  async #tunnel(request: ClientRequest, options: AgentConnectOpts) {
     let refusal: string | undefined
     request.once('proxyConnect', ({ statusCode, statusText }: { statusCode: number; statusText: string }) => {
       if (statusCode !== 200) refusal = `${statusCode} ${statusText}`

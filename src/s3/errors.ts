@@ -4,11 +4,19 @@ interface ServiceError {
   readonly name?: string
   readonly message?: string
   readonly code?: string
+  readonly Region?: string
+  readonly $response?: { readonly headers?: Readonly<Record<string, string | undefined>> }
   readonly $metadata?: { readonly httpStatusCode?: number }
 }
 
 export const hasStatus = (error: unknown, ...statuses: readonly number[]): boolean =>
   statuses.includes((error as ServiceError).$metadata?.httpStatusCode ?? 0)
+
+/** Returns the region of the bucket, which S3 reports when a request was signed for another region. */
+export const reportedRegion = (error: unknown): string | undefined => {
+  const { Region, $response } = error as ServiceError
+  return ($response?.headers?.['x-amz-bucket-region'] ?? Region) || undefined
+}
 
 /**
  * Turns an error of the SDK into a message for the operator. `permission` names the operation that was tried.
@@ -53,6 +61,10 @@ const reasonOf = (permission: string, error: ServiceError): string => {
   if (hasStatus(error, 403)) return `the user may not ${permission} (${name})`
   if (hasStatus(error, 404) && permission === 'list the bucket') return 'no such bucket'
   if (hasStatus(error, 407)) return 'the proxy demands a user and password: HTTP_PROXY=http://user:password@host:port'
+  // The body is empty or a proxy's page, and the SDK's message is advice for programmers.
+  const status = error.$metadata?.httpStatusCode ?? 0
+  if (status >= 300 && /^Unknown(Error)?$|Deserialization error/.test(message))
+    return `a response with the status ${status}`
   const kind = code ?? (name === 'Error' ? '' : name)
   return [kind, message === name ? '' : message].filter((part) => part !== '').join(': ')
 }

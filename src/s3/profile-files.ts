@@ -2,8 +2,8 @@
 
 import { join } from 'node:path'
 import { externalDataInterceptor, getHomeDir } from '@smithy/core/config'
-import { decodeTextFile } from '../../../base/index.js'
-import { readOperatorFile } from '../../../files/index.js'
+import { decodeTextFile } from '../base/index.js'
+import { readOperatorFile } from '../files/index.js'
 
 const FILES = { AWS_CONFIG_FILE: 'config', AWS_SHARED_CREDENTIALS_FILE: 'credentials' }
 
