@@ -32,6 +32,11 @@ export const campaign = (raft: Raft, wish: 'election' | 'transfer'): void => {
   else if (raft.abstainTicks === 0) start(raft, raft.config.preVote ? 'preElection' : 'election')
 }
 
+/** Starts an election without pre-votes, for a node that can win it with the witness instead of a vote. */
+export const campaignAtOnce = (raft: Raft): void => {
+  if (mayCampaign(raft) && raft.abstainTicks === 0) start(raft, 'election')
+}
+
 const mayCampaign = (raft: Raft): boolean =>
   raft.role !== 'leader' && raft.promotable && !raft.log.hasUnappliedConfChange
 

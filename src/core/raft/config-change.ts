@@ -37,6 +37,21 @@ export const leavesJointConfig = (change: ConfChangeV2): boolean =>
 export const entersJointConfig = (change: ConfChangeV2): boolean =>
   change.changes.length > 1 || change.transition !== ConfChangeTransition.ConfChangeTransitionAuto
 
+/** Returns the other voter if `self` is one of exactly two, and otherwise NO_MEMBER. */
+export const partnerOf = ({ voters, outgoing }: Configuration, self: MemberId): MemberId => {
+  if (voters.length !== 2 || outgoing.length > 0) return NO_MEMBER
+  return voters[0] === self ? voters[1]! : voters[1] === self ? voters[0]! : NO_MEMBER
+}
+
+/** Whether a change may alter the two voters in another way than by removing `partner`. A malformed one may. */
+export const endsPair = (change: ConfChangeV2 | undefined, self: MemberId, partner: MemberId): boolean => {
+  if (change === undefined || leavesJointConfig(change) || entersJointConfig(change)) return true
+  const { type, nodeId } = change.changes[0]!
+  if (type === ConfChangeType.ConfChangeUpdateNode) return false
+  if (type === ConfChangeType.ConfChangeRemoveNode) return nodeId === self
+  return type !== ConfChangeType.ConfChangeAddLearnerNode || nodeId === self || nodeId === partner
+}
+
 export const changeConfiguration = (members: Configuration, change: ConfChangeV2): ChangeOutcome => {
   if (leavesJointConfig(change)) return leaveJoint(members)
   if (entersJointConfig(change)) {

@@ -4,6 +4,9 @@
 //   message                            field        value
 //   MsgApp, MsgHeartbeat               rejectHint   1 + the ticks for which the leader has missed a quorum
 //   MsgHeartbeatResp                   rejectHint   1 from a read replica
+//   MsgHeartbeat, MsgHeartbeatResp     index        with a witness: 1 + the nonce of the record that the sender has read
+//                                      logTerm      the ID of the record that it offers, or has a ticket for
+//                                      reject       the leader is alone, or the follower is about to stop
 //   (pre-)vote requests and refusals   commit       the sender's commit index
 //                                      rejectHint   the term of that entry
 //   MsgProp, MsgReadIndex              logTerm      the term in which the sender forwarded it
@@ -52,3 +55,21 @@ export function setChosenByOperator(timeoutNow: Message): void {
 }
 
 export const isChosenByOperator = ({ context }: Message): boolean => equalBytes(context, CHOSEN)
+
+/** What a member with a witness tells its partner in each heartbeat or response. 0 stands for no record. */
+export interface WitnessNote {
+  readonly id: number
+  readonly nonce: number
+  /** From the leader: it is alone. From the follower: the leader soon will be, since the follower is about to stop. */
+  readonly isSingle: boolean
+}
+
+export function setWitnessNote(message: Message, { id, nonce, isSingle }: WitnessNote): void {
+  message.index = toIndex(1 + nonce)
+  message.logTerm = toTerm(id)
+  message.reject = isSingle
+}
+
+/** Returns undefined if the sender runs without a witness. */
+export const witnessNoteOf = ({ index, logTerm, reject }: Message): WitnessNote | undefined =>
+  index === 0 ? undefined : { id: logTerm, nonce: index - 1, isSingle: reject }

@@ -9,3 +9,5 @@ export type { EntryRead, EntrySource, RaftConfig, RaftState } from './settings.j
 export type { PeerStatus, RaftStatus } from './status.js'
 export { EQUAL_RANK, compareRanks } from './succession.js'
 export type { RaftEvent, SuspicionCause } from './trace.js'
+export { drawRecordNumber } from './witness.js'
+export type * from './witness-types.js'

@@ -22,13 +22,13 @@
 
 import { EMPTY_BYTES, index as toIndex, invariant, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
-import { leavesJointConfig } from './config-change.js'
+import { endsPair, leavesJointConfig, partnerOf } from './config-change.js'
 import { decodeConfChange } from './conf-change-entry.js'
 import { isJoint, isVoter } from './configuration.js'
 import { forwardedTermOf, isFromReadReplica, setChosenByOperator } from './dialect.js'
 import { entryBytes } from './entry-bytes.js'
 import { Entry, EntryType, MessageType } from './pb.js'
-import type { Message } from './pb.js'
+import type { ConfChangeV2, Message } from './pb.js'
 import { WantsAppend } from './progress.js'
 import type { Progress } from './progress.js'
 import { highestReachedByQuorum } from './quorum.js'
@@ -37,7 +37,7 @@ import { decodeReadNumber } from './read-index.js'
 import type { ReadAnswer, ReadRequest } from './read-index.js'
 import { flushAllReplicas, flushReplicaForRead } from './replica-feed.js'
 import { ticksSinceQuorumHeard } from './replication.js'
-import type { ProposalDropReason } from './trace.js'
+import type { ConfChangeRefusal, ProposalDropReason } from './trace.js'
 
 export const becomeLeading = (raft: Raft): void => {
   raft.becomeLeader()
@@ -145,7 +145,7 @@ const tryPropose = (raft: Raft, payloads: readonly EntryPayload[]): ProposalDrop
     }
     const change = decodeConfChange(payload.type, payload.data)
     if (change === undefined) return 'malformed'
-    const refused = refusal(raft, pendingConfIndex, leavesJointConfig(change))
+    const refused = refusal(raft, pendingConfIndex, change)
     if (refused === undefined) {
       pendingConfIndex = toIndex(raft.log.lastIndex + i + 1)
       accepted.push(payload)
@@ -163,14 +163,13 @@ const tryPropose = (raft: Raft, payloads: readonly EntryPayload[]): ProposalDrop
 
 /**
  * Returns why a configuration change must wait. Only one is allowed at a time: the earlier one must be applied here,
- * and a joint configuration must be left first.
+ * and a joint configuration must be left first. A leader that is alone takes no change that would end its claim, and
+ * with it all writes.
  */
-const refusal = (
-  raft: Raft,
-  pendingConfIndex: Index,
-  leaves: boolean,
-): 'pending' | 'joint' | 'not joint' | undefined => {
+const refusal = (raft: Raft, pendingConfIndex: Index, change: ConfChangeV2): ConfChangeRefusal | undefined => {
+  const leaves = leavesJointConfig(change)
   if (pendingConfIndex > raft.log.applied) return 'pending'
+  if (raft.isAlone && endsPair(change, raft.id, partnerOf(raft.members, raft.id))) return 'alone'
   if (isJoint(raft.members) && !leaves) return 'joint'
   if (!isJoint(raft.members) && leaves) return 'not joint'
   return undefined
@@ -276,6 +275,17 @@ export const onMembersChanged = (raft: Raft): void => {
   answerConfirmedReads(raft)
 }
 
+/** Makes this leader a quorum by itself, once it has claimed the witness. Waiting entries and reads proceed. */
+export const goAlone = (raft: Raft, partner: MemberId): void => {
+  raft.isAlone = true
+  raft.missesQuorum = false
+  raft.peers.get(partner)!.forget(raft.log.lastIndex)
+  // Proposals would wait for an election timeout if the leadership was about to go to the missing partner.
+  goOnLeading(raft)
+  if (raft.maybeCommit()) onCommitted(raft)
+  answerConfirmedReads(raft)
+}
+
 // --- Reads ---
 
 export const readAsLeader = (raft: Raft, request: ReadRequest): void => {
@@ -315,7 +325,7 @@ const isConfirmedByAsking = (raft: Raft, { from, askedIn }: ReadRequest): boolea
   highestReachedByQuorum(raft.members, (id) => (id === raft.id || id === from ? 1 : 0)) >= 1
 
 const answerConfirmedReads = (raft: Raft): void => {
-  for (const answer of raft.reads.takeConfirmed(raft.members, raft.id)) answerRead(raft, answer)
+  for (const answer of raft.reads.takeConfirmed(raft.deciders, raft.id)) answerRead(raft, answer)
 }
 
 const answerRead = (raft: Raft, answer: ReadAnswer): void => {

@@ -25,7 +25,7 @@
 
 import { invariant, InvariantViolation, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
-import { toConfChangeV2 } from './config-change.js'
+import { endsPair, partnerOf, toConfChangeV2 } from './config-change.js'
 import { campaign, onOwnVoteDurable, suspectLeader, tickElection } from './candidate.js'
 import { encodeConfChange } from './conf-change-entry.js'
 import { entryBytes } from './entry-bytes.js'
@@ -58,6 +58,8 @@ import type { RaftStatus } from './status.js'
 import { step } from './step.js'
 import { onEntriesRead } from './stored-entries.js'
 import type { Role } from './trace.js'
+import type { WitnessRequest, WitnessResponse, WitnessStatus } from './witness-types.js'
+import { Witness } from './witness.js'
 
 /**
  * `dropped`: the proposal will never commit. `accepted`: it may commit or be lost on the way; only applying it tells.
@@ -93,6 +95,8 @@ export interface AppendJob {
 }
 
 export interface Ready {
+  /** Whether the ticket for the witness must be erased, durably and before anything else in this `Ready` is done. */
+  readonly erasesTicket: boolean
   /** Leader and role, if either has changed since the last `ready`. */
   readonly softState: SoftState | undefined
   /** Present when term, vote or commit index changed; the append job carries the same value. */
@@ -107,10 +111,13 @@ export interface Ready {
    * change with `applyConfChange` (unless the application refuses it), and all entries with `onApplied`.
    */
   readonly committedEntries: readonly Entry[]
+  /** To be started after `append`, and answered with `onWitnessResponse`. Any earlier request has been given up. */
+  readonly witnessRequest: WitnessRequest | undefined
 }
 
 export class RawNode {
   protected readonly raft: Raft
+  protected readonly witness: Witness | undefined
   #lastSoftState: SoftState
   #lastHardState: HardState
   #nextJob = 0
@@ -123,6 +130,7 @@ export class RawNode {
    */
   constructor(config: RaftConfig, state: RaftState) {
     this.raft = new Raft(config, state)
+    this.witness = config.witness && new Witness(this.raft, config.witness, state)
     this.#lastSoftState = this.#softState()
     // Start from the hard state on disk, so that the first `ready` writes a later term found only in the entries.
     this.#lastHardState = Object.assign(new HardState(), state.hardState)
@@ -134,6 +142,7 @@ export class RawNode {
   tick(): void {
     if (this.raft.role === 'leader') tickLeader(this.raft)
     else tickElection(this.raft)
+    this.witness?.tick()
   }
 
   /**
@@ -142,6 +151,7 @@ export class RawNode {
    */
   step(message: Message): void {
     step(this.raft, message)
+    this.witness?.onMessage(message)
   }
 
   /** Starts an election, if this node may campaign. */
@@ -203,6 +213,17 @@ export class RawNode {
   /** Reports that the process of `id` seems to have ended. A wrong report cannot violate Raft's safety. */
   reportGone(id: MemberId): void {
     if (id === this.raft.leader) suspectLeader(this.raft, 'gone')
+    this.witness?.onGone(id)
+  }
+
+  /** Delivers the outcome of `Ready.witnessRequest`. Without one, the request is given up after a timeout. */
+  onWitnessResponse(request: WitnessRequest, response: WitnessResponse): void {
+    this.witness?.onResponse(request, response)
+  }
+
+  /** Reports that this member is about to stop, so that its partner claims the witness without a pause. */
+  announceStop(): void {
+    if (this.witness !== undefined) this.witness.isStopping = true
   }
 
   /** Reports that the transport could not deliver to `id`. */
@@ -270,7 +291,8 @@ export class RawNode {
       raft.log.hasCommittedToApply ||
       this.#hardStateChanged() ||
       raft.role !== this.#lastSoftState.role ||
-      raft.leader !== this.#lastSoftState.leader
+      raft.leader !== this.#lastSoftState.leader ||
+      this.witness?.hasWork === true
     )
   }
 
@@ -295,7 +317,15 @@ export class RawNode {
       messages.push(...raft.outboxAfterAppend)
       raft.outboxAfterAppend = []
     }
-    return { softState, hardState, readStates, messages, append, committedEntries: raft.log.takeCommitted() }
+    const committedEntries = raft.log.takeCommitted()
+    const { witness } = this
+    if (witness !== undefined) {
+      if (append !== undefined) witness.onWrite(append.entries, append.snapshot?.metadata!.index)
+      for (const message of messages) witness.annotate(message)
+    }
+    const erasesTicket = witness?.takeErasure() ?? false
+    const witnessRequest = witness?.takeRequest()
+    return { erasesTicket, softState, hardState, readStates, messages, append, committedEntries, witnessRequest }
   }
 
   #takeAppendJob(hardState: HardState | undefined, before: HardState): AppendJob {
@@ -337,7 +367,10 @@ export class RawNode {
     if (job.snapshot !== undefined) raft.log.onSnapshotStable(job.snapshot.metadata!.index)
     raft.log.onStable(job.mark)
     onOwnAppendDurable(raft)
-    if (job.ownVoteTerm !== NO_TERM) onOwnVoteDurable(raft, job.ownVoteTerm)
+    if (job.ownVoteTerm !== NO_TERM) {
+      onOwnVoteDurable(raft, job.ownVoteTerm)
+      this.witness?.advance()
+    }
     return job.messagesAfterAppend
   }
 
@@ -358,7 +391,10 @@ export class RawNode {
     const { raft } = this
     const outcome = raft.changeAt(index, toConfChangeV2(change))
     if (outcome.kind === 'invalid') throw new InvariantViolation(`committed configuration change: ${outcome.reason}`)
-    if (raft.setMembersAt(index, outcome.members) && raft.role === 'leader') onMembersChanged(raft)
+    if (raft.setMembersAt(index, outcome.members)) {
+      this.witness?.onMembersChanged(index)
+      if (raft.role === 'leader') onMembersChanged(raft)
+    }
     return confStateOf(outcome.members)
   }
 
@@ -414,6 +450,27 @@ export class RawNode {
   /** Whether an operator has made this node the leader of the current term. */
   get isChosen(): boolean {
     return this.raft.role === 'leader' && this.raft.chosenTerm === this.raft.term
+  }
+
+  /** Whether this leader has claimed the witness, and is a quorum by itself. */
+  get isAlone(): boolean {
+    return this.raft.isAlone
+  }
+
+  /** Whether the leader is known to be alone, be it this node or its partner. */
+  get isLeaderAlone(): boolean {
+    return this.witness?.isLeaderAlone === true
+  }
+
+  /** Whether the leader is alone, and would refuse `change` because its claim would end. */
+  endsClaim(change: ConfChange): boolean {
+    const { leader, members } = this.raft
+    return this.isLeaderAlone && endsPair(toConfChangeV2(change), leader, partnerOf(members, leader))
+  }
+
+  /** Undefined without a witness. */
+  get witnessStatus(): WitnessStatus | undefined {
+    return this.witness?.status
   }
 
   /** Size of the entries in memory. */

@@ -108,6 +108,17 @@ export class Progress {
     this.#sentCommit = snapshotIndex
   }
 
+  /**
+   * Forgets what the peer has acknowledged, as a new leader does. The peer may return with an older log, and would exit
+   * at a commit index beyond its end.
+   */
+  forget(lastIndex: Index): void {
+    this.match = toIndex(0)
+    if (this.state === 'snapshot') return
+    this.becomeProbe()
+    this.next = toIndex(lastIndex + 1)
+  }
+
   get isReadReplica(): boolean {
     return this.servesReads && this.isLearner
   }

@@ -28,7 +28,7 @@ import { Entry, HardState, Message, MessageType } from './pb.js'
 import type { ConfChangeV2 } from './pb.js'
 import { Progress, WantsAppend } from './progress.js'
 import { highestReachedByQuorum, voteResult } from './quorum.js'
-import type { VoteResult } from './quorum.js'
+import type { VoterSets, VoteResult } from './quorum.js'
 import { ReadQueue } from './read-index.js'
 import type { ReadState } from './read-index.js'
 import { checkConfig } from './settings.js'
@@ -78,6 +78,7 @@ export class Raft {
   leader: MemberId = NO_MEMBER
 
   readonly #history: ConfigurationHistory
+  readonly #itself: VoterSets
   /** Progress of every member of `members`, this node included, ascending by id. */
   peers: ReadonlyMap<MemberId, Progress> = new Map()
   readonly votes = new Map<MemberId, boolean>()
@@ -97,6 +98,8 @@ export class Raft {
   ignored: readonly [Map<MemberId, Message>, Map<MemberId, Message>] | undefined
   /** Leader: at the last tick, it had not heard from a quorum since the tick before. Only with `failsOverFast`. */
   missesQuorum = false
+  /** Leader: it holds the claim of the witness, and is a quorum by itself (witness.ts). */
+  isAlone = false
   /** Ticks for which this node starts no campaign of its own. */
   abstainTicks = 0
   /** Target of a leadership transfer, else NO_MEMBER. */
@@ -142,6 +145,7 @@ export class Raft {
     checkConfig(config)
     this.id = config.id
     this.config = config
+    this.#itself = { voters: [config.id], outgoing: [] }
     this.log = new RaftLog({
       compacted: state.compacted,
       entries: state.entries,
@@ -248,6 +252,7 @@ export class Raft {
     this.leader = NO_MEMBER
     this.suspicion = this.ignored = undefined
     this.missesQuorum = false
+    this.isAlone = false
     this.electionElapsed = 0
     this.heartbeatElapsed = 0
     this.#drawElectionTimeout()
@@ -285,6 +290,11 @@ export class Raft {
 
   // --- Votes and quorums ---
 
+  /** The voters whose majority confirms this leader's commits and reads. */
+  get deciders(): VoterSets {
+    return this.isAlone ? this.#itself : this.members
+  }
+
   /** Records a vote, the first one of each voter, and returns the state of the election. */
   countVote(from: MemberId, granted: boolean): VoteResult {
     if (!this.votes.has(from)) this.votes.set(from, granted)
@@ -293,7 +303,7 @@ export class Raft {
 
   /** Reports whether a quorum was heard from since the last call. */
   checkQuorumActive(): boolean {
-    const result = voteResult(this.members, (id) => id === this.id || this.peers.get(id)?.recentActive === true)
+    const result = voteResult(this.deciders, (id) => id === this.id || this.peers.get(id)?.recentActive === true)
     for (const [id, peer] of this.peers) if (id !== this.id) peer.recentActive = false
     return result === 'won'
   }
@@ -303,7 +313,7 @@ export class Raft {
    * still be replaced (Raft paper, figure 8). True when the commit index rose.
    */
   maybeCommit(): boolean {
-    const reached = highestReachedByQuorum(this.members, (id) => this.peers.get(id)?.match ?? 0)
+    const reached = highestReachedByQuorum(this.deciders, (id) => this.peers.get(id)?.match ?? 0)
     if (reached <= this.log.committed || !this.log.matches(toIndex(reached), this.term)) return false
     this.log.commitTo(toIndex(reached))
     return true

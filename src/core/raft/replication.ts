@@ -21,8 +21,8 @@ const ticksWithoutQuorum = (raft: Raft): number =>
   raft.missesQuorum ? Math.max(0, ticksSinceQuorumHeard(raft) - 1) : 0
 
 /** Returns the ticks since a quorum was last heard from. */
-export const ticksSinceQuorumHeard = ({ members, peers }: Raft): number =>
-  -highestReachedByQuorum(members, (id) => -(peers.get(id)?.silentTicks ?? 0))
+export const ticksSinceQuorumHeard = ({ deciders, peers }: Raft): number =>
+  -highestReachedByQuorum(deciders, (id) => -(peers.get(id)?.silentTicks ?? 0))
 
 /** Bytes that one flush sends to one peer. The rest waits, so that filling a large window does not block the loop. */
 const FLUSH_BYTES = 1024 * 1024

@@ -7,6 +7,7 @@ import type { LogPosition } from './log.js'
 import type { ConfStateView } from './configuration.js'
 import type { Entry, Snapshot } from './pb.js'
 import type { RaftTracer } from './trace.js'
+import type { Ticket, WitnessConfig } from './witness-types.js'
 
 export interface EntryRead {
   readonly follower: MemberId
@@ -86,6 +87,8 @@ export interface RaftConfig {
   readonly rankOf?: (id: MemberId) => LeadershipRank
   /** Tells whether this node's log is so slow that it lets all others campaign first. Default: false. */
   readonly isSlow?: () => boolean
+  /** Lets one of two voters go on without the other (witness.ts). */
+  readonly witness?: WitnessConfig | undefined
   readonly tracer?: RaftTracer
 }
 
@@ -103,6 +106,8 @@ export interface RaftState {
   readonly applied: Index
   /** The configuration as of `applied`. */
   readonly confState: ConfStateView
+  /** The stored ticket for the witness. The caller must erase it before a start without `RaftConfig.witness`. */
+  readonly ticket?: Ticket | undefined
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import type { Index, MemberId, Term } from '../../base/index.js'
 import type { ConfState } from './pb.js'
+import type { ClaimCause } from './witness-types.js'
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
@@ -25,10 +26,15 @@ export type RaftEvent =
   | { readonly kind: 'readParked' }
   | { readonly kind: 'readDropped' }
   | { readonly kind: 'proposalDropped'; readonly reason: ProposalDropReason }
-  | { readonly kind: 'confChangeRefused'; readonly reason: 'pending' | 'joint' | 'not joint' }
+  | { readonly kind: 'confChangeRefused'; readonly reason: ConfChangeRefusal }
   | { readonly kind: 'membership'; readonly confState: ConfState }
   | { readonly kind: 'transfer'; readonly target: MemberId; readonly phase: 'started' | 'timeoutNow' | 'aborted' }
   | { readonly kind: 'malformedMessage'; readonly from: MemberId; readonly type: number }
+  /** `lost`: the record no longer names this member, which was alone. `resigned`: this leader's log has stalled. */
+  | { readonly kind: 'witness'; readonly step: 'released' | 'lost' | 'resigned' }
+  | { readonly kind: 'witness'; readonly step: 'claimed'; readonly cause: ClaimCause }
+
+export type ConfChangeRefusal = 'pending' | 'joint' | 'not joint' | 'alone'
 
 export type ProposalDropReason =
   'no leader' | 'not a member' | 'transfer' | 'another term' | 'uncommitted limit' | 'malformed'

@@ -1,0 +1,470 @@
+// Lets one of two voters go on without the other (docs/internals/witness.md). The witness is a record that is changed
+// by compare-and-swap. A member whose claim of it has succeeded is a quorum by itself: `Raft.isAlone`.
+//
+//   (leader: create) --> new --(leader: release)--> free --(leader or candidate: claim)--> held --(release)--> free
+//
+// Invariant: while the record is free, both members have every committed entry, so either may claim it. While it is
+// held, only the holder can lead, unless it votes for the other by Raft's usual rule (test/sim/raft-witness.test.ts).
+//
+// A claim needs a ticket. The leader that creates a record takes one, and offers the record in its heartbeats. The
+// follower takes one when it has found that record in its own store, and reports it in its responses.
+//
+// The comments name each rule that safety depends on, as in "Rule `holder`". The test takes each of them out in turn.
+// partner-watch.ts decides when to claim and when to release.
+
+import { type Index, type MemberId, NO_MEMBER, type Term, index as toIndex } from '../../base/index.js'
+import type { Random } from '../../env/index.js'
+import { campaignAtOnce } from './candidate.js'
+import { decodeConfChange } from './conf-change-entry.js'
+import { endsPair, partnerOf } from './config-change.js'
+import { type WitnessNote, setWitnessNote, witnessNoteOf } from './dialect.js'
+import { becomeLeading, goAlone, resign } from './leader.js'
+import { type Entry, EntryType, type Message, MessageType } from './pb.js'
+import type { Raft } from './raft.js'
+import type { RaftState } from './settings.js'
+import { PartnerWatch } from './partner-watch.js'
+import type {
+  ClaimCause,
+  RecordRead,
+  Ticket,
+  WitnessConfig,
+  WitnessRecord,
+  WitnessRequest,
+  WitnessResponse,
+  WitnessState,
+  WitnessStatus,
+} from './witness-types.js'
+
+/** A member that is alone, or waits for the claim, reads the record this many times as often. */
+const URGENT_POLLS = 6
+/** Polls after which the leader writes a newer commit index into the record. */
+const RENEWAL_POLLS = 2
+/** Repeated failures lengthen the timeout up to this factor, so that a distant store can still answer. */
+const TIMEOUT_FACTOR_MAX = 4
+/** Election timeouts for which a leader with a stalled log leaves the claim to its partner. */
+const ABSTAIN_ELECTIONS = 3
+
+type Purpose = 'read' | 'save' | 'create' | 'release' | 'rewrite' | ClaimCause
+
+interface Pending {
+  readonly request: WitnessRequest
+  readonly purpose: Purpose
+  readonly tick: number
+}
+
+/** What a node knows only for one role in one term. */
+interface Tenure {
+  readonly term: Term
+  readonly isLeader: boolean
+  /** The partner's last note. `none`: it runs without a witness. */
+  note?: WitnessNote | 'none'
+  /** The record for which a ticket may be taken. No change of voters may follow `index`. */
+  offer?: { readonly id: number; readonly index: Index }
+  /** Leader: an entry that it has appended under the present voters, so that no former voter has it. */
+  freshIndex?: Index | undefined
+}
+
+/** Returns a number for `id` or `nonce`. */
+export const drawRecordNumber = (random: Pick<Random, 'uint64'>): number => Number(random.uint64() >> 12n) + 1
+
+export class Witness {
+  /** Set when this member is about to stop. It then makes no claim, and asks its leader to make one. */
+  isStopping = false
+  readonly #raft: Raft
+  readonly #config: WitnessConfig
+  readonly #watch: PartnerWatch
+  #tenure: Tenure
+  /** The ticket that is known to be durable, and the newest one that may be. */
+  #ticket: Ticket | undefined
+  #stored: Ticket | undefined
+  #mustErase = false
+  /** No configuration change in the log comes after this index. */
+  #changedAt: Index
+  /** The last read. It is stale if the record is believed to have changed since. */
+  #seen: RecordRead | undefined
+  #isStale = true
+  #hasHeardSinceRead = false
+  /** The tag of a swap with an unknown outcome. It can still succeed while the witness has that tag. */
+  #doubtfulTag: string | undefined
+  #pending: Pending | undefined
+  #unsent: WitnessRequest | undefined
+  #neededClaim = false
+  #failures = 0
+  #ticks = 0
+  #readTick = 0
+  #writeTick = 0
+  #failedTick = 0
+
+  constructor(raft: Raft, config: WitnessConfig, { ticket, entries }: RaftState) {
+    this.#raft = raft
+    this.#config = config
+    this.#watch = new PartnerWatch(raft)
+    this.#tenure = { term: raft.term, isLeader: false }
+    this.#ticket = this.#stored = ticket
+    this.#changedAt = raft.log.applied
+    // The commit index was durable before the ticket. If it is lower now, the log is not the ticket's.
+    if (ticket !== undefined && raft.log.committed < ticket.index) this.#erase()
+    for (const entry of entries) this.#onEntry(entry)
+  }
+
+  // --- Events ---
+
+  tick(): void {
+    const raft = this.#raft
+    const pending = this.#pending
+    const timeoutTicks = this.#config.timeoutTicks * Math.min(TIMEOUT_FACTOR_MAX, 1 + this.#failures)
+    this.#ticks++
+    this.#watch.tick(raft.peers.get(this.#partner))
+    if (pending !== undefined && this.#ticks - pending.tick > timeoutTicks) this.onResponse(pending.request, 'failed')
+    // A new election or a step down would void a claim that is on its way. After a failure, a leader no longer waits.
+    else if (isClaim(pending) && (raft.role === 'candidate' || this.#failures === 0)) raft.electionElapsed = 0
+    this.advance()
+  }
+
+  /** Called after Raft has handled the message. */
+  onMessage(message: Message): void {
+    const raft = this.#raft
+    const { type } = message
+    if (message.from !== this.#partner) return
+    this.#watch.isGone = false
+    if (message.term !== raft.term) return
+    if (raft.leader === message.from) this.#watch.onLeaderHeard()
+    if (type !== (raft.role === 'leader' ? MessageType.MsgHeartbeatResp : MessageType.MsgHeartbeat)) return
+    const tenure = this.#now
+    const note = witnessNoteOf(message)
+    const before = tenure.note === 'none' ? undefined : tenure.note
+    // The partner has read a record that this node has not. Each new nonce counts once: the stores may differ.
+    if (note !== undefined && note.nonce !== before?.nonce && note.nonce !== 0)
+      this.#isStale ||= note.nonce !== this.#seen?.record?.nonce
+    tenure.note = note ?? 'none'
+    this.#hasHeardSinceRead = true
+    this.#watch.isStopping = tenure.isLeader && note?.isSingle === true
+    if (!tenure.isLeader && note !== undefined && note.id !== 0) tenure.offer = { id: note.id, index: message.commit }
+    this.advance()
+  }
+
+  onGone(id: MemberId): void {
+    if (id !== this.#partner) return
+    this.#watch.isGone = true
+    if (this.#raft.isAlone) this.#raft.peers.get(id)!.forget(this.#raft.log.lastIndex)
+    this.advance()
+  }
+
+  /** Called with each write before it is handed out. `snapshotIndex` is given if the write replaces the log. */
+  onWrite(entries: readonly Entry[], snapshotIndex: Index | undefined): void {
+    if (snapshotIndex !== undefined) {
+      this.#changedAt = snapshotIndex
+      this.#erase()
+    }
+    if (entries.length > 0 && entries[0]!.index <= this.#changedAt) this.#changedAt = toIndex(entries[0]!.index - 1)
+    for (const entry of entries) this.#onEntry(entry)
+  }
+
+  /**
+   * Rule `erase`: the ticket and the claim end before a change of voters is stored. Other voters may commit entries
+   * that the invariant does not cover. The partner's removal is the exception, since a member must commit that alone.
+   */
+  #onEntry({ type, data, index }: Entry): void {
+    if (type === EntryType.EntryNormal || index <= this.#raft.log.applied) return
+    this.#changedAt = index
+    const ticket = this.#stored
+    if (ticket === undefined || index <= ticket.index) return
+    if (endsPair(decodeConfChange(type, data), this.#raft.id, ticket.partner)) this.#erase()
+  }
+
+  /** Called when the configuration change at `index` has been applied. */
+  onMembersChanged(index: Index): void {
+    this.#now.freshIndex = undefined
+    const ticket = this.#stored
+    if (ticket !== undefined && index > ticket.index && this.#partner !== ticket.partner) this.#erase()
+  }
+
+  #erase(): void {
+    this.#mustErase ||= this.#stored !== undefined
+    this.#ticket = this.#stored = undefined
+    this.#raft.isAlone = false
+    if (this.#pending === undefined || this.#pending.purpose === 'read') return
+    this.#giveUp(this.#pending.request)
+    this.#pending = this.#unsent = undefined
+  }
+
+  onResponse(request: WitnessRequest, response: WitnessResponse): void {
+    const pending = this.#pending
+    // Rule `one-request`: a late success means nothing. This member may have released the record since.
+    if (pending?.request !== request) return
+    this.#pending = this.#unsent = undefined
+    if (response === 'failed') {
+      this.#failures++
+      this.#failedTick = this.#ticks
+      this.#giveUp(request)
+    } else if (request.kind === 'save') {
+      this.#failures = 0
+      this.#ticket = request.ticket
+    } else if (request.kind === 'swap') {
+      this.#failures = 0
+      this.#isStale = true
+      this.#writeTick = this.#ticks
+      if (response === 'done') this.#onSwapped(pending, request.record)
+    } else if (typeof response === 'object') this.#onRead(response)
+    this.advance()
+  }
+
+  #giveUp(request: WitnessRequest): void {
+    this.#isStale = true
+    if (request.kind === 'swap') this.#doubtfulTag = request.tag ?? ''
+  }
+
+  #onRead(read: RecordRead): void {
+    const raft = this.#raft
+    const { record, tag = '' } = read
+    this.#seen = read
+    this.#hasHeardSinceRead = false
+    this.#readTick = this.#ticks
+    if (tag !== this.#doubtfulTag) this.#doubtfulTag = undefined
+    // A store that serves reads and refuses writes keeps counting as failed.
+    if (this.#doubtfulTag === undefined) this.#failures = 0
+    // An operator has forced the partner into a new cluster, or restored one. Two clusters must not serve.
+    if (raft.isAlone && record !== undefined && (record.id !== this.#ticket?.id || record.holder !== raft.id)) {
+      raft.isAlone = false
+      raft.trace({ kind: 'witness', step: 'lost' })
+    }
+  }
+
+  #onSwapped(pending: Pending, record: WitnessRecord): void {
+    const raft = this.#raft
+    this.#seen = { tag: undefined, record }
+    if (pending.purpose === 'release') raft.trace({ kind: 'witness', step: 'released' })
+    // Rule `one-term`: a claim counts only for the candidate or leader of its term, and `Raft.isAlone` ends with that
+    // role. Any leader of a later term may release the record.
+    if (record.term !== raft.term || (raft.role !== 'leader' && raft.role !== 'candidate')) return
+    if (pending.purpose === 'create') this.#now.offer = { id: record.id, index: record.index }
+    if (!isClaim(pending)) return
+    if (raft.role === 'candidate') becomeLeading(raft)
+    this.#watch.onClaimed()
+    goAlone(raft, this.#partner)
+    raft.trace({ kind: 'witness', step: 'claimed', cause: pending.purpose })
+  }
+
+  // --- Work to do ---
+
+  get hasWork(): boolean {
+    return this.#mustErase || this.#unsent !== undefined
+  }
+
+  takeErasure(): boolean {
+    const mustErase = this.#mustErase
+    this.#mustErase = false
+    return mustErase
+  }
+
+  takeRequest(): WitnessRequest | undefined {
+    const request = this.#unsent
+    this.#unsent = undefined
+    return request
+  }
+
+  /** Adds this node's note to a heartbeat or its response. */
+  annotate(message: Message): void {
+    const raft = this.#raft
+    const isResponse = message.type === MessageType.MsgHeartbeatResp
+    if (!isResponse && message.type !== MessageType.MsgHeartbeat) return
+    const isCurrent = message.to === this.#partner && message.term === raft.term
+    const showsTicket = isCurrent && (isResponse || this.#isSettledLeader)
+    setWitnessNote(message, {
+      id: showsTicket ? (this.#ticket?.id ?? 0) : 0,
+      nonce: this.#seen?.record?.nonce ?? 0,
+      isSingle: isResponse ? this.isStopping : raft.isAlone,
+    })
+  }
+
+  /** Takes the step that is due, if any. */
+  advance(): void {
+    const raft = this.#raft
+    const partner = raft.peers.get(this.#partner)
+    if (partner === undefined) return
+    const tenure = this.#now
+    if (raft.isAlone && this.#watch.isBack(this.isStopping)) raft.isAlone = false
+    // A partner without the witness would elect this member even if it had lost its disk after a claim.
+    if (!raft.isAlone && tenure.note === 'none' && this.#stored !== undefined) this.#erase()
+    if (tenure.isLeader && this.#watch.isOwnLogStalled(partner) && this.#state === 'protected') {
+      raft.trace({ kind: 'witness', step: 'resigned' })
+      return resign(raft, ABSTAIN_ELECTIONS * raft.config.electionTicks)
+    }
+    if (tenure.isLeader && tenure.freshIndex === undefined && this.#isSettled) {
+      raft.appendFirstOfTerm()
+      raft.wantAppendToAll()
+      tenure.freshIndex = raft.log.lastIndex
+    }
+    const isHeld = this.#seen?.record?.holder === raft.id
+    const cause = raft.isAlone || this.isStopping ? undefined : this.#watch.claimCause(partner, isHeld)
+    // A follower looks again before it starts a term. That term would later depose a leader that has claimed already.
+    if (cause !== undefined && !this.#neededClaim && !tenure.isLeader) this.#isStale = true
+    this.#neededClaim = cause !== undefined
+    const pollTicks = this.#config.pollTicks / (raft.isAlone || cause !== undefined ? URGENT_POLLS : 1)
+    // The first failure may only mean that an idle connection was closed, so it is repeated at once.
+    const pauseTicks = Math.min(2 ** (this.#failures - 1) - 1, pollTicks / URGENT_POLLS)
+    if (this.#pending !== undefined || this.#ticks - this.#failedTick < pauseTicks) return
+    if (this.#seen === undefined || this.#isStale) return this.#send({ kind: 'read' }, 'read')
+    if (this.#maybeChange(this.#seen, cause)) return
+    if (this.#ticks - this.#readTick >= pollTicks) this.#send({ kind: 'read' }, 'read')
+  }
+
+  /** Changes the record or the ticket, if that is due. Returns false if it is not. */
+  #maybeChange({ tag, record }: RecordRead, cause: ClaimCause | undefined): boolean {
+    const raft = this.#raft
+    const { term, log } = raft
+    const swap = (purpose: Purpose, next: Omit<WitnessRecord, 'nonce'>): true => {
+      // Rule `nonce`: a tag is a hash of the content. If content came back, a late request could match again.
+      const nonce = drawRecordNumber(raft.config.random)
+      this.#send({ kind: 'swap', tag, record: { ...next, nonce } }, purpose)
+      return true
+    }
+    const committed = toIndex(Math.min(log.committed, log.stable))
+    if (record !== undefined && cause !== undefined && this.#mayClaim(record)) {
+      if (raft.role === 'follower' || raft.role === 'preCandidate') campaignAtOnce(raft)
+      // Rule `own-vote`: a candidate claims only when its term is durable. Otherwise it could lead that term twice.
+      const hasVoted = raft.role === 'leader' || (raft.role === 'candidate' && raft.votes.has(raft.id))
+      if (hasVoted) return swap(cause, { ...record, term, holder: raft.id })
+    }
+    if (this.#mayTakeTicket(record)) {
+      this.#stored = { id: record!.id, partner: this.#partner, index: log.applied }
+      this.#send({ kind: 'save', ticket: this.#stored }, 'save')
+      return true
+    }
+    if (this.#mayCreate(record)) {
+      const id = drawRecordNumber(raft.config.random)
+      return swap('create', { clusterId: this.#config.clusterId, id, term, holder: 'new', index: committed })
+    }
+    if (record === undefined) return false
+    const isOld = committed > record.index && this.#ticks - this.#writeTick >= RENEWAL_POLLS * this.#config.pollTicks
+    if ((record.holder !== 'free' || isOld) && this.#mayRelease(record))
+      return swap(record.holder === 'free' ? 'rewrite' : 'release', {
+        ...record,
+        term,
+        holder: 'free',
+        index: committed,
+      })
+    if (raft.isAlone && isOld && record.holder === raft.id) return swap('rewrite', { ...record, index: committed })
+    // An abandoned claim could land at any time, and leave the record held while both members believe it to be free.
+    return tag === this.#doubtfulTag && swap('rewrite', record)
+  }
+
+  #send(request: WitnessRequest, purpose: Purpose): void {
+    this.#pending = { request, purpose, tick: this.#ticks }
+    this.#unsent = request
+    // Cleared now: news that arrives during the read may be newer than its result.
+    if (purpose === 'read') this.#isStale = false
+  }
+
+  // --- Rules ---
+
+  #mayClaim(record: WitnessRecord): boolean {
+    const raft = this.#raft
+    // Rule `ticket`: the invariant holds only for the record that this member has agreed on with its partner.
+    if (this.#ticket?.partner !== this.#partner || this.#ticket.id !== record.id) return false
+    // Rule `holder`: the partner may have committed entries alone.
+    if (record.holder !== 'free' && record.holder !== raft.id) return false
+    return !this.#isOldLog(record)
+  }
+
+  #isOldLog({ term, index }: WitnessRecord): boolean {
+    return this.#raft.term < term || this.#raft.log.lastIndex < index
+  }
+
+  #mayTakeTicket(record: WitnessRecord | undefined): boolean {
+    const { offer } = this.#now
+    if (offer === undefined || offer.id !== record?.id || offer.id === this.#ticket?.id) return false
+    // Rule `current-offer`: a delayed offer may be older than a third voter, with which the leader has committed more.
+    return this.#isSettled && offer.index >= this.#changedAt
+  }
+
+  #mayCreate(record: WitnessRecord | undefined): boolean {
+    if (!this.#isSettledLeader || this.#raft.isAlone || this.#isOfOtherCluster(record)) return false
+    if (record !== undefined && record.id === this.#ticket?.id) return false
+    // A leader that was deposed without knowing would replace the claim of its successor, and nobody could serve.
+    return this.#hasHeardSinceRead && typeof this.#now.note === 'object'
+  }
+
+  /** A cluster without a ticket replaces any record, as a restored one must. Otherwise two clusters would take turns. */
+  #isOfOtherCluster(record: WitnessRecord | undefined): boolean {
+    return this.#ticket !== undefined && record !== undefined && record.clusterId !== this.#config.clusterId
+  }
+
+  #mayRelease(record: WitnessRecord): boolean {
+    const { log, peers, term, isAlone } = this.#raft
+    if (!this.#isSettledLeader || record.id !== this.#ticket?.id) return false
+    // Rule `stop-first`: the swap may succeed without this member's knowing, so it must have stopped to act alone.
+    if (isAlone) return false
+    // Rule `later-term`: this leader has been deposed, and its progress says nothing about the holder's entries.
+    if (record.term > term) return false
+    // Rule `offer`: without the ticket, a restart could make the partner forget the voters, and lead under earlier ones.
+    if (!this.#hasPartnerTicket) return false
+    // Rule `caught-up`: either member may claim next, so both need every committed entry.
+    return Math.min(log.stable, peers.get(this.#partner)!.match) >= log.committed
+  }
+
+  /** Rule `settled`: with an unapplied change in its log, a member does not know who the voters are. */
+  get #isSettled(): boolean {
+    const { log } = this.#raft
+    return this.#changedAt <= log.applied && log.pendingSnapshot === undefined
+  }
+
+  /**
+   * Rule `fresh-entry`: a removed third member may have the whole log without knowing that it was removed. With the vote
+   * of one member it could then win the term that the other claims. An entry that it lacks keeps it from winning.
+   */
+  get #isSettledLeader(): boolean {
+    const { freshIndex } = this.#now
+    return this.#isSettled && freshIndex !== undefined && this.#raft.log.committed >= freshIndex
+  }
+
+  get #hasPartnerTicket(): boolean {
+    const { note } = this.#now
+    return typeof note === 'object' && note.id === this.#ticket?.id
+  }
+
+  // --- State ---
+
+  get #partner(): MemberId {
+    return partnerOf(this.#raft.members, this.#raft.id)
+  }
+
+  get #now(): Tenure {
+    const { term, role } = this.#raft
+    const isLeader = role === 'leader'
+    if (this.#tenure.term !== term || this.#tenure.isLeader !== isLeader) this.#tenure = { term, isLeader }
+    return this.#tenure
+  }
+
+  /** Whether this node's leader commits alone, be it this node or its partner. */
+  get isLeaderAlone(): boolean {
+    const { note, isLeader } = this.#now
+    return isLeader ? this.#raft.isAlone : this.#raft.leader !== NO_MEMBER && typeof note === 'object' && note.isSingle
+  }
+
+  get status(): WitnessStatus {
+    return { state: this.#state, partner: this.#partner, isFailing: this.#failures > 0 }
+  }
+
+  get #state(): WitnessState {
+    const { id, isAlone } = this.#raft
+    const { note, offer, isLeader } = this.#now
+    const record = this.#seen?.record
+    if (this.#partner === NO_MEMBER) return 'resting'
+    if (isAlone) return 'alone'
+    if (note === 'none') return 'partner lacks witness'
+    if (this.isLeaderAlone) return 'held by partner'
+    if (this.#failures > 0) return 'requests fail'
+    if (this.#isOfOtherCluster(record)) return 'other cluster'
+    if (!isLeader && offer !== undefined && offer.id !== record?.id) return 'other record'
+    if (record?.holder === this.#partner) return 'held by partner'
+    if (record === undefined || record.id !== this.#ticket?.id) return 'no ticket'
+    if (this.#isOldLog(record)) return 'old log'
+    if (isLeader && !this.#hasPartnerTicket) return 'partner lacks ticket'
+    if (record.holder === 'free' && this.#doubtfulTag === undefined) return 'protected'
+    return record.holder === id ? 'not released' : 'no ticket'
+  }
+}
+
+const isClaim = (pending: Pending | undefined): pending is Pending & { readonly purpose: ClaimCause } =>
+  pending?.request.kind === 'swap' && !['create', 'release', 'rewrite'].includes(pending.purpose)
