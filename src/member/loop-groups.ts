@@ -163,6 +163,7 @@ export function buildConsensusGroup(
     isReachable: (id) => network.activeSinceMs(id) !== undefined,
     rankOf: (id) => later.placement.rankOf(id),
     isSlow: () => later.placement.isSlow,
+    successor: () => later.placement.successors()[0],
     tracer: { trace: (event) => later.placement.onEvent(event) },
   })
   const revocations = new UnappliedRevocations(node)

@@ -53,6 +53,36 @@ const removingLeader = (count: number, through: 'leader' | 'follower', ...flags:
     { flags: [...BASE_FLAGS, ...flags] },
   )
 
+/**
+ * Ends the leader of four while the follower of the highest priority is stalled. Writes must not wait for that follower.
+ */
+const besideStalledVoter = (stall: 'disk' | 'process', end: 'stop' | 'leader' | 'follower' | 'stalled') =>
+  play(
+    async (stage) => {
+      const { world } = stage
+      const [leader, stalled, a, b] = (await stage.bootstrap(4)) as [Machine, Machine, Machine, Machine]
+      await world.timeline.sleep(6000)
+      await moveLeader(stage, leader)
+      const { clock } = stalled.process!
+      if (stall === 'disk') stalled.disks.syncMsMin = 6000
+      if (stall === 'disk') await stage.put(b, 'k')
+      else clock.hang()
+      await world.timeline.sleep(500)
+      const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: leader.process!.server.memberId! })
+      const through = { leader, follower: a, stalled }
+      const ended = end === 'stop' ? leader.stop() : stage.client.call(through[end], CLUSTER.memberRemove, request)
+      await world.timeline.sleep(200)
+      const successor = world.leader
+      stalled.disks.syncMsMin = 0
+      if (stall === 'process') clock.resume()
+      await ended
+      assert([a, b].includes(successor!), `${successor?.name} leads`)
+      if (end !== 'stop') await stage.until('the removal', () => leader.process === undefined)
+      await stage.put(b, 'k')
+    },
+    { priorities: [2, 1, 0, 0] },
+  )
+
 /** Runs `scene` with members that remove a leader as those of etcd do. */
 async function withoutTransfer<T>(scene: () => Promise<T>): Promise<T> {
   const { prototype } = LeaderTransfer
@@ -219,6 +249,22 @@ const results = {
   }),
   'the leader removes itself without a pause': await removingLeader(3, 'leader', '--quorate-fast-failover=false'),
   'a follower removes it without a pause': await removingLeader(5, 'follower', '--quorate-fast-failover=false'),
+  'a leader that removes itself passes over a stalled disk': await besideStalledVoter('disk', 'leader'),
+  'so does one that a follower removes': await besideStalledVoter('disk', 'follower'),
+  'so does one that the stalled follower removes': await besideStalledVoter('disk', 'stalled'),
+  'so does one that stops': await besideStalledVoter('disk', 'stop'),
+  'an idle leader that stops passes over a frozen voter': await besideStalledVoter('process', 'stop'),
+  'a follower that removes the leader does not take the place of a higher priority': await play(
+    async (stage) => {
+      const [leader, preferred, other] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+      await stage.world.timeline.sleep(6000)
+      await moveLeader(stage, leader)
+      const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: leader.process!.server.memberId! })
+      await stage.call(other, CLUSTER.memberRemove, request)
+      assert.equal(stage.world.leader?.name, preferred.name)
+    },
+    { priorities: [2, 1, 0] },
+  ),
   'a leader is removed although its successor has entries to apply first': await play(async (stage) => {
     const machines = await cluster(stage, 3)
     const [leader, , b] = machines

@@ -54,7 +54,7 @@ export const stepLeader = (raft: Raft, message: Message): void => {
       readAsLeader(raft, { from: message.from, askedIn: forwardedTermOf(message), context: message.entries[0]!.data })
       return
     case MessageType.MsgTransferLeader:
-      startTransfer(raft, message.from)
+      startTransfer(raft, raft.config.successor?.() ?? message.from)
       return
     default:
       break

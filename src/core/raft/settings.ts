@@ -86,6 +86,11 @@ export interface RaftConfig {
   readonly rankOf?: (id: MemberId) => LeadershipRank
   /** Tells whether this node's log is so slow that it lets all others campaign first. Default: false. */
   readonly isSlow?: () => boolean
+  /**
+   * Chooses the successor when a follower asks this leader for a transfer, since only the leader knows who keeps up.
+   * Default: the voter that the follower names.
+   */
+  readonly successor?: () => MemberId | undefined
   readonly tracer?: RaftTracer
 }
 

@@ -79,7 +79,7 @@ export interface ClusterParts {
   readonly ids: RequestIds
   readonly driver: RaftDriver
   readonly leadership: LeaderTracker
-  readonly placement: Pick<LeaderPlacement, 'isIsolated' | 'isReached' | 'rankOf'>
+  readonly placement: Pick<LeaderPlacement, 'isIsolated' | 'isReached' | 'successors'>
   readonly barrier: ReadBarrier
   readonly proposer: Proposer
   readonly appliedWaits: AppliedWaits
@@ -199,7 +199,6 @@ export class Cluster implements MemberClusterApi {
     this.#transfer = new LeaderTransfer({
       self,
       membership,
-      links,
       clock,
       logger,
       electionMs,

@@ -2,13 +2,11 @@
 // server/etcdserver/server.go).
 
 import type { Membership } from '../../core/apply/index.js'
-import { compareRanks } from '../../core/raft/index.js'
 import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { type LinkActivity, longestConnectedFirst } from '../consensus/connectivity.js'
 import type { LeaderPlacement } from '../placement/placement.js'
 
 /** Interval at which a transfer checks for the new leader. */
@@ -17,7 +15,6 @@ const CHECK_MS = 20
 export interface LeaderTransferParts {
   readonly self: MemberId
   readonly membership: Membership
-  readonly links: LinkActivity
   readonly clock: Clock
   readonly logger: Logger
   /** Time after which consensus aborts a transfer. */
@@ -26,7 +23,7 @@ export interface LeaderTransferParts {
   readonly timeoutMs: number
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly driver: Pick<RaftDriver, 'transferLeader'>
-  readonly placement: Pick<LeaderPlacement, 'rankOf'>
+  readonly placement: Pick<LeaderPlacement, 'successors'>
 }
 
 export class LeaderTransfer {
@@ -59,11 +56,11 @@ export class LeaderTransfer {
     const leader = this.#host.leadership.leader
     const ids = { 'local-member-id': hexId(self), 'current-leader-member-id': hexId(leader) }
     if (leader !== self) return logger.info('skipped leadership transfer; local server is not leader', ids)
-    const voters = this.#voters()
+    const voters = this.#host.membership.members().filter(({ isLearner }) => !isLearner)
     if (voters.length <= 1) return logger.info('skipped leadership transfer for single voting member cluster', ids)
     const isOver = (): boolean => ![self, NO_MEMBER].includes(this.#host.leadership.leader)
     let status = errors.unhealthy
-    for (const target of this.#connected()) {
+    for (const target of this.#host.placement.successors()) {
       if (await this.#handTo(target, isOver, electionMs)) return
       if (this.#host.leadership.leader !== self) return
       status = errors.timeoutLeaderTransfer
@@ -77,37 +74,22 @@ export class LeaderTransfer {
    * After the removal it would be too late. The others drop a removed member's messages, and would wait for their
    * election timeout. If only one voter remains and misses the removal's commit, it would even wait forever for the
    * removed member's vote. Differs: etcd removes a leader without a transfer.
+   *
+   * A follower's choice counts only with a leader that runs etcd or a release before 0.11.0. Others choose themselves.
    */
   async beforeRemoval(id: MemberId): Promise<boolean> {
-    const { leadership, electionMs, self } = this.#host
+    const { leadership, electionMs, placement } = this.#host
     if (leadership.leader !== id) return false
-    const own = this.#voters().includes(self) ? [self] : []
-    const [target] = this.#byRank([...own, ...this.#connected()]).filter((voter) => voter !== id)
+    const [target] = placement.successors()
     if (target !== undefined) await this.#handTo(target, () => ![id, NO_MEMBER].includes(leadership.leader), electionMs)
     return true
   }
 
   /** A removed member accepts no proposals. If it leads, another member must take over. */
   onRemoved(): void {
-    const [target] = this.#connected()
+    const [target] = this.#host.placement.successors()
     if (target !== undefined && this.#host.leadership.leader === this.#host.self)
       this.#host.driver.transferLeader(target)
-  }
-
-  #voters(): readonly MemberId[] {
-    return this.#host.membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : [id]))
-  }
-
-  /** Returns the other connected voters, the best rank first, and among those the longest connection. */
-  #connected(): readonly MemberId[] {
-    const { links, self } = this.#host
-    const others = this.#voters().filter((id) => id !== self)
-    return this.#byRank(longestConnectedFirst(links, others))
-  }
-
-  #byRank(ids: readonly MemberId[]): readonly MemberId[] {
-    const { placement } = this.#host
-    return ids.toSorted((a, b) => compareRanks(placement.rankOf(a), placement.rankOf(b)))
   }
 
   /** Starts a transfer and tells whether `isOver` became true within `limitMs`. */

@@ -61,7 +61,7 @@ export function startNode(
   },
   sources: Pick<
     RaftConfig,
-    'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'rankOf' | 'isSlow' | 'tracer'
+    'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'rankOf' | 'isSlow' | 'successor' | 'tracer'
   >,
 ): RawNode {
   const { recovered } = started

@@ -5,12 +5,13 @@ import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.j
 import type { Membership } from '../../core/apply/index.js'
 import { EQUAL_RANK, type RaftEvent } from '../../core/raft/index.js'
 import type { LinkProbe, Clock, PeerNetwork, LeadershipRank } from '../../env/index.js'
+import { longestConnectedFirst } from '../consensus/connectivity.js'
 import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { LinkProbeExchange } from './probes.js'
 import { LeaderFitness } from './fitness.js'
 import type { LinkThresholdTicks } from './link-gauge.js'
-import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer } from './policy.js'
+import { type TransferDecision, type Voter, badLinksOf, decideLeaderTransfer, rankSuccessors } from './policy.js'
 import { PreferredLeaderBackoff } from './preferred-leader-backoff.js'
 import { PlacementReport, type PlacementReportParts } from './report.js'
 import { TransferCooldown } from './cooldown.js'
@@ -68,6 +69,8 @@ export class LeaderPlacement {
   #betterTicks = 0
   /** The last two samples of the commit index, older first. One is taken every `2 * LinkThresholdTicks.down` ticks. */
   #commits: readonly [number, number] = [0, 0]
+  /** The commit index at each of the last `LinkThresholdTicks.stall` ticks, oldest first. */
+  readonly #recentCommits: number[] = []
   /** The leadership transfer that this class has started, and that Raft has not finished or aborted yet. */
   #running: TransferDecision | undefined
   #slowUntilMs = -Infinity
@@ -117,6 +120,25 @@ export class LeaderPlacement {
     return id === this.#parts.driver.node.id ? this.#rank : (this.#parts.network.rankOf?.(id) ?? EQUAL_RANK)
   }
 
+  /**
+   * Returns the connected voters that could take over from the leader, the best first. A follower knows only its own
+   * progress, so it puts itself first or last.
+   */
+  successors(): readonly MemberId[] {
+    const { driver, membership, network, clock } = this.#parts
+    const { node } = driver
+    // `#voters` is up to a tick old, and may still list a member that was just removed.
+    const ids = membership.members().flatMap(({ id, isLearner }) => (isLearner || id === node.leader ? [] : [id]))
+    const others = ids.filter((id) => id !== node.id)
+    const connected = longestConnectedFirst(network, others)
+    if (node.role !== 'leader') {
+      const own = ids.filter((id) => id === node.id)
+      return this.#isCurrent(node.stable) ? [...own, ...connected] : [...connected, ...own]
+    }
+    const voters = this.#describeVoters([...new Set([...connected, ...others])], clock.monotonicMs())
+    return rankSuccessors({ voters }).flatMap(({ id }) => (connected.includes(id) ? [id] : []))
+  }
+
   /** Tells whether this member or a voter that it hears from is connected to `id`. */
   isReached(id: MemberId): boolean {
     return this.#isLinked(id) || this.#isReachedByOther(id)
@@ -163,18 +185,18 @@ export class LeaderPlacement {
     this.#hasRanks = this.#isOn && this.#voters.every((id) => network.rankOf?.(id)?.electionMs !== 0)
     this.#fitness.tick(nowMs)
     if (++this.#ticks % (2 * this.#limits.down) === 0) this.#commits = [this.#commits[1], node.committed]
+    if (this.#recentCommits.push(node.committed) > this.#limits.stall) this.#recentCommits.shift()
 
     const disk = pace.tick()
-    const misses = (id: MemberId): boolean => node.silenceOf(id) >= this.#limits.stall
     const mayRemove = this.#options.removeAfterMs > 0 && others.some(({ id }) => !this.#isLinked(id))
     const isOutranked = this.#voters.some((id) => this.#isPreferred(id, nowMs))
-    if (disk !== undefined || pace.isStrained || mayRemove || isOutranked || this.#voters.some(misses))
-      this.#probes.want()
+    const missesVoter = this.#voters.some((id) => this.#isSilent(id))
+    if (disk !== undefined || pace.isStrained || mayRemove || isOutranked || missesVoter) this.#probes.want()
     const isVoter = membership.get(node.id)?.isLearner === false
     this.#probes.tick(this.#isOn && isVoter ? this.#voters : [], this.#fitness.isPausing)
 
     const mayDecide = node.role === 'leader' && (disk !== undefined || this.#probes.isRunning)
-    const voters = mayDecide ? this.#describeVoters(nowMs) : []
+    const voters = mayDecide ? this.#describeVoters(this.#voters, nowMs) : []
     const isRunning = ({ id, link }: Voter): boolean => link === 'lossy' || this.#isReachedByOther(id)
     const bad = badLinksOf(voters, this.#fitness.hasPaused).filter(isRunning)
     if (this.#running !== undefined) this.#follow(this.#running, nowMs)
@@ -184,12 +206,14 @@ export class LeaderPlacement {
     if (this.#probes.isRunning) this.#sendProbes(others, isStopping, nowMs)
   }
 
-  #describeVoters(nowMs: number): Voter[] {
+  #describeVoters(ids: readonly MemberId[], nowMs: number): Voter[] {
     const { progress } = this.#parts.driver.node.status()
-    return this.#voters.map((id) => ({
+    const matchOf = (id: MemberId): number => progress.find((peer) => peer.id === id)?.match ?? 0
+    return ids.map((id) => ({
       id,
       link: this.#probes.gradeOf(id),
-      match: progress.find((peer) => peer.id === id)?.match ?? 0,
+      match: matchOf(id),
+      keepsUp: this.#isCurrent(matchOf(id)) && !this.#isSilent(id),
       rank: this.rankOf(id),
       isPreferred: this.#isPreferred(id, nowMs),
       view: this.#probes.viewOf(id),
@@ -257,6 +281,18 @@ export class LeaderPlacement {
       isSlow: this.#fitness.isSlow,
     })
     for (const [id, probe] of probes) this.#parts.network.sendProbe?.(id, probe)
+  }
+
+  /**
+   * Tells whether a log that is durable up to `index` has all that was committed a moment ago. Under load, a healthy
+   * voter often lacks the very newest commit.
+   */
+  #isCurrent(index: number): boolean {
+    return index >= (this.#recentCommits[0] ?? 0)
+  }
+
+  #isSilent(id: MemberId): boolean {
+    return this.#parts.driver.node.silenceOf(id) >= this.#limits.stall
   }
 
   #isLinked(id: MemberId): boolean {

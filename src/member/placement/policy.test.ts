@@ -2,7 +2,7 @@ import t from 'tap'
 import { matches } from '#support/match.js'
 import { memberId } from '../../base/index.js'
 import type { LinkGrade } from './link-gauge.js'
-import { type TransferPolicyInput, type Voter, decideLeaderTransfer } from './policy.js'
+import { type TransferPolicyInput, type Voter, decideLeaderTransfer, rankSuccessors } from './policy.js'
 
 const id = (n: number) => memberId(BigInt(n))
 /** The leader is 1. Without `clean` the voter sends no probes. */
@@ -10,6 +10,7 @@ const voter = (n: number, link: LinkGrade, clean?: number[], view = {}, match = 
   id: id(n),
   link,
   match,
+  keepsUp: true,
   rank: { priority: 0, electionMs: 1000 },
   isPreferred: false,
   view: clean && { cleanIds: clean.map(id), declines: false, hasPaused: false, lagMs: 0, isSlow: false, ...view },
@@ -69,6 +70,15 @@ t.test('disks', async (t) => {
   t.same([targetOf(worse, slow), targetOf(worse, hung)], [0, 2], 'only a hung disk is worse than a cut link')
   const oneSlow = [voter(2, 'clean', [1, 3], { declines: true }), voter(3, 'clean', [1, 2])]
   t.same([targetOf(oneSlow, slow), targetOf(oneSlow, hung)], [3, 3])
+})
+
+t.test('a voter that keeps up comes before better links, ranks and logs', async (t) => {
+  const best = { ...voter(2, 'clean', [1, 3], {}, 11), rank: { priority: 1, electionMs: 1000 } }
+  const worst = voter(3, 'unsure', [], { isSlow: true })
+  const order = (...voters: Voter[]) => rankSuccessors({ voters }).map((each) => Number(each.id))
+  t.same(order(worst, best), [2, 3])
+  t.same(order({ ...best, keepsUp: false }, worst), [3, 2])
+  t.equal(targetOf([{ ...best, keepsUp: false }, worst], { disk: 'a write of the log hangs' }), 3)
 })
 
 t.test('priorities', async (t) => {

@@ -17,6 +17,8 @@ export interface Voter {
   readonly id: MemberId
   readonly link: LinkGrade
   readonly match: number
+  /** Whether it answers, and has stored all that was committed a moment ago. */
+  readonly keepsUp: boolean
   readonly rank: LeadershipRank
   /** Whether this voter has a higher priority than the leader, and has been up long enough to take over. */
   readonly isPreferred: boolean
@@ -68,7 +70,7 @@ export const badLinksOf = (voters: readonly Voter[], hasPaused: boolean): Voter[
 
 /** A leader that cannot write serves nobody, so any voter that is up to date is better. */
 function forHungDisk(situation: TransferPolicyInput, cause: DiskFault): TransferDecision | undefined {
-  const current = ranked(situation).filter(({ match }) => match >= situation.committed)
+  const current = rankSuccessors(situation).filter(({ match }) => match >= situation.committed)
   const target = current.find((voter) => isFit(voter, situation)) ?? current[0]
   return target && { target: target.id, cause, mayResign: false }
 }
@@ -78,7 +80,7 @@ function forSlowDisk(situation: TransferPolicyInput, cause: DiskFault): Transfer
   const doubtful = voters.filter(({ link }) => link !== 'clean').length
   const isBetter = (voter: Voter): boolean =>
     voter.view === undefined || (isFit(voter, situation) && uncleanOf(voter, situation) <= doubtful)
-  const target = ranked(situation).find((voter) => voter.match >= committed && isBetter(voter))
+  const target = rankSuccessors(situation).find((voter) => voter.match >= committed && isBetter(voter))
   return target && { target: target.id, cause, mayResign: false }
 }
 
@@ -92,7 +94,7 @@ function forLinks(situation: TransferPolicyInput): TransferDecision | undefined 
     const cured = voter.view?.hasPaused === true ? bad.filter(({ link }) => link === 'down') : bad
     return uncleanOf(voter, situation) <= Math.min(cured.length - 1, voters.length + 1 - quorum)
   }
-  const target = ranked(situation).find(
+  const target = rankSuccessors(situation).find(
     (voter) => voter.match >= earlierCommitted && isFit(voter, situation) && isBetter(voter),
   )
   if (target === undefined) return undefined
@@ -113,7 +115,7 @@ function forPriority(situation: TransferPolicyInput): TransferDecision | undefin
     isFit(voter, situation) &&
     (isSlow || voter.view?.isSlow === false) &&
     uncleanOf(voter, situation) <= down
-  const target = ranked(situation).find((voter) => voter.isPreferred && isHealthy(voter))
+  const target = rankSuccessors(situation).find((voter) => voter.isPreferred && isHealthy(voter))
   return target && { target: target.id, cause: 'priority', mayResign: false }
 }
 
@@ -124,17 +126,21 @@ const isFit = ({ link, view }: Voter, { lagMsMax }: TransferPolicyInput): boolea
  * Counts a voter's links that are not clean. Its link to the leader is clean only if both ends say so, because a member
  * that has just restarted has forgotten that link's stalls.
  */
-function uncleanOf({ link, view }: Voter, { voters }: TransferPolicyInput): number {
+function uncleanOf({ link, view }: Voter, { voters }: Pick<TransferPolicyInput, 'voters'>): number {
   const cleanIds = view?.cleanIds ?? []
   const toOthers = voters.filter(({ id }) => cleanIds.includes(id)).length
   const isCleanToLeader = link === 'clean' && cleanIds.length > toOthers
   return voters.length - toOthers - (isCleanToLeader ? 1 : 0)
 }
 
-/** Returns the voters with the best links first, then the quick disks, the best ranks and the longest logs. */
-const ranked = (situation: TransferPolicyInput): Voter[] =>
+/**
+ * Orders the voters for every hand-over. Those that keep up come first, because all writes wait until the successor has
+ * the whole log. Then come the best links, the quick disks, the best ranks and the longest logs.
+ */
+export const rankSuccessors = (situation: Pick<TransferPolicyInput, 'voters'>): Voter[] =>
   situation.voters.toSorted(
     (a, b) =>
+      Number(b.keepsUp) - Number(a.keepsUp) ||
       uncleanOf(a, situation) - uncleanOf(b, situation) ||
       Number(a.view?.isSlow === true) - Number(b.view?.isSlow === true) ||
       compareRanks(a.rank, b.rank) ||
