@@ -51,8 +51,17 @@ export interface RowSource {
   hints?(): AsyncIterable<readonly Uint8Array[]>
 }
 
-/** A consistent view of all rows, unaffected by later writes. Replaced rows use disk space until it is closed. */
+/**
+ * A consistent view of all rows, unaffected by later writes. Replaced rows use disk space until it is closed. Its scans
+ * fail if the backend has to end it, to recover from a full disk.
+ */
 export interface BackendView extends RowSource {
+  /**
+   * Checks the files of this view whose checksums a scan ignores. Call it before rows are passed on or rewritten, which
+   * would give a corrupt row a valid checksum. Absent if scans check all that they read.
+   * @throws StoreFileCorrupt
+   */
+  verify?(): Promise<void>
   /** Closes the view; scans in progress end with an error. Idempotent. */
   close(): Promise<void>
 }

@@ -129,7 +129,7 @@ export class ClientSnapshots {
       hints: () => this.#withPauses(reader, hintsOf(view)),
     }
     const version = await storageVersionOf(source)
-    const file = await planFile(databaseBuckets(source))
+    const [file] = await Promise.all([planFile(databaseBuckets(source)), view.verify?.()])
     const facts = {
       'total-bytes': file.sizeBytes,
       size: humanBytes(file.sizeBytes),

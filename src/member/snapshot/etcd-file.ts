@@ -1,7 +1,7 @@
 // Converts a store to etcd's database file, without the checksum that ends a client's snapshot. The file is sent to
 // etcd members, or left for an etcd that takes over this member's data directory.
 
-import type { DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
+import type { BackendView, DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
 import { hintsOf } from '../../core/mvcc/index.js'
 import { databaseBuckets } from './client-snapshots.js'
 
@@ -12,11 +12,11 @@ export interface EtcdFile {
 }
 
 /**
- * Computes the file's layout from the sizes of all rows of `view`. The rows themselves are read while `pages` is
- * consumed. `pause` is awaited after every `sliceBytes`, so that other work can run.
+ * Computes the file's layout from the sizes of all rows of `view`, and verifies the view meanwhile. The rows themselves
+ * are read while `pages` is consumed. `pause` is awaited after every `sliceBytes`, so that other work can run.
  */
 export async function planEtcdFile(
-  view: RowSource,
+  view: Omit<BackendView, 'close'>,
   planFile: PlanDatabaseFile,
   sliceBytes: number,
   pause: () => Promise<void>,
@@ -31,7 +31,7 @@ export async function planEtcdFile(
     scan: (bucket, lo, hi) => paced(view.scan(bucket, lo, hi, sliceBytes)),
     hints: () => paced(hintsOf(view)),
   }
-  const file = await planFile(databaseBuckets(source))
+  const [file] = await Promise.all([planFile(databaseBuckets(source)), view.verify?.()])
   return { sizeBytes: file.sizeBytes, pages: withoutChecksum(file) }
 }
 

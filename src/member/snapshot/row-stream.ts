@@ -55,11 +55,17 @@ const ROW_BYTES_MAX = 512 * 1024 * 1024
 /** Tells a row stream from an etcd database by the first byte, which is zero in a database. */
 export const isRowStream = (bytes: Uint8Array): boolean => bytes[0] === MAGIC >>> 24
 
-/** Encodes a view in chunks, each valid until the next one is requested. The view stays owned by the caller. */
+/**
+ * Encodes a view in chunks, each valid until the next one is requested. The view stays owned by the caller. It is
+ * verified meanwhile, and a corrupt one never gets the last chunk, without which no receiver accepts the stream.
+ */
 export async function* encodeRows(
-  view: Pick<BackendView, 'scan'>,
+  view: Pick<BackendView, 'scan' | 'verify'>,
   header: RowStreamHeader,
 ): AsyncGenerator<Uint8Array, void, void> {
+  const verified = view.verify?.()
+  // Avoid an unhandled rejection while the rows are sent.
+  verified?.catch(() => undefined)
   const chunk = new ChunkBuilder()
   chunk.header(header)
   let rows = 0
@@ -75,6 +81,7 @@ export async function* encodeRows(
       }
     }
   }
+  await verified
   chunk.end(rows)
   yield chunk.take()
 }

@@ -78,6 +78,7 @@ export class SwitchedBackend implements Backend {
     return {
       scan: (bucket, lo, hi, sliceBytes) => view.scan(bucket, lo, hi, sliceBytes),
       hints: () => hintsOf(view),
+      verify: async () => view.verify?.(),
       close: async () => {
         await view.close()
         if (open) usage.leave()

@@ -5,6 +5,7 @@ import { CONSISTENT_INDEX } from '../../core/apply/index.js'
 import { compareBytes } from '../../base/index.js'
 import {
   type BackendSlice,
+  type BackendView,
   type FileHandle,
   type FileSystem,
   type PlanDatabaseFile,
@@ -49,7 +50,7 @@ export interface WrittenEtcdDatabase {
 export async function writeDatabaseForEtcd(
   { fs, planFile, freeBytes, reserveBytes = 0, pause, prepare }: DatabaseWrite,
   snapDir: string,
-  rows: RowSource,
+  rows: Omit<BackendView, 'close'>,
   name = 'db',
 ): Promise<WrittenEtcdDatabase> {
   // If a crash leaves the temporary file, both etcd and quorate remove it at their next start (`isSnapTemporary`).

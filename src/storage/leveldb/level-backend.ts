@@ -4,7 +4,7 @@
 import { mkdir, readdir, realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { EMPTY_BYTES } from '../../base/index.js'
+import { EMPTY_BYTES, SerialQueue } from '../../base/index.js'
 import {
   type Backend,
   type BackendRow,
@@ -26,7 +26,7 @@ import {
 } from './level-reads.js'
 import { PrivateFiles } from './private-files.js'
 import { removeCopy } from './split-rows.js'
-import { checkStore, type StoreRepair } from './store-check.js'
+import { checkStore, type StoreRepair, verifyTables } from './store-check.js'
 
 /**
  * Thrown when another process, or another instance in this one, has the store open. The caller may wait and try again.
@@ -115,6 +115,8 @@ export class LevelBackend implements Backend {
   #buffer: WriteBuffer = { bytes: 0 }
   /** The write buffer that each open view keeps in memory. */
   readonly #views = new Map<BackendView, WriteBuffer>()
+  /** Runs one verification at a time, since each holds a whole table in memory. */
+  readonly #verifications = new SerialQueue()
   /** The last write; later ones wait for it, since LevelDB does not order overlapping writes. */
   #lastWrite: Promise<void> = Promise.resolve()
   #closing: Promise<void> | undefined
@@ -180,7 +182,15 @@ export class LevelBackend implements Backend {
 
   view(): BackendView {
     const ranges = BUCKETS.map((bucket) => rangeOf(bucket, EMPTY_BYTES, undefined))
+    // The iterators keep their tables on the disk, but LevelDB lists only the current ones. A compaction may end at any
+    // moment, so list them both before and after the iterators are opened.
+    const tables = new Set<string>()
+    const noteTables = (): void => {
+      if (this.#level.status === 'open') for (const { path } of this.#tables()) tables.add(path)
+    }
+    noteTables()
     const opened = this.#openIterators(ranges, STEP_BYTES).then((iterators) => {
+      noteTables()
       this.#views.set(view, this.#buffer)
       return iterators.map((iterator) => new BucketView(iterator))
     })
@@ -198,6 +208,7 @@ export class LevelBackend implements Backend {
         if (closing !== undefined) throw new Error('the view is closed')
         return scan(bucket, rangeOf(bucket, lo, hi), sliceBytes)
       },
+      verify: () => opened.then(() => this.#verifications.run(() => verifyTables(tables))),
       close: () => (closing ??= close()),
     }
     return view
@@ -301,10 +312,16 @@ export class LevelBackend implements Backend {
     const logs = await logsIn(this.#path).catch(() => undefined)
     const files: NeededFile[] = [{ path: join(this.#path, this.#manifest), sizeBytes: undefined, isAppended: true }]
     if (logs?.length === 0) files.push({ path: join(this.#path, '*.log'), sizeBytes: 0, renew: () => this.sync() })
+    return [...files, ...this.#tables()]
+  }
+
+  #tables(): NeededFile[] {
     // Each table has a line ` NUMBER:SIZE[KEYS]`, with escaped keys.
-    for (const [, number, size] of this.#level.getProperty('leveldb.sstables').matchAll(/^ (\d+):(\d+)\[/gm))
-      files.push({ path: join(this.#path, `${fileStem(Number(number))}.ldb`), sizeBytes: Number(size), isRead: true })
-    return files
+    return [...this.#level.getProperty('leveldb.sstables').matchAll(/^ (\d+):(\d+)\[/gm)].map(([, number, size]) => ({
+      path: join(this.#path, `${fileStem(Number(number))}.ldb`),
+      sizeBytes: Number(size),
+      isRead: true,
+    }))
   }
 
   /** Writes a batch that changes no row. */

@@ -95,6 +95,7 @@ export class ReopeningBackend implements Backend {
         if (closing !== undefined) throw new Error('the view is closed')
         return slicesOf(view.then((opened) => opened.scan(...range)))
       },
+      verify: () => view.then((opened) => opened.verify?.()),
       close: () => (closing ??= view.then((opened) => opened.close()).finally(() => this.#uses--)),
     }
   }

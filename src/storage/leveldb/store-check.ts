@@ -1,6 +1,6 @@
 // Finds corruption in the files of a store before LevelDB opens it (docs/internals/storage.md). LevelDB skips corrupt
 // parts of its log and continues after them, reads corrupt tables as they are, and removes files that a corrupt
-// MANIFEST does not name.
+// MANIFEST does not name. The tables can also be checked while the store is open.
 //
 //   CURRENT      names the MANIFEST
 //   MANIFEST-*   names the tables, and the first log that is still needed
@@ -16,7 +16,7 @@ import { fileStem, syncDirectory, writeDurably } from './level-files.js'
 import { readManifest, type StoreFiles } from './manifest.js'
 import { type LogRecord, readRecordLog } from './record-log.js'
 import { hasSplitRow, repairSplitRows } from './split-rows.js'
-import { checkTable } from './table-file.js'
+import { checkTableSteps } from './table-file.js'
 
 /** A repair of a store's files. Repairing LevelDB's log drops batches, and so returns the store to an earlier state. */
 export interface StoreRepair {
@@ -111,11 +111,28 @@ const checkTables = async (directory: string, names: readonly string[], { tables
       const following = paths[i + 1]
       next = following && buffers[i % 2 === 0 ? 1 : 0].read(following.path)
       if (file.length !== sizeBytes) throw new StoreFileCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
-      naming(path, () => checkTable(file))
+      naming(path, () => [...checkTableSteps(file)])
     }
   } finally {
     // Windows cannot set a corrupt store aside while one of its files is open.
     await next?.catch(() => undefined)
+  }
+}
+
+/**
+ * Checks tables of an open store, one step in each turn. A table that has vanished is no corruption: a compaction may
+ * have removed it, and an operator must still be able to save a snapshot after deleting one.
+ * @throws StoreFileCorrupt
+ */
+export const verifyTables = async (paths: Iterable<string>): Promise<void> => {
+  const buffer = new TableBuffer()
+  for (const path of paths) {
+    const file = await readable(path, buffer.read(path)).catch((error: unknown) => {
+      if (errorCode(error) !== 'ENOENT') throw error
+    })
+    if (file === undefined) continue
+    const steps = checkTableSteps(file)
+    while (naming(path, () => steps.next()).done !== true) await new Promise((resolve) => setImmediate(resolve))
   }
 }
 

@@ -17,6 +17,8 @@ import { uncompress } from './snappy.js'
 const FOOTER_BYTES = 48
 const MAGIC = 0xdb4775248b80fb57n
 const TRAILER_BYTES = 5
+/** Bytes to check in one step: about a quarter of a millisecond. */
+const STEP_BYTES = 256 * 1024
 const Compression = { none: 0, snappy: 1 } as const
 
 interface BlockHandle {
@@ -25,10 +27,10 @@ interface BlockHandle {
 }
 
 /**
- * Checks every byte that LevelDB reads.
+ * Checks every byte that LevelDB reads. Yields after each step, so that a running member can do other work.
  * @throws MalformedFile with the first corrupt part.
  */
-export const checkTable = (file: Uint8Array): void => {
+export function* checkTableSteps(file: Uint8Array): Generator<void, void> {
   const footerStart = file.length - FOOTER_BYTES
   if (footerStart < 0) throw new MalformedFile('cut short')
   const view = new DataView(file.buffer, file.byteOffset, file.length)
@@ -42,13 +44,20 @@ export const checkTable = (file: Uint8Array): void => {
   }
   const footer = new ByteReader(file, footerStart)
   const filters = readHandle(footer)
-  for (const handle of [filters, readHandle(footer)]) for (const named of handlesIn(block(handle))) block(named)
+  let stepBytes = 0
+  for (const handle of [filters, readHandle(footer)]) {
+    for (const named of handlesIn(block(handle))) {
+      if ((stepBytes += block(named).length) < STEP_BYTES) continue
+      stepBytes = 0
+      yield
+    }
+  }
 }
 
 const readHandle = (reader: ByteReader): BlockHandle => ({ offset: reader.varint(), size: reader.varint() })
 
-/** Returns the block handles that an index block lists. The last byte of `block` is its compression type. */
-const handlesIn = (block: Uint8Array): BlockHandle[] => {
+/** Yields the block handles that an index block lists. The last byte of `block` is its compression type. */
+function* handlesIn(block: Uint8Array): Generator<BlockHandle, void> {
   const compression = block[block.length - 1]
   const stored = block.subarray(0, -1)
   if (compression !== Compression.none && compression !== Compression.snappy)
@@ -59,14 +68,12 @@ const handlesIn = (block: Uint8Array): BlockHandle[] => {
   const count = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getUint32(countAt, true)
   const end = countAt - 4 * count
   if (end < 0) throw new MalformedFile('index cut short')
-  const handles: BlockHandle[] = []
   const entries = new ByteReader(bytes.subarray(0, end))
   while (!entries.isAtEnd) {
     entries.varint()
     const keyBytes = entries.varint()
     const valueBytes = entries.varint()
     entries.take(keyBytes)
-    handles.push(readHandle(new ByteReader(entries.take(valueBytes))))
+    yield readHandle(new ByteReader(entries.take(valueBytes)))
   }
-  return handles
 }

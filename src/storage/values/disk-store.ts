@@ -13,7 +13,7 @@ import {
   type FileSystem,
   type Logger,
   type NeededFile,
-  type StoreFileCorrupt,
+  StoreFileCorrupt,
   type BufferAllocator,
   neededFilesOf,
 } from '../../env/index.js'
@@ -49,8 +49,8 @@ export interface DiskStoreOptions extends ReopeningOptions {
   readonly logger: Logger
   readonly hintOf: HintExtractor
   /**
-   * Called when a value of the open store is found corrupt; the next attempt to open it then throws `StoreFileCorrupt`.
-   * Setting this option also enables the background check of all values.
+   * Called when a value or a table of the open store is found corrupt; the next attempt to open it then throws
+   * `StoreFileCorrupt`. Setting this option also enables the background check of all values and tables.
    */
   readonly onCorruption?: (error: StoreFileCorrupt) => void
   /** Called after each round of the background check that found all values intact. */
@@ -85,7 +85,7 @@ export class DiskStore implements Backend {
 
   private constructor(catalogue: Backend, directory: string, options: DiskStoreOptions) {
     const { fs, clock, logger, hintOf, renewal, fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
-    const onCorruption = (file: ValueFile, error: StoreFileCorrupt): void => this.#noteCorruption(file, error)
+    const onCorruption = (file: ValueFile, error: StoreFileCorrupt): void => this.#noteCorruption(error, file)
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
@@ -129,7 +129,8 @@ export class DiskStore implements Backend {
       throw error
     }
     store.#stage = 'open'
-    if (options.onCorruption !== undefined) store.#upkeep.check(() => options.onChecked?.())
+    const verifyCatalogue = (): Promise<void> => store.#verifyCatalogue()
+    if (options.onCorruption !== undefined) store.#upkeep.check(verifyCatalogue, () => options.onChecked?.())
     return store
   }
 
@@ -193,6 +194,7 @@ export class DiskStore implements Backend {
       scan: (bucket, lo, hi, sliceBytes = SLICE_BYTES) =>
         bucket === 'key' ? values.scan(lo, hi, sliceBytes) : others.scan(bucket, lo, hi, sliceBytes),
       hints: () => values.hints(),
+      verify: () => this.#verify(others),
       close: async () => void (await Promise.all([values.close(), others.close()])),
     }
   }
@@ -213,6 +215,8 @@ export class DiskStore implements Backend {
     // tables, and re-encrypting the rows may take as much again.
     const neededBytes = (renewal === undefined ? 1 : 2) * (await this.#catalogueBytes())
     this.#room.mustFit(await this.#room.measure(), neededBytes)
+    // Rewriting a corrupt row would give it a valid checksum.
+    await this.#verifyCatalogue()
     for (const bucket of BUCKETS) {
       if (renewal === undefined || bucket === 'key') continue
       await this.#log.renew(bucket, async (rows) =>
@@ -252,6 +256,20 @@ export class DiskStore implements Backend {
     await this.#catalogue.close()
   }
 
+  async #verifyCatalogue(): Promise<void> {
+    const view = this.#catalogue.view()
+    await this.#verify(view).finally(() => view.close())
+  }
+
+  async #verify(catalogue: BackendView): Promise<void> {
+    try {
+      await catalogue.verify?.()
+    } catch (error) {
+      if (error instanceof StoreFileCorrupt) this.#noteCorruption(error)
+      throw error
+    }
+  }
+
   async #catalogueBytes(): Promise<number> {
     const { fs } = this.#options
     let bytes = 0
@@ -281,16 +299,16 @@ export class DiskStore implements Backend {
   }
 
   /**
-   * Reports a corrupt value, and fails all later writes. The failed read may have left the state in memory half
-   * changed, and that state must not be committed.
+   * Reports corruption, and fails all later writes. A failed read may have left the state in memory half changed, and
+   * that state must not be committed. Only a value `file` needs a mark, since each start checks all tables.
    */
-  #noteCorruption(file: ValueFile, error: StoreFileCorrupt): void {
+  #noteCorruption(error: StoreFileCorrupt, file?: ValueFile): void {
     const { logger, onCorruption } = this.#options
     if (this.#stage !== 'open' || onCorruption === undefined) return
     this.#stage = 'corrupt'
     this.#log.fail(error)
     try {
-      file.markSuspect()
+      file?.markSuspect()
     } catch (failure) {
       logger.warn('failed to mark a corrupt value file for the next start', { error: failure })
     }

@@ -101,6 +101,7 @@ export class SealedRows implements Backend {
     return {
       scan: (bucket, lo, hi, sliceBytes) => this.#scan(view, bucket, lo, hi, sliceBytes),
       hints: () => this.#openHints(view.hints!()),
+      verify: async () => view.verify?.(),
       close: () => view.close(),
     }
   }

@@ -82,9 +82,10 @@ export class ValueFileUpkeep {
 
   /**
    * Starts the periodic check of all live records, which finds corruption in values that no client reads. Corruption is
-   * reported as by any other read. `onChecked` is called after each complete round.
+   * reported as by any other read. `onChecked` is called after each complete round. Each round ends with
+   * `verifyCatalogue`, except the first: the start has just done that.
    */
-  check(onChecked: () => void): void {
+  check(verifyCatalogue: () => Promise<void>, onChecked: () => void): void {
     const { clock, logger } = this.#parts
     const { files } = this.#log.locators
     const round = (spreadMs: number, delayMs: number): void => {
@@ -92,6 +93,10 @@ export class ValueFileUpkeep {
       const next = (pauseMs: number): void => {
         const { done, value: piece } = pieces.next()
         if (done !== true) return later(Math.max(pauseMs, spreadMs * piece.share), () => read(piece))
+        if (spreadMs === 0) finish(pauseMs)
+        else later(pauseMs, () => verifyCatalogue().then(() => finish(pauseMs)))
+      }
+      const finish = (pauseMs: number): void => {
         if (files.size > 0) logger.info('checked all values of the store')
         onChecked()
         const isEmpty = this.#filesWith(({ liveBytes }) => liveBytes > 0).length === 0
