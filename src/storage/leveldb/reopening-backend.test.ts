@@ -178,15 +178,47 @@ t.test('a crash during that repetition loses no row', onLinux, async (t) => {
   await next.close()
 })
 
-t.test('a full disk is final if the reopening would lose rows, or break a view', onLinux, async (t) => {
+t.test('a full disk is final if the reopening would lose rows, or break a scan', onLinux, async (t) => {
   const emptied = await openOnFullDisk((path) => truncateSync(join(path, '000003.log')))
-  const viewed = await openOnFullDisk()
-  const view = viewed.backend.view()
-  for (const { backend } of [emptied, viewed]) {
+  const scanned = await openOnFullDisk()
+  const scan = scanned.backend.scan(...ALL)
+  for (const { backend } of [emptied, scanned]) {
     await t.rejects(backend.sync(), /No space left/)
     await t.rejects(backend.write(row(2)))
   }
-  t.same(await valuesOf(view.scan(...ALL)), [1])
-  await view.close()
-  for (const { backend } of [emptied, viewed]) await backend.close()
+  t.same(await valuesOf(scan), [1])
+  for (const { backend } of [emptied, scanned]) await backend.close()
+})
+
+t.test('a full disk ends the views, which never seem complete, and the store goes on', onLinux, async (t) => {
+  const { path, backend, errors } = await openOnFullDisk()
+  const leases = Array.from({ length: 3000 }, (_, i) => ({
+    ...row(0)[0]!,
+    bucket: 'lease' as const,
+    key: Buffer.from(`${i}`),
+  }))
+  await backend.write(leases)
+  const [idle, paused, busy] = [backend.view(), backend.view(), backend.view()]
+  const slices = paused.scan('lease', EMPTY_BYTES, undefined, 1)[Symbol.asyncIterator]()
+  await slices.next()
+  const readForever = async (): Promise<void> => {
+    for (;;) {
+      const { length } = await valuesOf(busy.scan('lease', EMPTY_BYTES, undefined))
+      if (length !== leases.length) throw new Error(`only ${length} rows`)
+    }
+  }
+  const interrupted = t.rejects(readForever(), /a full disk has interrupted/)
+  await backend.sync().finally(() => errors.length === 0 && busy.close())
+  await interrupted
+  t.equal(errors.length, 1)
+  await t.rejects(valuesOf({ [Symbol.asyncIterator]: () => slices }), /a full disk has interrupted/)
+  await t.rejects(valuesOf(idle.scan(...ALL)), /a full disk has interrupted/)
+  await backend.write(row(2))
+  const later = backend.view()
+  t.same(await valuesOf(later.scan(...ALL)), [2])
+  for (const view of [idle, paused, busy, later]) await view.close()
+  await backend.close()
+  const next = await LevelBackend.open(path)
+  t.equal((await valuesOf(next.scan('lease', EMPTY_BYTES, undefined))).length, leases.length)
+  await next.close()
 })

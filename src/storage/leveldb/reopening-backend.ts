@@ -3,7 +3,8 @@
 // - Its MANIFEST and LOG files shrink only then. Each `sync` adds about 600 bytes to them. At a thousand writes a
 //   second they would reach 2 GB in a year, and a start reads the whole MANIFEST.
 // - It takes no more writes after one has failed. Space is freed before each write, but another program can fill the
-//   disk at any moment, and the member would then exit with its reserve untouched.
+//   disk at any moment, and the member would then exit with its reserve untouched. This reopening ends all views,
+//   since a snapshot can be sent again.
 //
 // A crash during the reopening is like one during a start. While LevelDB is closed, a lock on the directory keeps other
 // processes out. So LevelDB is never reopened without that lock, nor on NFS, where the lock does not stop other hosts.
@@ -41,8 +42,11 @@ export class ReopeningBackend implements Backend {
   #level: LevelBackend
   #closing: Promise<void> | undefined
   #syncs = 0
-  /** Number of scans, views and other calls that have begun and left the queue. A reopening would break them. */
+  /** Number of scans and other calls that have begun and left the queue. A reopening would break them. */
   #uses = 0
+  /** The open views of `#level`. A reopening ends them, so only a full disk is a reason for one. */
+  readonly #views = new Set<BackendView>()
+  readonly #endedViews = new WeakSet<BackendView>()
   /** Starts all calls in order. A write or a sync holds it to its end, so that nothing overtakes its repetition. */
   readonly #queue = new SerialQueue()
   /**
@@ -88,15 +92,20 @@ export class ReopeningBackend implements Backend {
   }
 
   view(): BackendView {
-    const view = this.#begin(() => this.#level.view())
+    const view = this.#queue.run(() => {
+      const opened = this.#level.view()
+      this.#views.add(opened)
+      return opened
+    })
+    view.catch(() => undefined)
     let closing: Promise<void> | undefined
     return {
       scan: (...range) => {
         if (closing !== undefined) throw new Error('the view is closed')
-        return slicesOf(view.then((opened) => opened.scan(...range)))
+        return slicesOf(view.then((opened) => this.#scanView(opened, range)))
       },
       verify: () => view.then((opened) => opened.verify?.()),
-      close: () => (closing ??= view.then((opened) => opened.close()).finally(() => this.#uses--)),
+      close: () => (closing ??= view.then((opened) => opened.close().finally(() => this.#views.delete(opened)))),
     }
   }
 
@@ -107,7 +116,7 @@ export class ReopeningBackend implements Backend {
   sync(): Promise<void> {
     return this.#queue.run(async () => {
       await this.#repeatIfFull(() => this.#level.sync())
-      if (++this.#syncs >= this.#syncsMax && this.#mayReopen()) await this.#shrinkFiles()
+      if (++this.#syncs >= this.#syncsMax && this.#views.size === 0 && this.#mayReopen()) await this.#shrinkFiles()
     })
   }
 
@@ -122,6 +131,17 @@ export class ReopeningBackend implements Backend {
   /** Closes LevelDB. `#uses` is never decremented for this call, so nothing reopens a closed store. */
   close(): Promise<void> {
     return (this.#closing ??= this.#begin(() => this.#level.close()).finally(() => this.#lock?.release()))
+  }
+
+  /** Scans a view, and fails once a reopening has ended it. The end of its iterator must not pass for the last row. */
+  async *#scanView(view: BackendView, range: Parameters<BackendView['scan']>): AsyncGenerator<BackendSlice> {
+    const isEnded = (): boolean => this.#endedViews.has(view)
+    try {
+      yield* view.scan(...range)
+    } catch (error) {
+      if (!isEnded()) throw error
+    }
+    if (isEnded()) throw new Error('a full disk has interrupted the reading of the store; try again')
   }
 
   #mayReopen(): boolean {
@@ -165,6 +185,8 @@ export class ReopeningBackend implements Backend {
     const meta: BackendSlice[] = []
     for await (const slice of this.#level.scan('meta', EMPTY_BYTES, undefined)) meta.push(slice)
     this.#meta = meta.flat()
+    for (const view of this.#views) this.#endedViews.add(view)
+    this.#views.clear()
     await this.#level.close()
     this.#level = await LevelBackend.open(this.#path, { ...this.#options, mayLoseLog })
     this.#meta = undefined
