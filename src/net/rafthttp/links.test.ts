@@ -203,7 +203,7 @@ t.test('drops proposals that are bound to a term, which etcd would propose in an
 })
 
 for (const name of ['MsgProp', 'MsgReadIndex', 'MsgTransferLeader'] as const) {
-  t.test(`posts a ${name} once: a reset does not repeat it, and a stale connection does not lose it`, async (t) => {
+  t.test(`posts a ${name} on a reused connection, and never twice`, async (t) => {
     const [member, etcd] = await startBoth(t)
     await until(() => member.network.isEtcd(etcd.id))
     const count = (metric: string): number => member.metrics.of(`etcd_network_peer_${metric}_total`, hexId(etcd.id))
@@ -214,14 +214,16 @@ for (const name of ['MsgProp', 'MsgReadIndex', 'MsgTransferLeader'] as const) {
       await until(() => outcomes() > before)
     }
     const [forwarded, { MsgHeartbeat }] = [MessageType[name], MessageType]
-    await post(MsgHeartbeat)
+    for (let i = 0; i < 20; i++) await post(forwarded)
+    t.equal(etcd.received.splice(0).length, 20)
+    // The probes of the link share these connections, and may hold one meanwhile.
+    t.ok(etcd.postConnections < 5, `${etcd.postConnections} connections`)
     etcd.resets = 1
     await post(forwarded)
-    t.same([typesOf(etcd.received.splice(0)), count('sent_failures')], [[MsgHeartbeat, forwarded], 1])
+    t.same([typesOf(etcd.received.splice(0)), count('sent_failures')], [[forwarded], 1])
     etcd.hasStaleConnections = true
-    const types = [forwarded, forwarded, MsgHeartbeat]
-    for (const type of types) await post(type)
-    t.same([typesOf(etcd.received), count('sent_failures')], [types, 1])
+    for (let i = 0; i < 3; i++) await post(MsgHeartbeat)
+    t.same([etcd.received.length, count('sent_failures')], [3, 1], 'a message with a term survives a stale connection')
   })
 }
 

@@ -4,7 +4,9 @@
 // When a keep-alive connection breaks, we cannot tell whether the member has read the POST. A message with a term is
 // sent again, since Raft ignores duplicates. Forwarded requests have no term and are not safe to repeat: etcd would
 // apply a proposal twice, and could confirm a repeated read index with the heartbeats of the first. They are posted
-// only once, each on a new connection, so that none is lost on a stale one.
+// only once. A stale connection seldom loses one, because the dialer gives up an idle connection before etcd does.
+//
+// Rejected: a new connection for each forwarded request, which triples the CPU time of a call.
 
 import type { ClientRequest } from 'node:http'
 import { type MemberId, RingQueue, splitBytes } from '../../base/index.js'
@@ -58,17 +60,17 @@ export class RaftMessagePoster {
   #next(): void {
     while (!this.#isStopped && this.#waiting.length > 0 && this.#inFlight.size < ETCD_LINK_LIMITS.postsAtOnce) {
       const message = this.#waiting.shift()!
-      this.#post(raftpb.MessageCodec.encode(message), !isForwarded(message.type))
+      this.#post(raftpb.MessageCodec.encode(message), isForwarded(message.type) ? 'only' : 'first')
     }
   }
 
-  /** Posts one message. Only with `mayRepeat` does it use a keep-alive connection, which may turn out to be closed. */
-  #post(bytes: Uint8Array, mayRepeat: boolean): void {
+  /** Posts one message. A `second` attempt takes a new connection, since other idle ones may be closed too. */
+  #post(bytes: Uint8Array, attempt: 'only' | 'first' | 'second'): void {
     const { id, urls } = this.#owner
     const url = urls.current
     let request: ClientRequest
     try {
-      request = this.#dialer.request(url, '/raft', 'POST', id, !mayRepeat)
+      request = this.#dialer.request(url, '/raft', 'POST', id, attempt === 'second')
     } catch (error) {
       this.#lose(url, String(error))
       return
@@ -84,7 +86,7 @@ export class RaftMessagePoster {
     request.on('error', (error: NodeJS.ErrnoException) => {
       if (!settle()) return
       // The member closed the idle connection just as we reused it. Retry once, on a new connection.
-      if (request.reusedSocket && error.code === 'ECONNRESET') this.#post(bytes, false)
+      if (attempt === 'first' && request.reusedSocket && error.code === 'ECONNRESET') this.#post(bytes, 'second')
       else this.#lose(url, requestFailure(error))
       this.#next()
     })

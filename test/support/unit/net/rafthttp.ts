@@ -49,6 +49,8 @@ export class FakeEtcd {
   resets = 0
   /** Resets a connection that brings a second post, without reading it, as if it had just been closed. */
   hasStaleConnections = false
+  /** Number of connections that have brought a post. */
+  postConnections = 0
   /** Common names of the clients of all requests, over TLS. */
   readonly clientNames: string[] = []
   readonly #server: Server | SecureServer
@@ -200,6 +202,7 @@ export class FakeEtcd {
       return
     }
     if (this.hasStaleConnections && this.#used.has(request.socket)) return void request.socket.resetAndDestroy()
+    if (!this.#used.has(request.socket)) this.postConnections++
     this.#used.add(request.socket)
     const parts: Buffer[] = []
     for await (const part of request) parts.push(part as Buffer)
