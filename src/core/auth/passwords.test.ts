@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
@@ -119,6 +120,13 @@ t.test('overloaded twofold by callers with a deadline, most hashes still serve a
     await clock.advance(25)
   }
   t.ok(served > 0.85 * hashed.length, `${served} of ${hashed.length}`)
+})
+
+t.test('a login that is repeated leaves one listener on its signal', async (t) => {
+  const { clock, logIn } = slowHasher()
+  const { signal } = new AbortController()
+  for (let i = 0; i < 12; i++) t.ok((await Promise.all([logIn('x', signal), clock.advance(200)]))[0])
+  t.equal(getEventListeners(signal, 'abort').length, 1)
 })
 
 t.test('skips the work for callers who have given up', async (t) => {

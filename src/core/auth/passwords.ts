@@ -35,6 +35,8 @@ export class BcryptHasher implements PasswordHasher {
   /** Callbacks that start the queued hashes, oldest first. */
   readonly #waiting: (() => void)[] = []
   readonly #order = new QueueOrder()
+  /** One function for all hashes, so that a login that is repeated adds no further listener to its signal. */
+  readonly #onWasted = (): void => this.#order.onWasted()
 
   /** `cost`: 4 to 31. `load` is called at the first use, since most servers never need the library. */
   constructor(
@@ -91,15 +93,18 @@ export class BcryptHasher implements PasswordHasher {
 
   #turn(bcrypt: Bcrypt, gaveUp: AbortSignal | undefined): Promise<boolean> {
     return new Promise((resolve) => {
-      const start = (): void => resolve(true)
-      // The listener stays after the hash is done. If the caller gives up later, while its login is being proposed, the
-      // hash counts as wasted work too.
-      gaveUp?.addEventListener('abort', () => {
-        const pos = this.#waiting.indexOf(start)
-        if (pos >= 0) this.#waiting.splice(pos, 1)
-        else this.#order.onWasted()
+      const leave = (): void => {
+        this.#waiting.splice(this.#waiting.indexOf(start), 1)
         resolve(false)
-      })
+      }
+      const start = (): void => {
+        gaveUp?.removeEventListener('abort', leave)
+        // This listener stays after the hash is done. If the caller gives up later, while its login is being proposed,
+        // the hash counts as wasted work too.
+        gaveUp?.addEventListener('abort', this.#onWasted)
+        resolve(true)
+      }
+      gaveUp?.addEventListener('abort', leave)
       this.#waiting.push(start)
       this.#startWaiting(bcrypt)
     })
