@@ -1,10 +1,20 @@
-import { existsSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 import { temporaryDirectory } from '#support/host.js'
-import { lacks } from '#support/host/platform.js'
+import { hasMode, lacks } from '#support/host/platform.js'
 import { containing, matches } from '#support/match.js'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
@@ -98,6 +108,36 @@ t.test('compresses renamed files', async (t) => {
   await file.close()
   t.same(names(), ['etcd-2026-01-02T03-04-05.006.log.gz', 'etcd.log'])
   t.equal(gunzipSync(readFileSync(join(directory, names()[0]!))).toString(), 'aaaaaaaa\n')
+})
+
+t.test('new and compressed files keep the mode', async (t) => {
+  const { directory, path, file, names } = open({ compress: true }, 'aaaaaaaa\n')
+  chmodSync(path, 0o664)
+  for (const line of ['bbbbbbbb\n', 'cccccccc\n']) file.write(line)
+  await file.close()
+  t.equal(names().length, 3)
+  for (const name of names()) hasMode(t, join(directory, name), 0o664)
+})
+
+t.test('they keep owner and group too', { skip: process.getuid?.() !== 0 && 'needs root' }, async (t) => {
+  const { directory, path, file, names } = open({ compress: true }, 'aaaaaaaa\n')
+  chownSync(path, 4242, 4343)
+  file.write('bbbbbbbb\n')
+  await file.close()
+  const owner = { uid: 4242, gid: 4343 }
+  matches(
+    t,
+    names().map((name) => statSync(join(directory, name))),
+    [owner, owner],
+  )
+})
+
+t.test('prunes and compresses at the start, and counts a half-compressed file once', async (t) => {
+  const directory = temporaryDirectory(t)
+  const nameAt = (hour: number): string => `etcd-2026-01-02T0${hour}-00-00.000.log`
+  for (const name of [nameAt(0), nameAt(1), nameAt(2), `${nameAt(2)}.gz`]) writeFileSync(join(directory, name), 'x')
+  await new RotatingFile(join(directory, 'etcd.log'), options({ maxBackups: 2, compress: true }), t.error).close()
+  t.same(readdirSync(directory).sort(), [`${nameAt(1)}.gz`, `${nameAt(2)}.gz`, 'etcd.log'])
 })
 
 t.test('the next rotation creates a manually deleted file again', { skip: lacks.unlink }, async (t) => {

@@ -1,11 +1,12 @@
 // A log file that is renamed when it grows too large; old ones are compressed and deleted in the background.
 
-import { closeSync, existsSync, fstatSync, mkdirSync, openSync, renameSync, writeSync } from 'node:fs'
-import { readFile, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { closeSync, existsSync, fstatSync, mkdirSync, openSync, renameSync, statSync, writeSync } from 'node:fs'
+import { open, readFile, readdir, rename, rm, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { asError } from '../base/index.js'
+import { copyAccess, copyAccessSync } from './file-access.js'
 
 export interface RotationOptions {
   readonly maxSizeBytes: number
@@ -82,6 +83,7 @@ export class RotatingFile {
       mkdirSync(dirname(this.#path), { recursive: true, mode: 0o755 })
       this.#fd = openSync(this.#path, 'a', MODE)
       this.#sizeBytes = fstatSync(this.#fd).size
+      this.#rotated.tidy()
       return undefined
     } catch (error) {
       return asError(error)
@@ -89,9 +91,14 @@ export class RotatingFile {
   }
 
   #rotate(oldFd: number): void {
-    this.#fd = openRenamed(this.#path, this.#rotated.nextPath())
+    // The file is missing if the previous rotation renamed it, but could not create a new one.
+    const found = statSync(this.#path, { throwIfNoEntry: false })
+    const access = found ?? fstatSync(oldFd)
+    if (found !== undefined) renameSync(this.#path, this.#rotated.nextPath())
+    this.#fd = openSync(this.#path, 'a', MODE)
     closeSync(oldFd)
     this.#sizeBytes = 0
+    copyAccessSync(access, this.#fd)
     this.#rotated.tidy()
   }
 }
@@ -101,7 +108,7 @@ export class RotatedFiles {
   readonly #path: string
   readonly #options: RotationOptions
   readonly #nowMs: () => number
-  /** Chains the clean-ups that follow each rotation, so that only one runs at a time. */
+  /** Chains the clean-ups that follow the opening and each rotation, so that only one runs at a time. */
   #tidying: Promise<void> = Promise.resolve()
 
   constructor(path: string, options: RotationOptions, nowMs: () => number) {
@@ -139,8 +146,10 @@ export class RotatedFiles {
     const backups = listRotatedFiles(this.#path, await readdir(directory))
     const oldest = maxAgeDays > 0 ? this.#nowMs() - maxAgeDays * DAY_MS : -Infinity
     const kept: string[] = []
+    // Count times, not names: an interrupted compression leaves a file both plain and compressed.
+    const times = new Set<number>()
     for (const { name, timeMs } of backups) {
-      const surplus = maxBackups > 0 && kept.length >= maxBackups
+      const surplus = maxBackups > 0 && times.add(timeMs).size > maxBackups
       if (surplus || backupWallMs(timeMs, this.#options.localTime) < oldest)
         await rm(join(directory, name), { force: true })
       else kept.push(name)
@@ -148,12 +157,6 @@ export class RotatedFiles {
     if (!compress) return
     for (const name of kept) if (!name.endsWith('.gz')) await pack(join(directory, name))
   }
-}
-
-const openRenamed = (path: string, backup: string): number => {
-  // The file is missing if the previous rotation renamed it, but could not create a new one.
-  if (existsSync(path)) renameSync(path, backup)
-  return openSync(path, 'a', MODE)
 }
 
 /** Formats `2006-01-02T15-04-05.000` in Go's notation. */
@@ -187,7 +190,13 @@ export const listRotatedFiles = (
 
 const pack = async (path: string): Promise<void> => {
   const packed = await promisify(gzip)(await readFile(path))
-  await writeFile(`${path}.gz.tmp`, packed, { mode: MODE })
+  const file = await open(`${path}.gz.tmp`, 'w', MODE)
+  try {
+    await copyAccess(await stat(path), file)
+    await file.writeFile(packed)
+  } finally {
+    await file.close()
+  }
   await rename(`${path}.gz.tmp`, `${path}.gz`)
   await rm(path, { force: true })
 }

@@ -3,7 +3,7 @@
 import { type FileHandle, lstat, open, rename } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { Clock } from '../../env/index.js'
-import { RotatedFiles, type RotationOptions } from '../../host/index.js'
+import { type FileAccess, RotatedFiles, type RotationOptions, copyAccess } from '../../host/index.js'
 import type { AuditSink } from './line-queue.js'
 
 const NEWLINE = 0x0a
@@ -13,6 +13,8 @@ export class FileSink implements AuditSink {
   readonly #sizeMax: number
   readonly #rotated: RotatedFiles
   #file: FileHandle | undefined
+  /** Mode and owner of the last file that was found at the path. A file that this sink creates gets them too. */
+  #access: FileAccess | undefined
   #inode = 0
   #size = 0
   /** How the file ends: with a `whole` line, a `partial` one that the next write continues, or a crash's `torn` one. */
@@ -35,8 +37,12 @@ export class FileSink implements AuditSink {
     const found = await lstat(this.#path).catch(() => undefined)
     // Allows only regular files: rotation would rename a device or a link, and opening a pipe blocks until it is read.
     if (found?.isFile() === false) throw new Error(`${this.#path} is not a regular file`)
+    this.#access = found ?? this.#access
     if (this.#file !== undefined && found?.ino === this.#inode) this.#size = found.size
-    else await this.#reopen()
+    else {
+      await this.#reopen(found === undefined)
+      this.#rotated.tidy()
+    }
   }
 
   async write(blocks: readonly Uint8Array[]): Promise<number> {
@@ -47,7 +53,7 @@ export class FileSink implements AuditSink {
       if (this.#size > 0 && this.#size + blocks[0]!.length > this.#sizeMax && this.#end !== 'partial') {
         await rename(this.#path, this.#rotated.nextPath())
         this.#rotated.tidy()
-        await this.#reopen()
+        await this.#reopen(true)
       }
       if (this.#end === 'torn') await this.#append([Uint8Array.of(NEWLINE)])
       let size = this.#size
@@ -73,11 +79,12 @@ export class FileSink implements AuditSink {
     return bytesWritten
   }
 
-  async #reopen(): Promise<void> {
+  async #reopen(isNew: boolean): Promise<void> {
     const old = this.#file
     this.#file = undefined
     await old?.close()
     const file = (this.#file = await open(this.#path, 'a+', 0o600))
+    if (isNew && this.#access !== undefined) await copyAccess(this.#access, file)
     const stats = await file.stat()
     const last = Uint8Array.of(NEWLINE)
     if (stats.size > 0) await file.read(last, 0, 1, stats.size - 1)

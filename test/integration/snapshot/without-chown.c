@@ -8,7 +8,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define FORBID(call) BPF_JUMP(BPF_JMP | BPF_JEQ, call, 0, 1), BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS)
+#ifndef VERDICT
+#define VERDICT SECCOMP_RET_KILL_PROCESS
+#endif
+#define FORBID(call) BPF_JUMP(BPF_JMP | BPF_JEQ, call, 0, 1), BPF_STMT(BPF_RET, VERDICT)
 
 int main(int count, char **words) {
   struct sock_filter rules[] = {
