@@ -89,6 +89,11 @@ export interface RaftConfig {
   readonly isSlow?: () => boolean
   /** Lets one of two voters go on without the other (witness.ts). */
   readonly witness?: WitnessConfig | undefined
+  /**
+   * Chooses the successor when a follower asks this leader for a transfer, since only the leader knows who keeps up.
+   * Default: the voter that the follower names.
+   */
+  readonly successor?: () => MemberId | undefined
   readonly tracer?: RaftTracer
 }
 
