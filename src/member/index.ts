@@ -79,3 +79,5 @@ export { type LogEnd, asLogEnd, hasAllAcknowledgedBy, logEndOf } from './state/l
 export type { AdmissionGuard } from './admission.js'
 export { votersNeededForPromotion } from './cluster/reconfig-checks.js'
 export { countConnectedSince } from './consensus/connectivity.js'
+export { voidRecord } from './witness/record.js'
+export type { TicketStorage } from './witness/ticket.js'

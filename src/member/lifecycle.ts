@@ -13,6 +13,7 @@ import { MEASURE_LAG_MS } from './inflight/replica-lag.js'
 import { LeaseKeeper } from './leases/lease-keeper.js'
 import type { MemberLoop } from './member-loop.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
+import { stopBesidePartner } from './witness/stop.js'
 
 const HOUSEKEEPING_MS = DISK_TICK_MS
 const PURGE_PERIOD_MS = 30_000
@@ -116,7 +117,8 @@ export class Lifecycle {
     const { lessor, membership, network, started } = this.#parts
     if (this.isClosing || !lessor.hasExpired(this.#loop.leaseClock.nowMs())) return false
     const voters = membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : id))
-    if (countConnectedSince(network, Infinity, started.memberId, voters) < quorumOf(voters.length)) return false
+    const connected = countConnectedSince(network, Infinity, started.memberId, voters)
+    if (connected < quorumOf(voters.length) && !this.#loop.driver.node.isAlone) return false
     this.#leaseKeeper.scan()
     return true
   }
@@ -128,7 +130,11 @@ export class Lifecycle {
   async handOver(): Promise<void> {
     this.#handedOverIn = this.#loop.driver.node.term
     this.#leaderlessSinceMs ??= this.#parts.clock.monotonicMs()
-    if (!this.#loop.hasFailed && !this.#isRemoved) await this.#loop.cluster.beforeStop()
+    if (this.#loop.hasFailed || this.#isRemoved) return
+    const { cluster, driver, witness } = this.#loop
+    const { network: links, clock } = this.#parts
+    const transfer = (): Promise<void> => cluster.beforeStop()
+    await (witness === undefined ? transfer() : stopBesidePartner({ driver, links, clock }, transfer))
   }
 
   /** Fails pending calls, finishes running writes and closes the log. The backend belongs to the caller. Idempotent. */
@@ -235,6 +241,7 @@ export class Lifecycle {
     this.#loop.catchUp.tick()
     this.#loop.admission.tick()
     this.#loop.catchUpReport.tick(nowMs)
+    this.#loop.witness?.tick(nowMs)
     if (this.#leaderlessSinceMs === undefined) return
     const electionMs = this.#options.electionTicks * this.#options.heartbeatMs
     if (leadership.leader !== NO_MEMBER) this.#leaderlessSinceMs = nowMs

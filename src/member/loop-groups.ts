@@ -43,6 +43,8 @@ import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
 import { WatchPump } from './watch-pump.js'
+import { WitnessReport } from './witness/report.js'
+import { WitnessRequests } from './witness/requests.js'
 
 /** Maximum of readers that wait for a barrier. */
 const READERS_MAX = 100_000
@@ -70,6 +72,7 @@ interface LaterParts {
   readonly driver: RaftDriver
   /** Consensus asks which member should lead, and reports its events. */
   readonly placement: LeaderPlacement
+  readonly witness: WitnessReport | undefined
   /** `DiskWatch` times the running batch of the backend. */
   readonly committer: BackendCommitter
   /** Free disk space limits the entries that a follower accepts, and the segments that stay for other members. */
@@ -164,7 +167,12 @@ export function buildConsensusGroup(
     rankOf: (id) => later.placement.rankOf(id),
     isSlow: () => later.placement.isSlow,
     successor: () => later.placement.successors()[0],
-    tracer: { trace: (event) => later.placement.onEvent(event) },
+    tracer: {
+      trace: (event) => {
+        later.placement.onEvent(event)
+        later.witness?.onEvent(event)
+      },
+    },
   })
   const revocations = new UnappliedRevocations(node)
   const isStoreFull = (): boolean => applier.isWaiting
@@ -193,7 +201,22 @@ export function buildConsensusGroup(
     committer: () => later.committer,
     leaderCommit: () => catchUp.leaderCommit,
   })
+  const { witnessStore, tickets, random } = parts
+  const requests =
+    witnessStore && new WitnessRequests({ self: node.id, store: witnessStore, tickets, log: started.log, random })
+  const witness =
+    requests &&
+    new WitnessReport({
+      node,
+      url: witnessStore.url,
+      requests,
+      membership,
+      logger,
+      eventHistory,
+      metrics: parts.metrics,
+    })
   const driver = new RaftDriver({
+    witness: requests,
     node,
     pace,
     disk: diskWatch,
@@ -207,7 +230,7 @@ export function buildConsensusGroup(
   })
   const placementParts = { driver, pace, membership, network, clock, logger, eventHistory, metrics: parts.metrics }
   const placement = new LeaderPlacement(options, placementParts)
-  return { storedLog, revocations, pace, catchUp, followerPace, diskWatch, driver, placement }
+  return { storedLog, revocations, pace, catchUp, followerPace, diskWatch, driver, placement, witness }
 }
 
 /** Builds the parts in which calls wait until the leader is confirmed, or an index is applied. */
@@ -271,7 +294,15 @@ export function buildWriteGroup(
     describe,
     onFatal,
   })
-  const causes = new TimeoutCauses({ electionTicks, heartbeatMs, self, leadership, membership, links: network })
+  const causes = new TimeoutCauses({
+    electionTicks,
+    heartbeatMs,
+    self,
+    leadership,
+    membership,
+    links: network,
+    node: driver.node,
+  })
   const space =
     parts.disk &&
     new SpaceGuard({

@@ -79,6 +79,7 @@ import type { SpaceGuard } from './space-guard.js'
 import type { BackendCommitter } from './state/backend-committer.js'
 import type { LogSnapshots } from './state/log-snapshots.js'
 import type { WatchPump } from './watch-pump.js'
+import type { WitnessReport } from './witness/report.js'
 
 /** Holds the parts of a member and passes events between them. `Lifecycle` opens and closes the parts. */
 export class MemberLoop implements StateMachineListener, RaftObserver, ApplierListener {
@@ -105,6 +106,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly followerPace: FollowerPace
   readonly diskWatch: DiskWatch
   readonly placement: LeaderPlacement
+  /** Undefined without a witness. */
+  readonly witness: WitnessReport | undefined
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly admission: Admission
@@ -148,6 +151,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.diskWatch = consensus.diskWatch
     this.driver = consensus.driver
     this.placement = consensus.placement
+    this.witness = consensus.witness
 
     const read = buildReadGroup(inputs, apply, consensus)
     this.barrier = read.barrier

@@ -33,6 +33,7 @@ import type { MeasuredDiskSpace } from './space-guard.js'
 import type { LoadedState } from './state/load-state.js'
 import type { SnapshotPolicy } from './state/log-snapshots.js'
 import type { ReadAllowance } from './read-budget.js'
+import type { TicketStorage } from './witness/ticket.js'
 
 export interface MemberOptions {
   readonly name: string
@@ -118,6 +119,8 @@ export interface MemberParts extends LoadedState {
   readonly network: PeerNetwork<raftpb.Message>
   /** Store of the witness; undefined without `--quorate-witness`. Owned by the caller, who closes it after the member. */
   readonly witnessStore?: WitnessStore | undefined
+  /** Stores the ticket for the witness; undefined without a witness or a disk. */
+  readonly tickets?: TicketStorage | undefined
   readonly membershipData: (membership: Membership) => Uint8Array
   /** Plans the database file of snapshots for clients. */
   readonly planDatabaseFile: PlanDatabaseFile

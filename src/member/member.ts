@@ -54,6 +54,7 @@ import { Reads } from './reads.js'
 import type { CapturedState } from './state/backend-committer.js'
 import { Hashes } from './state/hashes.js'
 import { AuthorizedWatchStream, type WatchPump } from './watch-pump.js'
+import type { WitnessView } from './witness/report.js'
 
 /** Error for reads on a replica that lags too far. The code UNAVAILABLE makes clients try another endpoint. */
 const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }
@@ -172,6 +173,11 @@ export class Member implements MemberApi {
   get isolation(): MemberApi['isolation'] {
     const { placement, diskWatch } = this.#loop
     return placement.isIsolated ? 'links' : diskWatch.isBehind ? 'disk' : undefined
+  }
+
+  /** Undefined without a witness. */
+  get witness(): WitnessView | undefined {
+    return this.#loop.witness?.view
   }
 
   get diskStall(): string | undefined {

@@ -27,6 +27,8 @@ export {
   isReceivedDatabase,
   isSnapFile,
   isSnapTemporary,
+  TICKET_FILE,
+  TICKET_TEMPORARY,
   listSnapFiles,
   readSnapFile,
   receivedDatabaseName,

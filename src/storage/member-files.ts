@@ -9,7 +9,7 @@ import { type FileSystem, LOG_RESERVE_FILE, RESERVE_FILE } from '../env/index.js
 import { ENCRYPTION_GUARD, KEYRING_FILES } from './encrypted-directory.js'
 import { isBrokenSegment, isLogTemporary, isSegment } from './format/segment-name.js'
 import { COPY_DIRECTORY, isLevelFile } from './leveldb/index.js'
-import { isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.js'
+import { TICKET_FILE, isReceivedDatabase, isSnapDirectoryFile, receivedDatabaseName } from './snap/snap-directory.js'
 import { fileNumberOf } from './values/value-file.js'
 import { parseMark } from './store-mark.js'
 
@@ -130,6 +130,7 @@ const NAMES: Record<DirectoryKind, readonly Row[]> = {
   ],
   snap: [
     { name: 'snap.damaged', holds: 'snap', ...KEPT },
+    { name: TICKET_FILE, plain: 'never' },
     { name: /^db(?:\.part)?$/, use: 'etcd_database', plain: 'unmarked', isDisposable: true },
     {
       name: (name) => isReceivedDatabase(name.replace(/^tmp-/, '')),

@@ -32,6 +32,8 @@ export const PROBLEMS = {
   'limit-reached': ['A limit is reached', 'diagnose.md#set-limits'],
   'soft-limit-exceeded': ['A soft limit is exceeded', 'diagnose.md#set-limits'],
   'limits-file-invalid': ['The limits file is wrong', 'diagnose.md#set-limits'],
+  'witness-alone': ['One member serves alone', 'witness.md#while-one-member-is-alone'],
+  'witness-unprotected': ['The witness does not protect a member', 'witness.md#when-the-pair-is-not-protected'],
   'backup-silent': ['The archiver has fallen silent', 'cluster.md#the-state-of-the-backup'],
   'backup-failing': ['The backup fails', 'backup.md#monitor-the-archiver'],
   'backup-behind': ['The backup lags', 'backup.md#monitor-the-archiver'],

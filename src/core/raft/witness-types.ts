@@ -78,4 +78,5 @@ export interface WitnessStatus {
   readonly partner: MemberId
   /** Whether the last request has failed. A member that is alone stays so. */
   readonly isFailing: boolean
+  readonly hasTicket: boolean
 }

@@ -443,7 +443,8 @@ export class Witness {
   }
 
   get status(): WitnessStatus {
-    return { state: this.#state, partner: this.#partner, isFailing: this.#failures > 0 }
+    const hasTicket = this.#ticket !== undefined
+    return { state: this.#state, partner: this.#partner, isFailing: this.#failures > 0, hasTicket }
   }
 
   get #state(): WitnessState {

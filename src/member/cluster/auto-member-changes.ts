@@ -29,7 +29,7 @@ export interface AutoMemberChangesParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
-  readonly driver: Pick<RaftDriver, 'tenure'>
+  readonly driver: Pick<RaftDriver, 'tenure'> & { readonly node: { readonly isAlone: boolean } }
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly config: Pick<ConfigProposals, 'submit'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
@@ -70,8 +70,8 @@ export class AutoMemberChanges {
   }
 
   facts(): ReconfigCheckInput {
-    const { self, membership, links, clock, logger } = this.#host
-    return { self, membership, links, logger, nowMs: clock.monotonicMs() }
+    const { self, membership, links, clock, logger, driver } = this.#host
+    return { self, membership, links, logger, nowMs: clock.monotonicMs(), isAlone: driver.node.isAlone }
   }
 
   async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string): Promise<Status | undefined> {

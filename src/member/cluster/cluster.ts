@@ -130,7 +130,8 @@ export class Cluster implements MemberClusterApi {
     const [links, timeoutMs, electionMs] = [network, requestTimeoutMs, electionTicks * heartbeatMs]
     this.#parts = parts
     const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
-    const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs }))
+    const isAlone = (): boolean => driver.node.isAlone
+    const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs, isAlone }))
     const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
     const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
     const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))

@@ -24,6 +24,7 @@ const setup = () => {
       },
     },
     driver: {
+      node: { endsClaim: () => false },
       get isSavingConfChange() {
         return path.isSaving
       },

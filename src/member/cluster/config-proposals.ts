@@ -3,7 +3,8 @@
 
 import type { ConfigDecision } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
-import type { Clock, Requester } from '../../env/index.js'
+import type { RawNode } from '../../core/raft/index.js'
+import { type Clock, Code, type Requester, type Status } from '../../env/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -15,6 +16,12 @@ import { type RefusedClusterCall, refusedWith } from './leader-calls.js'
 const CHANGES_MAX = 1000
 /** Interval at which a change submitted with `isRepeated` is proposed again. */
 const REPEAT_MS = 500
+
+const WHILE_ALONE: Status = {
+  code: Code.failedPrecondition,
+  message:
+    'one of two voters serves alone, and this change would stop all writes; wait until the other has caught up, or remove it first',
+}
 
 export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonly MemberRecord[] } | RefusedClusterCall
 
@@ -42,7 +49,9 @@ export interface ConfigProposalsOptions {
   readonly ids: Pick<RequestIds, 'next'>
   readonly timeoutMs: number
   readonly leadership: Pick<LeaderTracker, 'leader'>
-  readonly driver: Pick<RaftDriver, 'proposeConfChange' | 'isSavingConfChange'>
+  readonly driver: Pick<RaftDriver, 'proposeConfChange' | 'isSavingConfChange'> & {
+    readonly node: Pick<RawNode, 'endsClaim'>
+  }
   readonly causes: Pick<TimeoutCauses, 'of'>
 }
 
@@ -74,6 +83,7 @@ export class ConfigProposals {
   submit(change: raftpb.ConfChange, requester?: Requester, isRepeated = false): Promise<ConfChangeOutcome> {
     if (this.#closed) return Promise.resolve(refusedWith(errors.stopped))
     if (this.#pending.size >= CHANGES_MAX) return Promise.resolve(refusedWith(errors.tooManyRequests))
+    if (this.#options.driver.node.endsClaim(change)) return Promise.resolve(refusedWith(WHILE_ALONE))
     const id = this.#options.ids.next()
     change.id = id
     const startedMs = this.#options.clock.monotonicMs()

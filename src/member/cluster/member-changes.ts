@@ -154,8 +154,8 @@ export class MemberChanges {
   }
 
   #facts(): ReconfigCheckInput {
-    const { self, membership, links, clock, logger } = this.#host
-    return { self, membership, links, logger, nowMs: clock.monotonicMs() }
+    const { self, membership, links, clock, logger, driver } = this.#host
+    return { self, membership, links, logger, nowMs: clock.monotonicMs(), isAlone: driver.node.isAlone }
   }
 }
 

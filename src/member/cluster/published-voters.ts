@@ -1,22 +1,26 @@
 // Finds the voters that have already served. If one returns with an empty log, it has forgotten its votes and
 // acknowledgements, and must not keep its ID (docs/internals/membership.md).
 
-import type { Index, MemberId } from '../../base/index.js'
+import type { MemberId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
+import type { RawNode } from '../../core/raft/index.js'
 import type { LogEntry } from '../../env/index.js'
 import { MalformedMessage, type MemberRecord, raftpb } from '../../proto/index.js'
 import { membersAt } from '../state/force-new-cluster.js'
+
+type Node = Pick<RawNode, 'applied'> & Partial<Pick<RawNode, 'witnessStatus'>>
 
 /** Larger entries are skipped in the search for published member attributes (name and client URLs). */
 const ATTRIBUTES_BYTES_MAX = 4096
 
 /**
  * Reports whether `id` has published its attributes, and is one of three or more voters. One of two voters may safely
- * return empty: the other has every committed entry, and is the only one that can be elected.
+ * return empty: the other has every committed entry, and is the only one that can be elected. With a witness that is not
+ * so, since the lost one may have committed entries alone.
  */
-export function isPublishedVoter(members: readonly MemberRecord[], id: MemberId): boolean {
+export function isPublishedVoter(members: readonly MemberRecord[], id: MemberId, hasWitness = false): boolean {
   const voters = members.filter(({ isLearner }) => !isLearner)
-  return voters.length >= 3 && voters.some((voter) => voter.id === id && voter.clientUrls.length > 0)
+  return voters.length >= (hasWitness ? 2 : 3) && voters.some((voter) => voter.id === id && voter.clientUrls.length > 0)
 }
 
 /**
@@ -25,13 +29,13 @@ export function isPublishedVoter(members: readonly MemberRecord[], id: MemberId)
  */
 export class PublishedVoters {
   readonly #membership: Membership
-  readonly #node: { readonly applied: Index }
+  readonly #node: Node
   readonly #loggedIndex: number
   /** Members as of `#loggedIndex`; empty if the unapplied entries can add nothing to the membership in the store. */
   readonly #logged: readonly MemberRecord[] = []
 
   /** `recovered` are the entries that the log had at start-up. They are not retained. */
-  constructor(membership: Membership, node: { readonly applied: Index }, recovered: readonly LogEntry[]) {
+  constructor(membership: Membership, node: Node, recovered: readonly LogEntry[]) {
     this.#membership = membership
     this.#node = node
     this.#loggedIndex = recovered.at(-1)?.index ?? 0
@@ -48,7 +52,10 @@ export class PublishedVoters {
   }
 
   has(id: MemberId): boolean {
-    if (isPublishedVoter(this.#membership.members(), id)) return true
-    return this.#node.applied < this.#loggedIndex && isPublishedVoter(this.#logged, id)
+    const witness = this.#node.witnessStatus
+    // The partner may have published its attributes while it was alone, so that this member does not know them.
+    if (witness?.hasTicket === true && witness.partner === id) return true
+    if (isPublishedVoter(this.#membership.members(), id, witness !== undefined)) return true
+    return this.#node.applied < this.#loggedIndex && isPublishedVoter(this.#logged, id, witness !== undefined)
   }
 }

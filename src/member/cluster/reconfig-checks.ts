@@ -16,6 +16,8 @@ export interface ReconfigCheckInput {
   readonly links: LinkActivity
   readonly nowMs: number
   readonly logger: Logger
+  /** Whether this member leads with the claim of a witness, and so is a quorum by itself. */
+  readonly isAlone?: boolean
 }
 
 export const votersOf = (membership: Pick<Membership, 'members'>): MemberRecord[] =>
@@ -59,6 +61,7 @@ function refuse(
 /** Returns undefined if the member may be added. The new quorum must exist without it, since it has not started. */
 export function mayAdd(member: MemberRecord, facts: ReconfigCheckInput): Status | undefined {
   const voters = votersOf(facts.membership)
+  if (member.isLearner && facts.isAlone === true) return undefined
   const started = startedOf(voters)
   // A single member may always add a second one. Restored clusters grow that way.
   const isSecond = started === 1 && voters.length === 1
@@ -123,7 +126,7 @@ export function whyNotReplace(id: MemberId, facts: ReconfigCheckInput): string |
   const voters = votersOf(facts.membership)
   const others = voters.filter((voter) => voter.id !== id)
   const missing = quorumOf(voters.length) - connectedOf(facts, others)
-  if (missing <= 0) return undefined
+  if (missing <= 0 || facts.isAlone === true) return undefined
   if (others.length < quorumOf(voters.length)) return 'the other voters are too few for a quorum'
   return `for a quorum, ${missing} of ${describeMembers(membersWithoutStableLink(others, facts))} must be connected for 5 s`
 }

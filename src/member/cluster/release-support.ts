@@ -24,6 +24,8 @@ export interface ReleaseSupportOptions {
   readonly membership: Pick<Membership, 'members'>
   readonly network: Pick<PeerNetwork<never>, 'query' | 'isEtcd'>
   readonly requestTimeoutMs: number
+  /** Reports whether this member leads with the claim of a witness, and so is a quorum by itself. */
+  readonly isAlone?: () => boolean
 }
 
 export class ReleaseSupport {
@@ -50,7 +52,8 @@ export class ReleaseSupport {
     const answers = await Promise.all(members.map(({ id }) => this.#knows(id, feature, timeoutMs)))
     if (answers.includes(false)) return errors.notCapable
     const votes = answers.filter((_, i) => !members[i]!.isLearner)
-    if (feature === 'hasAccounts' && 2 * votes.filter(Boolean).length > votes.length) return undefined
+    const hasQuorum = 2 * votes.filter(Boolean).length > votes.length || this.#options.isAlone?.() === true
+    if (feature === 'hasAccounts' && hasQuorum) return undefined
     return answers.includes(undefined) ? errors.unhealthy : undefined
   }
 

@@ -15,8 +15,9 @@
 // This is safe because the messages that promise durability, votes and acknowledgements, are not sent until their write
 // has ended: the node returns them from `onAppended`. If a write fails, the driver stops for good.
 //
-// Two cases do wait. Writes after a received snapshot count as finished only once the state machine has installed it
-// (`#store`). And the leader of two voters saves the commit of a configuration change before it sends more (`#held`).
+// Three cases do wait. Writes after a received snapshot count as finished only once the state machine has installed it
+// (`#store`). The leader of two voters saves the commit of a configuration change before it sends more, and a member
+// erases its ticket for the witness before it stores a change of voters (both `#held`).
 
 import { type Index, type MemberId, type Term, asError, invariant, NO_TERM } from '../../base/index.js'
 import {
@@ -33,7 +34,8 @@ import {
   schedulerOf,
 } from '../../env/index.js'
 import { raftpb, errors } from '../../proto/index.js'
-import type { ProposalAcceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
+import type { ProposalAcceptance, AppendJob, EntryRead, RawNode, Ready, WitnessRequest } from '../../core/raft/index.js'
+import type { WitnessRequests } from '../witness/requests.js'
 import { CommitTimes } from './commit-times.js'
 import type { DiskWatch } from './disk-watch.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
@@ -97,6 +99,8 @@ export class RaftDriver {
   readonly #followerPace: FollowerPace | undefined
   readonly #pace: LeaderPace | undefined
   readonly #disk: DiskWatch | undefined
+  readonly #witness: WitnessRequests | undefined
+  #isErasingTicket = false
   #feedTimer: Timer | undefined
   #pumping = false
   #continueScheduled = false
@@ -106,8 +110,8 @@ export class RaftDriver {
   /** The newest unfinished write that commits a configuration change. */
   #savingChange: AppendJob | undefined
   /**
-   * The rest of a `Ready` that waits for the write `#savingChange`. Meanwhile Raft gets no ticks, and no further
-   * `Ready` is taken.
+   * The rest of a `Ready` that waits for the write `#savingChange`, or for the erasure of the ticket. Meanwhile Raft
+   * gets no ticks, and no further `Ready` is taken.
    */
   #held: Ready | undefined
   /** The last append or installation that waits for a received snapshot to reach the state machine. */
@@ -130,6 +134,7 @@ export class RaftDriver {
     followerPace?: FollowerPace
     pace?: LeaderPace
     disk?: DiskWatch
+    witness?: WitnessRequests | undefined
   }) {
     this.node = options.node
     this.#log = options.log
@@ -143,6 +148,7 @@ export class RaftDriver {
     this.#followerPace = options.followerPace
     this.#pace = options.pace
     this.#disk = options.disk
+    this.#witness = options.witness
     this.commitTimes = new CommitTimes(options.clock)
   }
 
@@ -330,7 +336,7 @@ export class RaftDriver {
   }
 
   #hasReady(): boolean {
-    if (this.#held !== undefined) return !this.isSavingConfChange
+    if (this.#held !== undefined) return !this.isSavingConfChange && !this.#isErasingTicket
     if (this.#pace !== undefined) for (const message of this.#pace.release()) this.node.step(message)
     const append = this.#followerPace?.release()
     if (append !== undefined) this.node.step(append)
@@ -348,9 +354,11 @@ export class RaftDriver {
     this.#stopped = true
     this.#feedTimer?.cancel()
     if (this.#appendsInFlight > 0) await new Promise<void>((resolve) => (this.#idle = resolve))
+    if (this.#witness !== undefined) await this.#witness.close()
   }
 
   #carryOut(ready: Ready): void {
+    if (ready.erasesTicket) return this.#eraseTicketBefore(ready)
     if (ready.softState !== undefined) {
       this.#heartbeats.reset()
       this.commitTimes.reset()
@@ -380,6 +388,29 @@ export class RaftDriver {
     // Committed entries are durable here, so applying them may overlap with writing later ones.
     if (!applyFirst && ready.committedEntries.length > 0) this.#observer.onCommitted(ready.committedEntries)
     for (const { context, index } of ready.readStates) this.#observer.onReadIndex(context, index)
+    if (ready.witnessRequest !== undefined) this.#askWitness(ready.witnessRequest)
+  }
+
+  #eraseTicketBefore(ready: Ready): void {
+    this.#held = { ...ready, erasesTicket: false }
+    this.#isErasingTicket = true
+    this.#witness!.eraseTicket().then(
+      () => {
+        this.#isErasingTicket = false
+        this.pump()
+      },
+      (error: unknown) => this.fail(error),
+    )
+  }
+
+  #askWitness(request: WitnessRequest): void {
+    this.#witness!.run(request)
+      .then((response) => {
+        if (this.#stopped) return
+        this.node.onWitnessResponse(request, response)
+        this.pump()
+      })
+      .catch((error: unknown) => this.fail(error))
   }
 
   #send(messages: readonly raftpb.Message[]): void {

@@ -2,9 +2,10 @@
 
 import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
 import { NO_INDEX, NO_TERM } from '../../base/index.js'
-import type { Random } from '../../env/index.js'
+import type { Random, WitnessStore } from '../../env/index.js'
 import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../core/raft/index.js'
 import { type OpenedMemberLog, recoveredCommit } from '../state/bootstrap.js'
+import { type TicketStorage, decodeTicket } from '../witness/ticket.js'
 import { LogRetention } from './log-retention.js'
 
 /** Bytes of entries per apply turn: about 200 small writes, a few milliseconds. */
@@ -13,6 +14,11 @@ const APPLY_TURN_BYTES = 64 * 1024
 const PROPOSERS = 3
 /** Size of the applied entries that stay in memory while the disk keeps the older ones. */
 const TAIL_BYTES = 256 * 1024
+
+/** Time between two reads of the witness's record while nothing happens. */
+const WITNESS_POLL_MS = 30_000
+/** Time after which a request to the witness is given up, and made again. */
+const WITNESS_TIMEOUT_MS = 2000
 
 /** Memory limits for proposals and Raft log entries. */
 export interface LogMemory {
@@ -50,10 +56,18 @@ interface Recovered {
   readonly applied: AppliedPoint
 }
 
+interface NodeParts extends Recovered {
+  readonly membership: Membership
+  readonly random: Random
+  readonly witnessStore?: WitnessStore | undefined
+  readonly tickets?: TicketStorage | undefined
+}
+
 /** Creates the Raft node. It starts at the backend's applied index, with the membership as of that index. */
 export function startNode(
-  { started, applied, membership, random }: Recovered & { readonly membership: Membership; readonly random: Random },
+  { started, applied, membership, random, witnessStore, tickets }: NodeParts,
   options: {
+    readonly heartbeatMs: number
     readonly electionTicks: number
     readonly preVote: boolean
     readonly readReplica?: object | undefined
@@ -79,6 +93,11 @@ export function startNode(
       stepDownOnRemoval: false,
       isReadReplica: options.readReplica !== undefined,
       random,
+      witness: witnessStore && {
+        clusterId: started.clusterId,
+        pollTicks: Math.ceil(WITNESS_POLL_MS / options.heartbeatMs),
+        timeoutTicks: Math.ceil(WITNESS_TIMEOUT_MS / options.heartbeatMs),
+      },
       ...sources,
     },
     {
@@ -87,6 +106,7 @@ export function startNode(
       entries: recovered.entries,
       applied: applied.index,
       confState: confStateOf(membership),
+      ticket: tickets?.bytes && decodeTicket(started.memberId, tickets.bytes),
     },
   )
 }

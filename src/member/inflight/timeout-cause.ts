@@ -17,6 +17,8 @@ export interface TimeoutContext {
   /** All members, including learners. */
   readonly members: readonly MemberId[]
   readonly links: LinkActivity
+  /** Whether this member leads with the claim of a witness, and needs no other member. */
+  readonly isAlone?: boolean
 }
 
 /** Returns the error for a request that began at `startedMs`. `taken`: consensus had accepted it. */
@@ -29,7 +31,7 @@ export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutCo
   return isConnected() ? errors.timeout : errors.timeoutConnectionLost
 
   function isConnected(): boolean {
-    if (leader === NO_MEMBER) return true
+    if (leader === NO_MEMBER || facts.isAlone === true) return true
     if (leader !== self) return isConnectedSince(links, startedMs, leader)
     return countConnectedSince(links, startedMs, self, members) >= quorumOf(members.length)
   }
@@ -44,10 +46,11 @@ export class TimeoutCauses {
   }
 
   of(startedMs: number, taken: boolean): Status {
-    const { electionTicks, heartbeatMs, leadership, links, membership, self } = this.#options
+    const { electionTicks, heartbeatMs, leadership, links, membership, self, node } = this.#options
     return timeoutCause(startedMs, taken, {
       self,
       links,
+      isAlone: node.isAlone,
       leader: leadership.leader,
       electedMs: leadership.electedMs,
       electionMs: electionTicks * heartbeatMs,
@@ -62,5 +65,6 @@ export interface TimeoutCausesOptions {
   readonly heartbeatMs: number
   readonly leadership: LeaderTracker
   readonly membership: Membership
+  readonly node: { readonly isAlone: boolean }
   readonly links: LinkActivity
 }

@@ -44,8 +44,8 @@ const CLUSTER_LIMIT_MS = 10_000
 
 const WITHOUT_MAJORITY = 'if most members have lost their data, follow docs/operating/lost-majority.md'
 
-const remedyForEmpty = (id: MemberId, members: readonly MemberRecord[]): string =>
-  isPublishedVoter(members, id)
+const remedyForEmpty = (id: MemberId, members: readonly MemberRecord[], config: ServerConfig): string =>
+  isPublishedVoter(members, id, config.witnessUrl !== '')
     ? 'start it with --initial-cluster-state=join, and it replaces itself when the others have a quorum; beside etcd ' +
       'members, remove it from its cluster, add it again, and start it with the settings that `member add` prints; ' +
       WITHOUT_MAJORITY
@@ -97,7 +97,7 @@ export async function planNewCluster(
   const twin = known?.members.find(isTwin)
   if (twin !== undefined && twin.clientUrls.length > 0) {
     await memory?.remember(hexId(known!.clusterId), undefined)
-    throw new AlreadyBootstrapped(twin.id, remedyForEmpty(twin.id, known!.members))
+    throw new AlreadyBootstrapped(twin.id, remedyForEmpty(twin.id, known!.members, config))
   }
   // If a working cluster lists this member as never started, the member is just late, and may start without data.
   const isAwaited = twin !== undefined && known!.members.some(({ clientUrls }) => clientUrls.length > 0)

@@ -7,6 +7,7 @@ import {
   type LabelledMetrics,
   STORE_DIRECTORIES,
   StoreFileCorrupt,
+  type WitnessStore,
   exponentialBuckets,
   noMetrics,
 } from '../../env/index.js'
@@ -34,6 +35,7 @@ import type { StartReport } from '../start-report.js'
 import type { BudgetedIndexBuilder } from '../memory/budgeted-index-builder.js'
 import type { DataDir } from './data-dir.js'
 import { REPLACE_BY_HAND } from './plan.js'
+import { eraseTicket, takeWitnessFromPartner } from './witness.js'
 import { type Origin, invariant } from '../../base/index.js'
 
 export interface OpenData {
@@ -49,6 +51,7 @@ export interface OpenParts {
   readonly indexes: BudgetedIndexBuilder
   /** Called when the state machine has changes that must be written to the store. */
   readonly onRows: () => void
+  readonly witnessStore?: WitnessStore | undefined
 }
 
 type LoadEnvironment = Pick<ServerEnvironment, 'clock' | 'logger' | 'metrics' | 'onFatal'>
@@ -61,8 +64,8 @@ export async function openData(
   start: FirstStart,
   origin: Origin,
   config: ServerConfig,
-  env: LoadEnvironment,
-  { dataDir, report, indexes, onRows }: OpenParts,
+  env: LoadEnvironment & Pick<ServerEnvironment, 'random' | 'signal'>,
+  { dataDir, report, indexes, onRows, witnessStore }: OpenParts,
   resources: Resources,
 ): Promise<OpenData> {
   const stores = { directories: dataDir.stores, logger: env.logger }
@@ -97,6 +100,9 @@ export async function openData(
     await started.log.append({ ...hardState, commit: state.applied.index }, [])
   const whole = withoutInterruptedForce(started, state.applied.index)
   const isForced = config.forceNewCluster && !started.isNew
+  if (isForced && witnessStore !== undefined) await takeWitnessFromPartner(witnessStore, started.clusterId, env)
+  // Without the witness, Raft would store a change of voters and keep the ticket. So would forcing a new cluster.
+  if (dataDir.isOnDisk && (isForced || witnessStore === undefined)) await eraseTicket(dataDir.fs, config.snapDir)
   return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
 }
 

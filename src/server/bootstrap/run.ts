@@ -46,7 +46,7 @@ export interface BootstrapParts extends OpenParts {
 
 type StepEnvironment = Pick<
   ServerEnvironment,
-  'clock' | 'directories' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
+  'clock' | 'directories' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'random' | 'signal'
 >
 
 /** Result of a step: the opened data, or new facts for the plan. `isUnchanged` saves reading the directory again. */

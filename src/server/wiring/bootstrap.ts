@@ -99,7 +99,7 @@ export function serveWhileWaiting(
 
 /** Prepares the member's data and opens it. `onRows` is called when there are changes to write to the store. */
 export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<BootstrapResult> {
-  const { config, env, dataDir, ports, dial, report, eventHistory, indexes, resources } = context
+  const { config, env, dataDir, ports, dial, report, eventHistory, indexes, witnessStore, resources } = context
   const fetch = peerHttpGetter(config, env, dial)
   const onProgress = (): void => report.progress()
   const firstState =
@@ -125,7 +125,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
     ask: (as, to, method, request, timeoutMs) =>
       queryPeer({ ...networkOptions(config, env, as, dial), origin: origin() }, to, method, request, timeoutMs),
   })
-  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, known, formation, firstState }
+  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, known, formation, firstState, witnessStore }
   const data = await bootstrap(config, env, parts, resources)
   await dataDir.space?.hold([config.memberDir, config.snapDir, config.walDir])
   await known.adopt(data.started)

@@ -12,7 +12,7 @@ import {
 } from '../../base/index.js'
 import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
-import type { MemberProblem } from '../../api/status/index.js'
+import { type MemberProblem, memberProblem } from '../../api/status/index.js'
 import {
   DataInconsistent,
   type LoginParts,
@@ -20,6 +20,7 @@ import {
   type MemberParts,
   SnapshotSpace,
   type HeldVersionStorage,
+  type TicketStorage,
   countConnectedSince,
   votersNeededForPromotion,
 } from '../../member/index.js'
@@ -37,6 +38,7 @@ import { MEMBER_LIST_TIMEOUT_MS, otherPeerUrls } from '../bootstrap/replace/repl
 import { snapshotLoader } from '../bootstrap/open-data.js'
 import { otherOriginRefusal, recordOtherOrigin } from '../bootstrap/other-origin.js'
 import { REPLACE_BY_HAND, findsClusterAutomatically } from '../bootstrap/plan.js'
+import { openTicketFile } from '../bootstrap/witness.js'
 import type { BootstrapResult } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
@@ -79,6 +81,7 @@ interface Opened {
   readonly login: LoginParts
   readonly network: RaftNetwork
   readonly versionMark: HeldVersionStorage | undefined
+  readonly tickets: TicketStorage | undefined
   /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
   readonly database: KeptDatabase | undefined
 }
@@ -149,9 +152,16 @@ export class MemberWiring {
       onOtherOrigin: (...met) => wiring.#onOtherOrigin(...met),
     })
     const versionMark = await dataDir.openVersionMark()
+    const hasTickets = context.witnessStore !== undefined && dataDir.isOnDisk
+    const tickets = hasTickets ? await openTicketFile(dataDir.fs, config.snapDir) : undefined
     const parts = { space: dataDir.space, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
-    const wiring: MemberWiring = new MemberWiring(context, data, { login, network, versionMark, database }, owner)
+    const wiring: MemberWiring = new MemberWiring(
+      context,
+      data,
+      { login, network, versionMark, tickets, database },
+      owner,
+    )
     return wiring
   }
 
@@ -167,7 +177,10 @@ export class MemberWiring {
   /** The member's current problems. Unauthenticated callers can request them, so this runs no new checks. */
   get problems(): MemberProblem[] {
     const { dataDir, limits } = this.#context
+    const { witness } = this.member
+    const witnessProblem = witness?.state === 'alone' ? 'witness-alone' : 'witness-unprotected'
     return [
+      ...(witness?.isProblem === true ? [memberProblem(witnessProblem, witness.text)] : []),
       ...(this.#missingFiles?.problems ?? []),
       ...lowDiskProblems(dataDir.space),
       ...this.#indexGuard.problems(),
@@ -315,7 +328,7 @@ export class MemberWiring {
     const { applied, rows, store, lessor, alarms, membership, authStore } = state
     const { clock, random, busyPoll, logger, metrics } = env
     const { stores: directories, receiveDatabase, space: disk } = dataDir
-    const { login, network, versionMark, database } = this.#opened
+    const { login, network, versionMark, tickets, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
     const space =
       disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
@@ -372,6 +385,7 @@ export class MemberWiring {
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),
       network,
       witnessStore: this.#context.witnessStore,
+      tickets,
       login,
       versionMark,
       storage: database,

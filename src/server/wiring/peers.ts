@@ -155,10 +155,13 @@ export interface LinksBody {
   readonly hasLeader?: boolean
   /** This member's `--quorate-leader-priority`; omitted if it is 0. */
   readonly leaderPriority?: number
+  /** Whether the witness protects this member; omitted without `--quorate-witness`. */
+  readonly witness?: { readonly state: string; readonly text: string }
 }
 
 export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriority: number, origin: Origin): LinksBody {
   const { reportedVersion } = member.cluster
+  const { witness } = member
   const links = survey?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
     const link = { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
@@ -182,6 +185,7 @@ export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriorit
     clusterId: hexId(member.clusterId),
     hasLeader: member.leader !== NO_MEMBER,
     ...(leaderPriority > 0 && { leaderPriority }),
+    ...(witness !== undefined && { witness: { state: witness.state, text: witness.text } }),
   }
 }
 

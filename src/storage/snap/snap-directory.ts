@@ -44,14 +44,23 @@ const isDatabase = (name: string): boolean => name === 'db' || isReceivedDatabas
 const temporaryName = (name: string): string => `tmp-${name}`
 /** Name of the database that arrives from an etcd member. */
 export const ARRIVING_DATABASE = temporaryName('received.db')
+/**
+ * Name of the witness's ticket. It looks like a temporary file, so that etcd and earlier releases remove it when they
+ * start. They would store a change of voters without erasing the ticket, which must then be void. etcd's own names have
+ * no leading zero.
+ */
+export const TICKET_FILE = 'tmp00'
+export const TICKET_TEMPORARY = 'tmp01'
 /** Recognizes unfinished snapshot files and databases, whether quorate or etcd was writing them. */
 export const isSnapTemporary = (name: string): boolean => {
+  if (name === TICKET_FILE) return false
   const final = /^tmp-(.+)$/.exec(name)?.[1] ?? ''
   return SNAP_FILE.test(final) || isDatabase(final) || name === ARRIVING_DATABASE || /^tmp\d{1,10}$/.test(name)
 }
 
 /** Recognises a copy that etcd leaves when it is killed while it defragments or receives a snapshot. */
-export const isAbandonedDatabase = (name: string): boolean => /^(?:db\.tmp(?:\.\d{1,10})?|tmp\d{1,10})$/.test(name)
+export const isAbandonedDatabase = (name: string): boolean =>
+  name !== TICKET_FILE && /^(?:db\.tmp(?:\.\d{1,10})?|tmp\d{1,10})$/.test(name)
 
 /** Recognises all files of the directory: also corrupt snapshots, and databases that a restore or import is writing. */
 export const isSnapDirectoryFile = (name: string): boolean =>

@@ -356,6 +356,7 @@ export class Machine {
       machine: { nodeVersion: '', os: 'linux', arch: 'amd64', processors: { usable: 1, present: 1 } },
       openFilesMax: 20_000,
       archives: async () => this.archives!,
+      witnessStore: (url) => this.#world.bucket.storeOf(url, this.host, clock),
     }
   }
 

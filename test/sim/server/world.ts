@@ -17,6 +17,7 @@ import { DATA_DIR } from './disks.js'
 import { injectFaults } from './faults.js'
 import { interrupt } from './interruptions.js'
 import { execute, get } from './kv.js'
+import { Bucket } from './bucket.js'
 import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
 import { leaveBehind } from './left-behind.js'
 import { type Machine, textOf } from './machine.js'
@@ -73,6 +74,7 @@ export class World {
   readonly random: SeededRandom
   scenario: Scenario
   readonly network: Network
+  readonly bucket: Bucket
   /** Machines that should be members. */
   readonly machines: Machine[] = []
   ledger!: Ledger
@@ -118,6 +120,7 @@ export class World {
 
   constructor(seed: number, options: RunOptions) {
     this.random = seededRandom(seed)
+    this.bucket = new Bucket(this.timeline, seededRandom(~seed))
     this.scenario = drawScenario(this.random.fork(), options.scenario)
     this.network = new Network(this.timeline, this.random.fork())
     this.network.roundTripMs = this.scenario.roundTripMs

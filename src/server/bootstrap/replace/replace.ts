@@ -91,7 +91,9 @@ export async function planReplacement(
     throw new NotReplaced(`the log in ${config.walDir} is that of the member ${old.name}`)
   }
   const voters = members.filter(({ isLearner }) => !isLearner)
-  if (voters.filter((voter) => voter !== old).length < quorumOf(voters.length)) {
+  // With a witness, the other of two voters may be a quorum by itself. As the leader, it decides that.
+  const needed = config.witnessUrl !== '' && voters.length === 2 ? 1 : quorumOf(voters.length)
+  if (voters.filter((voter) => voter !== old).length < needed) {
     throw new NotReplaced('the others are too few for a quorum without this member')
   }
   return record

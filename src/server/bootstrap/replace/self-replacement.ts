@@ -13,6 +13,7 @@ import { copiedDiskError, configuredCluster } from '../copied-disk.js'
 import type { ExistingCluster } from '../existing-cluster.js'
 import type { WalInspection } from '../log-survey.js'
 import { type StepResults, wasReplacedRecently } from '../plan.js'
+import { eraseTicket } from '../witness.js'
 import { type JoinParts, joinCluster } from './join.js'
 import { setOldDataAside } from './old-data.js'
 import { type ReplacementRecord, readReplacementRecord, writeReplacementRecord } from '../replacement-record.js'
@@ -91,6 +92,7 @@ export class SelfReplacement {
   /** Has the cluster replace this member, whose data could not be opened. */
   async begin(corruption: Error): Promise<StepResults['replacement']> {
     this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
+    await this.#eraseTicket()
     const record = await this.#plan('damaged')
     return record !== undefined && (await this.#replace(record)) === undefined ? undefined : 'refused'
   }
@@ -126,10 +128,11 @@ export class SelfReplacement {
 
   /**
    * Records that a running member has lost log entries that it had acknowledged. It must not vote with such a log, so
-   * the next start replaces it, even soon after another replacement. One of only two voters is not replaced: the other
-   * voter has all entries, and leads.
+   * the next start replaces it, even soon after another replacement. Without a witness, one of only two voters is
+   * not replaced: the other voter has all entries, and leads.
    */
   async planAfterLostEntries(): Promise<void> {
+    await this.#eraseTicket()
     if (this.#config.selfHealing) await this.#plan('lost')
   }
 
@@ -144,6 +147,7 @@ export class SelfReplacement {
     }
     const members = state.membership.members()
     if (!members.some((member) => member.id === id)) return false
+    await this.#eraseTicket()
     await this.#writeNext(newReplacementRecord('different', id, clusterId, members, nowMs))
     return true
   }
@@ -235,6 +239,11 @@ export class SelfReplacement {
     if (error === undefined) return record
     this.#env.logger.error('this member is not rebuilt from the others', { error })
     return undefined
+  }
+
+  /** A member whose data is in doubt must not go on alone with it, even if it is not replaced. */
+  #eraseTicket(): Promise<void> {
+    return eraseTicket(this.#env.fs, this.#config.snapDir)
   }
 
   #read(): Promise<ReplacementRecord | undefined> {

@@ -55,7 +55,7 @@ export class OneLeader {
       links: { activeSinceMs: (id: MemberId) => (silent.has(id) ? undefined : clock.monotonicMs() - 6000) },
       barrier: { passed: async () => undefined },
       config: { submit },
-      driver: { tenure: () => ({ canceled: false }) },
+      driver: { node: { isAlone: false }, tenure: () => ({ canceled: false }) },
       leadership: {
         get isLeader() {
           return state.leads

@@ -1,0 +1,99 @@
+// The witness's record in its store: one small JSON object.
+//
+//   {"quorateWitness":1,"cluster":"cdf818194e3a8c32","id":1739,"term":4,"holder":"8e9e05c52164694d","index":812,"nonce":90}
+//
+// `holder` is a member ID in hex, `free` or `new`.
+
+import { type ClusterId, NO_INDEX, NO_TERM, clusterId, hexId, index, memberId, term } from '../../base/index.js'
+import { type RecordRead, type WitnessRecord, drawRecordNumber } from '../../core/raft/index.js'
+import type { Random, WitnessStore } from '../../env/index.js'
+
+const RECORD = 'witness'
+const FORMAT = 1
+const HEX_ID = /^[0-9a-f]{1,16}$/
+/** An ETag that no object has. */
+const WRONG_TAG = `"${'0'.repeat(32)}"`
+
+export function encodeRecord(record: WitnessRecord): Uint8Array {
+  const { id, term, index, nonce } = record
+  const holder = typeof record.holder === 'string' ? record.holder : hexId(record.holder)
+  const fields = { quorateWitness: FORMAT, cluster: hexId(record.clusterId), id, term, holder, index, nonce }
+  return Buffer.from(`${JSON.stringify(fields)}\n`)
+}
+
+/** Returns undefined for anything but a record of this format. */
+export function decodeRecord(bytes: Uint8Array): WitnessRecord | undefined {
+  const { quorateWitness, cluster, holder, ...numbers } = parseFields(bytes)
+  const { id, term: ofTerm, index: at, nonce } = numbers
+  if (quorateWitness !== FORMAT || !isHexId(cluster) || !isCount(ofTerm) || !isCount(at)) return undefined
+  if (!isCount(id) || !isCount(nonce) || id === 0 || nonce === 0) return undefined
+  const record = { clusterId: clusterId(BigInt(`0x${cluster}`)), id, term: term(ofTerm), index: index(at), nonce }
+  if (holder === 'free' || holder === 'new') return { ...record, holder }
+  return isHexId(holder) ? { ...record, holder: memberId(BigInt(`0x${holder}`)) } : undefined
+}
+
+/** Returns the fields of a JSON object, and none for other bytes. */
+export function parseFields(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(new TextDecoder().decode(bytes))) as Record<string, unknown>
+  } catch {
+    return {}
+  }
+}
+
+export const isHexId = (value: unknown): value is string => typeof value === 'string' && HEX_ID.test(value)
+/** The limit leaves room for the 1 that a heartbeat adds to a nonce. */
+export const isCount = (value: unknown): value is number =>
+  typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < Number.MAX_SAFE_INTEGER
+
+/** @throws Error also if the object is not a record. It may be somebody else's, so it is never overwritten. */
+export async function readRecord(store: WitnessStore, signal: AbortSignal): Promise<RecordRead> {
+  const object = await store.read(RECORD, signal)
+  if (object === undefined) return { tag: undefined, record: undefined }
+  const record = decodeRecord(object.bytes)
+  if (record !== undefined) return { tag: object.tag, record }
+  throw new Error(`${store.url}/${RECORD} is not a record that this release can read; choose another prefix`)
+}
+
+export const swapRecord = (
+  store: WitnessStore,
+  tag: string | undefined,
+  record: WitnessRecord,
+  signal: AbortSignal,
+): Promise<boolean> => store.swap(RECORD, tag, encodeRecord(record), signal)
+
+/**
+ * Reports whether the store refuses writes whose condition is wrong. Some accept every write, and would let both
+ * members claim. `name` is an object of this member's own.
+ * @throws Error also if this member may not write
+ */
+export async function honoursConditions(
+  store: WitnessStore,
+  name: string,
+  random: Random,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const write = (tag: string | undefined): Promise<boolean> =>
+    store.swap(name, tag, Buffer.from(`${drawRecordNumber(random)}\n`), signal)
+  // The object must exist first: MinIO accepts any ETag for a missing one.
+  const object = await store.read(name, signal)
+  if (!(await write(object?.tag))) throw new Error(`${store.url}/${name}: a write with the right condition was refused`)
+  return !(await write(undefined)) && !(await write(WRONG_TAG))
+}
+
+/** Replaces the record by one for which no member has a ticket. Resolves with false if another write came between. */
+export async function voidRecord(
+  store: WitnessStore,
+  cluster: ClusterId,
+  random: Random,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { tag } = await readRecord(store, signal)
+  const [id, nonce] = [drawRecordNumber(random), drawRecordNumber(random)]
+  return swapRecord(
+    store,
+    tag,
+    { clusterId: cluster, id, term: NO_TERM, holder: 'new', index: NO_INDEX, nonce },
+    signal,
+  )
+}

@@ -1,0 +1,76 @@
+// Does the I/O for the witness's rules (core/raft/witness.ts): reads and swaps the record, and stores the ticket.
+
+import { type MemberId, errorText, hexId } from '../../base/index.js'
+import type { Ticket, WitnessRequest, WitnessResponse } from '../../core/raft/index.js'
+import type { LogStorage, Random, WitnessStore } from '../../env/index.js'
+import { honoursConditions, readRecord, swapRecord } from './record.js'
+import { type TicketStorage, encodeTicket } from './ticket.js'
+
+export interface WitnessRequestsParts {
+  readonly self: MemberId
+  readonly store: WitnessStore
+  /** Undefined for a member in memory, whose ticket ends with its log. */
+  readonly tickets: TicketStorage | undefined
+  readonly log: Pick<LogStorage, 'append'>
+  readonly random: Random
+}
+
+export class WitnessRequests {
+  /** Cause of the last failed request, for operators. */
+  failure = 'no response'
+  readonly #parts: WitnessRequestsParts
+  #running = new AbortController()
+  /** Whether the store honours conditions; undefined until it has been tried. A store that does not is left alone. */
+  #isFit: boolean | undefined
+  /** The last change of the ticket. They run in order, or a slow save could bring back an erased ticket. */
+  #ticketChange: Promise<unknown> = Promise.resolve()
+
+  constructor(parts: WitnessRequestsParts) {
+    this.#parts = parts
+  }
+
+  /** Carries out a request, and aborts the one before it. Never rejects. */
+  async run(request: WitnessRequest): Promise<WitnessResponse> {
+    this.#running.abort(new Error('timed out'))
+    const { signal } = (this.#running = new AbortController())
+    try {
+      return request.kind === 'save' ? await this.#save(request.ticket) : await this.#ask(request, signal)
+    } catch (error) {
+      this.failure = errorText(error)
+      return 'failed'
+    }
+  }
+
+  async #ask(request: WitnessRequest & { kind: 'read' | 'swap' }, signal: AbortSignal): Promise<WitnessResponse> {
+    const { self, store, random } = this.#parts
+    this.#isFit ??= await honoursConditions(store, `probe-${hexId(self)}`, random, signal)
+    if (!this.#isFit) throw new Error(`${store.url} ignores the conditions of writes, so it cannot hold a witness`)
+    if (request.kind === 'read') return readRecord(store, signal)
+    return (await swapRecord(store, request.tag, request.record, signal)) ? 'done' : 'refused'
+  }
+
+  async #save(ticket: Ticket): Promise<WitnessResponse> {
+    const { self, log, tickets } = this.#parts
+    await this.#change(async () => {
+      await log.append(undefined, [], true)
+      await tickets?.save(encodeTicket(self, ticket))
+    })
+    return 'done'
+  }
+
+  eraseTicket(): Promise<void> {
+    return this.#change(async () => this.#parts.tickets?.erase())
+  }
+
+  #change(change: () => Promise<void>): Promise<void> {
+    const changed = this.#ticketChange.then(change)
+    // The caller reports a failure. The next change runs all the same.
+    this.#ticketChange = changed.catch(() => undefined)
+    return changed
+  }
+
+  async close(): Promise<void> {
+    this.#running.abort(new Error('the member stops'))
+    await this.#ticketChange
+  }
+}

@@ -1,0 +1,35 @@
+// Stops one of two voters so that the other serves on without a pause.
+
+import { type Clock, sleep } from '../../env/index.js'
+import type { LinkActivity } from '../consensus/connectivity.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
+
+const CHECK_MS = 20
+/** Time for which a member that is alone waits for its partner to catch up. Without that, the partner cannot serve. */
+const CATCH_UP_MS = 5000
+/** Time for which a member waits for its partner's claim. It covers a release and a claim, with new connections. */
+const CLAIM_MS = 3000
+
+export interface WitnessStopParts {
+  readonly driver: Pick<RaftDriver, 'node'>
+  readonly links: LinkActivity
+  readonly clock: Clock
+}
+
+/** Runs `handOver`, which transfers the leadership, between the two waits of a member with a witness. */
+export async function stopBesidePartner(
+  { driver: { node }, links, clock }: WitnessStopParts,
+  handOver: () => Promise<void>,
+): Promise<void> {
+  const waitWhile = async (isOpen: () => boolean, limitMs: number): Promise<void> => {
+    const endMs = clock.monotonicMs() + limitMs
+    const isLinked = (): boolean => links.activeSinceMs(node.witnessStatus!.partner) !== undefined
+    while (isLinked() && isOpen() && clock.monotonicMs() < endMs) await sleep(clock, CHECK_MS)
+  }
+  node.announceStop()
+  await waitWhile(() => node.isAlone, CATCH_UP_MS)
+  await handOver()
+  const isUsed = (): boolean =>
+    !['partner lacks witness', 'other record', 'other cluster'].includes(node.witnessStatus!.state)
+  await waitWhile(() => node.role !== 'leader' && !node.isLeaderAlone && isUsed(), CLAIM_MS)
+}

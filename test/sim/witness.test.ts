@@ -1,0 +1,435 @@
+// Two members and a witness, in each situation of docs/operating/witness.md. The bucket is 50 ms away.
+//
+// Runs: computing
+import assert from 'node:assert/strict'
+import type { MemberId } from '#src/base/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { WITNESS } from './server/bucket.js'
+import { CLUSTER, KV, MAINTENANCE } from './server/client.js'
+import type { Machine } from './server/machine.js'
+import { type Script, type Stage, playAll, putOf } from './server/stage.js'
+
+interface Pair {
+  readonly leader: Machine
+  readonly follower: Machine
+}
+type Role = keyof Pair
+const ROLES = ['leader', 'follower'] as const
+
+const sleep = (stage: Stage, ms: number) => stage.world.timeline.sleep(ms)
+const viewOf = (machine: Machine) => (machine.process === undefined ? undefined : machine.member?.witness)
+const idOf = ({ process }: Machine) => process!.server.memberId!
+const reaches = (stage: Stage, machine: Machine, state: string): Promise<void> =>
+  stage.until(`${machine.name} to be ${state}`, () => viewOf(machine)?.state === state)
+const says = (stage: Stage, machine: Machine, text: RegExp): Promise<void> =>
+  stage.until(`${machine.name} to report ${text}`, () => {
+    const view = viewOf(machine)
+    return view?.isProblem === true && text.test(view.text)
+  })
+
+async function timed(stage: Stage, limitMs: number, what: string, work: () => Promise<unknown>): Promise<void> {
+  const startMs = stage.world.timeline.nowMs
+  await work()
+  const tookMs = stage.world.timeline.nowMs - startMs
+  assert(tookMs <= limitMs, `${what} took ${tookMs} ms`)
+}
+
+async function protectedPair(stage: Stage, machines = stage.world.machines): Promise<Pair> {
+  await stage.until('a protected pair', () =>
+    machines.every((one) => one.isServing && viewOf(one)?.state === 'protected'),
+  )
+  const [leader, follower] = machines.toSorted((a, b) => b.ledTerm - a.ledTerm) as [Machine, Machine]
+  return { leader, follower }
+}
+
+async function startPair(stage: Stage, state = 'new'): Promise<Pair> {
+  await stage.bootstrapOnce(2, state, WITNESS)
+  await timed(stage, 2000, 'protection', () => protectedPair(stage))
+  await stage.put(stage.world.machines[0]!, 'before')
+  return protectedPair(stage)
+}
+
+const split = (pair: Pair, role: Role): [victim: Machine, other: Machine] =>
+  role === 'leader' ? [pair.leader, pair.follower] : [pair.follower, pair.leader]
+
+/** Leaves `holder` with the key `alone`, which the stopped `stale` lacks. */
+async function leaveAlone(stage: Stage, state?: string): Promise<{ holder: Machine; stale: Machine }> {
+  const { leader: holder, follower: stale } = await startPair(stage, state)
+  stale.kill()
+  await stage.put(holder, 'alone')
+  return { holder, stale }
+}
+
+async function servesNothing(stage: Stage, machine: Machine): Promise<void> {
+  await sleep(stage, 20_000)
+  assert.equal(machine.ledTerm, 0)
+  const range = messageOf(etcdserverpb.RangeRequest, { key: Buffer.from('before') })
+  assert.equal(typeof (await stage.client.call(machine, KV.range, range)), 'string', 'a read succeeded')
+}
+
+/** Each fault returns the function that ends it. */
+const FAULTS: Record<string, readonly [pauseMs: number, begin: (victim: Machine, stage: Stage) => () => void]> = {
+  'is killed': [500, (victim) => (victim.kill(), () => victim.startOnce())],
+  'is frozen': [2000, ({ process }) => (process!.clock.hang(), () => process!.clock.resume())],
+  'is switched off': [2000, (victim) => (victim.cutPower(30_000), () => victim.start())],
+  'has a stalled disk': [4500, (victim) => victim.disks.stall()],
+}
+
+const survives =
+  (role: Role, fault: string): Script =>
+  async (stage) => {
+    const [victim, other] = split(await startPair(stage), role)
+    const [pauseMs, begin] = FAULTS[fault]!
+    const end = begin(victim, stage)
+    // A write that was forwarded to the failed leader is repeated by the member, so one call must do.
+    await timed(stage, pauseMs, 'the pause', () => stage.call(other, KV.put, putOf('alone')))
+    const bystander = await stage.bystander(other)
+    await sleep(stage, 20_000)
+    await bystander.stop()
+    assert.deepEqual(
+      bystander.calls.filter(({ error }) => error !== undefined),
+      [],
+    )
+    assert.match(other.metrics, /^quorate_witness_alone 1$/m)
+    await says(stage, other, new RegExp(`serves without ${victim.name}`))
+    end()
+    await protectedPair(stage)
+    other.kill()
+    assert.equal(await stage.count(victim, 'alone'), 1)
+  }
+
+const cutLink = ({ world }: Stage, { leader, follower }: Pair): void => {
+  world.network.cut.add(`${leader.host}>${follower.host}`).add(`${follower.host}>${leader.host}`)
+}
+
+const restartsUnnoticed =
+  (role: Role): Script =>
+  async (stage) => {
+    const order = split(await startPair(stage), role)
+    for (const [stopped, running] of [order, order.toReversed()] as [Machine, Machine][]) {
+      const bystander = await stage.bystander(running, 50)
+      await stopped.stop()
+      await sleep(stage, 3000)
+      // As Kubernetes does, go on as soon as the member is ready.
+      await stage.serve(stopped)
+      await bystander.stop()
+      const noticed = bystander.calls.filter(
+        ({ error, startMs, endMs }) => error !== undefined || endMs - startMs > 400,
+      )
+      assert.deepEqual(
+        noticed.map(({ kind, error }) => `${kind}: ${error}`),
+        [],
+      )
+    }
+    await protectedPair(stage)
+  }
+
+const healsWith =
+  (state: string): Script =>
+  async (stage) => {
+    const { leader, follower } = await startPair(stage, state === 'auto' ? state : 'new')
+    const oldId = idOf(leader)
+    leader.wipe()
+    await stage.put(follower, 'alone')
+    leader.start([...stage.flags(state), WITNESS])
+    await protectedPair(stage)
+    assert.notEqual(idOf(leader), oldId)
+    follower.kill()
+    assert.equal(await stage.count(leader, 'alone'), 1)
+  }
+
+const holderLosesDisk =
+  (state: string): Script =>
+  async (stage) => {
+    const { holder, stale } = await leaveAlone(stage)
+    holder.wipe()
+    stale.startOnce()
+    holder.start([...stage.flags(state), WITNESS])
+    await sleep(stage, 30_000)
+    await servesNothing(stage, stale)
+    await says(stage, stale, new RegExp(`waits for ${holder.name}`))
+  }
+
+/** `flags` are those of the two members. */
+const isNotUsed =
+  (flags: readonly [string[], string[]], warning: RegExp, prepare?: (stage: Stage) => void): Script =>
+  async (stage) => {
+    prepare?.(stage)
+    const machines = [stage.newMachine(), stage.newMachine()] as const
+    await Promise.all(machines.map((one, i) => stage.serve(one, [...stage.flags('new'), ...flags[i]!])))
+    await sleep(stage, 180_000)
+    const warnings = machines.flatMap(({ log }) => log.split('\n').filter((line) => warning.test(line)))
+    assert.equal(warnings.length, 1 + Number(prepare !== undefined), warnings.join('\n'))
+    assert.match(machines[0].metrics, /^quorate_witness_protected 0$/m)
+    await stage.put(machines[0], 'before')
+    machines[1].kill()
+    await servesNothing(stage, machines[0])
+  }
+
+const add = (stage: Stage, at: Machine, peerUrl: string, isLearner: boolean) =>
+  stage.client.call(at, CLUSTER.memberAdd, messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [peerUrl], isLearner }))
+const removal = (id: MemberId) => messageOf(etcdserverpb.MemberRemoveRequest, { id })
+
+await playAll({
+  ...Object.fromEntries(
+    ROLES.flatMap((role) => [
+      ...Object.keys(FAULTS).map((fault) => [`the other serves when the ${role} ${fault}`, survives(role, fault)]),
+      [`no call fails in a rolling restart that begins with the ${role}`, restartsUnnoticed(role)],
+    ]),
+  ),
+
+  async 'a running pair makes few requests, and waits for none'(stage) {
+    const { leader } = await startPair(stage)
+    const { bucket } = stage.world
+    bucket.roundTripMs = 1500
+    bucket.requests = 0
+    for (let i = 0; i < 300; i++) {
+      await timed(stage, 100, 'a put', () => stage.call(leader, KV.put, putOf('k')))
+      await sleep(stage, 1000)
+    }
+    assert(bucket.requests <= 5 * 7, `${bucket.requests} requests in five minutes`)
+  },
+
+  async 'the leader serves on when the link is cut, in the same term'(stage) {
+    const pair = await startPair(stage)
+    const { leader, follower } = pair
+    const { term } = leader
+    cutLink(stage, pair)
+    await timed(stage, 1200, 'the pause', () => stage.call(leader, KV.put, putOf('alone')))
+    await servesNothing(stage, follower)
+    await says(stage, follower, new RegExp(`waits for ${leader.name}`))
+    stage.world.network.heal()
+    await protectedPair(stage)
+    assert.equal(leader.ledTerm, term)
+  },
+
+  async 'the follower serves when the leader reaches neither it nor the bucket'(stage) {
+    const pair = await startPair(stage)
+    cutLink(stage, pair)
+    stage.world.bucket.cut.add(pair.leader.host)
+    await timed(stage, 2000, 'the pause', () => stage.put(pair.follower, 'alone'))
+    await servesNothing(stage, pair.leader)
+  },
+
+  async 'a link that flaps causes ever fewer pauses'(stage) {
+    const pair = await startPair(stage)
+    for (let i = 0; i < 30; i++) {
+      cutLink(stage, pair)
+      await sleep(stage, 1500)
+      stage.world.network.heal()
+      await sleep(stage, 3000)
+    }
+    const claims = pair.leader.log.split('claimed the witness').length - 1
+    assert(claims >= 2 && claims <= 5, `${claims} claims`)
+    await protectedPair(stage)
+  },
+
+  async 'after a power loss, either member serves by itself'(stage) {
+    for (const role of ROLES) {
+      const [absent, back] = split(role === 'leader' ? await startPair(stage) : await protectedPair(stage), role)
+      await stage.put(back, `power/${role}`)
+      for (const machine of [absent, back]) machine.cutPower(machine === back ? 0 : 20_000)
+      await sleep(stage, 100)
+      await stage.serve(back)
+      assert.equal(await stage.count(back, `power/${role}`), 1)
+      absent.start()
+      await protectedPair(stage)
+      await absent.stop()
+      await stage.serve(absent)
+    }
+  },
+
+  async 'the stale member waits for the one that served alone'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    holder.cutPower(0)
+    stale.startOnce()
+    await servesNothing(stage, stale)
+    await says(stage, stale, new RegExp(`waits for ${holder.name}`))
+    await stage.serve(holder)
+    assert.equal(await stage.count(stale, 'alone'), 1)
+  },
+
+  async 'the holder serves alone again after a restart'(stage) {
+    const { holder } = await leaveAlone(stage)
+    holder.cutPower(0)
+    await sleep(stage, 100)
+    await stage.serve(holder)
+    assert.equal(await stage.count(holder, 'alone'), 1)
+  },
+
+  async 'the holder never serves again once the stale member is forced'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    const { bucket } = stage.world
+    const forced = [...stale.flags, '--force-new-cluster']
+    await holder.stop()
+    bucket.refused.add(stale.host)
+    stale.startOnce(forced)
+    assert.match(await stage.exit(stale), /cannot force a new cluster.*token has expired.*without --quorate-witness/)
+    bucket.refused.clear()
+    await stage.serve(stale, forced)
+    assert.equal(await stage.count(stale, 'before'), 1)
+    cutLink(stage, { leader: holder, follower: stale })
+    holder.startOnce()
+    await servesNothing(stage, holder)
+  },
+
+  async 'a holder that was not stopped ends its service when the other is forced'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    cutLink(stage, { leader: holder, follower: stale })
+    await stage.serve(stale, [...stale.flags, '--force-new-cluster'])
+    await servesNothing(stage, holder)
+  },
+
+  async 'forcing works without the flag while the bucket is down'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    holder.wipe()
+    stage.world.bucket.cut.add(stale.host)
+    await stage.serve(stale, [...stage.flags('new'), '--force-new-cluster'])
+    assert.equal(await stage.count(stale, 'before'), 1)
+  },
+
+  'a lost disk heals under a new ID with auto': healsWith('auto'),
+  'a lost disk heals under a new ID with join': healsWith('join'),
+  'a lost disk heals under a new ID with existing': healsWith('existing'),
+  'the holder without its disk does not elect the stale member, with join': holderLosesDisk('join'),
+  'the holder without its disk does not elect the stale member, with existing': holderLosesDisk('existing'),
+
+  async 'an old copy of a disk cannot claim, and heals beside its partner'(stage) {
+    const { leader, follower } = await startPair(stage)
+    await follower.stop()
+    const copy = await follower.disks.copy()
+    await stage.serve(follower)
+    await stage.put(leader, 'newer')
+    await protectedPair(stage)
+    await sleep(stage, 100_000)
+    for (const machine of [leader, follower]) machine.kill()
+    follower.disks = copy
+    follower.start()
+    await servesNothing(stage, follower)
+    await says(stage, follower, /older than the witness records/)
+    leader.start()
+    await protectedPair(stage)
+    assert.equal(await stage.count(follower, 'newer'), 1)
+  },
+
+  async 'a start without the flag voids the ticket'(stage) {
+    const { leader, follower } = await startPair(stage)
+    const { flags } = follower
+    for (const machine of [leader, follower]) machine.kill()
+    follower.startOnce(stage.flags('new'))
+    await sleep(stage, 5000)
+    follower.kill()
+    follower.startOnce(flags)
+    await servesNothing(stage, follower)
+  },
+
+  async 'the pair serves while the bucket is down, and says that it is not protected'(stage) {
+    const { leader, follower } = await startPair(stage)
+    const { bucket } = stage.world
+    bucket.refused.add(follower.host)
+    await says(stage, follower, /would stop it.*token has expired/)
+    bucket.cut.add(leader.host)
+    await says(stage, leader, /would stop it.*no response/)
+    assert.match(leader.metrics, /^quorate_witness_protected 0$/m)
+    await stage.call(follower, KV.put, putOf('k'))
+    bucket.refused.clear()
+    bucket.cut.clear()
+    await timed(stage, 15_000, 'protection', () => protectedPair(stage))
+  },
+
+  async 'a member that is alone serves while the bucket is down, and needs its partner again'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    stage.world.bucket.cut.add(holder.host)
+    await says(stage, holder, /would not serve after a restart/)
+    await sleep(stage, 60_000)
+    await stage.call(holder, KV.put, putOf('k'))
+    await stage.serve(stale)
+    await reaches(stage, holder, 'unprotected')
+    stage.world.bucket.cut.clear()
+    await protectedPair(stage)
+  },
+
+  async 'the flag can be added to a running pair, and removed'(stage) {
+    const machines = await stage.bootstrapOnce(2)
+    for (const flags of [[WITNESS], []]) {
+      for (const machine of machines) {
+        await machine.stop()
+        await stage.serve(machine, [...stage.flags('new'), ...flags])
+      }
+      if (flags.length > 0) await timed(stage, 3000, 'protection', () => protectedPair(stage))
+      await stage.put(machines[0]!, 'k')
+    }
+  },
+
+  async 'a cluster grows from one voter to three and shrinks, and the witness rests but for two'(stage) {
+    const [first] = (await stage.bootstrapOnce(1, 'auto', WITNESS)) as [Machine]
+    await sleep(stage, 60_000)
+    assert.equal(stage.world.bucket.requests, 0)
+    const second = stage.newMachine()
+    second.start([...stage.flags('join'), WITNESS])
+    await protectedPair(stage)
+    const third = stage.newMachine()
+    third.start([...stage.flags('join'), WITNESS])
+    await stage.voters(first)
+    for (const machine of stage.world.machines) await reaches(stage, machine, 'resting')
+    await sleep(stage, 6000)
+    await stage.retry(second, CLUSTER.memberRemove, removal(idOf(first)))
+    await timed(stage, 3000, 'protection', () => protectedPair(stage, [second, third]))
+    third.wipe()
+    await stage.put(second, 'alone')
+  },
+
+  async 'a member that is alone refuses changes that would stop it, and takes the others'(stage) {
+    const { leader, follower } = await startPair(stage)
+    const absentId = idOf(follower)
+    follower.kill()
+    await reaches(stage, leader, 'alone')
+    assert.equal(typeof (await add(stage, leader, 'http://10.0.0.9:2380', false)), 'string')
+    assert.equal(typeof (await stage.client.call(leader, CLUSTER.memberRemove, removal(idOf(leader)))), 'string')
+    const learner = stage.newMachine()
+    const added = await add(stage, leader, learner.peerUrl, true)
+    assert(typeof added !== 'string', String(added))
+    await stage.serve(learner, [...stage.flags('existing'), WITNESS])
+    const promotion = messageOf(etcdserverpb.MemberPromoteRequest, { id: added.member!.id })
+    await sleep(stage, 6000)
+    assert.match(String(await stage.client.call(leader, CLUSTER.memberPromote, promotion)), /serves alone/)
+    await stage.call(leader, KV.put, putOf('k'))
+    await stage.call(leader, CLUSTER.memberRemove, removal(absentId))
+    await stage.call(leader, CLUSTER.memberPromote, promotion)
+    await protectedPair(stage, [leader, learner])
+  },
+
+  async 'a new leader releases the claim of the old one'(stage) {
+    const { holder, stale } = await leaveAlone(stage)
+    await stage.serve(stale)
+    const move = messageOf(etcdserverpb.MoveLeaderRequest, { targetId: idOf(stale) })
+    await stage.call(holder, MAINTENANCE.moveLeader, move)
+    assert.equal((await protectedPair(stage)).leader, stale)
+  },
+
+  'a store that ignores conditions is not used': isNotUsed(
+    [[WITNESS], [WITNESS]],
+    /does not protect.*ignores the conditions/,
+    ({ world }) => void (world.bucket.ignoresConditions = true),
+  ),
+  'different objects are not used': isNotUsed([[WITNESS], [`${WITNESS}-2`]], /does not protect.*sees another object/),
+  'a witness of only one member is not used': isNotUsed([[WITNESS], []], /does not protect.*without --quorate-witness/),
+
+  async 'an object that is not a record stays as it is'(stage) {
+    const foreign = { bytes: Buffer.from('notes'), tag: 'a' }
+    stage.world.bucket.objects.set('s3://bucket/pair/witness', foreign)
+    const [first] = await stage.bootstrapOnce(2, 'new', WITNESS)
+    await says(stage, first!, /is not a record/)
+    assert.equal(stage.world.bucket.objects.get('s3://bucket/pair/witness'), foreign)
+  },
+
+  async 'two clusters with one prefix do not take turns'(stage) {
+    const { leader } = await startPair(stage)
+    const others = [stage.newMachine(), stage.newMachine()]
+    await Promise.all(others.map((one) => stage.serve(one, [...stage.flags('new', others), WITNESS])))
+    await says(stage, leader, /another cluster has written/)
+    await sleep(stage, 100_000)
+    await protectedPair(stage, others)
+    await says(stage, leader, /another cluster has written/)
+  },
+})
