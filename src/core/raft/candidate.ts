@@ -32,9 +32,12 @@ export const campaign = (raft: Raft, wish: 'election' | 'transfer'): void => {
   else if (raft.abstainTicks === 0) start(raft, raft.config.preVote ? 'preElection' : 'election')
 }
 
-/** Starts an election without pre-votes, for a node that can win it with the witness instead of a vote. */
-export const campaignAtOnce = (raft: Raft): void => {
-  if (mayCampaign(raft) && raft.abstainTicks === 0) start(raft, 'election')
+/**
+ * Starts a term that this node means to win with the witness. It asks for no vote: a partner with a longer log would
+ * refuse, and end each candidacy before the claim has returned.
+ */
+export const campaignForClaim = (raft: Raft): void => {
+  if (mayCampaign(raft) && raft.abstainTicks === 0) raft.becomeCandidate()
 }
 
 const mayCampaign = (raft: Raft): boolean =>

@@ -14,7 +14,7 @@
 
 import { type Index, type MemberId, NO_MEMBER, type Term, index as toIndex } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
-import { campaignAtOnce } from './candidate.js'
+import { campaignForClaim } from './candidate.js'
 import { decodeConfChange } from './conf-change-entry.js'
 import { endsPair, partnerOf } from './config-change.js'
 import { type WitnessNote, setWitnessNote, witnessNoteOf } from './dialect.js'
@@ -39,7 +39,7 @@ import type {
 const URGENT_POLLS = 6
 /** Polls after which the leader writes a newer commit index into the record. */
 const RENEWAL_POLLS = 2
-/** Repeated failures lengthen the timeout up to this factor, so that a distant store can still answer. */
+/** Failures and slow responses lengthen the timeout up to this factor, so that a distant store can still answer. */
 const TIMEOUT_FACTOR_MAX = 4
 /** Election timeouts for which a leader with a stalled log leaves the claim to its partner. */
 const ABSTAIN_ELECTIONS = 3
@@ -90,6 +90,8 @@ export class Witness {
   #unsent: WitnessRequest | undefined
   #neededClaim = false
   #failures = 0
+  /** Time that the last answered request took. */
+  #answerTicks = 0
   #ticks = 0
   #readTick = 0
   #writeTick = 0
@@ -112,12 +114,16 @@ export class Witness {
   tick(): void {
     const raft = this.#raft
     const pending = this.#pending
-    const timeoutTicks = this.#config.timeoutTicks * Math.min(TIMEOUT_FACTOR_MAX, 1 + this.#failures)
+    const usualTicks = this.#config.timeoutTicks
+    const timeoutTicks = Math.min(
+      TIMEOUT_FACTOR_MAX * usualTicks,
+      (1 + this.#failures) * usualTicks + this.#answerTicks,
+    )
     this.#ticks++
     this.#watch.tick(raft.peers.get(this.#partner))
     if (pending !== undefined && this.#ticks - pending.tick > timeoutTicks) this.onResponse(pending.request, 'failed')
-    // A new election or a step down would void a claim that is on its way. After a failure, a leader no longer waits.
-    else if (isClaim(pending) && (raft.role === 'candidate' || this.#failures === 0)) raft.electionElapsed = 0
+    // A new election or a step down would void a claim that is on its way. After a failure, they go ahead.
+    else if (isClaim(pending) && this.#failures === 0) raft.electionElapsed = 0
     this.advance()
   }
 
@@ -193,6 +199,7 @@ export class Witness {
     // Rule `one-request`: a late success means nothing. This member may have released the record since.
     if (pending?.request !== request) return
     this.#pending = this.#unsent = undefined
+    if (response !== 'failed') this.#answerTicks = this.#ticks - pending.tick
     if (response === 'failed') {
       this.#failures++
       this.#failedTick = this.#ticks
@@ -321,7 +328,7 @@ export class Witness {
     }
     const committed = toIndex(Math.min(log.committed, log.stable))
     if (record !== undefined && cause !== undefined && this.#mayClaim(record)) {
-      if (raft.role === 'follower' || raft.role === 'preCandidate') campaignAtOnce(raft)
+      if (raft.role === 'follower' || raft.role === 'preCandidate') campaignForClaim(raft)
       // Rule `own-vote`: a candidate claims only when its term is durable. Otherwise it could lead that term twice.
       const hasVoted = raft.role === 'leader' || (raft.role === 'candidate' && raft.votes.has(raft.id))
       if (hasVoted) return swap(cause, { ...record, term, holder: raft.id })

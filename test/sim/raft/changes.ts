@@ -51,6 +51,20 @@ export const drawChange = (
   return change
 }
 
+/** Draws a change that keeps the number of voters near two. Like a server, it never makes a learner of a voter. */
+export const drawChangeOfPair: typeof drawChange = (random, { voters, learners }, addMember) => {
+  const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode, ConfChangeUpdateNode } = ConfChangeType
+  const draw = (): ConfChangeSingle => {
+    if (voters.length > 2 || (voters.length === 2 && random.chance(25)))
+      return operation(ConfChangeRemoveNode, random.pick(voters))
+    if (learners.length > 0) return operation(random.pick([ConfChangeAddNode, ConfChangeRemoveNode]), learners[0]!)
+    const added = random.chance(90) ? addMember() : undefined
+    if (added === undefined) return operation(ConfChangeUpdateNode, voters[0] ?? memberId(1n))
+    return operation(random.chance(70) ? ConfChangeAddNode : ConfChangeAddLearnerNode, added)
+  }
+  return Object.assign(new ConfChangeV2(), { changes: [draw()] })
+}
+
 const drawOperation = (
   random: SeededRandom,
   { voters, learners }: ConfState,

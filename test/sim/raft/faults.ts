@@ -2,7 +2,7 @@
 
 import { memberId } from '#src/base/index.js'
 import type { MemberId } from '#src/base/index.js'
-import { drawChange } from './changes.js'
+import { drawChange, drawChangeOfPair } from './changes.js'
 import { allOf } from './member.js'
 import type { SimMember } from './member.js'
 import { drawPartition, PARTITION_KINDS } from './partitions.js'
@@ -45,6 +45,9 @@ export const faultsOf = (world: World): readonly WeightedEvent[] => {
     [options.storedReads, () => faults.finishRead()],
     [options.storedReads > 0 ? 60 : 0, () => faults.evict()],
     [options.storedReads > 0 ? options.spurts : 0, () => faults.spurt()],
+    [options.hasWitness ? 150 : 0, () => void world.witness.moveOne()],
+    [options.hasWitness ? options.suspicions : 0, () => faults.suspectPartner()],
+    [options.hasWitness ? options.crashes / 4 : 0, () => faults.announceStop()],
   ]
   return table.map(([weight, run]) => ({ weight, run }))
 }
@@ -65,6 +68,20 @@ class Faults {
     const world = this.#world
     for (let left = 1 + world.random.below(8); left > 0; left--)
       this.withSome((member) => world.act(member, () => member.node.reportGone(member.node.leader)))
+  }
+
+  suspectPartner(): void {
+    const world = this.#world
+    this.withSome((member) =>
+      world.act(member, () => member.node.reportGone(world.random.pick([...world.members.keys()]))),
+    )
+  }
+
+  announceStop(): void {
+    this.withSome((member) => {
+      member.isStopping = true
+      member.node.announceStop()
+    })
   }
 
   resign(): void {
@@ -278,7 +295,8 @@ class Faults {
   changeMembership(): void {
     this.withSome(
       (leader) => {
-        const change = drawChange(this.#world.random, leader.image.confState, () => this.#addMember())
+        const draw = this.#world.options.hasWitness ? drawChangeOfPair : drawChange
+        const change = draw(this.#world.random, leader.image.confState, () => this.#addMember())
         this.#world.act(leader, () => leader.node.proposeConfChange(change))
       },
       ({ node }) => node.role === 'leader',

@@ -34,6 +34,7 @@ export const heal = (world: World): void => {
   isolate(world, healthy, isPartial)
   for (const member of healthy) {
     member.pausedUntil = 0
+    if (member.up && (member.isStopping || member.store !== 0)) world.crash(member)
     if (!member.up) world.restart(member)
   }
   reportLostSnapshots(world)
@@ -54,7 +55,7 @@ export const heal = (world: World): void => {
     if (leader === undefined) leaderless++
     else {
       led++
-      if (isDone(leader, healthy, goal) && hasRead) return
+      if (isDone(leader, healthy, goal) && hasRead) return isPartial ? undefined : surviveWithWitness(world, leader)
       if (!hasRead) world.read(leader)
       hasRead = true
       world.propose(leader)
@@ -63,6 +64,33 @@ export const heal = (world: World): void => {
     passTick(world, tick)
   }
   throw new Violation(`liveness: no progress within ${CONVERGED_WITHIN} healthy election timeouts`)
+}
+
+/** Two voters with a witness must become protected. Then either is lost, and the other must commit alone. */
+const surviveWithWitness = (world: World, leader: SimMember): void => {
+  const { hasWitness, electionTicks } = world.options
+  const { voters } = leader.node.confState()
+  const isPair = (): boolean => leader.node.confState().voters.join() === voters.join() && voters.length === 2
+  if (!hasWitness || !isPair()) return
+  const pair = shuffled(world.random, voters).map((id) => world.members.get(id)!)
+  const passUntil = (what: string, isReached: () => boolean): void => {
+    for (let tick = 0; isPair() && !isReached(); tick++) {
+      const states = pair.map(({ node }) => node.witnessStatus?.state).join()
+      if (tick > LEADER_WITHIN * electionTicks) throw new Violation(`liveness: ${what} (${states})`)
+      passTick(world, tick)
+    }
+  }
+  // Removed members would disturb the pair with their campaigns. A server stops them.
+  for (const member of everyone(world)) if (member.up && !pair.includes(member)) world.crash(member)
+  passUntil('the pair is not protected', () => pair.every(({ node }) => node.witnessStatus?.state === 'protected'))
+  const [lost, left] = pair as [SimMember, SimMember]
+  world.crash(lost)
+  const goal = world.oracle.maxApplied
+  passUntil('the other member does not serve alone', () => {
+    world.propose(left)
+    return left.node.isAlone && left.image.applied > goal
+  })
+  world.count('survived the loss of either voter')
 }
 
 const everyone = (world: World): SimMember[] => [...world.members.values()].filter(({ retired }) => !retired)
@@ -143,7 +171,7 @@ const stopRemovedLeaders = (world: World): void => {
 /** Delivers all messages, and completes all reads, writes and applies. */
 const settle = (world: World): void => {
   for (let round = 0; round < 5000; round++) {
-    let moved = false
+    let moved = world.witness.moveOne()
     for (const member of world.members.values()) {
       if (!world.isRunning(member)) continue
       for (; member.jobs.length > 0; moved = true) world.finishJob(member)

@@ -1,10 +1,10 @@
 // One simulated member: a node with its disk, its state machine, and the queues between them.
 
-import { NO_MEMBER, equalBytes, index as toIndex } from '#src/base/index.js'
+import { NO_MEMBER, clusterId, equalBytes, index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId } from '#src/base/index.js'
 import { mix32, type SeededRandom } from '#support/base.js'
 import { decodeConfChange } from '#src/core/raft/index.js'
-import type { AppendJob, RaftConfig, RaftEvent, RaftState } from '#src/core/raft/index.js'
+import type { AppendJob, RaftConfig, RaftEvent, RaftState, Ticket } from '#src/core/raft/index.js'
 import { RawNode } from '#src/core/raft/index.js'
 import { ConfState, EntryType, HardState, Snapshot, SnapshotMetadata } from '#src/core/raft/pb.js'
 import type { Entry, Message } from '#src/core/raft/pb.js'
@@ -21,6 +21,8 @@ export interface Image {
 
 /** Index, in term 1, of the snapshot from which a cluster starts unless it is bootstrapped. */
 export const FOUNDED_AT = toIndex(2)
+
+export const WITNESS = { clusterId: clusterId(1n), pollTicks: 24, timeoutTicks: 6 }
 
 export const EMPTY_IMAGE: Image = { applied: toIndex(0), hash: 0, confState: new ConfState(), removed: [] }
 
@@ -96,6 +98,12 @@ export class SimMember {
   incarnation = 0
   /** Index of the snapshot that the node has started from, or has received since. */
   origin = toIndex(0)
+  /** The store that its flag names for the witness; undefined without the flag. */
+  store: number | undefined = 0
+  /** Its ticket on stable storage. */
+  ticket: Ticket | undefined
+  /** Whether its process has announced its stop. */
+  isStopping = false
 
   constructor(
     id: MemberId,
@@ -154,7 +162,7 @@ export class SimMember {
 
   /** Loses memory and unsynced data; some of the writes in progress may have reached the disk. */
   crash(): CrashDamage {
-    this.up = false
+    this.up = this.isStopping = false
     const reached = this.#random.chance(50) ? this.#random.below(this.jobs.length + 1) : 0
     for (const job of this.jobs.slice(0, reached)) this.#write(job)
     const torn = this.jobs[reached]
@@ -215,9 +223,11 @@ export class SimMember {
       entries: [...this.disk.entries],
       applied: this.saved.applied,
       confState: this.saved.confState,
+      ticket: this.ticket,
     }
+    const config = this.store === undefined ? { ...this.config, witness: undefined } : this.config
     const recovered = this.#hooks.recovered?.(state) ?? state
-    const node = this.#hooks.makeNode?.(this.config, recovered) ?? new RawNode(this.config, recovered)
+    const node = this.#hooks.makeNode?.(config, recovered) ?? new RawNode(config, recovered)
     node.failOverFast(this.config.failsOverFast)
     return node
   }

@@ -72,6 +72,12 @@ export interface SimOptions {
   readonly storedLagMax: number
   /** Weight of calm periods, in which the cluster leaves one member behind. Only with a stored log. */
   readonly spurts: number
+  /** The members have a witness, and changes of the membership keep leading to two voters. */
+  readonly hasWitness: boolean
+  /** Percent of the witness's requests and responses that are lost, late, repeated, or reported as failed. */
+  readonly witnessTrouble: number
+  /** Percent of the restarts that name another store for the witness, or none. */
+  readonly flagChanges: number
 }
 
 /** Each kind of fault is enabled in about half of the seeds. */
@@ -123,8 +129,28 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
     failedReads: maybe(0.3),
     storedLagMax: random.pick([3, 20, 1000, 1000]),
     spurts: maybe(6),
+    hasWitness: false,
+    witnessTrouble: random.pick([0, 3, 15]),
+    flagChanges: maybe(15),
   }
 }
+
+/** Replaces options for a run with a witness. Its steps take many events, so faults must leave time between them. */
+export const drawPairOptions = (random: SeededRandom): Partial<SimOptions> => ({
+  voters: random.pick([1, 2, 2, 2, 3]),
+  learners: random.pick([0, 0, 0, 1]),
+  electionTicks: random.pick([3, 5, 10]),
+  dropRate: random.pick([0, 0, 0.1]),
+  crashes: random.pick([0, 1, 3]),
+  campaigns: random.pick([0, 0.3, 2]),
+  partitions: random.pick([0, 2, 5]),
+  pauses: random.pick([0, 1]),
+  diskStalls: random.pick([0, 1]),
+  confChanges: random.pick([0, 2, 6]),
+  transfers: random.pick([0, 1]),
+  suspicions: random.pick([0, 1, 5]),
+  spurts: 0,
+})
 
 /**
  * For regression seeds, which were chosen without fast failover and stored logs. Draw a new option last and disable it
@@ -158,4 +184,6 @@ export const HARMLESS: Partial<SimOptions> = {
   storedReads: 0,
   learners: 0,
   healQuorumOnly: false,
+  witnessTrouble: 0,
+  flagChanges: 0,
 }

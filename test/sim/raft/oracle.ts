@@ -25,7 +25,9 @@ export interface Observed {
   readonly id: MemberId
   readonly incarnation: number
   readonly config: Pick<RaftConfig, 'maxInflightMessages' | 'maxInflightBytes' | 'maxSizePerMessageBytes'>
-  readonly node: Pick<RawNode, 'id' | 'term' | 'role' | 'committed' | 'applied' | 'termAt' | 'confState' | 'status'>
+  readonly node: Pick<RawNode, 'id' | 'term' | 'role' | 'committed' | 'applied' | 'termAt' | 'confState' | 'status'> & {
+    readonly isAlone?: boolean
+  }
   readonly disk: {
     readonly hardState: HardState
     readonly compacted: LogPosition
@@ -70,6 +72,8 @@ export class Oracle {
   readonly #adjacent = new Set<string>()
   readonly #votes = new Map<MemberId, { term: Term; vote: MemberId }>()
   readonly #seen = new Map<MemberId, Seen>()
+  /** Members that have been alone at some time since their last check. */
+  readonly #alone = new Set<MemberId>()
   #maxApplied = toIndex(0)
   /** Highest index committed by a leader's count. */
   #frontier = toIndex(0)
@@ -203,6 +207,10 @@ export class Oracle {
     }
   }
 
+  onClaimed({ id }: Observed): void {
+    this.#alone.add(id)
+  }
+
   onReplaced(member: Observed, from: Index): void {
     if (member.node.role === 'leader')
       violate('I2 leader append-only', `leader ${member.id} drops its entries from ${from}`)
@@ -289,6 +297,7 @@ export class Oracle {
     seen.wasLeader = role === 'leader'
     seen.lastIndex = lastIndex
     seen.lastTerm = seen.wasLeader ? node.termAt(lastIndex) : undefined
+    if (node.isAlone !== true) this.#alone.delete(member.id)
     if (role === 'leader') this.#checkLeader(member, members)
   }
 
@@ -321,7 +330,8 @@ export class Oracle {
     const term = node.termAt(at)
     if (term !== node.term) violate('I8 commit rule', `leader of term ${node.term} commits up to ${String(term)}/${at}`)
     const { voters, votersOutgoing } = node.confState()
-    for (const half of [voters, votersOutgoing]) {
+    const isAlone = this.#alone.has(member.id) && voters.length === 2
+    for (const half of [isAlone ? [member.id] : voters, votersOutgoing]) {
       const holders = half.filter((id) => {
         const disk = members.get(id)?.disk
         return disk !== undefined && (disk.compacted.index >= at || disk.term(at) === term)

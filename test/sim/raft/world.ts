@@ -13,12 +13,13 @@ import { CatchUp } from './catch-up.js'
 import { bootstrapEntries } from './changes.js'
 import { faultsOf } from './faults.js'
 import { heal } from './healing.js'
-import { allOf, EMPTY_IMAGE, FOUNDED_AT, SimMember } from './member.js'
+import { allOf, EMPTY_IMAGE, FOUNDED_AT, SimMember, WITNESS } from './member.js'
 import type { Applied, Image, MemberHooks } from './member.js'
 import { Network } from './network.js'
-import { drawOptions } from './options.js'
+import { drawOptions, drawPairOptions } from './options.js'
 import type { SimOptions } from './options.js'
 import { Oracle } from './oracle.js'
+import { SimWitness } from './witness.js'
 
 export interface WorldHooks extends MemberHooks {
   /** Modifies a message before it leaves. */
@@ -36,6 +37,7 @@ export class World {
   readonly random: SeededRandom
   readonly oracle = new Oracle()
   readonly network: Network
+  readonly witness = new SimWitness(this)
   readonly #hooks: WorldHooks
   readonly #print: ((line: string) => void) | undefined
   #proposals = 0
@@ -57,7 +59,9 @@ export class World {
 
   constructor(seed: number, hooks: WorldHooks = {}, print?: (line: string) => void) {
     const random = seededRandom(seed)
-    this.options = { ...drawOptions(random.fork(1)), ...hooks.options }
+    const drawn = drawOptions(random.fork(1))
+    const forPair = hooks.options?.hasWitness === true ? drawPairOptions(random.fork(4)) : {}
+    this.options = { ...drawn, ...forPair, ...hooks.options }
     this.random = random.fork(2)
     const { reorderWindow, latencySpread, partitionsHold } = this.options
     this.network = new Network(random.fork(3), reorderWindow, latencySpread, partitionsHold)
@@ -139,6 +143,7 @@ export class World {
         stepDownOnRemoval: options.stepDownOnRemoval,
         isReadReplica: options.learners > 1,
         random: this.random.fork(Number(id)),
+        witness: options.hasWitness ? WITNESS : undefined,
         ...(options.storedReads > 0 && { entrySource: new CatchUp(this, id) }),
       },
       disk,
@@ -155,6 +160,7 @@ export class World {
 
   restart(member: SimMember): void {
     this.note(0x7e5, Number(member.id), () => `${member.id} restarts`)
+    if (this.options.hasWitness) this.witness.changeFlag(member)
     if (member.restart()) this.count('state ahead of the commit index at restart')
     this.#drive(member)
   }
@@ -191,6 +197,7 @@ export class World {
     const { node } = member
     while (member.up && node.hasReady()) {
       const ready = node.ready()
+      if (ready.erasesTicket) this.witness.eraseTicket(member)
       for (const message of ready.messages) this.#send(member, message)
       for (const read of ready.readStates) this.#answer(read.index, read.context)
       if (!this.healed && this.options.crashes > 0 && this.random.fraction() < 0.0005) {
@@ -200,6 +207,7 @@ export class World {
         return
       }
       if (ready.append !== undefined) this.#handOut(member, ready.append)
+      if (ready.witnessRequest !== undefined) this.witness.send(member, ready.witnessRequest)
       if (ready.committedEntries.length > 0) {
         member.applyQueue.push({ kind: 'entries', entries: ready.committedEntries })
       }
@@ -232,6 +240,7 @@ export class World {
     this.act(member, () => {
       const applied = member.applyNext()
       this.oracle.onApplied(member, applied)
+      if (this.options.hasWitness) this.witness.check()
       const lost = this.#proposed.lost
       for (const { entry } of applied) this.#proposed.onApplied(entry)
       if (this.#proposed.lost > lost) this.count('proposals lost with their leader')
@@ -289,6 +298,7 @@ export class World {
         this.count('transfer succeeded')
       this.oracle.onLeader(member, event.term)
     }
+    if (event.kind === 'witness' && event.step === 'claimed') this.oracle.onClaimed(member)
     if (event.kind === 'snapshotSent') member.catchUp?.onSnapshotSent(event.index)
     if (event.kind === 'entriesReplaced') this.oracle.onReplaced(member, event.from)
   }
@@ -346,6 +356,8 @@ const nameOf = (event: RaftEvent): string => {
   switch (event.kind) {
     case 'role':
       return `role ${event.role}`
+    case 'witness':
+      return event.step === 'claimed' ? `claimed: ${event.cause}` : `witness ${event.step}`
     case 'transfer':
       return `transfer ${event.phase}`
     case 'confChangeRefused':
