@@ -61,10 +61,10 @@ const reasonOf = (permission: string, error: ServiceError): string => {
   if (hasStatus(error, 403)) return `the user may not ${permission} (${name})`
   if (hasStatus(error, 404) && permission === 'list the bucket') return 'no such bucket'
   if (hasStatus(error, 407)) return 'the proxy demands a user and password: HTTP_PROXY=http://user:password@host:port'
-  // The body is empty or a proxy's page, and the SDK's message is advice for programmers.
+  // For an empty body or a proxy's page, the SDK's message says nothing, or is advice for programmers.
   const status = error.$metadata?.httpStatusCode ?? 0
-  if (status >= 300 && /^Unknown(Error)?$|Deserialization error/.test(message))
-    return `a response with the status ${status}`
+  const isBare = status >= 300 && /^Unknown(Error)?$|Deserialization error/.test(message)
+  const text = isBare ? `a response with the status ${status}` : message === name ? '' : message
   const kind = code ?? (name === 'Error' ? '' : name)
-  return [kind, message === name ? '' : message].filter((part) => part !== '').join(': ')
+  return [kind, text].filter((part) => part !== '').join(': ')
 }
