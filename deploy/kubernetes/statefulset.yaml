@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "f203f75503049efbcd7b9e37be99360ac1859eea6684332a841d6ee36343e54b"
+    quorate/pod-template: "c9d9885a2f8ee85e4c37c7d10e6a1bb23baff22d125af50ada64931e1f57edee"
 spec:
   serviceName: etcd
   replicas: 3
