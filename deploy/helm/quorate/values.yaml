@@ -1,6 +1,6 @@
 # Values of the chart. Where Bitnami's chart for etcd has a value for the same thing, it has the same name here.
 
-# Members. At most 7; an even number tolerates no more failures than the one below it.
+# Members. At most 7; an even number tolerates no more failures than the one below it, except 2 with a witness.
 replicaCount: 3
 # auto bootstraps a cluster when no member has data.
 # join never bootstraps or restores a backup: set it after the first start.
@@ -166,6 +166,13 @@ metrics:
   dashboard:
     enabled: false
     labels: {} # by which Grafana's sidecar selects; without any, grafana_dashboard: '1'
+
+# With replicaCount: 2, lets either member go on when the other fails: docs/operating/kubernetes.md.
+# Members that may restore a backup have its credentials and CA already, and use them for the witness too.
+witness:
+  url: '' # s3://bucket/prefix, for this cluster alone
+  existingSecret: '' # its keys are variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION
+  ca: { existingSecret: '', filename: ca.crt } # a private CA of the object storage
 
 # A continuous backup: docs/operating/backup.md.
 backup:

@@ -155,6 +155,34 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   t.end()
 })
 
+t.test('members get the witness, and one set of credentials for it and for restores', { skip }, (t) => {
+  const access = (name: string) => ({ existingSecret: name, ca: { existingSecret: name, filename: `${name}.pem` } })
+  const url = 's3://witnesses/a: b'
+  const backup = { to: 's3://backups/etcd', ...access('backup') }
+  const cases: [values: object, witnessUrl: string, secret: string | undefined][] = [
+    [{ witness: { url } }, url, undefined],
+    [{ witness: { url, ...access('own') } }, url, 'own'],
+    [{ witness: { url }, backup }, url, 'backup'],
+    [{ witness: { url, ...access('backup') }, backup }, url, 'backup'],
+    [{ witness: { url, ...access('own') }, backup, restore: { enabled: false } }, url, 'own'],
+    [{ witness: access('own'), backup }, '', 'backup'],
+    // The values of an earlier release lack the key.
+    [{ witness: null }, '', undefined],
+  ]
+  for (const [values, witnessUrl, secret] of cases) {
+    const all = parseManifests(t, template({ replicaCount: 2, ...values }).stdout)
+    matches(t, checkMembers(t, all), { witnessUrl })
+    const { containers, volumes } = all.find(({ kind }) => kind === 'StatefulSet')!.spec.template!.spec
+    matches(t, containers[0], { envFrom: secret && [{ secretRef: { name: secret } }] })
+    const ca = containers[0]!.env?.find(({ name }) => name === 'AWS_CA_BUNDLE')?.value
+    t.equal(ca, secret && `/etc/etcd/bucket-ca/${secret}.pem`)
+    t.equal(volumes?.find(({ name }) => name === 'bucket-ca')?.secret?.secretName, secret)
+  }
+  for (const own of [{ existingSecret: 'own' }, { ca: { existingSecret: 'own' } }])
+    t.match(template({ witness: { url, ...own }, backup }).stderr, /the same credentials and CA/)
+  t.end()
+})
+
 t.test('exclusiveSelectors reaches every selector but that of the StatefulSet', { skip }, (t) => {
   const values = { exclusiveSelectors: true, networkPolicy: { enabled: true } }
   const all = parseManifests(t, template(values).stdout)
@@ -254,6 +282,7 @@ t.test('refuses invalid values and names them', { skip }, (t) => {
     'auth.rbac.enabled=true': "at '/auth/rbac': additional properties 'enabled' not allowed",
     'certManager.enabled=true': "at '/certManager/issuerRef/name': minLength: got 0, want 1",
     'backup.to=/mnt': "at '/backup/to': '/mnt' does not match pattern '^(s3://.+)?$'",
+    'witness.url=https://bucket': "at '/witness/url'",
     'image.digest=latest': "at '/image/digest'",
     'backup.to=s3://a,restore.toTime=2026-01-31T18:00:00': "at '/restore/toTime'",
     'restore.toTime=2026-01-31T18:00:00Z': 'restore.toTime needs',

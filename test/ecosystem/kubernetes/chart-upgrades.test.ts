@@ -183,6 +183,23 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     t.equal((await set()).spec.ordinals, undefined)
   })
 
+  await t.test('with a witness, scales down to the one of two pods that is ready', async (t) => {
+    const { must, refuses, pods } = await namespace(t, 'witness')
+    const noQuorum = /no quorum while these pods are not ready/
+    must(`${install} --set=replicaCount=2`)
+    await pods([true, false])
+    refuses(`${upgrade} --set=replicaCount=1`, noQuorum)
+    must(`${upgrade} --set=replicaCount=3,witness.url=s3://witnesses/etcd`)
+    await pods([true, false, true])
+    refuses(`${upgrade} --set=replicaCount=2`, noQuorum)
+    await pods([true, true, true])
+    must(`${upgrade} --set=replicaCount=2`)
+    await pods([false, true])
+    refuses(`${upgrade} --set=replicaCount=1`, noQuorum)
+    await pods([true, false])
+    must(`${upgrade} --set=replicaCount=1`)
+  })
+
   await t.test('scales away Pending pods if the others are ready without them', async (t) => {
     const { must, refuses, pods } = await namespace(t, 'pending')
     must(install)

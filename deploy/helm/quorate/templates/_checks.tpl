@@ -175,7 +175,9 @@ a ready pod proves that the others have a quorum without them. */}}
 {{- if ge $i $after }}{{ $members = add1 $members }}{{ end }}
 {{- else if lt $i $after }}{{ $serving = add1 $serving }}{{ end }}
 {{- end }}
-{{- if and (le (mul 2 $serving) $members) (not (and $removesOnlyPending $serving)) -}}
+{{- /* With a witness, one ready pod of two serves alone. */}}
+{{- $servesAlone := and (eq $before 2) (include "quorate.flagOf" (list $live "quorate-witness")) }}
+{{- if and (le (mul 2 $serving) $members) (not (and (or $removesOnlyPending $servesAlone) $serving)) -}}
 scaling down to {{ $after }} would leave no quorum while these pods are not ready: {{ join ", " $unready }}
 {{- end }}
 {{- end }}

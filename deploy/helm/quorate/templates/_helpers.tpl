@@ -170,12 +170,24 @@ http{{ if (index . 1).secureTransport }}s{{ end }}://{{ index . 2 }}.{{ include 
 {{- end }}
 {{- end }}
 
-{{/* Variables for the bucket. */}}
+{{/* Variables for the bucket, from values like those of `backup`. */}}
 {{- define "quorate.bucketVariables" -}}
-{{- with .Values.backup.existingSecret }}
+{{- with .existingSecret }}
 envFrom:
   - secretRef: { name: {{ . }} }
 {{- end }}
+{{- end }}
+
+{{/* Secret and CA with which members reach buckets, as JSON. A process has one set of them, for restores and the witness. */}}
+{{- define "quorate.memberBucket" -}}
+{{- $backup := include "quorate.restoreFrom" . | empty | ternary dict .Values.backup }}
+{{- $witness := (.Values.witness).url | empty | ternary dict .Values.witness }}
+{{- $secrets := list $backup.existingSecret $witness.existingSecret | compact | uniq }}
+{{- $cas := list ($backup.ca).existingSecret ($witness.ca).existingSecret | compact | uniq }}
+{{- if or (rest $secrets) (rest $cas) }}
+{{- fail "members use the same credentials and CA for restores and the witness: name the secrets of backup under witness too, or set restore.enabled=false" }}
+{{- end }}
+{{- dict "existingSecret" (first $secrets) "ca" (($backup.ca).existingSecret | empty | ternary $witness.ca $backup.ca) | toJson }}
 {{- end }}
 
 {{- define "quorate.restoreFrom" -}}
@@ -200,7 +212,7 @@ envFrom:
 {{- end }}
 
 {{- define "quorate.bucketCaVariable" -}}
-{{- with .Values.backup.ca }}{{ if .existingSecret }}{ name: AWS_CA_BUNDLE, value: /etc/etcd/bucket-ca/{{ .filename | default "ca.crt" }} }{{ end }}{{ end }}
+{{- with .ca }}{{ if .existingSecret }}{ name: AWS_CA_BUNDLE, value: /etc/etcd/bucket-ca/{{ .filename | default "ca.crt" }} }{{ end }}{{ end }}
 {{- end }}
 
 {{/* Mounts and volumes of secrets, from a dict of volume names and secret names.

@@ -5,6 +5,7 @@ Invariant: it does not depend on replicaCount, because a change restarts the mem
 {{- $client := .Values.auth.client }}
 {{- $peer := .Values.auth.peer }}
 {{- $restores := include "quorate.restoreFrom" . }}
+{{- $bucket := include "quorate.memberBucket" . | fromJson }}
 {{- $token := .Values.auth.token | default dict }}
 {{- $isJwt := eq (get $token "type") "jwt" }}
 {{- $hasLimits := not (include "quorate.hasOwnLimitsFile" .) }}
@@ -14,7 +15,7 @@ Invariant: it does not depend on replicaCount, because a change restarts the mem
   "accounts" (and .Values.auth.rbac.create (include "quorate.passwordSecret" .))
   "token" (and $isJwt ($token.privateKey).existingSecret)
   "encryption" (.Values.encryption).existingSecret
-  "bucket-ca" (and $restores (.Values.backup.ca).existingSecret) -}}
+  "bucket-ca" ($bucket.ca).existingSecret -}}
 metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
     {{- with .Values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
@@ -125,6 +126,9 @@ spec:
         {{- end }}
         {{- end }}
         {{- end }}
+        {{- with (.Values.witness).url }}
+        - {{ printf "--quorate-witness=%s" . | quote }}
+        {{- end }}
         {{- if .Values.forceNewClusterFrom }}
         - {{ printf "--quorate-force-once=%s" (include "quorate.forceId" .) | quote }}
         {{- end }}
@@ -152,16 +156,14 @@ spec:
         - { name: ETCD_QUORATE_LIMITS_FILE, value: /etc/quorate-limits/limits.yaml }
         {{- end }}
         {{- with include "quorate.userVariables" . }}{{ . | trim | nindent 8 }}{{ end }}
-        {{- if $restores }}
-        {{- with include "quorate.bucketCaVariable" . }}
+        {{- with include "quorate.bucketCaVariable" $bucket }}
         - {{ . }}
         {{- end }}
+        {{- if $restores }}
         {{- with .Values.backup.extraEnvVars }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- end }}
         {{- with .Values.extraEnvVars }}{{ toYaml . | nindent 8 }}{{ end }}
-      {{- if $restores }}
-      {{- with include "quorate.bucketVariables" . }}{{ . | trim | nindent 6 }}{{ end }}
-      {{- end }}
+      {{- with include "quorate.bucketVariables" $bucket }}{{ . | trim | nindent 6 }}{{ end }}
       lifecycle:
         preStop:
           exec:

@@ -64,12 +64,12 @@ spec:
             # Holds a full snapshot until it is uploaded.
             - { name: TMPDIR, value: /var/tmp }
             {{- if $client.secureTransport }}{{ include "quorate.certificateVariables" . | nindent 12 }}{{ end }}
-            {{- with include "quorate.bucketCaVariable" . }}
+            {{- with include "quorate.bucketCaVariable" .Values.backup }}
             - {{ . }}
             {{- end }}
             {{- with include "quorate.userVariables" . }}{{ . | trim | nindent 12 }}{{ end }}
             {{- with .Values.backup.extraEnvVars }}{{ toYaml . | nindent 12 }}{{ end }}
-          {{- with include "quorate.bucketVariables" . }}{{ . | trim | nindent 10 }}{{ end }}
+          {{- with include "quorate.bucketVariables" .Values.backup }}{{ . | trim | nindent 10 }}{{ end }}
           ports:
             - { name: metrics, containerPort: 2381 }
           securityContext: {{- include "quorate.containerSecurity" . | nindent 12 }}
