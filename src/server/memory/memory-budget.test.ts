@@ -34,7 +34,7 @@ void t.test('the shares fill the limit and never exceed it', async (t) => {
 
 void t.test("the witness's client takes its memory from the other shares", async (t) => {
   const budget = budgetOf({ memoryLimitBytes: 192 * MIB, witnessUrl: 's3://bucket' })
-  t.equal(budget.shares.runtime - budgetOf({ memoryLimitBytes: 192 * MIB }).shares.runtime, 20 * MIB)
+  t.equal(budget.shares.runtime - budgetOf({ memoryLimitBytes: 192 * MIB }).shares.runtime, 24 * MIB)
   t.ok(total(budget) <= 192 * MIB)
 })
 

@@ -19,7 +19,7 @@ export const GRPC_OVERHEAD_BYTES = 512 * 1024
 /** Memory of Node.js itself, with compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
 /** Memory of the witness's S3 client, with its code and TLS. */
-const WITNESS_BYTES = 20 * MIB
+const WITNESS_BYTES = 24 * MIB
 /** Size of V8's young generation, included in `NODE_BYTES`. It is cut to half of `GARBAGE_PART` if that is less. */
 const YOUNG_BYTES = 16 * MIB
 /**
