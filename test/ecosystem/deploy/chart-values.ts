@@ -41,7 +41,6 @@ export const VALUES: Readonly<Record<string, object>> = {
     },
     restore: { toTime: '2026-01-31T18:00:00Z' },
   },
-  'two members': parse(example('docs/operating/kubernetes.md', 'replicaCount: 2')) as object,
   limits: { limits: parse(example('docs/operating/diagnose.md', 'events:')) as object },
   'a forced new cluster': { replicaCount: 0, forceNewClusterFrom: 'etcd-2', initialClusterState: 'join' },
   'given secrets': {

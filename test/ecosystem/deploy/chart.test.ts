@@ -178,6 +178,8 @@ t.test('members get the witness, and one set of credentials for it and for resto
     t.equal(ca, secret && `/etc/etcd/bucket-ca/${secret}.pem`)
     t.equal(volumes?.find(({ name }) => name === 'bucket-ca')?.secret?.secretName, secret)
   }
+  const manual = parse(example('docs/operating/kubernetes.md', 'replicaCount: 2')) as object
+  matches(t, checkMembers(t, parseManifests(t, template(manual).stdout)), { witnessUrl: 's3://my-witnesses/etcd' })
   for (const own of [{ existingSecret: 'own' }, { ca: { existingSecret: 'own' } }])
     t.match(template({ witness: { url, ...own }, backup }).stderr, /the same credentials and CA/)
   t.end()
