@@ -64,6 +64,10 @@ const HEALTHY: Series = {
   [ROOM]: constant(3e8),
   [MISSING]: constant(0),
 }
+const PROTECTED = member('quorate_witness_protected')
+const ALONE = member('quorate_witness_alone')
+const PAIR: Series = { [UP[2]]: '', [PROTECTED]: constant(1), [ALONE]: constant(0) }
+const HALF_PAIR: Series = { ...PAIR, [UP[1]]: constant(0), [PROTECTED]: constant(0) }
 const FAILED = 'etcdHighNumberOfFailedGRPCRequests'
 const unary = (method: string): string => `grpc_type="unary", grpc_method="${method}", `
 
@@ -79,6 +83,27 @@ const CASES: Readonly<Record<string, Case>> = {
     series: { [UP[1]]: constant(0), [UP[2]]: constant(0), [member('etcd_server_has_leader')]: constant(0) },
     fire: ['etcdInsufficientMembers critical', 'etcdNoLeader critical'],
     minute: 4,
+  },
+  'a protected pair': { series: PAIR, fire: [] },
+  'one of a pair serves alone for 4 minutes': { series: { ...HALF_PAIR, [ALONE]: constant(1) }, fire: [], minute: 4 },
+  'one of a pair stays alone': {
+    series: { ...HALF_PAIR, [ALONE]: constant(1) },
+    fire: ['etcdMembersDown warning', 'etcdPairUnprotected warning'],
+  },
+  'one of a pair is down, and the other may not serve': {
+    series: HALF_PAIR,
+    fire: ['etcdInsufficientMembers critical'],
+    minute: 4,
+  },
+  'the one that served alone fails too': {
+    series: { ...HALF_PAIR, [UP[0]]: '1 1 0+0x40', [ALONE]: '1 1 stale', [PROTECTED]: '0 0 stale' },
+    fire: ['etcdInsufficientMembers critical'],
+    minute: 6,
+  },
+  'one of a pair does not reach the bucket': {
+    series: { ...PAIR, [member('quorate_witness_protected', '', 1)]: constant(0) },
+    fire: ['etcdPairUnprotected warning'],
+    minute: 6,
   },
   'all pods are gone': {
     series: Object.fromEntries(UP.map((name) => [name, '1 1 stale'])),

@@ -79,7 +79,13 @@ t.test('with an archiver, the panels have data, and no alert is pending until it
   const used = new Set(rulesOf(...ruleFiles).flatMap(({ expr }) => expr.match(/quorate_\w+/g) ?? []))
   t.same(
     [...used].filter((name) => !types.has(name)).sort(),
-    ['quorate_certificate_expiry_timestamp_seconds', 'quorate_limit_reached', 'quorate_root_password_mismatch'],
+    [
+      'quorate_certificate_expiry_timestamp_seconds',
+      'quorate_limit_reached',
+      'quorate_root_password_mismatch',
+      'quorate_witness_alone',
+      'quorate_witness_protected',
+    ],
     'the metrics of the alerts exist, except those of features that are off',
   )
   await pending(t, prometheus)

@@ -10,10 +10,14 @@
   labels: { severity: warning }
   annotations: { summary: '{{ $value }} members of {{ $labels.job }} do not answer.' }
 - alert: etcdInsufficientMembers
-  expr: 2 * sum by (namespace, job) (up{$MEMBERS}) <= count by (namespace, job) (up{$MEMBERS})
+  expr: |
+    2 * sum by (namespace, job) (up{$MEMBERS}) <= count by (namespace, job) (up{$MEMBERS})
+      unless on (namespace, job) quorate_witness_alone{$MEMBERS} == 1
   for: 3m
   labels: { severity: critical }
-  annotations: { summary: '{{ $labels.job }} has lost its quorum and takes no writes.' }
+  annotations:
+    summary: '{{ $labels.job }} has lost its quorum and takes no writes.'
+    runbook: docs/operating/lost-majority.md#a-lost-majority
 - alert: etcdNoLeader
   expr: etcd_server_has_leader{$MEMBERS} == 0
   for: 1m
@@ -107,6 +111,13 @@
   annotations:
     summary: 'Prometheus finds no member of {{ or $labels.job "etcd" }}.'
     runbook: docs/operating/monitoring.md#scraping
+- alert: etcdPairUnprotected
+  expr: min by (namespace, job) (quorate_witness_protected{$MEMBERS}) == 0
+  for: 5m
+  labels: { severity: warning }
+  annotations:
+    summary: 'The next failure of a member would stop {{ $labels.job }}: quorate status names the cause.'
+    runbook: docs/operating/witness.md#monitor-the-pair
 - alert: etcdRootPasswordMismatch
   expr: quorate_root_password_mismatch{$MEMBERS} == 1
   for: 10m
