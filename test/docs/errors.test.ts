@@ -26,6 +26,7 @@ const OTHERS: Origins = {
   'there is no connection available': ['src/api', 'there is no connection available'],
   'no disk space to delete': ['src/server', '`no disk space ${what}'],
   'no memory to delete': ['src/server', '`no memory ${what}'],
+  ...verbatim('src/storage', 'a full disk has interrupted the reading of the store'),
   'no memory for new keys': ['src/server', 'etcdserver: no memory for '],
   'no memory for another watcher': ['src/core', 'etcdserver: no memory for another watcher'],
   'no memory for another stream': ['src/net', 'etcdserver: no memory for another stream'],
