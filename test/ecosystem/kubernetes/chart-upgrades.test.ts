@@ -208,6 +208,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     '73187ea': 'global.example',
     c59803a: 'global.example',
     '407f43d': 'global.example',
+    dc5b8fd: 'global.example',
   }
   for (const [commit, registry] of Object.entries(registries)) {
     await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {

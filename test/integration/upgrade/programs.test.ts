@@ -21,6 +21,11 @@ const { typesOf } = (await import(pathToFileURL(join(repositoryRoot, 'scripts/bu
   typesOf: (directory: string, entry: string) => Map<string, string>
 }
 
+/** Sources of the library's declarations, in any release. */
+const LIBRARY = ['index.ts', 'connect.ts', 'client', 'embed', 'server/embed', 'server/supervisor'].map(
+  (path) => `src/${path}`,
+)
+
 const programOf = (commit: string): string =>
   readFileSync(join(repositoryRoot, `test/integration/upgrade/testdata/program-${commit}.txt`), 'utf8')
 
@@ -54,10 +59,8 @@ const compile = (
 /** Makes a package with only the declarations of the commit in `directory`, and returns them. */
 const declare = (commit: string, directory: string): Map<string, string> => {
   const archive = join(directory, 'sources.tar')
-  const embed = has(commit, 'src/embed') ? 'src/embed' : 'src/server/embed'
-  spawnSync('git', ['archive', '-o', archive, commit, 'src/index.ts', 'src/client', embed, ...connectOf(commit)], {
-    cwd: repositoryRoot,
-  })
+  const paths = LIBRARY.filter((path) => has(commit, path))
+  spawnSync('git', ['archive', '-o', archive, commit, ...paths], { cwd: repositoryRoot })
   spawnSync('tar', ['-x', '-f', archive], { cwd: directory })
   const types = typesOf(join(directory, 'src'), 'index.ts')
   for (const [name, text] of types) write(join(directory, 'types', name), text)
@@ -68,8 +71,6 @@ const declare = (commit: string, directory: string): Map<string, string> => {
 
 const has = (commit: string, path: string): boolean =>
   spawnSync('git', ['cat-file', '-e', `${commit}:${path}`], { cwd: repositoryRoot }).status === 0
-
-const connectOf = (commit: string): string[] => (has(commit, 'src/connect.ts') ? ['src/connect.ts'] : [])
 
 /** Compiles only if each export of the release exists, and each function still fits its former type. */
 const fitting = (types: ReadonlyMap<string, string>): string => {

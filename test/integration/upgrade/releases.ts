@@ -337,4 +337,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: 'dc5b8fd',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 176896998,
+      compactRevision: 100,
+      contents: {
+        180: 'f093f620a72bdd069182b7c13cff6edea77722764820502edfbde6544bfa8538',
+        217: 'e0763a94654002380ca6f02b053c4ed5e664d12c50ef0badc6da23fe5f887dc2',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2e08ef81ab1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 1494105296,
+      compactRevision: 100,
+      contents: {
+        180: '03acc521ddd8c2abbfc0b9c264f717a03740e2e5f1de520a7a4fae753d78d591',
+        217: '8216e088fdd45bdbdef7cd607964289d4d17daa52513c47826092f5e039cb9ad',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2e08f289bb1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
